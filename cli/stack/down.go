@@ -28,13 +28,20 @@ func DownCommand() command.Spec {
 		Arity: command.None, Run: hidingDecrypted(runDown, never),
 		Flags: projectFlags(
 			flags.Bool("remove-orphans", "", "Accepted as in docker compose: all services of the project are always removed"),
-			flags.Bool("volumes", "v", "Also delete the project's volumes and their data; external volumes, mounted directories and backups are kept"),
+			flags.Bool("volumes", "v", "Also move the project's volumes to the trash; external volumes, mounted directories and backups are kept"),
+			flags.Bool("purge", "", "With --volumes, delete the data permanently instead of moving it to the trash"),
 		),
 		Examples: downExamples,
 	}
 }
 
 func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
+	switch {
+	case in.Bool("purge") && !in.Bool("volumes"):
+		return errors.New("--purge requires --volumes")
+	case in.Bool("purge") && in.Changed("preview"):
+		return errors.New("--purge cannot be used with --preview: the volumes of a preview environment always go to the trash")
+	}
 	files, err := findProject(ctx, cli, in)
 	if files == nil {
 		return err
@@ -73,7 +80,7 @@ func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
 	case in.Changed("preview"):
 		return nil // The leader deletes the volumes of a preview environment.
 	case in.Bool("volumes"):
-		return volumes.remove(ctx, cli, in.Bool("quiet"))
+		return volumes.remove(ctx, cli, endpoint.RemoveVolumeParams{Purge: in.Bool("purge")}, in.Bool("quiet"))
 	case len(volumes.all) > 0 && !in.Bool("quiet"):
 		// The services are gone now, so a later "down --volumes" knows only the volumes that the Compose files use.
 		clear(volumes.own)
@@ -228,7 +235,7 @@ func (v *projectVolumes) printKept(cli *command.CLI, flagWorks bool) {
 	for _, status := range v.all {
 		// Without the user's other flags, such as --project-name, the command would delete the data of another stack.
 		how := "to delete it, add --volumes to the same command"
-		if why := v.whyKept(status); !flagWorks {
+		if why := v.whyKept(status); !flagWorks && status.Type != api.DataHostPath {
 			how = removalAdvice(status)
 		} else if why != "" {
 			how = "--volumes keeps it, because " + why
@@ -265,6 +272,10 @@ func (v *projectVolumes) whyKept(status api.VolumeStatus) string {
 	others := slices.DeleteFunc(slices.Clone(status.Services), func(name string) bool { return v.services[name] })
 	advice := "; " + removalAdvice(status)
 	switch {
+	case status.Type == api.DataHostPath:
+		return "it is the host path " + status.HostPath + ", which shoal never deletes"
+	case status.Type == api.DataProjectFiles:
+		return "it holds what containers have written to " + status.Labels[api.ProjectPathLabel] + advice
 	case v.external[status.Name]:
 		return "it is external"
 	case len(others) > 0:
@@ -284,8 +295,8 @@ func (v *projectVolumes) whyKept(status api.VolumeStatus) string {
 	return ""
 }
 
-// remove deletes the project's own volumes. The cluster refuses this for a volume that another service mounts.
-func (v *projectVolumes) remove(ctx context.Context, cli *command.CLI, quiet bool) error {
+// remove removes the project's own volumes. The cluster refuses this for a volume that another service mounts.
+func (v *projectVolumes) remove(ctx context.Context, cli *command.CLI, how endpoint.RemoveVolumeParams, quiet bool) error {
 	failed := v.listErr
 	for _, status := range v.all {
 		if why := v.whyKept(status); why != "" {
@@ -295,7 +306,11 @@ func (v *projectVolumes) remove(ctx context.Context, cli *command.CLI, quiet boo
 		if !quiet {
 			fmt.Fprintf(cli.Out, "Removing volume %s\n", status.Name)
 		}
-		if err := volume.Remove(ctx, cli, status.Name, endpoint.RemoveVolumeParams{}); !errdefs.IsNotFound(err) {
+		note, err := volume.Remove(ctx, cli, status.Name, how)
+		if !quiet {
+			fmt.Fprint(cli.Out, note)
+		}
+		if !errdefs.IsNotFound(err) {
 			failed = errors.Join(failed, err)
 		}
 	}

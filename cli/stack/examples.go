@@ -10,7 +10,7 @@ var (
 	}
 	downExamples = []command.Example{
 		{Purpose: "Remove the project and keep its volumes", Command: "shoal down"},
-		{Purpose: "Also delete the volumes and their data", Command: "shoal down --volumes"},
+		{Purpose: "Also move the volumes to the trash", Command: "shoal down --volumes"},
 	}
 	configExamples = []command.Example{
 		{Purpose: "Print the result of merging two files", Command: "shoal stack config -c stack.yml -c prod.yml"},

@@ -60,7 +60,7 @@ func runBackups(ctx context.Context, cli *command.CLI, in command.Input) error {
 		fmt.Fprintln(cli.Err, note)
 	}
 	if i := slices.IndexFunc(all, func(s api.VolumeSnapshot) bool { return s.Shrunk != "" }); i >= 0 {
-		cli.Warnf("%s.", all[i].Shrunk)
+		fmt.Fprintf(cli.Err, "Note: %s, so the earlier backup is not pruned yet.\n", all[i].Shrunk)
 	}
 	return nil
 }

@@ -45,13 +45,14 @@ var (
 		{Purpose: "Keep a volume replica on a second node", Command: "shoal volume update --label-add shoal.copies=2 shop_data"},
 	}
 	confirmExamples = []command.Example{
-		{Purpose: "Confirm that you emptied the volume on purpose", Command: "shoal volume confirm shop_data"},
+		{Purpose: "Start the service although its data is missing", Command: "shoal volume confirm shop_data"},
 	}
 	cancelExamples = []command.Example{
 		{Purpose: "Cancel a move that takes too long", Command: "shoal volume cancel shop_data"},
 	}
 	removeExamples = []command.Example{
 		{Purpose: "Remove a volume that no service mounts", Command: "shoal volume rm shop_data"},
+		{Purpose: "Free the disk space at once", Command: "shoal volume rm --purge shop_data"},
 	}
 	moveExamples = []command.Example{
 		{Purpose: "Move a volume and its service to another node", Command: "shoal volume move shop_data node3"},

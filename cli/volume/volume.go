@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -61,7 +60,7 @@ func Commands() []command.Spec {
 		{
 			Name:     "confirm",
 			Args:     "VOLUME [VOLUME...]",
-			Usage:    "Confirm that a volume is intentionally empty or far smaller than before",
+			Usage:    "Continue without the data of a volume whose disk or directory is missing",
 			Arity:    command.AtLeastOne,
 			Run:      runConfirm,
 			Examples: confirmExamples,
@@ -79,12 +78,13 @@ func Commands() []command.Spec {
 			Name:    "rm",
 			Aliases: []string{"remove"},
 			Args:    "VOLUME [VOLUME...]",
-			Usage:   "Remove volumes that no service mounts, including their volume replicas, or remove data from the trash",
+			Usage:   "Remove volumes that no service mounts and move their data to the trash, or delete data from the trash",
 			Arity:   command.AtLeastOne,
 			Run:     runRemove,
 			Flags: flags.Set{
 				flags.Bool("force", "f", "Remove the volume even if some nodes cannot delete their data now; that data is left behind"),
 				flags.Bool("keep-data", "", "Remove only the volume replicas; the home node keeps the data as an ordinary volume"),
+				flags.Bool("purge", "", "Delete the data permanently instead of moving it to the trash"),
 			},
 			Examples: removeExamples,
 		},
@@ -127,39 +127,6 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 
 func runCancel(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return cli.Each(in.Args, func(name string) error { return cli.Cluster().CancelVolumeOperation(ctx, name) })
-}
-
-// stopWait is how long "volume rm" waits for the containers of a just-removed service to stop.
-const stopWait = 30 * time.Second
-
-func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return cli.Each(in.Args, func(name string) error {
-		if strings.HasPrefix(name, api.TrashPrefix) {
-			return cli.Cluster().RemoveFromTrash(ctx, name)
-		}
-		return Remove(ctx, cli, name, endpoint.RemoveVolumeParams{Force: in.Bool("force"), KeepData: in.Bool("keep-data")})
-	})
-}
-
-// Remove removes a volume that no service mounts, and waits until the nodes have deleted its data.
-func Remove(ctx context.Context, cli *command.CLI, name string, how endpoint.RemoveVolumeParams) error {
-	if err := cli.Cluster().RemoveVolume(ctx, name, how); err != nil {
-		return err
-	}
-	began := time.Now()
-	return watch(ctx, cli, name, func(s *api.VolumeStatus) (bool, error) {
-		switch {
-		case s == nil || s.State != string(api.VolumeRemoving):
-			return true, nil
-		case s.Problem == "":
-			return false, nil
-		case strings.Contains(s.Problem, "in use by container") && time.Since(began) < stopWait:
-			return false, nil
-		case how.Force:
-			return true, cli.Cluster().RemoveVolume(ctx, name, how)
-		}
-		return true, fmt.Errorf("volume %s is not removed yet, and the swarm keeps trying: %s", name, s.Problem)
-	})
 }
 
 func runConfirm(ctx context.Context, cli *command.CLI, in command.Input) error {

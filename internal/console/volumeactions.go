@@ -57,7 +57,8 @@ func volumeActions() map[string]action {
 		"remove-volume": {
 			needs: needsAdmin, label: "Remove", command: "volume rm {volume}", run: removeVolume, style: danger, next: "volumes",
 			title: "Remove {volume}?",
-			ask:   "The data and all volume replicas are deleted permanently, and do not go to the trash. Backups are kept.",
+			ask: "The data and all volume replicas go to the trash, where you can recover or delete them. " +
+				"Backups and the files of a host path are kept.",
 		},
 		"undelete": {
 			needs: needsAdmin, label: "Recover", command: "volume undelete --to {volume} {entry}", run: undeleteVolume,
@@ -176,7 +177,7 @@ func confirmVolume(ctx context.Context, o *operation) error {
 
 func removeVolume(ctx context.Context, o *operation) error {
 	err := o.Cluster.RemoveVolume(ctx, o.field("volume"), endpoint.RemoveVolumeParams{})
-	return o.report("The volume stays in the list until the nodes have deleted its data.", err)
+	return o.report("The volume stays in the list until the nodes have moved its data to the trash.", err)
 }
 
 func purgeTrashEntry(ctx context.Context, o *operation) error {

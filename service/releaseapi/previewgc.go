@@ -153,7 +153,7 @@ func removeParts(ctx context.Context, c *control.Control, p *api.StackPreview) (
 	homed := volumesOf(c.View(), p.Stack)
 	for _, vol := range homed {
 		if vol.State != api.VolumeRemoving {
-			note(volumeapi.Discard(ctx, c, vol.Name))
+			note(volumeapi.Remove(ctx, c, vol.Name, false))
 		}
 		note(fmt.Errorf("volume %s is not deleted yet", vol.Name))
 	}

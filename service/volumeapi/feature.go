@@ -46,8 +46,13 @@ func handleGet(ctx context.Context, c *control.Control, in feature.Query[endpoin
 
 func handleRemove(ctx context.Context, c *control.Control, in feature.Query[endpoint.RemoveVolumeParams]) (feature.None, error) {
 	remove := Remove
-	if in.Params.KeepData {
+	switch {
+	case in.Params.KeepData && in.Params.Purge:
+		return feature.None{}, control.Invalid("--keep-data and --purge cannot be used together")
+	case in.Params.KeepData:
 		remove = Forget
+	case in.Params.Purge:
+		remove = Purge
 	}
 	return feature.None{}, remove(ctx, c, in.Ref, in.Params.Force)
 }

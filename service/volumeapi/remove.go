@@ -11,10 +11,10 @@ import (
 	"shoal/service/volumes"
 )
 
-// Remove starts deleting the data of a volume and its volume replicas. With force, the volume is removed from
-// the cluster state immediately if a node with such data is unreachable. Backups are kept.
+// Remove starts moving the data of a volume and its volume replicas to the trash. With force, the volume is
+// removed from the cluster state immediately if a node with such data is unreachable. Backups are kept.
 func Remove(ctx context.Context, c *control.Control, name string, force bool) error {
-	return remove(ctx, c, name, removal{force: force, purge: true})
+	return remove(ctx, c, name, removal{force: force})
 }
 
 // Forget removes a volume and its volume replicas from the cluster, like Remove, but the home node (primary)
@@ -23,10 +23,9 @@ func Forget(ctx context.Context, c *control.Control, name string, force bool) er
 	return remove(ctx, c, name, removal{force: force, keepData: true})
 }
 
-// Discard is like Remove, but for automatic removals of a volume. The data goes to the trash instead of being
-// deleted permanently.
-func Discard(ctx context.Context, c *control.Control, name string) error {
-	return remove(ctx, c, name, removal{})
+// Purge is like Remove, but deletes the data permanently.
+func Purge(ctx context.Context, c *control.Control, name string, force bool) error {
+	return remove(ctx, c, name, removal{force: force, purge: true})
 }
 
 // removal holds the options for removing a volume.

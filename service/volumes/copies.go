@@ -140,6 +140,8 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	}
 	wait := s.CopyEvery
 	switch {
+	case last.AwaitsConfirmation() && p.acceptsShrunkVolumes(nodeID):
+		wait = min(wait, shortRetryTimeout) // The node was upgraded since it refused the transfer.
 	case last.Problem != "":
 		wait = reconcile.Delay(min(wait, copyRetry), copyRetryMax, last.Failures-1)
 	case g.CopiedAt(nodeID).IsZero():
@@ -161,18 +163,8 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	for _, u := range g {
 		if r.err == nil {
 			u.recordTransfer(nodeID, r)
-			continue
-		}
-		c := u.editCopy(nodeID)
-		c.TriedAt = r.at.UTC()
-		if errdefs.IsUnavailable(r.err) && c.AwaitsConfirmation() {
-			continue // Keep the volume replica's earlier problem message, because that message asks the user for a confirmation.
-		}
-		c.Problem = r.err.Error()
-		c.Shrunk = strings.Contains(c.Problem, "volume "+u.Name+api.ShrunkMarker)
-		c.Frozen = c.Frozen || c.AwaitsConfirmation()
-		if !errdefs.IsUnavailable(r.err) {
-			c.Failures++
+		} else {
+			p.recordFailedTransfer(u, nodeID, r)
 		}
 	}
 }

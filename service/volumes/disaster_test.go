@@ -97,7 +97,15 @@ func (w *world) downgrade(id string) {
 	})
 }
 
+// refuseShrunk makes a node guard its volume replicas as release 0.4.0 does.
+func (w *world) refuseShrunk(id string) {
+	w.locked(func() { w.nodes[id].refusesShrunk = true })
+	w.editNode(id, func(n *api.Node) {
+		n.Features = slices.DeleteFunc(api.Features(), func(f api.Feature) bool { return f == api.FeatureAppData })
+	})
+}
+
 func (w *world) upgrade(id string) {
-	w.locked(func() { w.nodes[id].older = false })
+	w.locked(func() { w.nodes[id].older, w.nodes[id].refusesShrunk = false, false })
 	w.editNode(id, func(n *api.Node) { n.Features = api.Features() })
 }

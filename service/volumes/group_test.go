@@ -144,8 +144,9 @@ func TestReplicasOfTwoVolumes(t *testing.T) {
 }
 
 // shrink replaces a volume's data on n1 with much less data, and waits three days during which the volume's
-// replica refuses to accept the smaller data.
+// replica, on a node with release 0.4.0, refuses to accept the smaller data.
 func (w *world) shrink(name string) {
+	w.refuseShrunk("n2")
 	w.empty("n1", name)
 	w.plant("n1", name)
 	time.Sleep(72 * time.Hour)

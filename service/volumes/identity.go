@@ -36,18 +36,6 @@ func (p *planner) identify(u *Use, g Group) {
 	}
 }
 
-// RetryRefusedTransfers retries the replication transfers that were waiting for a confirmation, because a
-// user may have given it by now.
-func (g Group) RetryRefusedTransfers() {
-	for _, u := range g {
-		for i, c := range u.Copies {
-			if c.AwaitsConfirmation() {
-				u.Edit().Copies[i].TriedAt = time.Time{}
-			}
-		}
-	}
-}
-
 // setLost records the reason why the home node does not have the volume's data. An empty reason means that
 // the node has the data.
 func (u *Use) setLost(why string, now time.Time) {
@@ -96,8 +84,8 @@ func (s *Survey) hasDataSafety(nodeID string) bool {
 func (s *Survey) LossAtHome(u *Use, home api.VolumeFacts) string {
 	switch {
 	case home.Lost == api.VolumeEmptied && u.Settings().MayShrink:
-		// An emptied volume is not a loss if the volume is allowed to shrink. The home node learns of that
-		// setting only with the next task, transfer or backup.
+		// Only a node with release 0.4.0 reports an emptied volume as lost. It learns that the volume may
+		// shrink only with the next task, transfer or backup.
 		return ""
 	case home.Lost != "":
 		return home.Lost

@@ -81,7 +81,9 @@ func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
 	if isNew := u.Data.IsUnset() && at.Home == "" && at.Driver == ""; isNew && len(reports) > 1 && s.homeOfGroup(u) == "" {
 		at.Home = s.nodeWithMostData(u, reports)
 	}
-	if u.Home != at.Home || !at.Created {
+	// A volume that its application has emptied is still the same volume, and its last large backup is kept anyway.
+	isEmptied := at.Home == "" && facts[u.Home].Exists && u.isCurrent(facts[u.Home]) && s.acceptsShrunkVolumes(u.Home)
+	if !isEmptied && (u.Home != at.Home || !at.Created) {
 		u.suspendPruning()
 	}
 	home, answered := facts[at.Home]
@@ -106,8 +108,8 @@ func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
 	}
 }
 
-// acceptEmptied adjusts the nodes' reports about a volume that is allowed to shrink. It returns the reports
-// as they will be once the home node has learned of that setting.
+// acceptEmptied adjusts what a home node with release 0.4.0 reports about a volume that is allowed to shrink. It
+// returns the reports as they will be once the home node has learned of that setting.
 func (u *Use) acceptEmptied(facts map[string]api.VolumeFacts) map[string]api.VolumeFacts {
 	home := facts[u.Home]
 	if home.Lost != api.VolumeEmptied || !u.Settings().MayShrink {

@@ -213,7 +213,21 @@ func TestLostData(t *testing.T) {
 				w.t.Error("there was a conflict")
 			}
 		},
-		"one volume of a service shrinks": func(w *world) {
+		"a replica that release 0.4.0 has frozen resumes after the upgrade": func(w *world) {
+			w.withCopy(nil)
+			w.shrink("data")
+			w.upgrade("n2")
+			time.Sleep(30 * time.Second)
+			if c := w.volume("data").Copies[0]; c.Frozen || c.Shrunk || c.Problem != "" {
+				w.t.Fatalf("%+v", c)
+			}
+			w.onlyInTrash()
+			w.lose("n1")
+			w.runs("db", "n2")
+		},
+		"one volume of a service shrinks, with release 0.4.0": func(w *world) {
+			w.refuseShrunk("n2")
+			w.refuseShrunk("n3")
 			w.deploy("db", "n1", mounts("data", "shoal.copies=2"), mounts("log"))
 			w.rest()
 			w.empty("n1", "log")
@@ -234,8 +248,9 @@ func TestLostData(t *testing.T) {
 				w.t.Errorf("after %s, the trash has %+v", took, w.onlyInTrash())
 			}
 		},
-		"the volume shrinks while it is in use": func(w *world) {
+		"the volume shrinks while it is in use, with release 0.4.0": func(w *world) {
 			w.withCopy(nil)
+			w.refuseShrunk("n2")
 			w.rest()
 			replica := w.held("n2", copyPrefix+"data")
 			w.empty("n1", "data")
@@ -405,21 +420,21 @@ func TestUndelete(t *testing.T) {
 			w.must(w.failOver("data", "", true))
 			w.runs("db", "n2")
 		},
-		"a user's removal leaves nothing in the trash": func(w *world) {
+		"a purge leaves nothing in the trash": func(w *world) {
 			w.withCopy(nil)
 			w.removeService("db")
 			time.Sleep(time.Minute)
-			w.must(volumeapi.Remove(w.ctx, w.Control, "data", false))
+			w.must(volumeapi.Purge(w.ctx, w.Control, "data", false))
 			w.await("the volume is removed", func() bool { return w.volume("data").ID == "" })
 			if trash := volumeapi.Trash(w.ctx, w.Control); len(trash) > 0 {
 				w.t.Fatalf("%+v", trash)
 			}
 		},
-		"the volume of a preview": func(w *world) {
+		"a removed volume": func(w *world) {
 			w.deploy("db", "n1", mounts("data"))
 			w.removeService("db")
 			time.Sleep(time.Minute)
-			w.must(volumeapi.Discard(w.ctx, w.Control, "data"))
+			w.must(volumeapi.Remove(w.ctx, w.Control, "data", false))
 			w.await("the volume is removed", func() bool { return w.volume("data").ID == "" })
 			w.must(undelete(w, w.onlyInTrash().Name, api.Undelete{}))
 			w.ends("data", false, "is on n1")

@@ -25,14 +25,15 @@ type node struct {
 	hardware string // the hardware ID, if it is not the hostname
 	wake     notify.Chan
 
-	lostAt     time.Time // when the node was disconnected; zero while it is connected
-	left       bool      // the machine has rejoined the cluster under another node ID
-	older      bool      // the node runs release 0.3.0, which does not support volume data identities
-	mute       bool      // the node does not respond to requests about volumes
-	broken     bool      // the node cannot create containers
-	containers map[string]*container
-	dirs       map[string]*dir // the engine's volumes
-	turn       map[string]int  // counts the jobs for each volume; a later job aborts a running transfer
+	lostAt        time.Time // when the node was disconnected; zero while it is connected
+	left          bool      // the machine has rejoined the cluster under another node ID
+	refusesShrunk bool      // the node runs release 0.4.0, which refuses the transfer of a volume that has shrunk
+	older         bool      // the node runs release 0.3.0, which does not support volume data identities
+	mute          bool      // the node does not respond to requests about volumes
+	broken        bool      // the node cannot create containers
+	containers    map[string]*container
+	dirs          map[string]*dir // the engine's volumes
+	turn          map[string]int  // counts the jobs for each volume; a later job aborts a running transfer
 }
 
 // container is a simulated node's state for one task.

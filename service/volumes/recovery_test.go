@@ -97,7 +97,7 @@ func TestClusterRestore(t *testing.T) {
 			w.removeService("db")
 			time.Sleep(time.Minute)
 			w.failJobs(api.JobDelete, false)
-			w.must(volumeapi.Remove(w.ctx, w.Control, "data", false))
+			w.must(volumeapi.Purge(w.ctx, w.Control, "data", false))
 			saved := w.saveCluster()
 			w.failJobs("", false)
 			w.await("the volume is removed", func() bool { return w.volume("data").ID == "" })

@@ -128,7 +128,7 @@ func (p *planner) remove(u *Use) {
 	if u.Home != "" && p.node(u.Home) != nil {
 		r, done := result{}, false
 		if p.Up(u.Home) {
-			job := api.VolumeJob{Kind: api.JobDelete, Volumes: Group{u}.jobVolumes(), Purge: u.Purge, Reason: "the volume was removed with its preview"}
+			job := api.VolumeJob{Kind: api.JobDelete, Volumes: Group{u}.jobVolumes(), Purge: u.Purge, Reason: "the volume was removed"}
 			r, done = p.do(work{key: key(u.ID, "remove", strconv.FormatBool(u.Purge)), nodeID: u.Home, job: job, again: tidyAgain})
 		}
 		if r.err != nil {

@@ -103,7 +103,8 @@ func upAndDown(t *testing.T, bed *testbed.Bed) {
 	// A volume that has become external still has the stack's label.
 	testbed.Must(t, own.Shoal("down"))
 	own.Write("compose.yaml", fmt.Sprintf(upFile, image, "{external: true, name: shop_kept}"))
-	testbed.Must(t, own.Shoal("down", "--volumes"))
+	refused(t, own.Shoal("down", "--purge"), "requires --volumes")
+	contains(t, testbed.Must(t, own.Shoal("down", "--volumes")), "shoal volume undelete shoal-trash.shop_data.")
 	kept := lines(testbed.Must(t, m.Shoal("volume", "ls", "--quiet")))
 	if len(kept) != 2 || kept[0] != "shop_kept" || !strings.HasPrefix(kept[1], "shop_uploads-") {
 		t.Errorf("only the external volume and the data of ./uploads should be left: %q", kept)

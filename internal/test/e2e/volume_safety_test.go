@@ -104,8 +104,8 @@ func TestVolumeSafety(t *testing.T) {
 	t.Run("shrinks", func(t *testing.T) { volumeShrinks(t, m, a, b) })
 }
 
-// volumeShrinks checks that a volume that has lost most of its data overwrites its volume replica only
-// after "shoal volume confirm". Only the nodes home and spare may be active.
+// volumeShrinks checks that a volume that has lost most of its data is still replicated, and that its
+// large replica goes to the trash. Only the nodes home and spare may be active.
 func volumeShrinks(t *testing.T, m, home, spare *testbed.Host) {
 	testbed.Must(t, m.Shoal("node", "update", "--availability", "pause", spare.Name))
 	create(t, m, "--name", "queue",
@@ -132,16 +132,9 @@ func volumeShrinks(t *testing.T, m, home, spare *testbed.Host) {
 	if err := os.Remove(volumeFile(home, "jobs", "big")); err != nil {
 		t.Fatal(err)
 	}
-	volumeIs(t, m, "jobs", func(s api.VolumeStatus) bool { return len(s.Copies) == 1 && s.Copies[0].Shrunk })
-	contains(t, m.Shoal("volume", "ls").Stderr, "has shrunk", "shoal volume confirm jobs")
-	if !replicaHas("big") {
-		t.Fatal("the replica has lost the file before anybody confirmed that")
-	}
-
-	testbed.Must(t, m.Shoal("volume", "confirm", "jobs"))
 	replicated()
 	if replicaHas("big") || !replicaHas("small") {
-		t.Error("after the confirmation, the replica differs from the volume")
+		t.Error("the replica differs from the volume")
 	}
 	trash := lines(testbed.Must(t, m.Shoal("volume", "ls", "--trash", "--quiet", "--filter", "name=jobs")))
 	if len(trash) != 1 {

@@ -104,7 +104,7 @@ func TestVolumes(t *testing.T) {
 	refused(t, m.Shoal("volume", "rm", "shop_data"), "in use by service shop_db")
 	testbed.Must(t, m.Shoal("stack", "rm", "--detach=false", "shop"))
 	testbed.Must(t, m.Shoal(append([]string{"volume", "rm"}, strings.Fields(testbed.Must(t, m.Shoal("volume", "ls", "--trash", "-q")))...)...))
-	testbed.Must(t, m.Shoal("volume", "rm", "shop_data"))
+	testbed.Must(t, m.Shoal("volume", "rm", "--purge", "shop_data"))
 	// The replica of shop_wal goes to the trash, because it is useless without shop_data.
 	shown(t, func() testbed.Result { return m.Shoal("volume", "ls", "--trash", "--quiet") }, "shop_wal")
 	if left := lines(trash()); len(left) != 1 {

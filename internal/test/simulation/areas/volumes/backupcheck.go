@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"slices"
+	"time"
 
 	"shoal/cluster/api"
 	"shoal/internal/test/simulation/play"
@@ -63,7 +64,7 @@ func (a *area) backedUp(r *play.Run, l *ledger, v *api.Volume, records []string,
 		before:        op.source,
 		after:         records,
 		isUndisturbed: isUndisturbed,
-		mayShrink:     l.damage.mayShrink,
+		mayShrink:     l.damage.mayShrink || v.Settings().Trash < time.Hour,
 	}
 	if a.repository(saved.at).exists {
 		r.Go(func(context.Context) { a.checkBackup(r, saved) })

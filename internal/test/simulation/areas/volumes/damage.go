@@ -24,11 +24,12 @@ type damage struct {
 	hitHome bool
 	// removed is true if the Docker volume with the current records was removed.
 	removed bool
-	// replicated is true if the home node has sent data to a volume replica. It then knows that the data matters.
+	// replicated is true if the home node has sent data to a volume replica. It then knows that the volume has data.
 	replicated bool
 	// mayShrink is true if the user has ever turned the guards off.
 	mayShrink bool
-	// rescued has the records that the adversary has destroyed on the home node, but that a volume replica must keep.
+	// rescued has the records that the adversary has destroyed on the home node, but that a volume replica or the
+	// trash must keep.
 	rescued []string
 }
 
@@ -84,8 +85,9 @@ func (a *area) homeDestroyed(r *play.Run, h *world.Host, volume, how string, rec
 		dir := replicaDir(replica, volume)
 		if len(l.replicas[replica]) > 0 && (mustNotice || hasBallast(dir)) {
 			kept = append(kept, recordsIn(dir)...)
-		} else {
-			delete(l.replicas, replica)
+		}
+		if !mustNotice {
+			delete(l.replicas, replica) // The next transfer replaces the replica, and keeps a large one in the trash.
 		}
 	}
 	a.forgive(missing(records, kept))
@@ -104,10 +106,10 @@ func (l *ledger) mustNotice(r *play.Run, how string, containers []engine.Contain
 	isRunning := slices.ContainsFunc(containers, func(c engine.Container) bool { return c.Running })
 	// A container that is about to start may have passed the check already.
 	isStarting := l.host.IsOn() && slices.ContainsFunc(containers, func(c engine.Container) bool { return c.Started.IsZero() })
-	if isStarting || l.damage.mayShrink || how == emptied && isRunning || len(l.current) == 0 {
+	if isStarting || l.damage.mayShrink || how == emptied || len(l.current) == 0 {
 		return false
 	}
-	// The node knows that no task uses the volume only if its daemon has seen the last container exit.
+	// Otherwise, the node knows that the volume has data only if its daemon has seen the last container exit.
 	disturbed := func(kind play.FactKind) bool {
 		return r.Facts.HeldSince(l.exitedAt.Add(-time.Second), play.Fact{Kind: kind, Host: l.host.Name})
 	}

@@ -42,7 +42,7 @@ func (a *area) drawWipe(d *play.Draft) (story.Args, bool) {
 	case "running": // The database writes again at once, so the volume is small but not empty.
 		args = args.With("how", play.OneOf(d, emptied, emptied, emptied, emptied, replaced))
 	case "stopped":
-		args = args.With("how", play.OneOf(d, emptied, replaced, removed)).With("stop", s.Name)
+		args = args.With("how", play.OneOf(d, emptied, replaced, replaced, removed)).With("stop", s.Name)
 	case "off":
 		args = args.With("how", play.OneOf(d, emptied, replaced)).With("reboot", true)
 	}

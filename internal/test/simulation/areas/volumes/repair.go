@@ -54,16 +54,11 @@ func (a *area) remedies(r *play.Run, v *api.Volume) (commands [][]string) {
 		// A clone has the same generation as its original, so only the operator knows which data is newer.
 		return homeChoices(r, v, dataHost)
 	case v.Home != "" && !isReady(r.State(), v.Home) && (isDamaged || isRestored || isHostGone):
-		// Only a home node that is up can confirm its data, so this case comes before the lost and the shrunken data.
+		// Only a home node that is up can confirm its data, so this case comes before the lost data.
 		return homeChoices(r, v, dataHost)
 	case v.Lost != "" && (isDamaged || isRestored):
 		if v.Backup != nil {
 			return [][]string{failover, {"volume", "restore", "--force", v.Name}, confirm}
-		}
-		return [][]string{failover, confirm}
-	case slices.ContainsFunc(v.Copies, func(c api.VolumeCopy) bool { return c.Shrunk }) && isDamaged:
-		if r.IntN(2) == 0 {
-			return [][]string{confirm}
 		}
 		return [][]string{failover, confirm}
 	case v.Problem != "" && (isDamaged || isRestored || isHostGone):

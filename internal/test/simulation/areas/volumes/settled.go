@@ -73,7 +73,7 @@ func (a *area) replicaProblem(r *play.Run, view *store.View, v *api.Volume) erro
 		}
 		replicas++
 		// After several failures, the next transfer can be up to half an hour away.
-		isInBackoff := c.Failures > 2 && !c.AwaitsConfirmation() && c.TriedAt.Before(a.storyEnded)
+		isInBackoff := c.Failures > 2 && c.TriedAt.Before(a.storyEnded)
 		// Shoal may find a destroyed replica only at the next transfer.
 		isUndetected := l.damage.happenedSince(c.TriedAt)
 		due := time.Now().Add(-settings.CopyEvery - transferTime)
