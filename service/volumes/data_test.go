@@ -34,6 +34,9 @@ func (w *write) includes(other *write) bool {
 
 // dir is a simulated volume on a node's engine.
 type dir struct {
+	// hostPath is set if the directory is no volume, but a path of the node.
+	hostPath *api.VolumeFacts
+
 	data    *write
 	torn    bool // the data was copied while a container was writing to it
 	damaged bool
@@ -101,6 +104,8 @@ func (n *node) facts(name string) (f api.VolumeFacts) {
 	d := n.dirs[name]
 	switch {
 	case d == nil:
+	case d.hostPath != nil:
+		return *d.hostPath
 	case d.loss() != "":
 		f = api.VolumeFacts{Data: d.identity, Lost: d.loss()}
 	default:

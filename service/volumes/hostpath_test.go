@@ -1,0 +1,256 @@
+package volumes_test
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+)
+
+const shopPath = "/srv/shop"
+
+var (
+	shopPathName = api.HostPathName("shop", shopPath)
+	withFiles    = api.VolumeFacts{Exists: true, HasData: true}
+)
+
+func addLabel(name, value string) option {
+	return func(s *swarm.ServiceSpec) {
+		if s.Labels == nil {
+			s.Labels = map[string]string{}
+		}
+		s.Labels[name] = value
+	}
+}
+
+// binds mounts a host path at the same path, as a Compose project does. The suffix ":ro" makes the mount read-only.
+func binds(path string) option {
+	return func(s *swarm.ServiceSpec) {
+		path, readOnly := strings.CutSuffix(path, ":ro")
+		addLabel(api.StackLabel, "shop")(s)
+		c := s.TaskTemplate.ContainerSpec
+		c.Mounts = append(c.Mounts, mount.Mount{
+			Type: mount.TypeBind, Source: path, Target: path, ReadOnly: readOnly, BindOptions: &mount.BindOptions{CreateMountpoint: true},
+		})
+	}
+}
+
+func inGroup(group api.DataGroup) option {
+	value, _ := json.Marshal(group)
+	return addLabel(api.DataGroupLabel, string(value))
+}
+
+func (w *world) setPath(path string, f api.VolumeFacts, nodeIDs ...string) {
+	w.locked(func() {
+		for _, id := range nodeIDs {
+			w.nodes[id].dir(path).hostPath = &f
+		}
+	})
+}
+
+// deployWriter runs the service db on n2, with files in shopPath.
+func (w *world) deployWriter(options ...option) {
+	w.deploy("db", "n2", append(options, binds(shopPath))...)
+	w.setPath(shopPath, withFiles, "n2")
+}
+
+// leaves drains the node of a service, and requires that the service runs on another one.
+func (w *world) leaves(service, nodeID string) {
+	w.t.Helper()
+	w.availability(nodeID, swarm.NodeAvailabilityDrain)
+	w.await(service+" has left "+nodeID, func() bool {
+		on := w.runsOn(service)
+		return len(on) == 1 && on[0] != nodeID
+	})
+}
+
+func TestHostPathKeepsItsService(t *testing.T) {
+	scenarios{
+		"through an outage": func(w *world) {
+			w.deployWriter()
+			w.lose("n2")
+			w.waits("db", "is on node n2")
+			w.reconnect("n2")
+			w.change("db", restarted)
+			w.rest()
+			w.runs("db", "n2")
+		},
+		"after the service was removed": func(w *world) {
+			w.deployWriter()
+			w.removeService("db")
+			time.Sleep(time.Hour)
+			w.setPath(shopPath, api.VolumeFacts{Exists: true, HasData: true, Modified: time.Now()}, "n1", "n3")
+			w.create("postgres", binds(shopPath))
+			w.runs("postgres", "n2")
+		},
+		"when its machine joins again": func(w *world) {
+			w.deployWriter()
+			w.runs("db", w.rejoin("n2"))
+		},
+		"after a restore of the cluster": func(w *world) {
+			w.deployWriter()
+			w.restoreCluster(w.saveCluster())
+			w.change("db", restarted)
+			w.rest()
+			w.runs("db", "n2")
+		},
+		"until the files are on the node of a new constraint": func(w *world) {
+			w.deployWriter()
+			w.change("db", constrained("node.hostname==n3"))
+			w.waits("db", "is on node n2")
+			w.setPath(shopPath, withFiles, "n3")
+			w.runs("db", "n3")
+		},
+		"until a user chooses another node": func(w *world) {
+			w.deployWriter()
+			w.create("web", binds(shopPath+":ro"))
+			w.runs("web", "n2")
+			if w.move(shopPathName, "n3") == nil || w.setHome(shopPathName, "n3", false) == nil {
+				w.t.Fatal("the services may leave their files")
+			}
+			w.setPath(shopPath, withFiles, "n3")
+			w.must(w.setHome(shopPathName, "n3", false))
+			w.runs("db", "n3")
+			w.runs("web", "n3")
+			w.rest()
+		},
+		"and its volume": func(w *world) {
+			w.deployWriter(mounts("shop_data", "shoal.copies=3"))
+			w.copied("shop_data", "n1", "n3")
+			if err := w.move("shop_data", "n3"); err == nil || !strings.Contains(err.Error(), shopPath) {
+				w.t.Fatalf("the move must name the host path: %v", err)
+			}
+			w.lose("n2")
+			time.Sleep(time.Hour)
+			w.shows("shop_data", "down", "no automatic failover", shopPath)
+			w.must(w.failOver("shop_data", "n3", false))
+			w.ends("shop_data", false, "the files in /srv/shop stay on node n2")
+			w.reconnect("n2")
+			w.runs("db", "n3")
+			w.rest()
+		},
+		"if only some nodes mount the network file system": func(w *world) {
+			w.setPath(shopPath, api.VolumeFacts{Exists: true, HasData: true, Network: true}, "n3")
+			w.create("db", binds(shopPath), replicas(2))
+			w.runs("db", "n3", "n3")
+		},
+	}.run(t)
+}
+
+func TestHostPathPinsNothing(t *testing.T) {
+	observed := func(f api.VolumeFacts) func(*world) {
+		return func(w *world) {
+			w.setPath(shopPath, f, "n1", "n2", "n3")
+			w.create("db", binds(shopPath), replicas(3))
+			w.runs("db", "n1", "n2", "n3")
+			w.rest()
+		}
+	}
+	scenarios{
+		"a network file system": observed(api.VolumeFacts{Exists: true, HasData: true, Network: true}),
+		"a socket":              observed(api.VolumeFacts{Exists: true, Special: true}),
+		"an empty directory": func(w *world) {
+			w.deploy("db", "n2", binds(shopPath))
+			w.leaves("db", "n2")
+			w.rest()
+		},
+		"an empty directory beside a volume": func(w *world) {
+			w.deploy("db", "n2", binds(shopPath), mounts("shop_data"))
+			w.rest()
+			w.must(w.move("shop_data", "n3"))
+			w.runs("db", "n3")
+			w.rest()
+		},
+		"with the label": func(w *world) {
+			w.deployWriter()
+			w.change("db", addLabel(api.NoHomeLabel, shopPath))
+			w.leaves("db", "n2")
+		},
+		"in a stack file": func(w *world) {
+			w.setPath(shopPath, withFiles, "n2")
+			w.deploy("db", "n2", binds(shopPath), func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].BindOptions = nil })
+			w.leaves("db", "n2")
+		},
+		"one replica on each node": func(w *world) {
+			w.create("db", binds(shopPath), replicas(3), func(s *swarm.ServiceSpec) { s.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1} })
+			w.runs("db", "n1", "n2", "n3")
+		},
+		"constraints for different nodes": func(w *world) {
+			w.create("primary", binds(shopPath), constrained("node.hostname==n1"))
+			w.create("standby", binds(shopPath), constrained("node.hostname==n3"))
+			w.runs("primary", "n1")
+			w.runs("standby", "n3")
+			w.rest()
+		},
+	}.run(t)
+}
+
+func TestHostPathsAfterUpgrade(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		w.editNode("n1", func(n *api.Node) {
+			n.Features = slices.DeleteFunc(api.Features(), func(f api.Feature) bool { return f == api.FeatureAppData })
+		})
+		w.deploy("app", "n1", binds(shopPath))
+		w.deploy("worker", "n2", binds(shopPath))
+		w.deploy("web", "n3", binds(shopPath+":ro"))
+		w.setPath(shopPath, withFiles, "n1", "n2")
+		w.editNode("n1", func(n *api.Node) { n.Features = api.Features() })
+		w.rest()
+		if n := w.View().Tasks.Len(); n != 3 {
+			w.t.Fatalf("the upgrade has replaced tasks: there are %d", n)
+		}
+		if warnings := w.status(shopPathName).Warnings; len(warnings) != 1 || !strings.Contains(warnings[0], "service worker") {
+			w.t.Errorf("warnings: %q", warnings)
+		}
+		w.change("web", restarted)
+		w.runs("web", "n1")
+		w.availability("n2", swarm.NodeAvailabilityDrain)
+		w.waits("worker", "is on node n2")
+	})
+}
+
+func TestGroupGetsOneHome(t *testing.T) {
+	chain := func(w *world, constraints ...string) (home string) {
+		group := inGroup(api.DataGroup{Data: []api.GroupData{{Name: "one"}, {Name: "two"}, {Name: "three"}}, Constraints: constraints})
+		w.create("a", mounts("one"), group)
+		w.create("b", mounts("two"), group)
+		w.rest()
+		home = w.runsOn("a")[0]
+		w.create("c", mounts("one"), mounts("two"), mounts("three"), group, constrained(constraints...))
+		w.runs("c", home)
+		return home
+	}
+	scenarios{
+		"the link is created last": func(w *world) { chain(w) },
+		"the last service has a constraint": func(w *world) {
+			chain(w, "node.hostname==n3")
+			w.runs("a", "n3")
+		},
+		"the last service has data": func(w *world) {
+			w.plant("n3", "three")
+			chain(w)
+			w.runs("a", "n3")
+		},
+		"the reader of a subdirectory is created first": func(w *world) {
+			group := inGroup(api.DataGroup{Data: []api.GroupData{{Name: shopPathName, HostPath: shopPath}}})
+			w.deploy("web", "n2", binds(shopPath+"/public:ro"), group)
+			w.create("app", binds(shopPath), group)
+			w.runs("app", "n2")
+			w.rest()
+		},
+		"one path has files on all nodes": func(w *world) {
+			w.setPath("/a/log", withFiles, "n2", "n3")
+			w.setPath("/a/log", api.VolumeFacts{Exists: true, HasData: true, Modified: time.Now()}, "n1")
+			w.setPath(shopPath, withFiles, "n2")
+			w.create("db", binds("/a/log"), binds(shopPath), mounts("shop_data"))
+			w.runs("db", "n2")
+			w.rest()
+		},
+	}.run(t)
+}
