@@ -162,6 +162,7 @@ func (a *assembly) addIdentity() {
 // requests for volumes, builds and images.
 func (a *assembly) addRemote() {
 	a.volumes = newVolumeAgent(a.engine, a.peers, a.state.Load, a.log)
+	a.volumes.HostPath = a.platform.HostPath
 	a.builder = a.newBuilder()
 	a.remote = &remote.Node{
 		Engine:       a.engine,

@@ -41,6 +41,8 @@ type Platform struct {
 	Booted func() time.Time
 	// HeldPorts lists the ports of a protocol that the host's processes listen on.
 	HeldPorts func(protocol string, families ...netkit.Family) ([]uint16, error)
+	// HostPath, if it is not nil, returns where the daemon finds the source of a bind mount.
+	HostPath func(path string) string
 	// RunDir is a directory in memory, which is empty after a reboot.
 	RunDir string
 	// PluginSocket and PluginSpec are the paths at which Docker Engine looks for the network driver.

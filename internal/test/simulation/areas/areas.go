@@ -7,6 +7,7 @@ import (
 	"shoal/internal/test/simulation/areas/crashes"
 	"shoal/internal/test/simulation/areas/faults"
 	"shoal/internal/test/simulation/areas/nodes"
+	"shoal/internal/test/simulation/areas/projects"
 	"shoal/internal/test/simulation/areas/services"
 	"shoal/internal/test/simulation/areas/sidecars"
 	"shoal/internal/test/simulation/areas/stacks"
@@ -19,6 +20,6 @@ import (
 func All() []play.Area {
 	return []play.Area{
 		crashes.New(), faults.New(), nodes.New(), access.New(), volumes.New(), services.New(), stacks.New(),
-		sidecars.New(), coverage.New(),
+		sidecars.New(), projects.New(), coverage.New(),
 	}
 }

@@ -95,7 +95,7 @@ func (e *Engine) checkHostConfig(host *container.HostConfig) error {
 	case host.NanoCPUs > HostCPUs*1e9:
 		return invalid("range of CPUs is from 0.01 to %d.00, as there are only %[1]d CPUs available", HostCPUs)
 	}
-	return checkMounts(host.Mounts)
+	return e.checkMounts(host.Mounts)
 }
 
 // checkDiskSpace fails on a full disk, as Docker does when it writes the files of a container.

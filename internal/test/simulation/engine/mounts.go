@@ -13,8 +13,19 @@ import (
 	"github.com/docker/docker/api/types/volume"
 )
 
+// LocalPaths is the directory below which each host has its own files. All hosts share the other paths.
+const LocalPaths = "/srv/local"
+
+// HostPath returns where a path of the engine's host is on this machine.
+func (e *Engine) HostPath(name string) string {
+	if strings.HasPrefix(name, LocalPaths+"/") {
+		return filepath.Join(filepath.Dir(e.cfg.Root), name)
+	}
+	return name
+}
+
 // checkMounts validates the mounts of a host configuration.
-func checkMounts(mounts []mount.Mount) error {
+func (e *Engine) checkMounts(mounts []mount.Mount) error {
 	targets := map[string]bool{}
 	for _, m := range mounts {
 		if !path.IsAbs(m.Target) {
@@ -27,7 +38,7 @@ func checkMounts(mounts []mount.Mount) error {
 		if m.Type != mount.TypeBind || createsSource(m) {
 			continue
 		}
-		if _, err := os.Stat(m.Source); err != nil {
+		if _, err := os.Stat(e.HostPath(m.Source)); err != nil {
 			return invalid(`invalid mount config for type "bind": bind source path does not exist: %s`, m.Source)
 		}
 	}
@@ -107,18 +118,18 @@ func dataDir(v *volume.Volume) string {
 // mountAll does what Docker and runc do with the mounts of a container that starts.
 func (e *Engine) mountAll(c *instance) error {
 	for _, m := range c.requestedMounts() {
-		if _, err := os.Stat(m.Source); err == nil || !createsSource(m) {
+		if _, err := os.Stat(e.HostPath(m.Source)); err == nil || !createsSource(m) {
 			continue
 		}
-		if !e.inSandbox(m.Source) {
+		if !e.inSandbox(e.HostPath(m.Source)) {
 			return e.unsupported("creating %s, which is outside of %s", m.Source, e.cfg.Sandbox)
 		}
-		if err := os.MkdirAll(m.Source, 0o755); err != nil {
+		if err := os.MkdirAll(e.HostPath(m.Source), 0o755); err != nil {
 			return internalError("error while creating mount source path '%s': %v", m.Source, err)
 		}
 	}
 	for _, m := range c.mounts {
-		if _, err := os.Stat(m.Source); err == nil || m.Source == "" {
+		if _, err := os.Stat(e.HostPath(m.Source)); err == nil || m.Source == "" {
 			continue
 		}
 		if v := e.volumes[m.Volume]; v != nil && v.Options["device"] != "" {

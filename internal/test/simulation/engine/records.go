@@ -35,7 +35,7 @@ type recordDir struct {
 func (e *Engine) openRecords(c *instance) {
 	p := c.process
 	for _, m := range c.mounts {
-		if info, err := os.Stat(m.Source); !m.Writable || err != nil || !info.IsDir() {
+		if info, err := os.Stat(e.HostPath(m.Source)); !m.Writable || err != nil || !info.IsDir() {
 			continue
 		}
 		if err := e.openRecordDir(c, m); err != nil {
@@ -48,10 +48,10 @@ func (e *Engine) openRecords(c *instance) {
 }
 
 func (e *Engine) openRecordDir(c *instance, m Mount) error {
-	if !e.inSandbox(m.Source) {
+	if !e.inSandbox(e.HostPath(m.Source)) {
 		return fmt.Errorf("the directory is outside of %s", e.cfg.Sandbox)
 	}
-	root, err := os.OpenRoot(m.Source)
+	root, err := os.OpenRoot(e.HostPath(m.Source))
 	if err != nil {
 		return err
 	}

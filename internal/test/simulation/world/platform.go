@@ -28,6 +28,7 @@ func (p *process) platform() daemon.Platform {
 		Machine:      func() api.Machine { return api.Machine{Boot: fmt.Sprint(h.Name, booted.UnixNano()), Hardware: h.Name} },
 		Booted:       func() time.Time { return booted },
 		HeldPorts:    func(string, ...netkit.Family) ([]uint16, error) { return nil, nil },
+		HostPath:     h.Engine.HostPath,
 		RunDir:       h.runDir(),
 		PluginSocket: filepath.Join(h.runDir(), "plugin.sock"),
 		PluginSpec:   filepath.Join(h.runDir(), "plugin.spec"),

@@ -194,7 +194,7 @@ func (a *area) waitsForVolume(t *task) bool {
 	}
 	isCanary := t.spec.Labels[api.CanaryOfLabel] != ""
 	homes := map[string]bool{} // A task waits for a user if its volumes are on different nodes.
-	return slices.ContainsFunc(api.VolumeMounts(t.ServiceID, t.spec, t.Slot), func(m api.VolumeMount) bool {
+	return slices.ContainsFunc(api.DataMounts(&api.Service{Meta: api.Meta{ID: t.ServiceID}, Spec: *t.spec}, t.spec, t.Slot), func(m api.VolumeMount) bool {
 		v, exists := a.state.Volumes.One(store.ByName, m.Name)
 		if !exists {
 			return false

@@ -1,0 +1,62 @@
+package projects
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"shoal/internal/test/simulation/engine"
+	"shoal/internal/test/simulation/play"
+	"shoal/internal/test/simulation/world"
+)
+
+// records holds what the application has written, by the value of its containers' dataSetLabel.
+type records struct {
+	mu      sync.Mutex
+	written map[string][]string
+	// lastOpened is the container that has read the records last.
+	lastOpened engine.Container
+}
+
+func (all *records) watch(r *play.Run) {
+	r.Hooks.Engine = append(r.Hooks.Engine, func(h *world.Host, event engine.Event) {
+		c := event.Container
+		set := c.Labels[dataSetLabel]
+		if set == "" || isExcused(r) {
+			return
+		}
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		switch {
+		case event.Kind == engine.Wrote:
+			all.written[set] = append(all.written[set], event.Record)
+			// A database trusts its cache, so it never reads what another one writes after its start.
+			if next := all.lastOpened; next.ID != c.ID && next.Labels[dataSetLabel] == set {
+				r.Violationf(checker, "container %s on %s still writes, although %s has read the data", c.Name, h.Name, next.Name)
+			}
+		case event.Kind == engine.Opened:
+			all.lastOpened = c
+			all.check(r, h, c, event.Records)
+		case event.Kind == engine.Started && c.App.Kind != engine.DB:
+			data := slices.IndexFunc(c.Mounts, func(m engine.Mount) bool { return m.Target == dataTarget })
+			found, _ := engine.ReadRecords(h.Engine.HostPath(c.Mounts[data].Source)) // Unreadable records are missing.
+			all.check(r, h, c, found)
+		}
+	})
+}
+
+func (all *records) check(r *play.Run, h *world.Host, c engine.Container, found []string) {
+	written := all.written[c.Labels[dataSetLabel]]
+	lost := slices.DeleteFunc(slices.Clone(written), func(record string) bool { return slices.Contains(found, record) })
+	if len(lost) > 0 {
+		r.Violationf(checker, "container %s started on %s without %d of %d records, such as %s", c.Name, h.Name, len(lost), len(written), lost[0])
+	} else if len(written) > 0 {
+		r.Reach("check: a Compose project reads back its data")
+	}
+}
+
+// isExcused reports whether a host is gone for good, or the cluster was set back. The operator may then have to start empty.
+func isExcused(r *play.Run) bool {
+	hasHappened := func(kind play.FactKind) bool { return r.Facts.HeldSince(time.Time{}, play.Fact{Kind: kind}) }
+	return hasHappened(play.Retired) || hasHappened(play.StateReplaced)
+}
