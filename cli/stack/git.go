@@ -34,7 +34,7 @@ func gitFlags() flags.Set {
 
 // flagsAllowedWithGit lists the other "stack deploy" flags that can be combined with --git.
 var flagsAllowedWithGit = []string{
-	"compose", "compose-file", "env", "set", "env-file", "profile", "prune", "build", "resolve-image", "timeout", "detach", "quiet",
+	"compose", "compose-file", "env", "set", "env-file", "profile", "prune", "build", "resolve-image", "timeout", "detach", "quiet", "yes",
 }
 
 // checkGitFlags rejects git flags that are given without --git, and other flags that would have no effect with --git.

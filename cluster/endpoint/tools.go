@@ -46,3 +46,15 @@ var (
 		ResponseMedia: MediaExec,
 	})
 )
+
+// ImportVolume has the same streams as the task tools. Its options are an api.VolumeImport.
+var ImportVolume = declare[None, Stream, Stream](Spec{
+	Name:          "ImportVolume",
+	Summary:       "creates a volume from a tar archive; both bodies are streams of frames",
+	Method:        http.MethodPost,
+	Path:          "/shoal/volumes/{name}/import",
+	Rights:        May(access.Create, access.Services),
+	RunsOn:        LeaderDuplex,
+	RequestMedia:  MediaExec,
+	ResponseMedia: MediaExec,
+})

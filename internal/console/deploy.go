@@ -49,6 +49,8 @@ type draft struct {
 	// Masks is true if credentials were masked in a generated file. unmasked has their values in a submitted file.
 	Masks    bool
 	unmasked map[string]string
+	// confirmed holds the IDs of the plan's questions that the user has confirmed.
+	confirmed []string
 }
 
 func (d *draft) httpStatus() int {
@@ -191,6 +193,7 @@ func readDraft(r *http.Request) (*draft, error) {
 		Stack: strings.TrimSpace(r.PostFormValue("stack")), Prune: r.PostFormValue("prune") != "",
 		Text: strings.ReplaceAll(r.PostFormValue("text"), "\r\n", "\n"), Compose: r.PostFormValue("compose") != "",
 	}
+	d.confirmed = r.PostForm["confirmed"]
 	if err := d.upload(r); err != nil {
 		d.Problems = []problem{{Text: err.Error()}}
 		return d, nil

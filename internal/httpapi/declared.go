@@ -48,6 +48,7 @@ func (s *server) serverRoutes() routeTable {
 		bindTool(s, endpoint.PortForward.Spec, portForwardTool),
 		bindTool(s, endpoint.CopyFiles.Spec, copyTool),
 		bindTool(s, endpoint.Debug.Spec, debugTool),
+		bindRaw(endpoint.ImportVolume.Spec, s.importVolume),
 	}
 }
 

@@ -23,6 +23,14 @@ type Deployed struct {
 	Services []swarm.ServiceSpec
 	// HasVolume reports whether a volume exists. Volumes remain when their stack is removed. It may be nil.
 	HasVolume func(name string) bool
+	// IsEmpty reports whether an existing volume is known to be empty. It may be nil.
+	IsEmpty func(name string) bool
+	// Data lists the stack's volumes and written project files, the oldest first.
+	Data []api.VolumeStatus
+	// Ask gets the questions about local content, and returns "" for no answer. If it is nil, they become warnings.
+	Ask func(api.Question) (api.Answer, error)
+	// Interactive is true if Ask always returns an answer. Some errors then become questions.
+	Interactive bool
 }
 
 // MountedPath says what has become of a relative path.
@@ -31,6 +39,8 @@ type MountedPath struct {
 	Services []string
 	// Text is a sentence for the user that begins with the path.
 	Text string
+	// EmptyArchive is the name of the path's secret if the path is writable project files, and has no files in this checkout.
+	EmptyArchive string
 }
 
 // maxStackFiles limits the compressed size of all project files of a stack.
@@ -56,21 +66,33 @@ func (s *Stack) AttachFiles(deployed Deployed) (mounted []MountedPath, warnings 
 		return nil, nil, nil
 	}
 	a := attacher{converter: s.converter, out: s, users: map[string][]string{}}
+	a.deployed = deployed
+	a.kept = map[string]pathKind{}
+	a.answers = map[string]api.Answer{}
+	a.paths = maps.Clone(a.paths) // Copies of the stack share the paths, whose kinds may change here.
+	for name, p := range a.paths {
+		a.paths[name] = api.Clone(p)
+	}
 	s.converter = converter{}
 	for _, service := range s.Services {
 		for name := range a.mountedBy(service.Spec) {
 			a.users[name] = append(a.users[name], service.Spec.Name)
 		}
 	}
-	if err := a.keepKinds(deployed); err != nil {
+	if err := a.decideKinds(); err != nil {
 		return nil, nil, err
 	}
+	a.storeAnswers()
 	for _, name := range slices.Sorted(maps.Keys(a.users)) {
 		text, wrong := a.attach(a.paths[name])
 		if wrong != nil {
 			err = errors.Join(err, a.checker.errorAt(a.paths[name].where, "%v", wrong))
 		}
-		mounted = append(mounted, MountedPath{Services: a.users[name], Text: name + " " + text})
+		m := MountedPath{Services: a.users[name], Text: name + " " + text}
+		if p := a.paths[name]; p.kind == asFiles && p.written && !p.chosen && p.content == projectdir.Empty {
+			m.EmptyArchive = a.pathObjectName(name) + ".0"
+		}
+		mounted = append(mounted, m)
 	}
 	if err == nil && a.packed > maxStackFiles {
 		err = fmt.Errorf("the project files of the stack take more than %d MiB after compression: copy the large ones into an image", maxStackFiles>>20)
@@ -82,6 +104,9 @@ type attacher struct {
 	converter
 	out      *Stack
 	users    map[string][]string // the names of the services that mount each path
+	deployed Deployed
+	kept     map[string]pathKind   // the kinds that the cluster or an answer has decided
+	answers  map[string]api.Answer // the user's answers for each path, including those of earlier deployments
 	warnings []string
 	packed   int
 }
@@ -108,66 +133,6 @@ func (a *attacher) mountedBy(spec swarm.ServiceSpec) map[string]pathKind {
 	}
 	maps.DeleteFunc(kinds, func(name string, _ pathKind) bool { return a.paths[name] == nil })
 	return kinds
-}
-
-// keepKinds makes each path stay a volume or project files if the cluster has it as such.
-func (a *attacher) keepKinds(deployed Deployed) (wrong error) {
-	had := map[string]pathKind{}
-	for _, spec := range deployed.Services {
-		for name, kind := range a.mountedBy(spec) {
-			if had[name] != asVolume {
-				had[name] = kind
-			}
-		}
-	}
-	kept := map[string]pathKind{}
-	for _, name := range slices.Sorted(maps.Keys(a.paths)) {
-		p, was := a.paths[name], had[name]
-		hasVolume := func() bool {
-			return !p.chosen && deployed.HasVolume != nil && p.content != projectdir.File && deployed.HasVolume(p.volume)
-		}
-		if was == "" && (p.kind == asFiles || p.content == projectdir.Unreadable) && hasVolume() {
-			was = asVolume
-		}
-		var localData error
-		if was == "" || was == asHost {
-			localData = a.refuseLocalData(p)
-		}
-		switch {
-		case was == "" && localData != nil:
-			wrong = errors.Join(wrong, a.checker.errorAt(p.where, "%v", localData))
-		case was == "" || was == p.kind:
-		case was == asHost && hasVolume():
-			wrong = errors.Join(wrong, a.checker.errorAt(p.where, "the stack now mounts %s from the nodes' disks, but the volume %s still has "+
-				"the earlier data of %s: add %s to keep the directory, or %s to mount that volume again, without what was written to the directory",
-				p.local, p.volume, name, p.choice(asHost), p.choice(asVolume)))
-		case was == asHost && localData != nil:
-			wrong = errors.Join(wrong, a.checker.errorAt(p.where, "%v\n  - to keep mounting %s from the nodes' disks, add %s",
-				localData, p.local, p.choice(asHost)))
-		case was == asHost && p.kind == asVolume && !p.chosen:
-			// A local directory that is missing or empty says nothing about the directory on the nodes.
-			wrong = errors.Join(wrong, a.checker.errorAt(p.where, "the stack now mounts %s from the nodes' disks, and a volume would start "+
-				"without that data: add %s to keep the directory, or %s to start with an empty volume", p.local, p.choice(asHost), p.choice(asVolume)))
-		case was == asHost && p.written && !p.chosen:
-			a.warnAt(p, "%s is now sent as project files: what containers wrote to %s on the nodes stays there, but is not mounted; "+
-				"add %s to keep mounting it", name, p.local, p.choice(asHost))
-		case was == asHost:
-		case was == asVolume && (p.chosen || p.content == projectdir.File):
-			a.warnAt(p, "%s is no longer a volume: the volume %s keeps its data, but is not mounted", name, p.volume)
-		case p.chosen:
-			a.warnAt(p, "%s is no longer sent as project files: what containers wrote to it stays on the nodes, but is not mounted", name)
-		case was == asVolume:
-			kept[name] = was
-			a.warnAt(p, "%s has files now, but stays the volume %s, which may hold data: add %s to send the files instead",
-				name, p.volume, p.choice(asFiles))
-		default:
-			kept[name] = was
-		}
-	}
-	if wrong != nil || len(kept) == 0 {
-		return wrong
-	}
-	return a.convertAgain(kept)
 }
 
 // convertAgain updates the parts of the services that depend on the kinds of their paths.
@@ -213,7 +178,8 @@ func (a *attacher) attach(p *projectPath) (string, error) {
 	case p.local == "":
 		return "", fmt.Errorf("%s cannot be sent to the nodes, because this stack has no such directory: use a config, or add %s", p.name, p.choice(asVolume))
 	case p.content == projectdir.Missing:
-		return "", fmt.Errorf("%s is mounted as project files, but does not exist: restore it, or add %s", p.name, p.choice(asVolume))
+		return "", fmt.Errorf("%s is mounted as project files, but does not exist: restore it, deploy from a checkout "+
+			"that has it, or add %s to start with an empty volume", p.name, p.choice(asVolume))
 	case p.content == projectdir.Special:
 		return "", fmt.Errorf("%s is a socket, pipe or device, which cannot be sent to the nodes: add %s if the nodes have it", p.name, p.choice(asHost))
 	}
@@ -239,28 +205,36 @@ func (a *attacher) describeVolume(p *projectPath) (string, error) {
 		}
 	}
 	text := "is data, stored in the volume " + p.volume
-	if p.content != projectdir.Missing && p.content != projectdir.Empty {
+	switch {
+	case slices.ContainsFunc(a.out.Copies, func(c LocalCopy) bool { return c.Path == p.name }):
+		text += "; its local content is copied into the volume"
+	case p.hasEntries():
 		text += "; its local content is not uploaded"
 	}
 	return text, nil
 }
 
-func (a *attacher) pack(p *projectPath) (string, error) {
-	options := projectdir.PackOptions{WithIgnored: p.chosen || p.content == projectdir.Ignored && !p.written}
-	var without []string
+// packOptions selects the project files of a path. without names the paths inside it that are mounted separately.
+func (a *attacher) packOptions(p *projectPath) (options projectdir.PackOptions, without []string) {
+	options.WithIgnored = p.chosen || a.answers[p.name] == api.AnswerFiles || p.content == projectdir.Ignored && !p.written
 	for _, name := range slices.Sorted(maps.Keys(a.paths)) {
 		other := a.paths[name]
 		if other.kind != asFiles && other.local != "" && projectdir.Contains(p.local, other.local) {
 			options.Without, without = append(options.Without, other.local), append(without, name)
 		}
 	}
+	return options, without
+}
+
+func (a *attacher) pack(p *projectPath) (string, error) {
+	options, without := a.packOptions(p)
 	archive, err := a.projectDir().Pack(p.local, options)
 	if errors.Is(err, projectdir.ErrTooLarge) {
 		return "", fmt.Errorf("%s is %v: copy it into the image, list its large parts in .gitignore, or add %s if it holds data",
-			p.name, err, p.choice(asVolume))
+			p.name, err, p.choice(asCopy))
 	}
 	if errors.Is(err, fs.ErrPermission) && p.content != projectdir.File {
-		return "", fmt.Errorf("read %s: %w: add %s if it holds data", p.name, err, p.choice(asVolume))
+		return "", fmt.Errorf("read %s: %w: add %s if it holds data", p.name, err, p.choice(asCopy))
 	}
 	if err != nil {
 		return "", fmt.Errorf("read %s: %w", p.name, err)
@@ -276,10 +250,7 @@ func (a *attacher) pack(p *projectPath) (string, error) {
 	}
 	text += leftOut("mounted separately", without) + leftOut("ignored by git", archive.Ignored) + leftOut("not regular files", archive.Special)
 	if p.written {
-		text += "; what containers write there stays on their node"
-	}
-	if p.written && p.content != projectdir.File && !p.chosen {
-		text += ": add " + p.choice(asVolume) + " if it holds data"
+		text += "; what containers write there is kept as data"
 	}
 	return text, nil
 }
@@ -291,7 +262,11 @@ func leftOut(why string, paths []string) string {
 	if len(paths) == 0 {
 		return ""
 	}
-	text := "; left out, " + why + ": " + strings.Join(paths[:min(len(paths), namedPaths)], ", ")
+	return "; left out, " + why + ": " + somePaths(paths)
+}
+
+func somePaths(paths []string) string {
+	text := strings.Join(paths[:min(len(paths), namedPaths)], ", ")
 	if more := len(paths) - namedPaths; more > 0 {
 		text += " and " + strconv.Itoa(more) + " more"
 	}

@@ -31,6 +31,7 @@ const (
 	asFiles  pathKind = "files"  // The path's files are sent to the nodes.
 	asVolume pathKind = "volume" // The path becomes a named volume.
 	asHost   pathKind = "host"   // The nodes have the path, as docker stack deploy assumes.
+	asCopy   pathKind = "copy"   // The path becomes asVolume, and a new volume gets the local content.
 )
 
 // projectPath is a relative path that services mount.
@@ -39,10 +40,11 @@ type projectPath struct {
 	local   string // local is the path on this machine, or "" if it cannot be read here.
 	where   string // where is the first field that mounts the path.
 	content projectdir.Content
-	written bool // written is true if a service mounts the path with write access.
-	writers []pathWriter
+	written bool     // written is true if a service mounts the path with write access.
+	targets []string // targets lists where containers mount the path.
 	kind    pathKind
 	chosen  bool // chosen is true if pathsField sets the kind.
+	copies  bool // copies is true if pathsField says asCopy.
 	// volume and labels describe the volume that replaces the path if its kind is asVolume.
 	volume string
 	labels map[string]string
@@ -51,6 +53,11 @@ type projectPath struct {
 // choice returns the text that a user adds to the Compose file to override the path's kind.
 func (p *projectPath) choice(kind pathKind) string {
 	return fmt.Sprintf(`"%s: {%s: %s}"`, pathsField, p.name, kind)
+}
+
+// hasEntries reports whether the path is a local directory that is not known to be empty.
+func (p *projectPath) hasEntries() bool {
+	return p.content == projectdir.Folder || p.content == projectdir.Ignored || p.content == projectdir.Unreadable
 }
 
 // defaultKind decides what a path becomes from its local content alone.
@@ -88,10 +95,9 @@ func (c converter) projectPaths() (map[string]*projectPath, error) {
 				if found[name] == nil {
 					found[name] = c.newProjectPath(name, fmt.Sprintf("services.%s.volumes[%d]", key, i))
 				}
-				if p := found[name]; !v.ReadOnly {
-					p.written = true
-					p.writers = append(p.writers, pathWriter{service: key, target: v.Target})
-				}
+				p := found[name]
+				p.written = p.written || !v.ReadOnly
+				p.targets = append(p.targets, v.Target)
 			}
 		}
 	}
@@ -105,6 +111,10 @@ func (c converter) projectPaths() (map[string]*projectPath, error) {
 			}
 		}
 		p.kind, p.chosen = cmp.Or(chosen[name], c.keptKinds[name], p.defaultKind()), chosen[name] != ""
+		if p.kind == asCopy {
+			p.kind = asVolume
+			p.copies = true
+		}
 	}
 	return found, wrong
 }
@@ -141,14 +151,15 @@ func (c converter) chosenKinds(mounted map[string]*projectPath) (chosen map[stri
 	field := c.model.Extensions[pathsField]
 	entries, isMapping := field.(map[string]any)
 	if field != nil && !isMapping {
-		return nil, c.checker.errorAt(pathsField, "must be a mapping from a path to files, volume or host, such as {./data: volume}")
+		return nil, c.checker.errorAt(pathsField, "must be a mapping from a path to files, volume, copy or host, such as {./data: volume}")
 	}
 	chosen = map[string]pathKind{}
 	for _, path := range slices.Sorted(maps.Keys(entries)) {
 		name, kind := cleanPathName(path), pathKind(fmt.Sprint(entries[path]))
 		switch {
-		case !slices.Contains([]pathKind{asFiles, asVolume, asHost}, kind):
-			wrong = errors.Join(wrong, c.checker.errorAt(pathsField, "%s: unknown value %q: must be files, volume or host", path, kind))
+		case !slices.Contains([]pathKind{asFiles, asVolume, asCopy, asHost}, kind):
+			wrong = errors.Join(wrong, c.checker.errorAt(pathsField, "%s: unknown value %q: must be files, volume, copy or host",
+				path, kind))
 		case mounted[name] == nil:
 			wrong = errors.Join(wrong, c.checker.errorAt(pathsField, "no service mounts the relative path %s", path))
 		default:
@@ -216,13 +227,12 @@ func (c converter) takeProjectMounts(spec *swarm.ServiceSpec) error {
 	return err
 }
 
-// mayKeepDataInFiles reports whether a service can write to a directory or a database file among its project files.
+// mayKeepDataInFiles reports whether a service can write to a directory among its project files.
 // The old and the new task of an update share written files, and two database servers would corrupt them.
 func (c converter) mayKeepDataInFiles(spec swarm.ServiceSpec) bool {
 	return slices.ContainsFunc(api.ProjectMounts(spec.Labels), func(m api.ProjectMount) bool {
 		p := c.paths[m.Source]
-		isDatabase := slices.Contains([]string{".db", ".sqlite", ".sqlite3"}, pathpkg.Ext(m.Source))
-		return p != nil && !m.ReadOnly && (p.content != projectdir.File || isDatabase)
+		return p != nil && !m.ReadOnly && p.content != projectdir.File
 	})
 }
 

@@ -46,6 +46,8 @@ type Stack struct {
 	Inactive []Service `json:",omitempty"`
 	// Origin is the folder that the stack is deployed from. The caller sets it if the cluster is to record it.
 	Origin api.Origin `json:",omitzero"`
+	// Copies is set by AttachFiles.
+	Copies []LocalCopy `json:"-"`
 	// places holds the position of each object in the Compose files, keyed by kind and name.
 	places  map[string]Pos
 	refused []error

@@ -94,6 +94,9 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 	}
 	warned := d.warnOfPlan(plan)
 	d.emit(Applying{Plan: plan})
+	if err := d.copyLocalContent(ctx, plan); err != nil {
+		return err
+	}
 	if err := d.removeAll(ctx, removals); err != nil {
 		return err
 	}

@@ -134,6 +134,8 @@ type deployment struct {
 	asPreview *stackPreview
 	// confirmed holds the IDs of the questions that were already asked.
 	confirmed []string
+	// mounted says what has become of the relative paths.
+	mounted []compose.MountedPath
 }
 
 func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deployment, error) {

@@ -34,7 +34,7 @@ type Plan struct {
 	warnings []string
 	// release is the number of the stack release that a rollback restores. It is 0 for an ordinary deployment.
 	release uint64
-	// provisional is set if the planned service specs depend on an image build or on a preview environment
+	// provisional is set if the planned service specs depend on an answer, on an image build or on a preview environment
 	// that does not exist yet. In that case the plan keeps the caller's original, unmodified stack
 	// definition.
 	provisional bool

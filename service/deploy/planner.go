@@ -29,8 +29,12 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 	if err != nil {
 		return nil, err
 	}
-	mounted, err := run.attachFiles(ctx)
-	if err != nil {
+	var open []api.Question
+	collect := func(q api.Question) (api.Answer, error) {
+		open = append(open, q)
+		return "", nil
+	}
+	if err := run.attachFiles(ctx, compose.Deployed{Ask: collect}); err != nil {
 		return nil, err
 	}
 	if run.asPreview != nil {
@@ -56,13 +60,14 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 		return nil, err
 	}
 	plan.Index = index.Index
-	plan.describePaths(mounted)
+	plan.describePaths(run.mounted)
+	plan.addQuestions(open...)
 	for i, c := range plan.Changes {
 		if note := builds[c.Name]; note != "" && c.Kind == string(api.KindService) {
 			plan.Changes[i].Notes = append(c.Notes, note)
 		}
 	}
-	if len(builds) > 0 || run.asPreview != nil {
+	if len(builds) > 0 || len(open) > 0 || run.asPreview != nil {
 		plan.provisional = true
 		plan.stack, err = cloneStack(stack)
 	}
@@ -140,6 +145,7 @@ func (d *deployment) plan(ctx context.Context) (*Plan, error) {
 	if err := p.planSecrets(ctx); err != nil {
 		return nil, err
 	}
+	p.askAboutEmptiedFiles()
 	p.planConfigs()
 	changed, err := p.planServices(ctx)
 	if err != nil {

@@ -24,34 +24,73 @@ func (e PathMounted) String() string { return e.Text }
 func (PathMounted) event()           {}
 
 // attachFiles adds the files of a Compose project to the stack. It must run before anything else changes the stack.
-func (d *deployment) attachFiles(ctx context.Context) ([]compose.MountedPath, error) {
+// deployed has the fields for questions, and attachFiles adds the state of the cluster.
+func (d *deployment) attachFiles(ctx context.Context, deployed compose.Deployed) error {
 	if !d.stack.MountsProjectPaths() {
-		return nil, nil
+		return nil
 	}
 	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var lookupErr error
-	deployed := compose.Deployed{HasVolume: func(name string) bool {
-		if d.asPreview != nil {
-			return false // The volumes of a preview are removed with its services.
-		}
-		_, err := d.cluster.Volume(ctx, name, endpoint.VolumeParams{})
-		if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
-			lookupErr = fmt.Errorf("cannot tell whether volume %s exists: %w", name, err)
-		}
-		return err == nil
-	}}
 	for _, s := range services {
 		deployed.Services = append(deployed.Services, s.Spec)
 	}
-	mounted, warnings, err := d.stack.AttachFiles(deployed)
-	if lookupErr != nil {
-		return nil, lookupErr // Project files must not take the place of a volume that may hold data.
+	if err := d.addVolumes(ctx, &deployed); err != nil {
+		return err
 	}
+	mounted, warnings, err := d.stack.AttachFiles(deployed)
+	d.mounted = mounted
 	d.warn(warnings...)
-	return mounted, err
+	return err
+}
+
+// addVolumes tells deployed which data the cluster has.
+func (d *deployment) addVolumes(ctx context.Context, deployed *compose.Deployed) error {
+	if d.asPreview != nil {
+		return nil // The volumes of a preview are removed with its services.
+	}
+	volumes, err := d.cluster.Volumes(ctx, endpoint.VolumeParams{})
+	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
+		// Project files must not take the place of a volume that may hold data.
+		return fmt.Errorf("cannot tell which volumes exist: %w", err)
+	}
+	slices.SortStableFunc(volumes, func(a, b api.VolumeStatus) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	byName := map[string]api.VolumeStatus{}
+	for _, v := range volumes {
+		if v.State == string(api.VolumeRemoving) {
+			continue
+		}
+		if v.Type == api.DataVolume {
+			byName[v.Name] = v
+		}
+		if v.Stack == d.stack.Name {
+			deployed.Data = append(deployed.Data, v)
+		}
+	}
+	deployed.HasVolume = func(name string) bool { return byName[name].Name != "" }
+	deployed.IsEmpty = func(name string) bool {
+		if byName[name].Bytes != nil {
+			return false // The volume has had data, and measuring it again could take seconds.
+		}
+		v, err := d.cluster.Volume(ctx, name, endpoint.VolumeParams{Size: true})
+		return err == nil && (v.State == "empty" || v.Bytes != nil && *v.Bytes == 0)
+	}
+	return nil
+}
+
+// askAboutEmptiedFiles adds a question for each directory of writable project files that becomes empty. Its files may be
+// part of a database that only another checkout has.
+func (p *planner) askAboutEmptiedFiles() {
+	for _, op := range p.result.operations {
+		isEmpty := func(m compose.MountedPath) bool { return m.EmptyArchive == op.Name }
+		if op.secret == nil || op.Verb == VerbResend || !slices.ContainsFunc(p.mounted, isEmpty) {
+			continue
+		}
+		path := op.secret.Labels[api.ProjectPathLabel]
+		text := path + " is empty here, but was deployed with files: containers keep only the files that they have written there"
+		p.result.addQuestions(api.Question{Kind: api.QuestionReplaceData, Subject: path, Text: text})
+	}
 }
 
 // markPreviewFiles puts the ID of a preview environment into its writable mounts of project files.
@@ -95,11 +134,11 @@ func (d *deployment) planPreviewFiles(ctx context.Context) error {
 
 // announceFiles attaches the files of a Compose project, and reports what has become of each path.
 func (d *deployment) announceFiles(ctx context.Context) error {
-	mounted, err := d.attachFiles(ctx)
-	if err != nil {
+	ask := func(q api.Question) (api.Answer, error) { return d.askOrWarn(ctx, q) }
+	if err := d.attachFiles(ctx, compose.Deployed{Ask: ask, Interactive: d.Ask != nil}); err != nil {
 		return err
 	}
-	for _, m := range mounted {
+	for _, m := range d.mounted {
 		d.emit(PathMounted{MountedPath: m})
 	}
 	return nil

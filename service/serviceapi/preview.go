@@ -41,6 +41,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 	for i, made := range r.made {
 		planned[i] = service.PlannedChange{Old: made.old, Next: made.next}
 	}
+	replaced := volumeapi.ReplacedData(ctx, c, r.before, accepted(planned, r.refused))
 	homed := volumeapi.Rehearse(ctx, c, r.last)
 	out := service.Preview(homed, planned)
 	for i, err := range r.refused {
@@ -49,6 +50,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 			continue
 		}
 		made := r.made[i]
+		out[i].Questions = append(out[i].Questions, replaced[i]...)
 		out[i].Warnings, out[i].Volumes = notes[i], volumeapi.Describe(homed, cmp.Or(made.next, made.old), made.next == nil)
 		out[i].Warnings = append(out[i].Warnings, beforeWarnings(made.old, made.next)...)
 		out[i].ResolvesSecrets = made.next != nil && api.UsesSecretVariables(&made.next.Spec)
@@ -57,6 +59,17 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		}
 	}
 	return out, nil
+}
+
+// accepted returns the changes with empty entries in place of the refused ones.
+func accepted(changes []service.PlannedChange, refused []error) []service.PlannedChange {
+	changes = slices.Clone(changes)
+	for i, err := range refused {
+		if err != nil {
+			changes[i] = service.PlannedChange{}
+		}
+	}
+	return changes
 }
 
 // withoutNewIDs removes from an error text the IDs of services that exist only in the dry run, because users

@@ -123,6 +123,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	if settings.Copies > 1 {
 		s.CopyEvery = settings.CopyEvery
 	}
+	s.LastMounts = u.LastMounts
 	if u.Bytes > 0 {
 		s.Bytes = &u.Bytes
 	}

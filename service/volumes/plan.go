@@ -183,6 +183,7 @@ func (u *Use) Follow() {
 		}
 		u.Edit().Services = ids
 	}
+	u.recordMounts()
 	if u.labels != nil && !maps.Equal(u.labels, u.SpecLabels) {
 		u.Edit().Labels, u.SpecLabels = relabel(u.Labels, u.SpecLabels, u.labels), u.labels
 	}

@@ -34,6 +34,9 @@ var errOlderNode = errdefs.ErrNotImplemented.WithMessage("the node runs an older
 
 // tool runs a tool on a task of this node. If it fails before its first write, the leader can still try another task.
 func (n *Node) tool(ctx context.Context, r api.ToolRequest, in io.ReadCloser, w io.Writer) error {
+	if r.Import != nil {
+		return n.importVolume(ctx, *r.Import, in, w)
+	}
 	task, err := n.Engine.RunningTask(ctx, r.TaskID)
 	if err != nil {
 		return err

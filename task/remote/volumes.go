@@ -31,6 +31,8 @@ type Volumes interface {
 	// Run runs a volume job and adds the number of transferred bytes to progress. An error of kind
 	// errdefs.ErrUnavailable means that a retry may succeed.
 	Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (api.JobResult, error)
+	// Import fills a new volume from a tar archive.
+	Import(ctx context.Context, v api.JobVolume, archive io.Reader) error
 }
 
 type volumesArgs struct {

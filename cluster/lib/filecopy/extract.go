@@ -165,6 +165,9 @@ func (x *extraction) writeFile(name string) error {
 
 func (x *extraction) setAttributes(name string, h *tar.Header) error {
 	mode := h.FileInfo().Mode()
+	if x.MapOwner != nil {
+		h.Uid, h.Gid = x.MapOwner(h.Uid, h.Gid)
+	}
 	if !x.KeepOwner {
 		mode &^= fs.ModeSetuid | fs.ModeSetgid
 	} else if err := x.root.Lchown(name, h.Uid, h.Gid); err != nil {

@@ -17,6 +17,8 @@ type Options struct {
 	// KeepOwner keeps user and group IDs, and the setuid and setgid bits. Otherwise packed files belong to root, and
 	// extracted files to the current user.
 	KeepOwner bool
+	// MapOwner, if set, changes the IDs that KeepOwner keeps.
+	MapOwner func(uid, gid int) (int, int)
 	// Skipped is called for each device, socket and named pipe.
 	Skipped func(name string)
 }
@@ -66,6 +68,9 @@ func headerOf(file string, info fs.FileInfo, o Options) (h *tar.Header, err erro
 		return nil, err
 	}
 	h.ModTime = h.ModTime.Truncate(time.Second) // The tar writer would round it, possibly into the future.
+	if o.MapOwner != nil {
+		h.Uid, h.Gid = o.MapOwner(h.Uid, h.Gid)
+	}
 	if !o.KeepOwner {
 		h.Uid, h.Gid = 0, 0
 		h.Mode &^= setIDBits

@@ -1,5 +1,5 @@
 // Package projectdir reads the files and directories that a Compose project mounts by a relative path. It finds out
-// whether a directory holds project files or data, and packs project files into an archive.
+// what a path holds, and packs it into an archive.
 package projectdir
 
 import (
@@ -69,6 +69,12 @@ func (d Dir) Inspect(path string) (Content, error) {
 	}
 	rules, ignored := d.rules(path)
 	return d.contentOf(path, entries, rules, ignored), nil
+}
+
+// Ignores reports whether git ignores a directory.
+func (d Dir) Ignores(dir string) bool {
+	_, ignored := d.rules(dir)
+	return ignored
 }
 
 func (d Dir) rules(dir string) (_ ignoreRules, ignored bool) {

@@ -33,6 +33,8 @@ type Archive struct {
 	// Ignored lists the paths that were left out because git ignores them. Special lists the sockets, devices and
 	// named pipes that were left out. These paths are relative to the packed directory.
 	Ignored, Special []string
+	// Untracked lists the files in the archive that git does not track. Only List sets it.
+	Untracked []string
 }
 
 // PackOptions select the files of an archive.
@@ -45,20 +47,35 @@ type PackOptions struct {
 
 // Pack packs a file or directory. It checks the limits before it reads any file.
 func (d Dir) Pack(path string, options PackOptions) (*Archive, error) {
+	p, err := d.newPacker(path, options)
+	if err != nil {
+		return nil, err
+	}
+	return &p.archive, p.write()
+}
+
+// List is like Pack, but reads no file, and returns an archive without parts.
+func (d Dir) List(path string, options PackOptions) (*Archive, error) {
+	p, err := d.newPacker(path, options)
+	if err != nil {
+		return nil, err
+	}
+	p.archive.Untracked = p.untracked()
+	return &p.archive, nil
+}
+
+func (d Dir) newPacker(path string, options PackOptions) (*packer, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
-	p := packer{dir: d, options: options, root: path}
+	p := &packer{dir: d, options: options, root: path}
 	p.options.WithIgnored = options.WithIgnored || d.Checkout
 	var rules ignoreRules
 	if info.IsDir() && !p.options.WithIgnored {
 		rules, _ = d.rules(path)
 	}
-	if err := p.list(path, info, rules); err != nil {
-		return nil, err
-	}
-	return &p.archive, p.write()
+	return p, p.list(path, info, rules)
 }
 
 type packer struct {

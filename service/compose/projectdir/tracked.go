@@ -1,6 +1,7 @@
 package projectdir
 
 import (
+	"archive/tar"
 	"bytes"
 	"path/filepath"
 	"strings"
@@ -40,4 +41,29 @@ func trackedFiles(path string) map[string]bool {
 		tracked[filepath.Join(top, filepath.FromSlash(e.Name))] = true
 	}
 	return tracked
+}
+
+// untracked returns the listed files that other checkouts of the repository do not have. It returns nothing if git tracks
+// no file of the project, because there is no other checkout then.
+func (p *packer) untracked() (names []string) {
+	if p.dir.Checkout {
+		return nil
+	}
+	tracked := trackedFiles(p.root)
+	hasProject := false
+	for path := range tracked {
+		hasProject = hasProject || Contains(p.dir.Path, path)
+	}
+	if !hasProject {
+		return nil
+	}
+	for _, e := range p.entries {
+		switch {
+		case tracked[e.path] || tracked[filepath.Dir(e.path)]:
+			tracked[e.path] = true // A tracked directory is a submodule or a symlink, which stands for all that is in it.
+		case e.header.Typeflag != tar.TypeDir && !isPlaceholder(filepath.Base(e.path)):
+			names = append(names, p.relative(e.path))
+		}
+	}
+	return names
 }

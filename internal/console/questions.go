@@ -1,0 +1,17 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"shoal/cluster/api"
+)
+
+// ask answers a question of the deployment with the checkboxes of the plan that the user has submitted.
+func (d *draft) ask(_ context.Context, q api.Question) (api.Answer, error) {
+	if slices.Contains(d.confirmed, q.ID()) {
+		return api.AnswerYes, nil
+	}
+	return "", fmt.Errorf("nothing was changed, because this warning of the plan was not confirmed: %s", q.Text)
+}

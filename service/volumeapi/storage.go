@@ -1,0 +1,137 @@
+package volumeapi
+
+import (
+	"cmp"
+	"path"
+	"slices"
+
+	"github.com/docker/docker/api/types/mount"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+)
+
+// storage is what a service mounts at one path of its containers, for any type of mount.
+type storage struct {
+	service, target string
+	text            string // text names the storage for the user.
+	// name is the name of the storage's api.Volume, which need not exist. It is empty if there can be none.
+	name, subpath string
+	hostPath      string
+	isFiles       bool // isFiles is true for project files.
+	// keepsData is true if the service can write data there that is meant to outlast the task.
+	keepsData bool
+}
+
+func (s storage) isSame(other storage) bool {
+	sameRoot := s.name != "" && s.name == other.name || s.hostPath != "" && s.hostPath == other.hostPath || s.text == other.text
+	return sameRoot && s.subpath == other.subpath
+}
+
+// inspectName returns the name by which nodes are asked about the storage, or "" if they cannot be asked.
+func (s storage) inspectName() string { return cmp.Or(s.hostPath, s.name) }
+
+// storageOf returns the mounts of a service's first slot.
+func storageOf(s *api.Service) (all []storage) {
+	if s == nil || s.Spec.TaskTemplate.ContainerSpec == nil {
+		return nil
+	}
+	data := map[string]api.VolumeMount{}
+	for _, m := range slices.Backward(api.DataMounts(s, &s.Spec, 1)) {
+		data[m.Target] = m
+	}
+	at := func(target string, readOnly bool) storage {
+		isDisposable := api.HasNoHome(s.Spec.Labels, target) || api.IsScratchPath(target)
+		return storage{service: s.Spec.Name, target: path.Clean(target), name: data[target].Name, keepsData: !readOnly && !isDisposable}
+	}
+	for _, m := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
+		one := at(m.Target, m.ReadOnly)
+		switch volume := data[m.Target]; {
+		case m.Type == mount.TypeBind || m.Type == "" || volume.HostPath != "":
+			one.hostPath = path.Clean(cmp.Or(volume.HostPath, m.Source))
+			one.text = "the host path " + one.hostPath
+			one.keepsData = one.keepsData && api.MayHoldData(one.hostPath)
+		case one.name != "" && !volume.Local:
+			one.text = volumeText(one.name, volume.Labels)
+		default:
+			one.text = "a temporary " + string(m.Type) + " mount"
+			one.keepsData = false
+		}
+		if o := m.VolumeOptions; o != nil && o.Subpath != "" {
+			one.subpath = path.Clean(o.Subpath)
+			one.text = "the subpath " + one.subpath + " of " + one.text
+		}
+		all = append(all, one)
+	}
+	for _, m := range api.ProjectMounts(s.Spec.Labels) {
+		one := at(m.Target, m.ReadOnly)
+		one.text = filesText(m.Source)
+		one.isFiles = true
+		all = append(all, one)
+	}
+	return all
+}
+
+// recordedStorage returns the storage that a volume was for a service, which may have been removed since.
+func recordedStorage(vol *api.Volume, m api.LastMount) storage {
+	one := storage{service: m.Service, target: m.Target, name: vol.Name, text: volumeText(vol.Name, vol.Labels), keepsData: true}
+	switch vol.Type {
+	case api.DataHostPath:
+		one.text = "the host path " + vol.HostPath
+		one.hostPath = vol.HostPath
+	case api.DataProjectFiles:
+		one.text = filesText(m.Path)
+		one.isFiles = true
+	}
+	return one
+}
+
+func filesText(source string) string { return "the project files " + source }
+
+func volumeText(name string, labels map[string]string) string {
+	if source := labels[api.ProjectPathLabel]; source != "" {
+		return "the volume " + name + " (" + source + ")"
+	}
+	return "the volume " + name
+}
+
+// mayHaveData reports whether a service may have left data in the storage. It is true if a node cannot tell.
+func (s storage) mayHaveData(v *store.View, answers api.VolumeAnswers) bool {
+	return slices.ContainsFunc(s.nodes(v), func(nodeID string) bool {
+		answer, answered := answers[nodeID]
+		facts := answer.Volumes[s.inspectName()]
+		isUnknown := !answered || facts.Driver != "" || facts.Lost != "" || s.hostPath != "" && !facts.Exists
+		return isUnknown || s.isFiles || facts.HasData && !facts.Special
+	})
+}
+
+// nodes returns the IDs of the nodes on which the service may have written to the storage.
+func (s storage) nodes(v *store.View) (ids []string) {
+	if vol, ok := v.Volumes.One(store.ByName, s.name); ok && vol.Home != "" {
+		return []string{vol.Home}
+	}
+	svc, ok := v.Services.One(store.ByName, s.service)
+	if !ok || s.isFiles { // Project files get a home node when they are written.
+		return nil
+	}
+	for t := range v.Tasks.By(store.ByService, svc.ID) {
+		if t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != "" {
+			ids = append(ids, t.NodeID)
+		}
+	}
+	return ids
+}
+
+// hasData reports whether the storage is known to have data.
+func (s storage) hasData(v *store.View, answers api.VolumeAnswers) bool {
+	if vol, ok := v.Volumes.One(store.ByName, s.name); ok && vol.Home != "" {
+		answer, answered := answers[vol.Home]
+		return s.isFiles || !answered && vol.Created || answer.Volumes[s.inspectName()].HasData
+	}
+	for _, facts := range answers.Of(s.inspectName()) {
+		if facts.HasData && !s.isFiles {
+			return true
+		}
+	}
+	return false
+}

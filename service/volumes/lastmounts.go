@@ -1,0 +1,35 @@
+package volumes
+
+import (
+	"path"
+	"slices"
+
+	"shoal/cluster/api"
+)
+
+// recordMounts stores where services write the volume. After the stack was removed, that tells which new volume would
+// take this volume's place, and what the user has answered about its local directory.
+func (u *Use) recordMounts() {
+	var mounts []api.LastMount
+	for _, svc := range u.Writers {
+		for _, m := range api.DataMounts(svc, &svc.Spec, 1) {
+			if m.Name == u.Name && !m.ReadOnly {
+				mounts = append(mounts, lastMount(svc, m))
+			}
+		}
+	}
+	if len(mounts) > 0 && !slices.Equal(mounts, u.LastMounts) {
+		u.Edit().LastMounts = mounts
+	}
+}
+
+func lastMount(svc *api.Service, m api.VolumeMount) api.LastMount {
+	last := api.LastMount{Service: svc.Spec.Name, Target: path.Clean(m.Target), Path: m.Labels[api.ProjectPathLabel]}
+	for _, files := range api.ProjectMounts(svc.Spec.Labels) {
+		if files.Target == m.Target {
+			last.Path = files.Source
+		}
+	}
+	last.Answer = api.PathAnswers(svc.Spec.Labels)[last.Path]
+	return last
+}
