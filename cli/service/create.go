@@ -81,6 +81,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	same := manage.Unchanged()
+	confirmed := map[string]bool{}
 	id, _, err := m.ChangeService(ctx, name, &options, func(now *swarm.Service) (_ string, err error) {
 		if in.Bool("rollback") {
 			if err := errors.Join(onlyRollback(in.Set), same(now)); err != nil {
@@ -89,6 +90,9 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 			options.Rollback = "previous"
 		} else {
 			if err := updateSpec(ctx, cli, in.Set, &now.Spec); err != nil {
+				return "", err
+			}
+			if err := confirmUpdate(ctx, cli, in, now, confirmed); err != nil {
 				return "", err
 			}
 			if in.AnyChanged("env-add", "secret-add") {
@@ -131,7 +135,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 func onlyRollback(f flags.Set) error {
 	for _, flag := range f {
 		switch flag.Long {
-		case "rollback", "detach", "quiet", "with-registry-auth":
+		case "rollback", "detach", "quiet", "with-registry-auth", "yes":
 		default:
 			if flag.IsSet() {
 				return errors.New("other flags may not be combined with --rollback")

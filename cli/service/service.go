@@ -81,7 +81,8 @@ func Commands() []command.Spec {
 			Examples: scaleExamples,
 		},
 		{
-			Name: "update", Args: "SERVICE", Usage: "Update a service", Flags: spec.UpdateFlags(), Arity: command.One, Run: runUpdate,
+			Name: "update", Args: "SERVICE", Usage: "Update a service", Arity: command.One, Run: runUpdate,
+			Flags:    append(spec.UpdateFlags(), command.YesFlag()),
 			Examples: updateExamples,
 		},
 	}...)

@@ -596,6 +596,11 @@ func (c *Client) Debug(ctx context.Context, id string, params endpoint.ToolParam
 	return Open(ctx, c, endpoint.Debug, id, params, body)
 }
 
+// ImportVolume creates a volume from a tar archive; both bodies are streams of frames.
+func (c *Client) ImportVolume(ctx context.Context, name string, body io.Reader) (*http.Response, error) {
+	return Open(ctx, c, endpoint.ImportVolume, name, endpoint.None{}, body)
+}
+
 // Volumes lists the volumes that have a home node, and the other named volumes that services mount.
 func (c *Client) Volumes(ctx context.Context, params endpoint.VolumeParams) ([]api.VolumeStatus, error) {
 	return Call(ctx, c, endpoint.Volumes, "", params, endpoint.None{})
@@ -648,7 +653,7 @@ func (c *Client) RestoreVolume(ctx context.Context, name string, request api.Bac
 	return Call(ctx, c, endpoint.RestoreVolume, name, endpoint.None{}, request)
 }
 
-// RemoveVolume removes a volume and its replicas, but not its backups.
+// RemoveVolume moves a volume and its replicas to the trash, and keeps its backups.
 func (c *Client) RemoveVolume(ctx context.Context, name string, params endpoint.RemoveVolumeParams) error {
 	_, err := Call(ctx, c, endpoint.RemoveVolume, name, params, endpoint.None{})
 	return err

@@ -56,8 +56,23 @@ func TestUpInAFolderWithData(t *testing.T) {
 `
 	u := newProjectUser(t, map[string]string{"shop/compose.yaml": file, "shop/pgdata/PG_VERSION": "17"})
 	const up, prepare = "up --pull never --wait-timeout 60", " --no-deps --scale db=0 db"
-	u.run("shop", up, 1, "./pgdata/PG_VERSION", "shoal up"+prepare, "shoal run --like shop_db")
+	u.run("shop", up+prepare+" --dry-run", 0, "./pgdata is project files")
 	u.write("shop/compose.yaml", file+"x-shoal-paths: {./pgdata: volume}")
-	u.run("shop", up+prepare, 0, "shop_pgdata-", "!shop_web")
+	u.run("shop", up+prepare, 0, "shop_pgdata-", "!shop_web", "Warning: ./pgdata has local content")
 	u.run("shop", up+" --scale db=2", 1, "container_name")
+}
+
+func TestDeploymentPrintsTheWarningsOfItsDryRun(t *testing.T) {
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": mountingProject("named:/srv"), "shop/.gitignore": "x", "shop/x/a": ""})
+	const up = "up --pull never --wait-timeout 60"
+	u.run("shop", up, 0)
+	volume := &api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: "shop_named", Home: "unreachable", Created: true}
+	if err := u.store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(volume) }); err != nil {
+		t.Fatal(err)
+	}
+	u.write("shop/compose.yaml", mountingProject("./x:/srv"))
+	const unmounted, replaced, local = "volume shop_named is no longer mounted", "service shop_web starts without", "./x has local content"
+	u.run("shop", up+" --dry-run", 0, "warning: "+unmounted, "warning: "+replaced, "warning: "+local)
+	u.run("shop", up, 0, "Warning: service shop_web: "+unmounted, "Warning: "+replaced, "Warning: "+local)
+	u.run("shop", up+" --yes", 0, "!Warning: service")
 }

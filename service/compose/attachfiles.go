@@ -160,9 +160,11 @@ func (a *attacher) convertAgain(kept map[string]pathKind) error {
 		spec.TaskTemplate.ContainerSpec.Mounts = next.Spec.TaskTemplate.ContainerSpec.Mounts
 		spec.UpdateConfig, spec.RollbackConfig = next.Spec.UpdateConfig, next.Spec.RollbackConfig
 		a.out.Services[i].DefaultOrder = next.DefaultOrder
-		delete(spec.Labels, api.ProjectFilesLabel)
-		if files := next.Spec.Labels[api.ProjectFilesLabel]; files != "" {
-			spec.Labels[api.ProjectFilesLabel] = files
+		for _, label := range []string{api.ProjectFilesLabel, api.DataGroupLabel} {
+			delete(spec.Labels, label)
+			if value := next.Spec.Labels[label]; value != "" {
+				spec.Labels[label] = value
+			}
 		}
 	}
 	return nil

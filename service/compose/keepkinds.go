@@ -47,7 +47,7 @@ func (a *attacher) recall() map[string]pathKind {
 		}
 	}
 	for name, p := range a.paths {
-		if had[name] != "" || p.content == projectdir.File {
+		if had[name] != "" {
 			continue
 		}
 		if a.hasVolume(p) {
@@ -55,16 +55,17 @@ func (a *attacher) recall() map[string]pathKind {
 		}
 		// If the path has been both, the later kind counts.
 		for _, data := range a.deployed.Data {
-			i := slices.IndexFunc(data.LastMounts, func(m api.LastMount) bool { return m.Path == name })
 			switch {
-			case i < 0:
-				continue
-			case data.Type == api.DataProjectFiles:
+			case data.Type == api.DataProjectFiles && data.Labels[api.ProjectPathLabel] == name:
 				had[name] = asFiles
-			case data.Name == p.volume:
+			case data.Type == api.DataVolume && data.Name == p.volume:
 				had[name] = asVolume
+			default:
+				continue
 			}
-			a.answers[name] = data.LastMounts[i].Answer
+			for _, m := range data.LastMounts {
+				a.answers[name] = m.Answer
+			}
 		}
 	}
 	return had

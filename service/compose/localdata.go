@@ -74,26 +74,30 @@ func (a *attacher) decideNewVolume(p *projectPath) error {
 
 // decideExistingVolume handles local content of a path that is already a volume, which may have newer data.
 func (a *attacher) decideExistingVolume(p *projectPath) error {
-	becomesReadOnly := !p.written && a.wasWritten(p)
-	if p.content == projectdir.Unreadable || p.chosen && !p.copies || a.answers[p.name] != "" && p.written && !p.copies {
+	isAnswered := a.answers[p.name] != ""
+	keep := api.Choice{Answer: api.AnswerSkip, Text: "Keep the volume as it is"}
+	switch {
+	case p.copies && a.answers[p.name] != api.AnswerCopy:
+		a.warnAt(p, `%s is not copied, because its volume already exists: to replace the volume, run "shoal down" and `+
+			`"shoal volume rm %s"; to keep it, write %s`, p.name, p.volume, p.choice(asVolume))
+		return nil
+	case p.chosen || p.content == projectdir.Unreadable || isAnswered && p.written:
 		return nil
 	}
 	isEmpty := a.deployed.IsEmpty != nil && a.deployed.IsEmpty(p.volume)
-	text := fmt.Sprintf("%s has files now, but stays the volume %s, which may hold data: add %s to send the files instead",
-		p.name, p.volume, p.choice(asFiles))
+	state := "may hold data"
 	if isEmpty {
-		text = fmt.Sprintf(`%s has local content, but its volume %s is empty: add %s to send the files. To copy them into the volume, `+
-			`run "shoal down" and "shoal volume rm %[2]s", and deploy with %[4]s`, p.name, p.volume, p.choice(asFiles), p.choice(asCopy))
+		state = "is empty"
 	}
+	text := fmt.Sprintf("%s has files now, but stays the volume %s, which %s: add %s to send the files instead",
+		p.name, p.volume, state, p.choice(asFiles))
+	becomesReadOnly := !p.written && a.wasWritten(p)
 	switch {
 	case isEmpty && !p.written && len(a.filesChoice(p)) > 0:
 		a.setKind(p, asFiles) // No container could ever fill the volume.
-	case isEmpty && p.copies:
-		a.warnAt(p, "%s", text)
-	case p.copies, a.answers[p.name] != "" && !becomesReadOnly:
-	case isEmpty || becomesReadOnly:
-		return a.ask(p, text, append(a.filesChoice(p), api.Choice{Answer: api.AnswerSkip, Text: "Keep the volume as it is"})...)
-	case p.defaultKind() == asFiles:
+	case becomesReadOnly || isEmpty && !isAnswered:
+		return a.ask(p, text, append(a.filesChoice(p), keep)...)
+	case p.defaultKind() == asFiles && !isAnswered:
 		a.warnAt(p, "%s", text)
 	}
 	return nil
@@ -176,6 +180,7 @@ func (a *attacher) planCopy(p *projectPath) error {
 	if err != nil {
 		return a.checker.errorAt(p.where, "%s cannot be copied: %v", p.name, err)
 	}
+	a.answers[p.name] = api.AnswerCopy
 	a.out.Copies = append(a.out.Copies, LocalCopy{Path: p.name, Content: content})
 	return nil
 }

@@ -2,12 +2,16 @@ package compose
 
 import (
 	"bytes"
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/go-git/go-git/v5/plumbing/format/index"
+
+	"shoal/cluster/api"
 )
 
 // indexOf returns a git index that tracks one file.
@@ -20,51 +24,103 @@ func indexOf(t *testing.T, name string) string {
 	return out.String()
 }
 
-func TestLocalDataNeedsAChoice(t *testing.T) {
-	type files = map[string]string
-	tracksSeed := indexOf(t, "data/seed.db")
-	for name, c := range map[string]struct {
-		files   files
-		file    string
-		refused string // refused is the path that the error names, or "" if the project is accepted.
-	}{
-		"name":             {files{"db_data/rows": ""}, mounting("./db_data:/x"), "./db_data/rows"},
-		"target":           {files{"x/rows": ""}, mounting("./x:/var/lib/app"), "./x/rows"},
-		"database":         {files{"x/16/PG_VERSION": ""}, mounting("./x:/x"), "./x/16/PG_VERSION"},
-		"database in code": {files{"app.py": "", "db.sqlite3": ""}, mounting(".:/app"), "./db.sqlite3"},
-		"database file":    {files{"app.db": ""}, mounting("./app.db:/x"), "./app.db"},
-		"untracked":        {files{".git/index": tracksSeed, "data/seed.db": "", "data/z": ""}, mounting("./data:/x"), "./data/z"},
-		"partly ignored": {
-			files{".git/index": tracksSeed, ".gitignore": "z", "data/seed.db": "", "data/z": ""}, mounting("./data:/x"), "./data/z",
-		},
-		"tracked":               {files{".git/index": tracksSeed, "data/seed.db": ""}, mounting("./data:/x"), ""},
-		"worktree":              {files{".git": "gitdir: main/w\n", "main/w/index": tracksSeed, "data/seed.db": ""}, mounting("./data:/x"), ""},
-		"ignored":               {files{".gitignore": "data", "data/rows": ""}, mounting("./data:/x"), ""},
-		"read-only":             {files{"data/rows": ""}, mounting("./data:/x:ro"), ""},
-		"scripts":               {files{"db/init.sql": ""}, mounting("./db:/docker-entrypoint-initdb.d"), ""},
-		"code":                  {files{"src/a.js": "", "src/Thumbs.db": "", "src/node_modules/x/a.db": ""}, mounting("./src:/app"), ""},
-		"migrations":            {files{"db/migrations/V1.sql": ""}, mounting("./db/migrations:/flyway/sql"), ""},
-		"dashboards":            {files{"dashboards/a.json": ""}, mounting("./dashboards:/var/lib/grafana/dashboards"), ""},
-		"data in a longer name": {files{"data-api/LICENSE": ""}, mounting("./data-api:/app"), ""},
-		"caches":                {files{".gitignore": ".env\n__pycache__", "x/a.py": "", "x/.env": "", "x/__pycache__/a": ""}, mounting("./x:/data"), ""},
-		"JSON named like data":  {files{"mysql-data/a.json": ""}, mounting("./mysql-data:/x"), "./mysql-data/a.json"},
-		"name and target":       {files{"data/rows": ""}, mounting("./data:/data"), "./data/rows"},
-		"below data":            {files{"data/rows/1": ""}, mounting("./data/rows:/data"), "./data/rows/1"},
-		"parent":                {files{"data/minio/object": ""}, mounting("./data/minio:/export"), "./data/minio/object"},
-		"chosen volume":         {files{"data/rows": ""}, mounting("./data:/x") + "x-shoal-paths: {./data: volume}", ""},
-		"chosen files":          {files{"data/rows": ""}, mounting("./data:/x") + "x-shoal-paths: {./data: files}", ""},
-		"mounted separately":    {files{"a": "", "x/a.db": ""}, mounting(".:/app", "./x:/x") + "x-shoal-paths: {./x: volume}", ""},
-	} {
-		_, err := attached(t, Input{Dir: folder(t, c.files)}, c.file, Deployed{})
-		if (err == nil) != (c.refused == "") {
-			t.Errorf("%s: got %v", name, err)
-			continue
+// answering returns a cluster whose user gives an answer, and a function that returns the choices that were offered.
+func answering(deployed Deployed, answer api.Answer) (_ Deployed, offered func() string) {
+	var choices []string
+	deployed.Interactive = true
+	deployed.Ask = func(q api.Question) (api.Answer, error) {
+		for _, c := range q.Choices {
+			choices = append(choices, string(c.Answer))
 		}
-		for _, want := range []string{c.refused, pathsField, ":ro"} {
-			if err != nil && !strings.Contains(err.Error(), want) {
-				t.Errorf("%s: want %q in: %v", name, want, err)
+		return answer, nil
+	}
+	return deployed, func() string { return strings.Join(choices, " ") }
+}
+
+func TestLeftOutContentIsAQuestion(t *testing.T) {
+	type files = map[string]string
+	ignored, file := files{".gitignore": "x", "x/a": ""}, mounting("./x:/x")
+	for name, c := range map[string]struct {
+		files         files
+		file, choices string
+	}{
+		"ignored":            {ignored, file, "copy files skip"},
+		"partly ignored":     {files{".gitignore": "*.log", "x/a": "", "x/1.log": ""}, file, "skip files copy"},
+		"untracked":          {files{".git/index": indexOf(t, "x/a"), "x/a": "", "x/b": ""}, file, "yes copy"},
+		"worktree":           {files{".git": "gitdir: w\n", "w/index": indexOf(t, "a"), "x/a": ""}, file, "yes copy"},
+		"chosen volume":      {ignored, file + "x-shoal-paths: {./x: volume}", "copy skip"},
+		"global":             {ignored, "services: {a: {image: a, volumes: ['./x:/x'], deploy: {mode: global}}}", "files skip"},
+		"chosen files":       {ignored, file + "x-shoal-paths: {./x: files}", ""},
+		"chosen copy":        {ignored, file + "x-shoal-paths: {./x: copy}", ""},
+		"read-only":          {ignored, mounting("./x:/x:ro"), ""},
+		"tracked":            {files{".git/index": indexOf(t, "x/a"), "x/a": ""}, file, ""},
+		"submodule":          {files{".git/index": indexOf(t, "x/m"), "x/m/a/b": ""}, file, ""},
+		"no repository":      {files{"x/a": ""}, file, ""},
+		"placeholder":        {files{"x/.gitkeep": ""}, file, ""},
+		"mounted separately": {files{".gitignore": "x", "a": "", "x/a": ""}, mounting(".:/app", "./x:/x"), "copy files skip"},
+	} {
+		in := Input{Dir: folder(t, c.files)}
+		user, offered := answering(Deployed{}, "")
+		if mustAttach(t, in, c.file, user); offered() != c.choices {
+			t.Errorf("%s: the choices are %q, want %q", name, offered(), c.choices)
+		}
+		if a := mustAttach(t, in, c.file, Deployed{}); (a.warnings == "") != (c.choices == "") {
+			t.Errorf("%s: without a user, the warnings are %q", name, a.warnings)
+		}
+	}
+}
+
+func TestAnswersAreRemembered(t *testing.T) {
+	file := mounting("./x:/x")
+	in := Input{Dir: folder(t, map[string]string{".gitignore": "*.log", "x/a": "", "x/1.log": ""})}
+	for answer, note := range map[api.Answer]string{api.AnswerCopy: "volume", api.AnswerFiles: "2 files", api.AnswerSkip: "1 file"} {
+		user, _ := answering(Deployed{}, answer)
+		first := mustAttach(t, in, file, user)
+		data := api.VolumeStatus{
+			Type:       api.DataProjectFiles,
+			Labels:     map[string]string{api.ProjectPathLabel: "./x"},
+			LastMounts: []api.LastMount{{Answer: answer}},
+		}
+		if answer == api.AnswerCopy {
+			data.Type = api.DataVolume
+			data.Name = first.Services[0].Spec.TaskTemplate.ContainerSpec.Mounts[0].Source
+		}
+		for _, deployed := range []Deployed{first.deployed(), {Data: []api.VolumeStatus{data}}} {
+			next := mustAttach(t, in, file, deployed)
+			diffs := Differences(first.Services[0].Spec, next.Services[0].Spec)
+			if len(diffs) > 0 || next.warnings != "" || len(next.Copies) > 0 || !strings.Contains(next.notes, note) {
+				t.Errorf("%s: the next deployment changes %v, warns %q and notes %s", answer, diffs, next.warnings, next.notes)
+			}
+			if a, err := attached(t, Input{Dir: t.TempDir()}, file, deployed); err == nil && a.kinds() != first.kinds() {
+				t.Errorf("%s: a checkout without the path mounts %q", answer, a.kinds())
 			}
 		}
+	}
+}
+
+func TestIgnoredDirectoryBecomesReadOnly(t *testing.T) {
+	in := Input{Dir: folder(t, map[string]string{".gitignore": "x", "x/a": ""})}
+	writable, readOnly := mounting("./x:/x"), mounting("./x:/x:ro")
+	volume := mustAttach(t, in, writable, Deployed{}).deployed()
+	user, offered := answering(volume, "")
+	if a := mustAttach(t, in, readOnly, user); a.kinds() != "volume ./x" || offered() != "files skip" {
+		t.Errorf("a volume with data becomes %q, with the choices %q", a.kinds(), offered())
+	}
+	volume.IsEmpty = func(string) bool { return true }
+	files := mustAttach(t, in, readOnly, volume)
+	if back := mustAttach(t, in, writable, files.deployed()); files.kinds() != "files ./x" || !strings.Contains(back.notes, "1 file") {
+		t.Errorf("an empty volume becomes %q, and then %s", files.kinds(), back.notes)
+	}
+}
+
+func TestCopyOfAChangingDirectoryFails(t *testing.T) {
+	dir := folder(t, map[string]string{"x/a": "1"})
+	content := mustAttach(t, Input{Dir: dir}, mounting("./x:/x")+"x-shoal-paths: {./x: copy}", Deployed{}).Copies[0].Content
+	if err := errors.Join(content.Pack(io.Discard, nil), os.WriteFile(filepath.Join(dir, "x/a"), []byte("12"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if content.Pack(io.Discard, nil) == nil {
+		t.Error("the change is not noticed")
 	}
 }
 
@@ -73,7 +129,7 @@ func TestLocalDataOfAKnownPath(t *testing.T) {
 	in := Input{Dir: folder(t, map[string]string{"data/rows": ""})}
 	volumeExists := func(string) bool { return true }
 	files := mustAttach(t, in, file+"x-shoal-paths: {./data: files}", Deployed{})
-	if a := mustAttach(t, in, file, files.deployed()); a.kinds() != "files ./data" || !strings.Contains(a.notes, pathsField) {
+	if a := mustAttach(t, in, file, files.deployed()); a.kinds() != "files ./data" || !strings.Contains(a.notes, "kept as data") {
 		t.Errorf("deployed project files become %q with the notes %s", a.kinds(), a.notes)
 	}
 	if a := mustAttach(t, in, file, Deployed{HasVolume: volumeExists}); a.kinds() != "volume ./data" {
@@ -84,8 +140,8 @@ func TestLocalDataOfAKnownPath(t *testing.T) {
 	}
 
 	onHost := mustAttach(t, in, file+"x-shoal-paths: {./data: host}", Deployed{}).deployed()
-	if _, err := attached(t, in, file, onHost); err == nil || !strings.Contains(err.Error(), "./data: host") {
-		t.Errorf("data on the nodes: %v", err)
+	if a := mustAttach(t, in, file, onHost); !strings.Contains(a.warnings, "./data: host") {
+		t.Errorf("data on the nodes: %s", a.warnings)
 	}
 	onHost.HasVolume = volumeExists
 	if _, err := attached(t, in, file, onHost); err == nil || !strings.Contains(err.Error(), "st_data-c2bbd0") || strings.Contains(err.Error(), "empty") {
@@ -94,13 +150,16 @@ func TestLocalDataOfAKnownPath(t *testing.T) {
 }
 
 func TestUnreadableDataNeedsAChoice(t *testing.T) {
+	if os.Geteuid() == 0 {
+		t.Skip("root can read every directory")
+	}
 	dir := folder(t, map[string]string{"pg/PG_VERSION": ""})
 	path := filepath.Join(dir, "pg")
 	if err := os.Chmod(path, 0); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.Chmod(path, 0o700) })
-	if _, err := attached(t, Input{Dir: dir}, mounting("./pg:/x"), Deployed{}); err == nil || !strings.Contains(err.Error(), "shoal run --like st_web") {
+	if _, err := attached(t, Input{Dir: dir}, mounting("./pg:/x"), Deployed{}); err == nil || !strings.Contains(err.Error(), "sudo") {
 		t.Errorf("got %v", err)
 	}
 	if a := mustAttach(t, Input{Dir: dir}, mounting("./pg:/x"), Deployed{HasVolume: func(string) bool { return true }}); a.kinds() != "volume ./pg" {

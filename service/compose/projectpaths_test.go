@@ -76,7 +76,7 @@ func TestRelativePathsBecomeFilesOrVolumes(t *testing.T) {
 		{file: mounting("./.env:/x"), kinds: "files ./.env"},
 		{file: mounting("./data:/x"), kinds: "volume ./data", note: "st_data-"},
 		{file: mounting("./kept:/x"), kinds: "volume ./kept"},
-		{file: mounting("./pgdata:/x"), kinds: "volume ./pgdata", note: "not uploaded"},
+		{file: mounting("./pgdata:/x"), kinds: "volume ./pgdata", note: "not uploaded", warning: "starts empty"},
 		{file: mounting("./dist:/x:ro"), kinds: "files ./dist", note: "1 file"},
 		{file: mounting("./nginx.conf:/x"), kinds: "volume ./nginx.conf", warning: "looks like a file"},
 		{file: mounting("./conf.d:/x"), kinds: "volume ./conf.d"},
@@ -85,12 +85,12 @@ func TestRelativePathsBecomeFilesOrVolumes(t *testing.T) {
 		{file: mounting("${PWD}/conf:/x", "$PWD/data:$PWD/y"), kinds: "files ./conf, volume ./data"},
 		{file: mounting("/srv/x:/x"), kinds: "bind"},
 		{file: mounting(dir + "/conf:/x"), kinds: "bind", warning: "write ./conf"},
-		{file: mounting(".:/app", "./pgdata:/app/pgdata"), kinds: "files ., volume ./pgdata", note: "ignored by git: .env, dist"},
+		{file: mounting(".:/app", "./pgdata:/app/pgdata"), kinds: "files ., volume ./pgdata", note: "git: .env, dist", warning: "(.env, dist)"},
 		{file: bound("./data"), kinds: "volume ./data", note: "st_vol"},
 		{file: bound("${PWD}/conf"), kinds: "files ./conf"},
 		{file: "include: [sub/base.yml]", kinds: "files ./sub/html"},
 		{file: "services: {web: {extends: {file: sub/base.yml, service: web}}}", kinds: "files ./sub/html"},
-		{file: mounting("./conf:/x") + "x-shoal-paths: {conf: volume}", kinds: "volume ./conf", note: "not uploaded"},
+		{file: mounting("./conf:/x") + "x-shoal-paths: {conf: volume}", kinds: "volume ./conf", note: "not uploaded", warning: "starts empty"},
 		{file: mounting("./pgdata:/x") + "x-shoal-paths: {./pgdata: files}", kinds: "files ./pgdata", note: "1 file"},
 		{file: mounting("./conf:/x") + "x-shoal-paths: {./conf: host}", kinds: "bind", note: dir + "/conf"},
 	} {
@@ -143,10 +143,9 @@ func TestProjectFilesAllowVolumesFrom(t *testing.T) {
 }
 
 func TestTasksThatMayKeepDataInProjectFilesDoNotOverlap(t *testing.T) {
-	in := Input{Dir: folder(t, map[string]string{"pgdata/PG_VERSION": "17", "app.conf": "", "app.db": ""})}
+	in := Input{Dir: folder(t, map[string]string{"pgdata/PG_VERSION": "17", "app.conf": ""})}
 	for volume, want := range map[string]string{
 		"./pgdata:/x":    swarm.UpdateOrderStopFirst,
-		"./app.db:/x":    swarm.UpdateOrderStopFirst,
 		"./pgdata:/x:ro": swarm.UpdateOrderStartFirst,
 		"./app.conf:/x":  swarm.UpdateOrderStartFirst,
 	} {

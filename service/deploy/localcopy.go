@@ -68,6 +68,7 @@ func (p *Plan) importOf(local compose.LocalCopy) (volume string, options api.Vol
 		}
 		volume = mounts[i].Name
 		options.Labels = mounts[i].Labels
+		options.Constraints = append(options.Constraints, api.DataGroupOf(op.service.Spec.Labels).Constraints...)
 		if placement := op.service.Spec.TaskTemplate.Placement; placement != nil {
 			options.Constraints = append(options.Constraints, placement.Constraints...)
 		}

@@ -51,6 +51,7 @@ async function plan() {
 }
 
 form.addEventListener("input", (event) => {
+  if (event.target.name === "confirmed") return; // A confirmation does not change the plan.
   if (event.target === text) number();
   clearTimeout(timer);
   // What has changed since its plan cannot be deployed.

@@ -27,6 +27,7 @@ services:
     image: ` + testbed.WebV1 + `
     volumes: ["./site:/site:ro"]
     deploy: {replicas: 0, update_config: {monitor: 200ms}, rollback_config: {monitor: 200ms}}
+x-shoal-paths: {./data: copy}
 `
 
 // projectFiles deploys, updates and rolls back a project whose folder the node cannot see.
@@ -66,10 +67,10 @@ func projectFiles(t *testing.T, h *testbed.Host) {
 		}
 	}
 
-	contains(t, up("--dry-run"), "./site is project files", "./data is data", "not uploaded")
-	contains(t, up(), "./site is project files", "./data is data")
+	contains(t, up("--dry-run"), "./site is project files", "./data is data", "is copied")
+	contains(t, up(), "./site is project files", "./data is data", "Copied ./data")
 	first := current()
-	shows("/site/run.sh; cat /site/key /conf/app.ini /conf/settings; ls /site/data; wc -c </site/large", "one key ini first 3145728")
+	shows("/site/run.sh; cat /site/key /conf/app.ini /conf/settings; ls /site/data; wc -c </site/large", "one key ini first local\n3145728")
 	testbed.Must(t, h.EngineDocker("exec", "-u", "0", first, "sh", "-c",
 		"echo -n 'row ' >/site/data/db && echo -n 'new ' >/conf/created && echo -n mine >/conf/settings && ! touch /site/x"))
 
