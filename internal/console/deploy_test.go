@@ -25,6 +25,7 @@ type manager struct {
 	index   string
 	created int
 	body    string
+	preview string // the fields of the answer to a dry run
 }
 
 func (m *manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -46,7 +47,7 @@ func (m *manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			answer = `{"message": "the cluster has changed since"}`
 		}
 	case path == "/shoal/preview":
-		answer = `[{}]`
+		answer = `[{` + m.preview + `}]`
 	case strings.HasSuffix(path, "/create"):
 		raw, _ := io.ReadAll(r.Body)
 		m.created++
@@ -216,5 +217,21 @@ func TestDeploymentOfNamesake(t *testing.T) {
 		if got := strings.Contains(w.Body.String(), "Creating"); got != want {
 			t.Errorf("%s sees the output: %v\n%s", id, got, w.Body)
 		}
+	}
+}
+
+func TestQuestionsNeedAConfirmation(t *testing.T) {
+	m := &manager{rights: everything, index: "7", preview: `"Questions": [{"Kind": "replace-data", "Subject": "db", "Text": "starts empty"}]`}
+	b := newBrowser(t, m)
+	fields := map[string]string{"stack": "shop", "text": "services: {web: {image: x}}", "index": "7"}
+	page := b.send(fields, nil, "").Body.String()
+	fields["do"] = "deploy"
+	fields["planned"] = hidden(page, "planned")
+	if w := b.send(fields, nil, ""); !strings.Contains(w.Body.String(), "not confirmed: starts empty") || m.created > 0 {
+		t.Fatalf("without a confirmation: %d\n%s", w.Code, w.Body)
+	}
+	fields["confirmed"] = hidden(page, "confirmed")
+	if w := b.send(fields, nil, ""); w.Code != http.StatusSeeOther {
+		t.Errorf("with a confirmation: %d\n%s", w.Code, w.Body)
 	}
 }
