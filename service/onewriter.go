@@ -2,6 +2,7 @@ package service
 
 import (
 	"fmt"
+	"path"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -50,12 +51,23 @@ func writesAlone(s *api.Service, m api.VolumeMount, vol *api.Volume) bool {
 	return m.PerSlot || RunsOneTask(&s.Spec) && !runsConcurrently(s)
 }
 
-// OneWriterMounts returns the mounts of a service whose volumes only one of its tasks may write at a time.
+// HasHome reports whether the data of a service's mount has a home node, or is about to get one. vol is nil if the
+// data has no record yet.
+func HasHome(v *store.View, s *api.Service, m api.VolumeMount, vol *api.Volume) bool {
+	switch {
+	case !m.RunsOnHomeNode() || m.Type == api.DataHostPath && NeedsSeveralNodes(&s.Spec):
+		return false
+	case vol == nil:
+		return RequestsHome(v, s, m)
+	}
+	return vol.State != api.VolumeShared && !vol.IsPerNodeFor(s)
+}
+
+// OneWriterMounts returns the mounts of a service whose data only one of its tasks may write at a time.
 func OneWriterMounts(v *store.View, s *api.Service) (out []api.VolumeMount) {
-	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
-		vol, stored := v.Volumes.One(store.ByName, m.Name)
-		hasHome := stored && vol.State != api.VolumeShared || !stored && slices.Contains(s.Homes, m.Source)
-		if hasHome && m.RunsOnHomeNode() && writesAlone(s, m, vol) {
+	for _, m := range api.DataMounts(s, &s.Spec, 1) {
+		vol, _ := v.Volumes.One(store.ByName, m.Name)
+		if HasHome(v, s, m, vol) && writesAlone(s, m, vol) {
 			out = append(out, m)
 		}
 	}
@@ -75,7 +87,8 @@ func CanaryConflict(v *store.View, canary *api.Service) string {
 	}
 	written := api.WrittenVolumes(canary.ID, &canary.Spec, 1)
 	for _, m := range OneWriterMounts(v, stable) {
-		if slices.Contains(written, m.Name) {
+		// Canaries with other types of data only get a warning, because such paths often hold nothing but logs or caches.
+		if m.Type == api.DataVolume && slices.Contains(written, m.Name) {
 			return fmt.Sprintf("volume %s allows one writer at a time, and a canary would write it at the same time as service %s: "+
 				"update %[2]s without a canary, or give the volume the label %s=true if two writers are safe", m.Name, name, api.VolumeOverlapLabel)
 		}
@@ -95,7 +108,8 @@ func (p pin) soleVolumes(t *api.Task) []string {
 // otherWriter returns another task in the slot that may be writing to a volume that t must be the only writer
 // of, and the name of that volume. It returns nil if there is no such task.
 func (p *planner) otherWriter(s *slot, t *task) (*task, string) {
-	sole := p.pin(t).soleVolumes(t.Task)
+	pin := p.pin(t)
+	sole := pin.soleVolumes(t.Task)
 	if len(sole) == 0 {
 		return nil, ""
 	}
@@ -104,13 +118,24 @@ func (p *planner) otherWriter(s *slot, t *task) (*task, string) {
 		if o == t || !started && !p.stopping(o) {
 			continue
 		}
-		for _, name := range api.WrittenVolumes(p.serviceID, &p.revision(o).Spec, o.Slot) {
-			if slices.Contains(sole, name) {
-				return o, name
+		for _, vol := range pin.volumes {
+			if slices.Contains(sole, vol.Name) && p.writes(o, vol) {
+				return o, vol.InspectName()
 			}
 		}
 	}
 	return nil, ""
+}
+
+// writes reports whether a task mounts data with write access. It must find all writers that the node finds, because the
+// node would otherwise wait for a task that is never stopped.
+func (p *planner) writes(t *task, vol *api.Volume) bool {
+	spec := &p.revision(t).Spec
+	overlaps := func(source string) bool {
+		return vol.Type == api.DataHostPath && path.IsAbs(source) && api.PathsOverlap(path.Clean(source), vol.HostPath)
+	}
+	isWritten := func(m api.VolumeMount) bool { return !m.ReadOnly && (m.Name == vol.Name || overlaps(m.HostPath)) }
+	return slices.ContainsFunc(api.DataMounts(p.service, spec, t.Slot), isWritten) || slices.ContainsFunc(api.WrittenBinds(spec), overlaps)
 }
 
 // handOverVolumes stops old tasks that would otherwise run until their replacement is running, if the
@@ -122,6 +147,7 @@ func (p *planner) handOverVolumes() {
 	}
 	for _, s := range p.slots {
 		for _, t := range s.wanted() {
+			p.releaseWaiting(t)
 			prepared := t.DesiredState == swarm.TaskStateReady && t.Status.State == swarm.TaskStateReady
 			if !prepared || t.HasUnpreparedSidecar() || p.waitsToRestart(t) || p.heldByVolumes(t) {
 				continue
@@ -164,13 +190,30 @@ func (p *planner) showWriter(s *slot, t *task) {
 // told to run, because the number of replicas or the volume's labels may have changed since the task was
 // scheduled.
 func (t *task) markOneWriter(pin pin) {
-	if len(t.Volumes) == 0 {
+	if len(t.Volumes)+len(t.HostPaths) == 0 {
 		return
 	}
 	sole := pin.soleVolumes(t.Task)
-	volumes := slices.Clone(t.Volumes)
-	for i := range volumes {
-		volumes[i].OneWriter = slices.Contains(sole, volumes[i].Name)
+	marked := func(data []api.TaskVolume) []api.TaskVolume {
+		data = slices.Clone(data)
+		for i := range data {
+			data[i].OneWriter = slices.Contains(sole, data[i].Name)
+		}
+		return data
 	}
-	t.edit().Volumes = volumes
+	n := t.edit()
+	n.Volumes = marked(n.Volumes)
+	n.HostPaths = marked(n.HostPaths)
+}
+
+// releaseWaiting renews the marks of a task that its node holds back, so that allowing several writers ends the wait.
+func (p *planner) releaseWaiting(t *task) {
+	if t.over() || t.Status.Err == "" || t.StatusReason().Code != api.ReasonWaitsForWriter {
+		return
+	}
+	pin := p.pin(t)
+	isOutdated := func(v api.TaskVolume) bool { return v.OneWriter && !slices.Contains(pin.oneWriter, v.Name) }
+	if !pin.wait && slices.ContainsFunc(slices.Concat(t.Volumes, t.HostPaths), isOutdated) {
+		t.markOneWriter(pin)
+	}
 }

@@ -153,6 +153,7 @@ func (pl *placer) place(p *planner, t *task) error {
 		n.ClearError()
 	}
 	pl.claim(t, pin)
+	n.Hostname = p.stableHostname(pl.term.leases.view, t, pin)
 	t.reserve(spot.forSidecars)
 	return nil
 }

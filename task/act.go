@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
@@ -19,6 +20,7 @@ type result struct {
 	cut       bool // the action was canceled, so err is meaningless
 	container *Container
 	seen      bool // container was inspected after the action
+	writer    PlainWriter
 
 	preStop *api.Assignment // the task, if its pre_stop hooks belong to the action
 	hookErr error           // why a post_start or pre_stop hook has failed
@@ -44,6 +46,7 @@ func (l *loop) begin(e *entry, do action, now time.Time) {
 	}
 	if do == start {
 		e.group = groupEntry{}
+		e.writers = writerCheck{}
 	}
 	ctx, cancel := context.WithCancel(l.ctx)
 	e.busy, e.queued, e.cancel = do, nothing, cancel
@@ -76,11 +79,13 @@ func (w *Worker) act(ctx context.Context, r *result, s *api.NodeState, a *api.As
 		var id, warning string
 		if id, warning, r.err = x.Create(ctx, s, a); r.err == nil {
 			r.container = &Container{ID: id, TaskID: r.id, Phase: Created, Warning: warning}
-			// Record which volumes the container writes. The rule that only one task may write a volume at a
-			// time needs this list, and the task's assignment to this node may be removed before the
-			// container is first inspected.
-			r.container.Writes = api.WrittenVolumes(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot)
 		}
+		if r.err == nil && a.Task.DesiredState == swarm.TaskStateReady {
+			r.writer, _ = w.findPlainWriter(ctx, a, id) // The check is repeated before the start.
+		}
+		return
+	case checkWriters:
+		r.writer, r.err = w.findPlainWriter(ctx, a, r.container.ID)
 		return
 	case start:
 		r.err = w.startContainer(ctx, a, r.container.ID)
@@ -143,12 +148,15 @@ func (l *loop) finished(r result) {
 			l.list()
 		}
 		l.retryLater(e)
-	case r.do == stop && r.err != nil, r.do == remove && r.err != nil, r.do == inspect && r.err != nil:
+	case r.err != nil && (r.do == stop || r.do == remove || r.do == inspect || r.do == checkWriters):
 		l.log.Warn("the engine did not "+r.do.String()+" a container",
 			zap.String("task", e.id), zap.Int("tries", e.tries+1), zap.String("error", brief(r.err.Error())))
 		l.retryLater(e)
 	default:
 		if e.assignment == nil {
+			return
+		}
+		if (r.do == create || r.do == checkWriters) && l.checkedWriters(e, r) {
 			return
 		}
 		if st := l.situation(e).done(r.do, r.err, time.Now()); st.status != nil {

@@ -29,9 +29,10 @@ type entry struct {
 	resumes   bool // the task stays on this node across a reboot and has not run since the host booted
 
 	hooks      hookState
-	unassigned *api.Assignment // the last assignment of a task that has none any more, for its pre_stop hooks
+	unassigned *api.Assignment // the last assignment of a task that has none any more, for its pre_stop hooks and mounts
 
-	group groupEntry
+	group   groupEntry
+	writers writerCheck
 
 	busy   action
 	cancel context.CancelFunc // cancels the action in progress (busy)

@@ -33,6 +33,7 @@ const (
 	inspect
 	pull
 	create
+	checkWriters
 	start
 	postStart
 	stop
@@ -41,7 +42,7 @@ const (
 )
 
 func (a action) String() string {
-	return [...]string{"nothing", "inspect", "pull", "create", "start", "post-start", "stop", "remove", "forget"}[a]
+	return [...]string{"nothing", "inspect", "pull", "create", "check", "start", "post-start", "stop", "remove", "forget"}[a]
 }
 
 // status is the worker's view of a task's status. Its Err field is for display only. The managers also write

@@ -1,12 +1,14 @@
 package task
 
 import (
+	"cmp"
+	"path"
 	"slices"
 
 	"shoal/cluster/api"
 )
 
-// A task that must be the only writer of a volume (api.TaskVolume.OneWriter) is not started while the
+// A task that must be the only writer of its data (api.TaskVolume.OneWriter) is not started while the
 // container of a task that it replaces may still be running. Every container start goes through this check.
 // The check is based on the engine's containers, so it also covers tasks that the managers have marked as
 // orphaned or do not know about.
@@ -15,11 +17,18 @@ import (
 // shows the reason for the wait in the task's status.
 func (l *loop) waitsForWriter(e *entry) bool {
 	other, volume := l.otherWriter(e)
-	why := ""
 	if other != nil {
-		why = api.WaitsForWriter(volume, other.id)
 		l.blocked[e] = struct{}{}
+		e.writers = writerCheck{}
+		l.showWait(e, api.WaitsForWriter(cmp.Or(volume.HostPath, volume.Name), other.id))
+	} else if e.writers.waitFor.Container == "" {
+		l.showWait(e, "")
 	}
+	return other != nil
+}
+
+// showWait puts the reason for a wait into a task's status. An empty reason removes an earlier one.
+func (l *loop) showWait(e *entry, why string) {
 	waited := api.TaskStatusReason(e.status.TaskStatus, e.status.Reason).Code == api.ReasonWaitsForWriter
 	if e.status.Err != why && (why != "" || waited) {
 		st := e.status
@@ -29,22 +38,18 @@ func (l *loop) waitsForWriter(e *entry) bool {
 		}
 		l.become(e, st)
 	}
-	return other != nil
 }
 
-// otherWriter returns a task that e must wait for because it writes to the same volume, and the name of that
+// otherWriter returns a task that e must wait for because it writes to the same volume, and that
 // volume. It returns nil if there is no such task.
-func (l *loop) otherWriter(e *entry) (other *entry, volume string) {
-	for _, v := range e.assignment.Task.Volumes {
-		if !v.OneWriter {
-			continue
-		}
+func (l *loop) otherWriter(e *entry) (other *entry, volume api.TaskVolume) {
+	for _, v := range soleData(e.assignment.Task) {
 		for _, o := range l.tasks {
-			if o == e || !o.mayRun() || !o.writes(v.Name) || !l.mustEndFirst(o, e, v.Name) {
+			if o == e || !o.mayRun() || !o.writes(v) || !l.mustEndFirst(o, e, v) {
 				continue
 			}
 			if other == nil || o.id < other.id { // choose the lowest ID, so that the status always names the same task
-				other, volume = o, v.Name
+				other, volume = o, v
 			}
 		}
 	}
@@ -65,7 +70,7 @@ func (e *entry) mayRun() bool {
 // case if both tasks are in the same slot, or if old is being stopped and its service is giving up the
 // volume. Other replicas, other services and one-off tasks may share the volume, because the user configured
 // them that way.
-func (l *loop) mustEndFirst(old, next *entry, volume string) bool {
+func (l *loop) mustEndFirst(old, next *entry, volume api.TaskVolume) bool {
 	if old.assignment == nil {
 		return true
 	}
@@ -86,7 +91,7 @@ func (e *entry) leaving() bool {
 
 // keepsWriting reports whether a service has a task on this node that should keep running and that writes to
 // the volume.
-func (l *loop) keepsWriting(serviceID, volume string) bool {
+func (l *loop) keepsWriting(serviceID string, volume api.TaskVolume) bool {
 	for _, e := range l.tasks {
 		if !e.leaving() && e.assignment.Task.ServiceID == serviceID && e.assignment.Task.OneOff == nil && e.writes(volume) {
 			return true
@@ -95,11 +100,20 @@ func (l *loop) keepsWriting(serviceID, volume string) bool {
 	return false
 }
 
-// writes reports whether the task mounts a volume with write access.
-func (e *entry) writes(volume string) bool {
-	if e.container != nil && slices.Contains(e.container.Writes, volume) {
+// writes reports whether the task mounts data with write access. For a host path, nested paths count, too.
+func (e *entry) writes(data api.TaskVolume) bool {
+	isData := func(source string) bool {
+		return source == data.Name || data.HostPath != "" && path.IsAbs(source) && api.PathsOverlap(path.Clean(source), data.HostPath)
+	}
+	if e.container != nil && slices.ContainsFunc(e.container.Writes, isData) {
 		return true
 	}
-	a := e.assignment // fall back to the spec, because a container that is being started has not been inspected yet
-	return a != nil && a.Revision != nil && slices.Contains(api.WrittenVolumes(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot), volume)
+	// A container that is being started has not been inspected yet, and only the spec has the names of all types of data.
+	a := cmp.Or(e.assignment, e.unassigned)
+	if a == nil || a.Revision == nil {
+		return false
+	}
+	s := &api.Service{Meta: api.Meta{ID: a.Task.ServiceID}, Spec: a.Revision.Spec}
+	isWritten := func(m api.VolumeMount) bool { return !m.ReadOnly && (isData(m.Name) || isData(m.HostPath)) }
+	return slices.ContainsFunc(api.DataMounts(s, &s.Spec, a.Task.Slot), isWritten) || slices.ContainsFunc(api.WrittenBinds(&s.Spec), isData)
 }

@@ -81,10 +81,13 @@ func (l *loop) reconcileTask(e *entry, now time.Time, turn bool) {
 		e.queued = nothing
 	case now.Before(e.retryAt):
 		l.retries[e] = struct{}{}
-	case !turn, l.workQueues[do].free == 0:
-		l.workQueues[do].wait(e, do)
 	default:
-		l.begin(e, do, now)
+		do = l.withWriterCheck(e, do)
+		if turn && l.workQueues[do].free > 0 {
+			l.begin(e, do, now)
+		} else {
+			l.workQueues[do].wait(e, do)
+		}
 	}
 }
 

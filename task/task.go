@@ -88,7 +88,7 @@ type Container struct {
 	TaskID string // the ID of the container's task, which Executor.List fills in
 	Phase  Phase  // the container's state, which Executor.List fills in
 	Health Health // the result of the container's health check, which Executor.List fills in
-	// Writes lists the names of the volumes that the container mounts with write access.
+	// Writes lists the names of the volumes, and the host paths, that the container mounts with write access.
 	Writes []string // Executor.List fills in this field.
 	// HookRuns is true while a pre_start hook runs in place of the container, whose Phase is still Created.
 	HookRuns bool

@@ -45,6 +45,10 @@ type Config struct {
 	// RunHook runs a post_start or pre_stop hook in a task's container. It is only needed for tasks with such hooks.
 	RunHook func(ctx context.Context, a *api.Assignment, hook api.LifecycleHook) error
 
+	// FindPlainWriter returns a container that is not a task, and that a task's container must wait for because it writes
+	// to the given data. If FindPlainWriter is nil, tasks only wait for other tasks.
+	FindPlainWriter func(ctx context.Context, containerID string, data []api.TaskVolume) (PlainWriter, error)
+
 	// Booted is the time when the host booted, or zero if unknown. Containers that exited before this time
 	// were stopped by the host's shutdown.
 	Booted time.Time

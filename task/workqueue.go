@@ -45,6 +45,7 @@ func newWorkQueues(starts int) map[action]*workQueue {
 		newWorkQueue(starts*stopsPerStart, stop),
 		newWorkQueue(starts, remove),
 		newWorkQueue(inspectsAtOnce, inspect),
+		newWorkQueue(inspectsAtOnce, checkWriters),
 	}
 	byAction := map[action]*workQueue{}
 	for _, l := range all {

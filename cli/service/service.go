@@ -77,7 +77,7 @@ func Commands() []command.Spec {
 		},
 		{
 			Name: "scale", Args: "SERVICE=REPLICAS [SERVICE=REPLICAS...]", Usage: "Scale one or multiple replicated services",
-			Flags: flags.Set{waitFlags().Lookup("detach")}, Arity: command.AtLeastOne, Run: runScale,
+			Flags: flags.Set{waitFlags().Lookup("detach"), command.YesFlag()}, Arity: command.AtLeastOne, Run: runScale,
 			Examples: scaleExamples,
 		},
 		{
@@ -235,6 +235,14 @@ func runScale(ctx context.Context, cli *command.CLI, in command.Input) error {
 	m, err := cli.Manage()
 	if err != nil {
 		return err
+	}
+	// Without a terminal, the leader's response has the same texts as warnings.
+	if confirmer := cli.Confirmer(in); confirmer.Ask != nil {
+		for _, o := range orders {
+			if err := confirmer.Confirm(ctx, m.ScaleQuestions(ctx, o.name, o.n)...); err != nil {
+				return err
+			}
+		}
 	}
 	type scaled struct{ id, name string }
 	var done []scaled

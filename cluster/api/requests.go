@@ -50,8 +50,6 @@ type Preview struct {
 	Starts string `json:",omitempty"`
 	// ResolvesSecrets is true if variables of the service get their values from secrets. Older leaders never set it.
 	ResolvesSecrets bool `json:",omitempty"`
-	// SecondWriters repeats those of the Warnings that say that the request adds a writer to data that had only one.
-	SecondWriters []string `json:",omitempty"`
 	// Volumes describes what would happen to each named volume.
 	Volumes []string `json:",omitempty"`
 	// Warnings lists issues with the service that the user should know about, but that are not errors.

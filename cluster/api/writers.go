@@ -1,6 +1,10 @@
 package api
 
-import "fmt"
+import (
+	"fmt"
+	"path"
+	"strings"
+)
 
 const (
 	// ContainerNameLabel is the service label that holds the container_name of a Compose service that writes to a volume.
@@ -25,4 +29,27 @@ type DataHostname struct {
 func WaitsForContainer(data, container, node string) string {
 	return fmt.Sprintf(`%swaits until container %s has stopped writing %s: run "docker stop %[2]s" on node %[4]s`,
 		OneWriterPrefix, container, data, node)
+}
+
+// WrittenMount is a directory or file that a container may write.
+type WrittenMount struct {
+	// Source is the absolute path on the host, or another name for data that the engine or shoal stores.
+	Source string
+	Target string
+}
+
+// SameData reports whether two containers write the same data through these mounts. A container that mounts a parent
+// directory is usually a tool, such as a file browser. So nested paths count only if both containers run the same
+// program, or if both see the inner directory at the same path.
+func SameData(a, b WrittenMount, sameProgram bool) bool {
+	if len(a.Source) > len(b.Source) {
+		a, b = b, a
+	}
+	if a.Source == b.Source {
+		return true
+	}
+	if !path.IsAbs(a.Source) || !PathContains(a.Source, b.Source) {
+		return false
+	}
+	return sameProgram || path.Join(a.Target, strings.TrimPrefix(b.Source, a.Source)) == path.Clean(b.Target)
 }

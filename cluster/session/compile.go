@@ -62,6 +62,9 @@ func hosts(t *api.Task, v *store.View) (out []string) {
 	if c := t.Status.ContainerStatus; c != nil && len(c.ContainerID) >= shortID {
 		out = append(out, c.ContainerID[:shortID])
 	}
+	if t.Hostname != "" {
+		out = append(out, t.Hostname)
+	}
 	rev, ok := v.Revisions.Get(t.Revision)
 	if !ok || rev.Spec.TaskTemplate.ContainerSpec == nil {
 		return out

@@ -120,14 +120,15 @@ func (h *host) addWorker(l *local, fetcher *images.Fetcher, outbox *session.Outb
 	l.logs = logstore.NewCollector(logstore.NewStore(filepath.Join(h.cfg.DataDir, "logs"), usage.FileSystemOf, h.log), h.engine)
 	executor = l.logs.Observe(volume.NewExecutor(executor, h.engine))
 	l.worker = task.New(task.Config{
-		Executor:     startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started},
-		Report:       reportTo(l.usage.Report, l.logs.WithLastLines(outbox.Report)),
-		StateDir:     workerDir(h.cfg.DataDir),
-		Booted:       h.platform.Booted(),
-		RestoreFiles: h.engine.RestoreFiles,
-		RunHook:      h.engine.RunHook,
-		Leases:       lease.NewKeeper(lease.Config{Machine: l.leases, Renew: outbox.Renew, Log: h.log}),
-		Log:          h.log,
+		Executor:        startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started},
+		Report:          reportTo(l.usage.Report, l.logs.WithLastLines(outbox.Report)),
+		StateDir:        workerDir(h.cfg.DataDir),
+		Booted:          h.platform.Booted(),
+		RestoreFiles:    h.engine.RestoreFiles,
+		FindPlainWriter: h.engine.FindPlainWriter,
+		RunHook:         h.engine.RunHook,
+		Leases:          lease.NewKeeper(lease.Config{Machine: l.leases, Renew: outbox.Renew, Log: h.log}),
+		Log:             h.log,
 	})
 	l.worker.Online(false) // The node is offline until a session with the leader starts.
 }

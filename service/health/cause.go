@@ -25,7 +25,9 @@ func Cause(t Task) string {
 		return "A volume is not available"
 	case involves(api.ReasonNoSuitableNode):
 		return "No node can run the task"
-	case involves(api.ReasonWaitsForWriter), involves(api.ReasonWaitsForLease):
+	case involves(api.ReasonWaitsForWriter):
+		return "Another container still writes the data"
+	case involves(api.ReasonWaitsForLease):
 		return "The previous task may still be running"
 	case t.DownNode != "", involves(api.ReasonStaysOnNode):
 		return "The task's node is down"

@@ -76,6 +76,19 @@ func SetReplicas(mode *swarm.ServiceMode, n uint64) error {
 	return nil
 }
 
+// ScaleQuestions returns what a user should confirm before a call of Scale. It leaves errors to that call.
+func (c Client) ScaleQuestions(ctx context.Context, name string, n uint64) []api.Question {
+	s, err := c.Cluster.ServiceWithReason(ctx, name)
+	if err != nil || SetReplicas(&s.Spec.Mode, n) != nil {
+		return nil
+	}
+	previews, err := c.Cluster.DryRunServices(ctx, []api.PreviewRequest{{ID: s.ID, Spec: s.Spec}})
+	if err != nil || len(previews) != 1 {
+		return nil
+	}
+	return previews[0].Questions
+}
+
 // Scale sets the number of a service's replicas, and returns the service's ID.
 func (c Client) Scale(ctx context.Context, name string, n uint64) (id string, err error) {
 	id, _, err = c.ChangeService(ctx, name, &swarm.ServiceUpdateOptions{}, func(now *swarm.Service) (string, error) {

@@ -53,6 +53,9 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		out[i].Questions = append(out[i].Questions, replaced[i]...)
 		out[i].Warnings, out[i].Volumes = notes[i], volumeapi.Describe(homed, cmp.Or(made.next, made.old), made.next == nil)
 		out[i].Warnings = append(out[i].Warnings, beforeWarnings(made.old, made.next)...)
+		if made.next != nil {
+			turnIntoQuestions(&out[i], volumeapi.NewSecondWriters(r.before, r.after, made.next))
+		}
 		out[i].ResolvesSecrets = made.next != nil && api.UsesSecretVariables(&made.next.Spec)
 		if made.old != nil && made.next != nil {
 			out[i].Warnings = append(out[i].Warnings, volumeapi.LostProtection(made.old.ID, &made.old.Spec, &made.next.Spec)...)
@@ -70,6 +73,14 @@ func accepted(changes []service.PlannedChange, refused []error) []service.Planne
 		}
 	}
 	return changes
+}
+
+// turnIntoQuestions adds questions to the result of a dry run, in place of the warnings with the same text.
+func turnIntoQuestions(p *api.Preview, questions []api.Question) {
+	for _, q := range questions {
+		p.Warnings = slices.DeleteFunc(p.Warnings, func(text string) bool { return text == q.Text })
+		p.Questions = append(p.Questions, q)
+	}
 }
 
 // withoutNewIDs removes from an error text the IDs of services that exist only in the dry run, because users

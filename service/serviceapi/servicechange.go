@@ -302,7 +302,7 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	if s.Homes, err = volumeapi.Homes(&tx.View, s, old); err != nil {
 		return err
 	}
-	if err := volumeapi.CheckCanary(&tx.View, s, old); err != nil {
+	if err := volumeapi.CheckWriters(&tx.View, s, old); err != nil {
 		return err
 	}
 	if err := fillEndpoint(&tx.View, s, old, ch.answers.ports); err != nil {

@@ -169,11 +169,12 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 			out = append(out, fmt.Sprintf("volume %s has a home node, so all replicas run on that node and share the volume: "+
 				"put {{.Task.Slot}} in its name to get one volume per replica, or give it the label %s=false to get one volume per node", m.Name, api.HomeLabel))
 		}
-		if others := otherWriters(v, s, m.Name); len(others) > 0 && !m.ReadOnly {
+		if others := otherWriters(v, s, m.Name); len(others) > 0 && !m.ReadOnly && !s.Settings().Stopped {
 			out = append(out, fmt.Sprintf("volume %s is also written by %s: they run on the same node, and at the same time", m.Name, strings.Join(others, ", ")))
 		}
 	}
-	return slices.Concat(out, startFirstWarnings(v, s), imageVolumeWarnings(v, s), failoverWarnings(v, s), noHomeWarnings(s))
+	out = slices.Concat(out, secondWriterWarnings(v, s), startFirstWarnings(v, s))
+	return slices.Concat(out, imageVolumeWarnings(v, s), failoverWarnings(v, s), noHomeWarnings(s))
 }
 
 // Notes returns notes for the user about a service's data: which data does not move with the tasks, and what
@@ -202,7 +203,7 @@ func downHomeNotes(v *store.View, s *api.Service) (out []string) {
 func otherWriters(v *store.View, s *api.Service, name string) (names []string) {
 	for other := range v.Services.By(store.ByVolume, name) {
 		writes := func(m api.VolumeMount) bool { return m.Name == name && !m.ReadOnly && m.RunsOnHomeNode() }
-		if other.ID != s.ID && slices.ContainsFunc(api.VolumeMounts(other.ID, &other.Spec, 1), writes) {
+		if other.ID != s.ID && !other.Settings().Stopped && slices.ContainsFunc(api.VolumeMounts(other.ID, &other.Spec, 1), writes) {
 			names = append(names, serviceName(other, s))
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service"
+	"shoal/service/writers"
 )
 
 // startFirstWarnings returns warnings for a service with the update order start-first. Either the service's
@@ -22,9 +23,13 @@ func startFirstWarnings(v *store.View, s *api.Service) []string {
 	}
 	var out []string
 	for _, m := range service.OneWriterMounts(v, s) {
-		out = append(out, fmt.Sprintf("volume %s allows one writer at a time, so service %s uses stop-first instead of start-first: "+
-			"the old task stops when the new container is ready to start. If two writers are safe, give the volume the label %s=true",
-			m.Source, s.Spec.Name, api.VolumeOverlapLabel))
+		name := "volume " + m.Source
+		if m.Type != api.DataVolume {
+			name = writers.Describe(m)
+		}
+		out = append(out, fmt.Sprintf("%s allows one writer at a time, so service %s uses stop-first instead of start-first: "+
+			"the old task stops when the new container is ready to start. If two writers are safe, %s",
+			name, s.Spec.Name, writers.HowToAllow(m)))
 	}
 	if len(out) > 0 || s.Spec.Mode.Replicated == nil || !service.RunsOneTask(&s.Spec) {
 		return slices.Compact(out)
@@ -49,15 +54,4 @@ func unguardedData(v *store.View, s *api.Service) []string {
 		}
 	}
 	return out
-}
-
-// CheckCanary rejects a canary whose tasks would write to a volume that allows only one writer. The argument
-// old is nil for a new service. A canary that already has this conflict can still be updated, but its new
-// tasks stay pending.
-func CheckCanary(v *store.View, s, old *api.Service) error {
-	why := service.CanaryConflict(v, s)
-	if why == "" || old != nil && service.CanaryConflict(v, old) != "" {
-		return nil
-	}
-	return refuse("%s", why)
 }

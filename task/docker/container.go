@@ -349,6 +349,7 @@ func (e *Executor) Remove(ctx context.Context, id string) error {
 		if err != nil {
 			return err
 		}
+		e.recordCompanionsOf(ctx, c, &in)
 		if err := e.removePreStart(ctx, c, id); err != nil {
 			return err
 		}

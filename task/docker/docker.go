@@ -102,6 +102,8 @@ type Executor struct {
 	debug     debugSessions
 	copies    copyLocks
 	preStarts preStarts
+	// companions records the plain containers that have run beside tasks.
+	companions companions
 	// failures records the images that could not be pulled.
 	failures *failures
 	disk     *diskUsage

@@ -11,11 +11,13 @@ import (
 	"shoal/cluster/api"
 )
 
-// writtenVolumes returns the names of the volumes that a container mounts with write access.
+// writtenVolumes returns the names of the volumes, and the host paths, that a container mounts with write access.
 func writtenVolumes(mounts []container.MountPoint) (names []string) {
 	for _, m := range mounts {
 		if m.Type == mount.TypeVolume && m.RW {
 			names = append(names, m.Name)
+		} else if m.Type == mount.TypeBind && m.RW {
+			names = append(names, m.Source)
 		}
 	}
 	return names

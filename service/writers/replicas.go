@@ -1,0 +1,67 @@
+// Package writers decides from service specs whether several tasks would write to the same data. The leader, Compose files
+// and deployments all use it, so that they apply the same rules and give the same messages.
+package writers
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/autoscale"
+)
+
+// MostReplicas returns the highest number of replicas that a spec allows, or 0 if the service is not replicated.
+func MostReplicas(spec *swarm.ServiceSpec) int {
+	if spec.Mode.Replicated == nil {
+		return 0
+	}
+	most := api.Replicas(spec.Mode)
+	if spec.Labels[api.AutoscaleLabel] == "" {
+		return most
+	}
+	if scale, err := autoscale.Parse(spec.Labels); err == nil {
+		most = max(most, int(scale.Most()))
+	}
+	return most
+}
+
+// Describe names the data of a mount as the user has written it.
+func Describe(m api.VolumeMount) string {
+	return cmp.Or(m.Labels[api.ProjectPathLabel], m.HostPath, "the volume "+m.Name)
+}
+
+// HowToAllow says how to allow several writers for the data of a mount.
+func HowToAllow(m api.VolumeMount) string {
+	if m.Type == api.DataVolume || m.Driver {
+		return "give the volume the label " + api.VolumeOverlapLabel + "=true"
+	}
+	return fmt.Sprintf(`run "shoal volume update --label-add %s=true %s"`, api.VolumeOverlapLabel, m.Name)
+}
+
+// Refusal returns the reason why a service cannot have a number of replicas, or "". Docker Compose refuses to scale any
+// service with container_name. Without a volume, such replicas are accepted.
+func Refusal(spec *swarm.ServiceSpec, replicas int) string {
+	if replicas < 2 || spec.Labels[api.ContainerNameLabel] == "" {
+		return ""
+	}
+	for _, m := range api.VolumeMounts("", spec, 1) {
+		if !m.ReadOnly {
+			return fmt.Sprintf("a service with container_name that writes to %s cannot have %d replicas: "+
+				"run one replica, or remove container_name if several writers are safe", Describe(m), replicas)
+		}
+	}
+	return ""
+}
+
+// OfReplicas returns the question about a mount if several replicas write to its data. The stored volume may be nil.
+func OfReplicas(spec *swarm.ServiceSpec, m api.VolumeMount, stored *api.Volume) (q api.Question, ok bool) {
+	replicas := MostReplicas(spec)
+	if replicas < 2 || m.ReadOnly || m.PerSlot || m.AllowsOverlap(stored) || api.HasNoHome(spec.Labels, m.Target) {
+		return q, false
+	}
+	text := fmt.Sprintf("service %s: %d replicas write to %s at the same time, which corrupts the files of a database: "+
+		"run one replica, or %s if several writers are safe", spec.Name, replicas, Describe(m), HowToAllow(m))
+	return api.Question{Kind: api.QuestionSecondWriter, Subject: spec.Name + " " + m.Name, Text: text}, true
+}
