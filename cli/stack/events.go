@@ -17,7 +17,8 @@ import (
 type printer struct {
 	cli *command.CLI
 	// quiet hides progress and the output of successful builds. detach hides only the progress of tasks.
-	quiet, detach bool
+	quiet, detach  bool
+	warnsOfOrphans bool
 	// ask is nil if the user cannot be asked.
 	ask func(context.Context, api.Question) (api.Answer, error)
 
@@ -67,6 +68,9 @@ func (p *printer) show(event deploy.Event) {
 		p.build = nil
 	case deploy.Applying:
 		p.began = true
+		if p.warnsOfOrphans {
+			warnOfOrphans(p.cli, e.Plan)
+		}
 		p.printLine(p.cli.Out, e)
 	default:
 		p.printLine(p.cli.Out, e)

@@ -12,6 +12,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/cluster/lib/format"
 	"shoal/service/compose"
 	"shoal/service/deploy"
 )
@@ -110,14 +111,17 @@ func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err := claim.check(ctx, cli); err != nil {
 		return err // The refusal is not recorded, because the stack's history belongs to the other project.
 	}
-	if err := adaptToRunning(ctx, cli, in, project, stack, options.Prune); err != nil {
+	if err := adaptToRunning(ctx, cli, in, stack); err != nil {
 		return reportUpFailure(ctx, cli, in, claim, err)
 	}
 	options.RegistryAuth = projectRegistryAuth(cli, in, stack)
 	if in.Bool("dry-run") {
-		return showPlan(ctx, cli, in, stack, options, upPlanPage)
+		return showPlan(ctx, cli, in, stack, options, func(plan *deploy.Plan) *format.Page {
+			warnOfOrphans(cli, plan)
+			return upPlanPage(plan)
+		})
 	}
-	out := &printer{cli: cli, quiet: in.Bool("quiet"), ask: cli.Asker(in)}
+	out := &printer{cli: cli, quiet: in.Bool("quiet"), ask: cli.Asker(in), warnsOfOrphans: true}
 	if !out.quiet {
 		fmt.Fprintf(cli.Out, "Deploying stack %s from %s\n", stack.Name, strings.Join(project.Files, ", "))
 	}
@@ -167,32 +171,28 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 			return options, err
 		}
 	}
+	if options.IgnoreOrphans, err = project.Switch("COMPOSE_IGNORE_ORPHANS"); err != nil {
+		return options, err
+	}
 	options.Preview, err = previewOf(in, project.Name)
 	return options, err
 }
 
-// adaptToRunning applies the flags whose effect depends on the services that the stack has in the cluster, and warns
-// about the services that the Compose files do not define.
-func adaptToRunning(ctx context.Context, cli *command.CLI, in command.Input, project *compose.Discovery, stack *compose.Stack, prune bool) error {
-	ignoreOrphans, err := project.Switch("COMPOSE_IGNORE_ORPHANS")
-	if err != nil {
-		return err
+func warnOfOrphans(cli *command.CLI, plan *deploy.Plan) {
+	if orphans := strings.Join(plan.RunningOrphans(), ", "); orphans != "" {
+		warn(cli, "these services are not in the Compose files, and keep running: "+orphans+"; add --remove-orphans to remove them")
 	}
+}
+
+// adaptToRunning applies the flags whose effect depends on the services that the stack has in the cluster.
+func adaptToRunning(ctx context.Context, cli *command.CLI, in command.Input, stack *compose.Stack) error {
 	services, err := stackServices(ctx, cli, stack.Name)
 	if err != nil {
 		return err
 	}
 	running := map[string]swarm.ServiceSpec{}
-	var orphans []string
 	for _, s := range services {
 		running[s.Spec.Name] = s.Spec
-		if !stack.Defines(s.Spec.Name) {
-			orphans = append(orphans, s.Spec.Name)
-		}
-	}
-	if len(orphans) > 0 && !prune && !ignoreOrphans {
-		slices.Sort(orphans)
-		warn(cli, "these services are not in the Compose files, and keep running: "+strings.Join(orphans, ", ")+"; add --remove-orphans to remove them")
 	}
 	for i := range stack.Services {
 		s := &stack.Services[i]

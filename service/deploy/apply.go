@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,6 +79,7 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 	var others, services []Operation
 	for _, op := range plan.operations {
 		switch {
+		case op.takeover != nil: // The waiter runs these operations.
 		case op.afterMigrations:
 			postponed = append(postponed, op.Object)
 		case op.Verb == VerbRemove:
@@ -94,6 +96,9 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 	}
 	warned := d.warnOfPlan(plan)
 	d.emit(Applying{Plan: plan})
+	if err := d.prepareTakeovers(ctx, plan); err != nil {
+		return err
+	}
 	if err := d.copyLocalContent(ctx, plan); err != nil {
 		return err
 	}
@@ -110,7 +115,9 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 	w := &waiter{applier: a, pending: waitForCommands(services), ended: ended, announced: map[Waiting]bool{}}
 	w.postponed, w.migrations = postponed, migrations(services)
 	defer w.warnNotRemoved()
-	return w.run(ctx)
+	w.takeovers = plan.takeovers()
+	err = w.run(ctx)
+	return cmp.Or(err, w.finishTakeovers(ctx))
 }
 
 // endedTasks returns the IDs of the tasks that had already stopped before the deployment began. Failures of

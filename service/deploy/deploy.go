@@ -46,6 +46,8 @@ type Deployer struct {
 type Options struct {
 	// Prune removes the stack's services that the Compose file does not contain.
 	Prune bool
+	// IgnoreOrphans says that other Compose files define further services of the project.
+	IgnoreOrphans bool
 	// ResolveImage says when the registry is asked for the digest of an image. The default is ResolveAlways.
 	ResolveImage ResolveMode
 	// RetryImages deploys images that services were rolled back from. By default, they stay rolled back.

@@ -104,6 +104,8 @@ func (e Writing) String() string {
 	switch op := e.Operation; {
 	case op.Verb == VerbRemove:
 		return fmt.Sprintf("Removing %s %s", op.Kind, visible.Text(op.Name))
+	case op.takeover != nil:
+		return fmt.Sprintf("Stopping service %s: %s takes over its data", visible.Text(op.Name), op.takeover.replacement().Name)
 	case op.Verb == VerbRestore && op.Kind != api.KindService:
 		return fmt.Sprintf("Returning %s %s to version %d", op.Kind, op.Name, op.version)
 	case op.ID == "":

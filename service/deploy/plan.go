@@ -30,6 +30,9 @@ type Plan struct {
 	ids objectIDs
 	// refusals are the errors that the cluster has returned in the dry run.
 	refusals []error
+	// removedFirst holds the takeovers whose old service is removed at the start. For orphans, see RunningOrphans.
+	removedFirst []*takeover
+	orphans      []string
 	// warnings are shown before the first operation.
 	warnings []string
 	// release is the number of the stack release that a rollback restores. It is 0 for an ordinary deployment.
@@ -110,6 +113,8 @@ type Operation struct {
 	warnings []string
 	// afterMigrations is set for a removal that waits until the plan's migrations have succeeded.
 	afterMigrations bool
+	// takeover is set for the stop and the removal of a service whose data another service takes over.
+	takeover *takeover
 }
 
 // Operations returns the steps of the deployment plan, in order. When the plan is applied, later services may

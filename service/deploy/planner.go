@@ -153,7 +153,10 @@ func (d *deployment) plan(ctx context.Context) (*Plan, error) {
 	}
 	p.describeGroups()
 	p.describeLeftovers()
-	if checks, err = p.postponeRemovals(ctx, append(checks, changed...)); err != nil {
+	if checks, err = p.planTakeovers(ctx, p.had, append(checks, changed...)); err != nil {
+		return nil, err
+	}
+	if checks, err = p.postponeRemovals(ctx, checks); err != nil {
 		return nil, err
 	}
 	return p.result, p.dryRun(ctx, checks)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
@@ -70,9 +69,13 @@ func (p *planner) postponeRemovals(ctx context.Context, checks []serviceCheck) (
 }
 
 // mayStay reports whether a service that is pruned can run next to the stack's new services, as far as the dry run cannot
-// tell. A renamed database, for example, must not run twice on one volume.
+// tell.
 func (p *planner) mayStay(name string) bool {
 	if p.stack.Defines(name) { // The service is created again with another mode.
+		return false
+	}
+	isTakenOver := func(t *takeover) bool { return t.old.Spec.Name == name }
+	if slices.ContainsFunc(slices.Concat(p.result.takeovers(), p.result.removedFirst), isTakenOver) {
 		return false
 	}
 	old := p.had[name].Spec
@@ -81,18 +84,7 @@ func (p *planner) mayStay(name string) bool {
 	}
 	return !slices.ContainsFunc(p.stack.Services, func(s compose.Service) bool {
 		had, exists := p.had[s.Spec.Name]
-		takesOver := func(shares func(a, b swarm.ServiceSpec) bool) bool {
-			return shares(old, s.Spec) && (!exists || !shares(old, had.Spec))
-		}
-		return takesOver(sharesData) || takesOver(sharesAlias)
-	})
-}
-
-// sharesData reports whether two services mount the same volume or host path, and at least one of them may write to it.
-func sharesData(a, b swarm.ServiceSpec) bool {
-	x, y := a.TaskTemplate.ContainerSpec, b.TaskTemplate.ContainerSpec
-	return x != nil && y != nil && slices.ContainsFunc(x.Mounts, func(m mount.Mount) bool {
-		return m.Source != "" && slices.ContainsFunc(y.Mounts, func(n mount.Mount) bool { return m.Source == n.Source && (!m.ReadOnly || !n.ReadOnly) })
+		return sharesAlias(old, s.Spec) && (!exists || !sharesAlias(old, had.Spec))
 	})
 }
 

@@ -112,7 +112,7 @@ func (f *follower) failure(timeout time.Duration) (result api.ReleaseResult, rea
 	case f.LacksNode():
 		return api.ReleaseUnplaceable, "tasks without a node"
 	}
-	return api.ReleaseTimedOut, "not converged after " + timeout.String() + healthWait(f.Checking, time.Now())
+	return api.ReleaseTimedOut, "not converged after " + timeout.String() + healthWait(cmp.Or(f.Blocked, f.Checking), time.Now())
 }
 
 // culprit returns the task that shows why a service has not converged, or nil.

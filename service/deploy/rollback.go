@@ -90,11 +90,17 @@ func (d *deployment) rollbackTarget(ctx context.Context, to uint64) (api.Rollbac
 // that were added since that release, and restores the other services together with their networks, secrets
 // and configs.
 func (d *deployment) planRollback(ctx context.Context, target api.Rollback) (*Plan, error) {
-	d.stack.Services = releasedServices(d.stack.Name, target.Services)
 	p, err := d.newPlanner(ctx)
 	if err != nil {
 		return nil, err
 	}
+	existing := maps.Clone(p.had)
+	// A service that was replaced in the target release has to be stopped again, which the leader's rollback never does.
+	target.Services = slices.DeleteFunc(slices.Clone(target.Services), func(s api.RollbackService) bool {
+		had, exists := existing[s.Spec.Name]
+		return exists && isReplaced(s.Spec) && !isReplaced(had.Spec)
+	})
+	d.stack.Services = releasedServices(d.stack.Name, target.Services)
 	plan := p.result
 	plan.release = target.To.Number
 	// The networks only serve to describe the changes, so a role that cannot list them can still roll back.
@@ -118,9 +124,12 @@ func (d *deployment) planRollback(ctx context.Context, target api.Rollback) (*Pl
 	}
 	restored, err := p.planReleasedServices(target.Services)
 	if err == nil {
+		checks, err = p.planTakeovers(ctx, existing, append(checks, restored...))
+	}
+	if err == nil {
 		// Check the rollback in a dry run, because permissions, quotas, policies and free ports may have
 		// changed since the target release was deployed.
-		err = p.dryRun(ctx, append(checks, restored...))
+		err = p.dryRun(ctx, checks)
 	}
 	if err != nil {
 		return nil, cannotRollBack(plan.Stack, plan.release, err)
@@ -225,6 +234,9 @@ func (a *applier) restoreService(ctx context.Context, op Operation) (applied, er
 	}
 	a.emit(Writing{Operation: op})
 	id, err := a.restore(ctx, op)
+	if err == nil {
+		err = a.startIfReplaced(ctx, op)
+	}
 	return applied{id: id, changed: true, before: op.had.UpdateStatus}, err
 }
 

@@ -38,6 +38,8 @@ type waiter struct {
 	// postponed holds the pruned services that are removed once all conditions in migrations are met.
 	postponed  []Object
 	migrations []compose.Dependency
+	// takeovers are those of the plan. In the begun ones, the old service was told to stop.
+	takeovers, begun []*takeover
 
 	down     map[string]bool // down is the set of nodes that were down when the nodes were last polled (at downAt).
 	downAt   time.Time
@@ -98,6 +100,9 @@ func (w *waiter) applyReady(ctx context.Context) error {
 		}
 		op := w.pending[i]
 		w.pending = slices.Delete(w.pending, i, i+1)
+		if err := w.stopReplaced(ctx, op); err != nil {
+			return err
+		}
 		server := w.beginServerCheck(ctx, op)
 		done, err := w.applyService(ctx, op)
 		if err != nil {

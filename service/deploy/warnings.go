@@ -24,6 +24,9 @@ func (d *deployment) warnOfPlan(plan *Plan) map[string][]string {
 	warned := map[string][]string{}
 	for _, c := range plan.Changes {
 		prefix := "service " + c.Name + ": "
+		for _, q := range plan.Questions { // The response to a write repeats a question as a warning.
+			warned[c.Name] = append(warned[c.Name], q.Text)
+		}
 		for _, text := range c.Warnings() {
 			d.warn(prefix + strings.TrimPrefix(text, prefix))
 			warned[c.Name] = append(warned[c.Name], text)

@@ -47,6 +47,7 @@ type Rollout struct {
 	Failure   *swarm.Task // the task that failed last, or a task that cannot be scheduled
 	Culprit   string      // ID of the task whose failure paused or rolled back the update
 	Checking  *swarm.Task // a task that runs but is not healthy yet
+	Blocked   *swarm.Task // a task that waits for another writer of its data
 
 	change Change
 	watch  *Watch
@@ -145,7 +146,7 @@ func (r *Rollout) tally(o Observation, now time.Time) tally {
 	var out tally
 	var last, before, pending *swarm.Task
 	active, mayComplete := false, MeantToEnd(o.Service)
-	r.Checking = nil
+	r.Checking, r.Blocked = nil, nil
 	for i := range o.Tasks {
 		t := &o.Tasks[i]
 		switch t.Status.State {
@@ -185,6 +186,9 @@ func (r *Rollout) tally(o Observation, now time.Time) tally {
 			r.Started = true
 		default:
 			active = active || !api.Terminal(t.Status.State)
+			if task := o.Task(*t); task.Wanted && task.Reason.Code == api.ReasonWaitsForWriter {
+				r.Blocked = t
+			}
 			if t.Status.State == swarm.TaskStateStarting && t.Status.ContainerStatus != nil && t.Status.ContainerStatus.PID > 0 {
 				r.Started, r.Checking = true, t
 			}

@@ -1,0 +1,191 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/writers"
+)
+
+// A service that has left the files must not run beside a service that begins to write its data, as after a rename. This
+// file plans such takeovers, and takeoverapply.go carries them out.
+
+// takeover is the planned stop of a service whose data other services take over.
+type takeover struct {
+	old swarm.Service
+	// by has the operations of the services that begin to write the data. The first one is the old service's replacement.
+	by   []Operation
+	data string // data names the shared data for messages.
+	// remove is set if the old service is removed once its replacement has converged.
+	remove bool
+}
+
+func (t *takeover) replacement() Operation { return t.by[0] }
+
+func (t *takeover) involves(service string) bool {
+	return slices.ContainsFunc(t.by, func(op Operation) bool { return op.Name == service })
+}
+
+// findTakeover returns the takeover of a service's data by the operations of a plan, or nil. If the files may be only a
+// part of the stack, the old service may still be wanted, so only the same program takes over.
+func findTakeover(old swarm.Service, operations []Operation, isPartial bool) *takeover {
+	if !writers.IsActive(&old.Spec) || old.Spec.Labels[api.CanaryOfLabel] != "" {
+		return nil
+	}
+	t := &takeover{old: old}
+	for _, op := range operations {
+		if op.service != nil && beginsToShare(op, &old.Spec) && (!isPartial || writers.SameProgram(&old.Spec, &op.service.Spec)) {
+			t.by = append(t.by, op)
+		}
+	}
+	if len(t.by) == 0 {
+		return nil
+	}
+	distance := func(op Operation) int {
+		switch {
+		case writers.SameProgram(&old.Spec, &op.service.Spec):
+			return 0
+		case writers.Repository(&old.Spec) == writers.Repository(&op.service.Spec):
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(t.by, func(a, b Operation) int { return cmp.Compare(distance(a), distance(b)) })
+	t.data = strings.Join(writers.SharedData(&old.Spec, &t.replacement().service.Spec), ", ")
+	return t
+}
+
+// beginsToShare reports whether an operation makes its service a writer of another service's data.
+func beginsToShare(op Operation, old *swarm.ServiceSpec) bool {
+	spec := op.service.Spec
+	var before []string
+	if op.ID != "" {
+		spec, _ = compose.Keep(spec, op.had.Spec)
+		if writers.IsActive(&op.had.Spec) {
+			before = writers.SharedData(old, &op.had.Spec)
+		}
+	}
+	// A job, a sidecar or a canary is meant to run beside a server.
+	runsBeside := api.Job(spec.Mode) && !api.Job(old.Mode) || spec.Labels[api.SidecarOfLabel] == old.Name || isCanary(op.service)
+	isNew := func(data string) bool { return !slices.Contains(before, data) }
+	return op.Verb != VerbKeep && !runsBeside && writers.IsActive(&spec) && slices.ContainsFunc(writers.SharedData(old, &spec), isNew)
+}
+
+// replacedSpec returns the spec of a service that is stopped for a replacement. The service gives up its ports, routes
+// and aliases, which the replacement may need, and the settings that depend on them or would start a task.
+func replacedSpec(spec swarm.ServiceSpec, replacement string) swarm.ServiceSpec {
+	spec.Labels = api.SetStopped(spec.Labels, true)
+	dropped := []string{
+		api.AutoscaleLabel, api.IdleLabel, api.WakeExceptLabel, api.HostIPLabel, api.ProxyProtocolLabel, api.BeforeLabel, api.FollowLabel,
+	}
+	maps.DeleteFunc(spec.Labels, func(label, _ string) bool {
+		return api.ConcernsHTTP(label) || slices.ContainsFunc(dropped, func(name string) bool { return strings.HasPrefix(label+".", name+".") })
+	})
+	spec.Labels[api.ReplacedByLabel] = replacement
+	if spec.EndpointSpec != nil {
+		spec.EndpointSpec = &swarm.EndpointSpec{Mode: spec.EndpointSpec.Mode}
+	}
+	spec.TaskTemplate.Networks = slices.Clone(spec.TaskTemplate.Networks)
+	for i := range spec.TaskTemplate.Networks {
+		spec.TaskTemplate.Networks[i].Aliases = nil
+	}
+	return spec
+}
+
+// isReplaced reports whether a deployment has stopped a service for a replacement.
+func isReplaced(spec swarm.ServiceSpec) bool {
+	return spec.Labels[api.ReplacedByLabel] != "" && !writers.IsActive(&spec)
+}
+
+// planTakeovers adds the takeovers to a plan, given the services that the stack had. It returns the new dry-run requests.
+func (p *planner) planTakeovers(ctx context.Context, had map[string]swarm.Service, checks []serviceCheck) ([]serviceCheck, error) {
+	isComplete := p.Prune || p.result.release != 0 || p.stack.Semantics == compose.ComposeSemantics && !p.IgnoreOrphans
+	for _, name := range slices.Sorted(maps.Keys(had)) {
+		if p.stack.Defines(name) {
+			continue
+		}
+		t := findTakeover(had[name], p.result.operations, !isComplete)
+		if t == nil {
+			if !p.Prune && !p.IgnoreOrphans && p.result.release == 0 && !isReplaced(had[name].Spec) {
+				p.result.orphans = append(p.result.orphans, name)
+			}
+			continue
+		}
+		stop := serviceCheck{request: api.PreviewRequest{ID: t.old.ID, Spec: replacedSpec(t.old.Spec, t.replacement().Name)}}
+		t.remove = slices.ContainsFunc(checks, t.isRemoval)
+		if t.remove {
+			isInTheWay, err := p.isInTheWay(ctx, t, stop, checks)
+			if err != nil {
+				return nil, err
+			}
+			if isInTheWay {
+				p.result.removedFirst = append(p.result.removedFirst, t)
+				continue
+			}
+		} else {
+			first := slices.IndexFunc(checks, func(c serviceCheck) bool { return t.involves(c.request.Spec.Name) })
+			checks = slices.Insert(checks, max(first, 0), stop)
+		}
+		p.result.addTakeover(t)
+	}
+	return checks, nil
+}
+
+func (t *takeover) isRemoval(c serviceCheck) bool {
+	return c.request.Remove && c.request.ID == t.old.ID
+}
+
+// isInTheWay reports whether a pruned service must be removed at the start, because a service other than its replacement
+// needs its ports, routes or quota.
+func (p *planner) isInTheWay(ctx context.Context, t *takeover, stop serviceCheck, checks []serviceCheck) (bool, error) {
+	var before []api.PreviewRequest
+	after := []api.PreviewRequest{stop.request}
+	for _, c := range checks {
+		switch spec := c.request.Spec; {
+		case t.isRemoval(c):
+		case t.involves(spec.Name) || t.involves(spec.Labels[api.SidecarOfLabel]):
+			after = append(after, c.request)
+		default:
+			before = append(before, c.request)
+		}
+	}
+	previews, err := p.previews(ctx, append(before, after...))
+	return slices.ContainsFunc(previews, func(v api.Preview) bool { return v.Refused != "" }), err
+}
+
+// addTakeover adds the stop of the old service before the first service that takes over, and moves its removal to the end.
+func (p *Plan) addTakeover(t *takeover) {
+	old := Object{api.KindService, t.old.Spec.Name, t.old.ID}
+	p.operations = slices.DeleteFunc(p.operations, func(op Operation) bool { return op.Object == old })
+	first := slices.IndexFunc(p.operations, func(op Operation) bool { return op.service != nil && t.involves(op.Name) })
+	p.operations = slices.Insert(p.operations, first, Operation{Verb: VerbUpdate, Object: old, takeover: t})
+	action := InPlace
+	if t.remove {
+		action = Remove
+		p.operations = append(p.operations, Operation{Verb: VerbRemove, Object: old, takeover: t})
+	}
+	p.Changes = slices.DeleteFunc(p.Changes, func(c Change) bool { return c.Kind == string(api.KindService) && c.Name == old.Name })
+	p.describe(old, action, fmt.Sprintf("is stopped before %s takes over %s", t.replacement().Name, t.data))
+}
+
+// takeovers returns the takeovers in which the old service is stopped.
+func (p *Plan) takeovers() (all []*takeover) {
+	for _, op := range p.operations {
+		if op.takeover != nil && op.Verb == VerbUpdate {
+			all = append(all, op.takeover)
+		}
+	}
+	return all
+}
+
+// RunningOrphans returns the names of the stack's services that the files do not define, and that the plan leaves running.
+// It returns none with Options.IgnoreOrphans.
+func (p *Plan) RunningOrphans() []string { return slices.Clone(p.orphans) }

@@ -1,0 +1,232 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/notify"
+	"shoal/service/health"
+	"shoal/service/writers"
+)
+
+// undoTimeout limits the time for reverting takeovers, which also happens after a deployment was interrupted.
+const undoTimeout = 2 * time.Minute
+
+// prepareTakeovers fails a deployment before its first write if a replacement has no node, or if its image cannot be pulled.
+func (d *deployment) prepareTakeovers(ctx context.Context, plan *Plan) error {
+	ctx, cancel := d.withTimeout(ctx)
+	defer cancel()
+	for _, t := range slices.Concat(plan.takeovers(), plan.removedFirst) {
+		result, why := d.prepareReplacement(ctx, plan, t)
+		if why != "" {
+			next := fmt.Sprintf("nothing was changed, and service %s keeps running: fix the cause, and deploy again", t.old.Spec.Name)
+			return t.failure(result, why, next)
+		}
+	}
+	return nil
+}
+
+func (t *takeover) failure(result api.ReleaseResult, why, next string) error {
+	return &RolloutError{Result: result, Services: []ServiceFailure{{Name: t.replacement().Name, Result: result, Reason: why}}, Next: next}
+}
+
+func (d *deployment) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if d.Timeout > 0 {
+		return context.WithTimeout(ctx, d.Timeout)
+	}
+	return context.WithCancel(ctx)
+}
+
+// prepareReplacement returns the reason why the replacement in a takeover cannot start, or "".
+func (d *deployment) prepareReplacement(ctx context.Context, plan *Plan, t *takeover) (_ api.ReleaseResult, why string) {
+	op := t.replacement()
+	for _, c := range plan.Changes {
+		if v := c.Preview; c.Name == op.Name && v != nil && v.Waiting > 0 && len(v.Nodes) == 0 {
+			return api.ReleaseUnplaceable, v.Why
+		}
+	}
+	image := op.service.Spec.TaskTemplate.ContainerSpec.Image
+	if image == t.old.Spec.TaskTemplate.ContainerSpec.Image {
+		return "", ""
+	}
+	// An error, as from an older leader, says nothing about the image. Neither does a pull without the new credentials.
+	pulled, _ := d.cluster.PullForService(ctx, t.old.ID, endpoint.PullRequest{Image: image})
+	switch {
+	case ctx.Err() != nil:
+		return api.ReleaseTimedOut, "the pull of image " + image + " has not finished"
+	case op.auth.Reveal() != "" || plan.release != 0:
+		return "", ""
+	}
+	return api.ReleaseFailed, pulled.Error
+}
+
+// stopReplaced stops the services whose data an operation takes over, and waits until their tasks have exited.
+func (w *waiter) stopReplaced(ctx context.Context, op Operation) error {
+	for _, t := range w.takeovers {
+		if !t.involves(op.Name) || slices.Contains(w.begun, t) {
+			continue
+		}
+		name := t.old.Spec.Name
+		w.begun = append(w.begun, t)
+		w.emit(Writing{Operation: Operation{Verb: VerbUpdate, Object: Object{api.KindService, name, t.old.ID}, takeover: t}})
+		err := w.editService(ctx, t.old.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec { return replacedSpec(spec, t.replacement().Name) })
+		if err == nil {
+			limited, cancel := w.withTimeout(ctx)
+			err = w.awaitExit(limited, t.old.ID, func(swarm.Task) bool { return true })
+			cancel()
+		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			return t.failure(api.ReleaseTimedOut, "service "+name+" has not stopped in time", "deploy again with a longer timeout")
+		}
+		if err != nil && !errdefs.IsNotFound(err) {
+			return fmt.Errorf("failed to stop service %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (d *deployment) editService(ctx context.Context, id string, edit func(swarm.ServiceSpec) swarm.ServiceSpec) error {
+	return Retry(func() error {
+		now, err := d.cluster.ServiceWithReason(ctx, id)
+		if err != nil {
+			return err
+		}
+		_, err = d.docker.ServiceUpdate(ctx, id, now.Version, edit(now.Spec), swarm.ServiceUpdateOptions{})
+		return d.wrote(err)
+	})
+}
+
+// awaitExit waits until the selected tasks of a service have exited. A node that is down cannot report an exit, but it
+// checks for other writers before it starts a task.
+func (d *deployment) awaitExit(ctx context.Context, id string, isSelected func(swarm.Task) bool) error {
+	var down map[string]bool
+	downAt, answered := time.Now(), time.Now()
+	mayRun := func(t api.TaskWithReason) bool {
+		isPlaced := t.NodeID != "" && !down[t.NodeID] && t.Status.State != swarm.TaskStatePending
+		return isPlaced && !api.Terminal(t.Status.State) && t.Labels[api.OneOffLabel] == "" && isSelected(t.Task)
+	}
+	for {
+		if time.Since(downAt) >= nodesInterval {
+			down, _ = DownNodes(ctx, d.docker) // A role that cannot list the nodes waits for all tasks.
+			downAt = time.Now()
+		}
+		tasks, err := d.cluster.TasksWithReasons(ctx, filters.NewArgs(filters.Arg("service", id)))
+		switch {
+		case unreachable(err) && time.Since(answered) < unreachableTimeout:
+		case err != nil || !slices.ContainsFunc(tasks, mayRun):
+			return err
+		default:
+			answered = time.Now()
+		}
+		if !notify.Sleep(ctx, pollInterval) {
+			return ctx.Err()
+		}
+	}
+}
+
+// finishTakeovers runs when a deployment ends. It starts the old services again whose replacements have failed, and
+// removes the pruned ones whose replacements work.
+func (w *waiter) finishTakeovers(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	failed := w.failedTakeovers()
+	var removals []Object
+	for _, t := range w.takeovers {
+		name, next := t.old.Spec.Name, t.replacement().Name
+		switch {
+		case !slices.Contains(w.begun, t):
+			w.warn(fmt.Sprintf("service %s keeps running, because %s was not deployed", name, next))
+		case slices.Contains(failed, t):
+			if err := w.undoTakeover(ctx, t); err != nil {
+				w.warn(fmt.Sprintf("cannot start service %s again after %s has failed: %s", name, next, w.explain(err)))
+			} else {
+				w.warn(fmt.Sprintf("service %s was started again, because %s has failed to take over %s", name, next, t.data))
+			}
+		case t.remove && (w.Detach || w.followerOf(next).Result == health.Succeeded):
+			removals = append(removals, Object{api.KindService, name, t.old.ID})
+		default:
+			w.warn(fmt.Sprintf(`service %s was stopped, because %s has taken over %s: remove it with "shoal service rm %[1]s"`,
+				name, next, t.data))
+		}
+	}
+	return w.removeAll(ctx, removals)
+}
+
+// followerOf returns nil for a service that the deployment has not written.
+func (w *waiter) followerOf(name string) *follower {
+	for _, f := range w.followers {
+		if f.service.Spec.Name == name {
+			return f
+		}
+	}
+	return nil
+}
+
+// failedTakeovers returns the takeovers to revert. A replacement that is still starting has not failed.
+func (w *waiter) failedTakeovers() (failed []*takeover) {
+	hasFailed := func(t *takeover) bool {
+		name := t.replacement().Name
+		f := w.followerOf(name)
+		isReverted := slices.ContainsFunc(failed, func(other *takeover) bool { return other.involves(name) })
+		return isReverted || f == nil || f.Result != health.Succeeded && (f.Done() || f.Failure != nil && !f.Converged)
+	}
+	for {
+		i := slices.IndexFunc(w.begun, func(t *takeover) bool { return !slices.Contains(failed, t) && hasFailed(t) })
+		if i < 0 {
+			return failed
+		}
+		failed = append(failed, w.begun[i])
+	}
+}
+
+// undoTakeover takes the data from the new writers, and gives the old service its spec back. A new service is stopped
+// instead of removed, so that its tasks and logs show the cause.
+func (w *waiter) undoTakeover(ctx context.Context, t *takeover) error {
+	for _, op := range t.by {
+		// A request that has failed may still have been applied, so the cluster is asked instead of the followers.
+		now, err := w.cluster.ServiceWithReason(ctx, op.Name)
+		if errdefs.IsNotFound(err) {
+			continue
+		}
+		spec := op.had.Spec
+		if op.ID == "" {
+			spec = replacedSpec(now.Spec, t.old.Spec.Name)
+		}
+		if err == nil && specsDiffer(now.Spec, spec) {
+			err = w.editService(ctx, now.ID, func(swarm.ServiceSpec) swarm.ServiceSpec { return spec })
+		}
+		if err != nil {
+			return err
+		}
+		allowed := len(writers.SharedData(&t.old.Spec, &spec))
+		err = w.awaitExit(ctx, now.ID, func(task swarm.Task) bool {
+			runs := swarm.ServiceSpec{Annotations: spec.Annotations, TaskTemplate: task.Spec}
+			return !writers.IsActive(&spec) || len(writers.SharedData(&t.old.Spec, &runs)) > allowed
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return w.editService(ctx, t.old.ID, func(swarm.ServiceSpec) swarm.ServiceSpec { return t.old.Spec })
+}
+
+// startIfReplaced starts a service that a rollback has restored, if a deployment had stopped it for a replacement. The
+// leader leaves a stopped service stopped.
+func (a *applier) startIfReplaced(ctx context.Context, op Operation) error {
+	if !isReplaced(op.had.Spec) || !writers.IsActive(&op.service.Spec) {
+		return nil
+	}
+	return a.editService(ctx, op.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec {
+		spec.Labels = api.SetStopped(spec.Labels, false)
+		return spec
+	})
+}
