@@ -7,15 +7,20 @@ import (
 	"shoal/service/writers"
 )
 
-// checkWriters refuses several replicas of a service with container_name that writes to a volume. It also marks such a
-// service, so that the leader refuses the other ways to scale it.
+// checkWriters reports replicas that write to one volume, with their position in the file. It also marks a service with
+// container_name, so that the leader refuses the other ways to scale it.
 func (c converter) checkWriters(s *Service, config types.ServiceConfig) error {
-	if config.ContainerName == "" || s.Spec.Mode.Replicated == nil || len(api.WrittenVolumes("", &s.Spec, 1)) == 0 {
-		return nil
+	if config.ContainerName != "" && s.Spec.Mode.Replicated != nil && len(api.WrittenVolumes("", &s.Spec, 1)) > 0 {
+		s.Spec.Labels[api.ContainerNameLabel] = config.ContainerName
 	}
-	s.Spec.Labels[api.ContainerNameLabel] = config.ContainerName
+	path := "services." + s.Key
 	if why := writers.Refusal(&s.Spec, api.Replicas(s.Spec.Mode)); why != "" {
-		return c.checker.errorAt("services."+s.Key+".container_name", "%s", why)
+		return c.checker.errorAt(path+".container_name", "%s", why)
+	}
+	for _, m := range api.VolumeMounts("", &s.Spec, 1) {
+		if text := writers.Warning(&s.Spec, m, nil); text != "" {
+			c.warn(path, "%s", text)
+		}
 	}
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 	"shoal/cluster/endpoint"
 	"shoal/service/compose"
 	"shoal/service/health"
-	"shoal/service/writers"
 )
 
 // The rules in this file apply under compose.ComposeSemantics. They are the part of "docker compose up" that depends
@@ -43,7 +42,6 @@ func (p *planner) applyComposeRules(ctx context.Context, op Operation) (notes []
 	for _, note := range notes {
 		p.result.warnings = append(p.result.warnings, "service "+op.Name+": "+note)
 	}
-	p.askOfReplicas(op)
 	if op.ID == "" || p.replacesTasks(op, op.service.Spec) {
 		return notes, nil
 	}
@@ -54,19 +52,6 @@ func (p *planner) applyComposeRules(ctx context.Context, op Operation) (notes []
 	}
 	op.service.Spec.TaskTemplate.ForceUpdate = op.had.Spec.TaskTemplate.ForceUpdate + 1
 	return append(notes, "started again: "+why), nil
-}
-
-// askOfReplicas adds the questions about new replicas that write to one volume. The leader's dry run has the same
-// questions, except in release 0.4.0.
-func (p *planner) askOfReplicas(op Operation) {
-	if writers.MostReplicas(&op.had.Spec) > 1 {
-		return
-	}
-	for _, m := range api.VolumeMounts("", &op.service.Spec, 1) {
-		if q, ok := writers.OfReplicas(&op.service.Spec, m, nil); ok && m.RunsOnHomeNode() {
-			p.result.addQuestions(q)
-		}
-	}
 }
 
 // replacesTasks reports whether updating an existing service to a spec gives it new tasks.

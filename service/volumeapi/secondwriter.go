@@ -82,7 +82,8 @@ func writingReplicas(v *store.View, s *api.Service) (questions []api.Question) {
 		vol, _ := v.Volumes.One(store.ByName, m.Name)
 		// The replicas of a local volume without a home node usually rely on each node having its own volume.
 		isShared := m.Driver && !m.Local || service.HasHome(v, s, m, vol)
-		if q, ok := writers.OfReplicas(&s.Spec, m, vol); ok && isShared {
+		if text := writers.Warning(&s.Spec, m, vol); text != "" && isShared {
+			q := api.Question{Kind: api.QuestionSecondWriter, Subject: s.Spec.Name + " " + m.Name, Text: text}
 			questions = append(questions, q)
 		}
 	}

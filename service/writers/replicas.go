@@ -55,13 +55,12 @@ func Refusal(spec *swarm.ServiceSpec, replicas int) string {
 	return ""
 }
 
-// OfReplicas returns the question about a mount if several replicas write to its data. The stored volume may be nil.
-func OfReplicas(spec *swarm.ServiceSpec, m api.VolumeMount, stored *api.Volume) (q api.Question, ok bool) {
+// Warning returns the warning for a mount whose data several replicas write, or "". The stored volume may be nil.
+func Warning(spec *swarm.ServiceSpec, m api.VolumeMount, stored *api.Volume) string {
 	replicas := MostReplicas(spec)
 	if replicas < 2 || m.ReadOnly || m.PerSlot || m.AllowsOverlap(stored) || api.HasNoHome(spec.Labels, m.Target) {
-		return q, false
+		return ""
 	}
-	text := fmt.Sprintf("service %s: %d replicas write to %s at the same time, which corrupts the files of a database: "+
-		"run one replica, or %s if several writers are safe", spec.Name, replicas, Describe(m), HowToAllow(m))
-	return api.Question{Kind: api.QuestionSecondWriter, Subject: spec.Name + " " + m.Name, Text: text}, true
+	return fmt.Sprintf("%d replicas write to %s at the same time, which corrupts the files of a database: "+
+		"run one replica, or %s if several writers are safe", replicas, Describe(m), HowToAllow(m))
 }
