@@ -3,6 +3,10 @@ package deploy
 import (
 	"slices"
 	"strings"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/writers"
 )
 
 // Warnings returns the cluster's warnings about a change. A dry run and a deployment both print this list.
@@ -28,7 +32,9 @@ func (d *deployment) warnOfPlan(plan *Plan) map[string][]string {
 			warned[c.Name] = append(warned[c.Name], q.Text)
 		}
 		for _, text := range c.Warnings() {
-			d.warn(prefix + strings.TrimPrefix(text, prefix))
+			if !d.wasWarnedAtLoad(text) {
+				d.warn(prefix + strings.TrimPrefix(text, prefix))
+			}
 			warned[c.Name] = append(warned[c.Name], text)
 		}
 	}
@@ -42,4 +48,13 @@ func (a *applier) warnOfWrite(service string, warnings []string) {
 			a.warn(text)
 		}
 	}
+}
+
+// wasWarnedAtLoad reports whether a text of the leader repeats a warning that package compose has given for the files.
+func (d *deployment) wasWarnedAtLoad(text string) bool {
+	return d.stack.Semantics == compose.ComposeSemantics && slices.ContainsFunc(d.stack.Services, func(s compose.Service) bool {
+		return slices.ContainsFunc(api.VolumeMounts("", &s.Spec, 1), func(m api.VolumeMount) bool {
+			return text == "service "+s.Spec.Name+": "+writers.Warning(&s.Spec, m, nil)
+		})
+	})
 }

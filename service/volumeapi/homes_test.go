@@ -141,9 +141,10 @@ func TestWarnings(t *testing.T) {
 	}
 	w.follow()
 	got := volumeapi.Warnings(w.View(), w.Create(controltest.Spec("web", mounts("data"), replicas(2))))
-	if len(got) != 2 || !strings.Contains(got[0], "all replicas run on that node") || !strings.Contains(got[1], "also written by service db") {
+	if len(got) != 3 || !strings.Contains(got[0], "all replicas run on that node") || !strings.Contains(got[1], "also written by service db") {
 		t.Errorf("shared: %q", got)
 	}
+	wantLine(t, "shared", got, "2 replicas write to the volume data")
 }
 
 // TestOlderManager checks that a node of the last release cannot become a manager while volumes have a home

@@ -83,6 +83,7 @@ func writingReplicas(v *store.View, s *api.Service) (questions []api.Question) {
 		// The replicas of a local volume without a home node usually rely on each node having its own volume.
 		isShared := m.Driver && !m.Local || service.HasHome(v, s, m, vol)
 		if text := writers.Warning(&s.Spec, m, vol); text != "" && isShared {
+			text = "service " + s.Spec.Name + ": " + text
 			q := api.Question{Kind: api.QuestionSecondWriter, Subject: s.Spec.Name + " " + m.Name, Text: text}
 			questions = append(questions, q)
 		}
