@@ -8,11 +8,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	shoalrelease "shoal/cluster/lib/release"
 )
 
 // released is the commit of the last shoal release. Nodes and clients of that release must work in the same
 // cluster as nodes and clients of the current version.
-const released = "fffd74c21546f0fbb69d14d3e85c4f7c3cac7728"
+const released = "1ebd5283021cb5e94966dbd11f40193f49e4fa22"
 
 // buildReleased returns the path of the last release's binary. It uses SHOAL_RELEASED_BIN if that is set, and
 // otherwise builds the binary from this repository's history.
@@ -46,7 +48,11 @@ func buildCommit(t *testing.T, commit string) string {
 	run(t, source, "tar", "-xf", archive)
 	// An interrupted build must not leave a partial file under the final name.
 	partial := fmt.Sprintf("%s.%d", binary, os.Getpid())
-	run(t, source, "go", "build", "-buildvcs=false", "-trimpath", "-ldflags=-s -w -X main.version="+commit[:7], "-o", partial, ".")
+	stamp := "main.commit=" + commit[:7]
+	if shoalrelease.Name(commit) != commit { // Releases before 0.4.0 report their commit as their version.
+		stamp = "main.version=" + commit[:7]
+	}
+	run(t, source, "go", "build", "-buildvcs=false", "-trimpath", "-ldflags=-s -w -X "+stamp, "-o", partial, ".")
 	if err := os.Rename(partial, binary); err != nil {
 		t.Fatal(err)
 	}

@@ -63,10 +63,8 @@ func TestUpgrade(t *testing.T) {
 		u.restart(t, before, leaderAmong(t, managers))
 	}
 	useClients("new leader", "newleader", first, old)
-	// A manager of the last release would not understand this value.
-	refused(t, first.Shoal("service", "update", "--detach", "--label-add", "shoal.start-timeout=1d", "scaled"), `write "24h" instead`)
-	// A manager of the last release would send alerts to this receiver in the wrong format.
-	refused(t, first.Shoal("notify", "add", "--no-test", "discord", "http://127.0.0.1:9/"), "runs an older version")
+	// A manager of the last release would not understand this label.
+	refused(t, first.Shoal("service", "update", "--detach", "--label-add", "shoal.no-home=/cache", "scaled"), "older version")
 	u.restart(t, before, worker)
 	u.restart(t, now, followers[1])
 	u.works(t, worker, followers[1])

@@ -11,7 +11,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// TestVolumeUpgrade checks that a volume created by release 0.3.0 can be replicated and moved with every
+// TestVolumeUpgrade checks that a volume created by the last release can be replicated and moved with every
 // mix of old and new nodes, and that its backup can be restored afterwards. Upgrading a node must not restart
 // any task. The client of each version must also work with the daemon of the other version.
 func TestVolumeUpgrade(t *testing.T) {
