@@ -24,7 +24,7 @@ func backupCommands() []command.Spec {
 		{
 			Name:     "backup",
 			Args:     "VOLUME [TARGET]",
-			Usage:    "Back up a volume to a directory, an SSH host or S3, now and optionally on a schedule",
+			Usage:    "Back up a volume and its group to a directory, an SSH host or S3, now and optionally on a schedule",
 			Flags:    backupFlags(),
 			Arity:    upToTwo,
 			Run:      runBackup,
@@ -35,8 +35,8 @@ func backupCommands() []command.Spec {
 			Examples: backupsExamples,
 		},
 		{
-			Name: "restore", Args: "VOLUME [TARGET]", Usage: "Restore a volume from a backup", Flags: restoreFlags(), Arity: upToTwo, Run: runRestore,
-			Examples: restoreExamples,
+			Name: "restore", Args: "VOLUME [TARGET]", Usage: "Restore a volume and its group from a backup", Flags: restoreFlags(),
+			Arity: upToTwo, Run: runRestore, Examples: restoreExamples,
 		},
 		// The backup-* commands are not subcommands of "backup", because the first argument of "backup" is a
 		// volume name, which could collide with a subcommand name.
@@ -75,10 +75,33 @@ func backupFlags() flags.Set {
 		flags.Span("every", "Repeat the backup at this interval, such as 1d; 0 makes no backup and removes the schedule for TARGET, or all schedules"),
 		flags.Uint("keep", "Number of backups to keep at the target; older backups are removed"),
 		flags.Bool("verify", "", "Verify the backup by reading all of it back, as a restore would"),
-		flags.Bool("confirm-prune", "", "Confirm that the volume's data was shrunk or replaced on purpose, so that the removal of old backups resumes"),
+		flags.Bool("confirm-prune", "", "Also prune the backups that are kept because the volume's data shrank or was replaced"),
+		onlyFlag(),
+		excludeFlag(),
 		takeOverFlag(),
 		limitFlag(), detachFlag(),
 	)
+}
+
+func onlyFlag() *flags.Flag {
+	return flags.Bool("only", "", "Leave out the volume's group: the other data that its services use")
+}
+
+func excludeFlag() *flags.Flag {
+	return flags.List("exclude", "", "Leave out this member of the volume's group")
+}
+
+// groupRequest is like request, for the commands that have the flags --only and --exclude.
+func groupRequest(cli *command.CLI, in command.Input, isNew bool) (api.BackupRequest, error) {
+	if in.Bool("only") && in.Changed("exclude") {
+		return api.BackupRequest{}, errors.New("--only and --exclude cannot be combined: --only leaves out all other volumes")
+	}
+	r, err := request(cli, in, isNew)
+	r.Exclude = in.List("exclude")
+	if in.Bool("only") {
+		r.Scope = api.ScopeVolume
+	}
+	return r, err
 }
 
 func takeOverFlag() *flags.Flag {
@@ -95,12 +118,13 @@ func partialFlag() *flags.Flag {
 
 func restoreFlags() flags.Set {
 	return targetFlags(
-		flags.Text("backup", "", "ID of the backup (defaults to the latest; required if the latest is empty or far smaller than "+
-			"earlier backups and a service mounts the volume)"),
+		backupIDFlag(),
+		onlyFlag(),
+		excludeFlag(),
 		partialFlag(),
 		flags.Text("to", "", "Name of the volume to restore into (defaults to the volume that was backed up)"),
 		flags.Text("node", "", "Node to restore the volume on, which becomes its home node (defaults to the current home node)"),
-		flags.Bool("force", "f", "Replace the volume's existing data; the old data is kept under another name"),
+		flags.Bool("force", "f", "Replace the existing data of the volume and its group; the old data is kept under another name"),
 		limitFlag(), detachFlag(),
 	)
 }
@@ -194,7 +218,7 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.Changed("keep") && (keep == 0 || keep > math.MaxInt32) {
 		return fmt.Errorf("--keep %d: must be the number of backups to keep, 1 or more", keep)
 	}
-	r, err := request(cli, in, true)
+	r, err := groupRequest(cli, in, true)
 	if err != nil {
 		return err
 	}
@@ -213,7 +237,7 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 }
 
 func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
-	r, err := request(cli, in, false)
+	r, err := groupRequest(cli, in, false)
 	if err != nil {
 		return err
 	}

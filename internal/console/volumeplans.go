@@ -81,7 +81,9 @@ func planRestore(v *visit, c *confirmation) error {
 		c.Inputs = targetInputs(target)
 	}
 	c.Command += flagsOf(c.Fields, "backup")
-	return planReplacement(v, c, source)
+	err := planReplacement(v, c, source)
+	c.Effects = append(c.Effects, "Volumes that were saved at the same moment are restored, too, unless you restore into a new volume.")
+	return err
 }
 
 func planUndelete(v *visit, c *confirmation) error {

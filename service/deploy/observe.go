@@ -49,7 +49,7 @@ func DownNodes(ctx context.Context, docker *dockerclient.Client) (map[string]boo
 // ports on which no task listens, and data that is not stored in the service's volumes. These are not errors,
 // because some programs never listen on the port or never store data at that path.
 func TaskWarnings(ctx context.Context, cluster *client.Client, s swarm.Service) (warnings []string) {
-	warnings = hiddenFileWarnings(ctx, cluster, s)
+	warnings = append(hiddenFileWarnings(ctx, cluster, s), emptyMountWarnings(ctx, cluster, s)...)
 	if len(api.ClientPorts(&s.Spec)) == 0 && !api.WritesMounts(&s.Spec) {
 		return warnings
 	}

@@ -50,6 +50,10 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 		plan.Target = known.Target
 		plan.Passphrase = known.Passphrase
 		plan.Spellings = known.Spellings
+		if r.Scope == "" && len(r.Exclude) == 0 {
+			plan.Scope = known.Scope
+			plan.Exclude = known.Exclude
+		}
 		plan.Keep, plan.Limit, plan.Verify = cmp.Or(r.Keep, known.Keep), cmp.Or(r.Limit, known.Limit), r.Verify || known.Verify && known.Every > 0
 	case known != nil && known.SameTarget(&plan):
 		plan.Target.SSHHostKey = cmp.Or(t.SSHHostKey, known.Target.SSHHostKey)
@@ -64,12 +68,16 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 		return nil, control.Invalid("--every %s: must be %s or more, such as 1d", r.Every, minBackupEvery)
 	case len(r.Spellings) > maxSpellings || slices.ContainsFunc(r.Spellings, func(s secret.Value) bool { return s.IsZero() || len(s.Reveal()) > maxCredential }):
 		return nil, control.Invalid("Spellings: must be at most %d passphrases of 1 byte to %d KiB", maxSpellings, maxCredential>>10)
+	case r.Scope != "" && r.Scope != api.ScopeGroup && r.Scope != api.ScopeVolume:
+		return nil, control.Invalid("Scope %q: must be %s or %s", r.Scope, api.ScopeGroup, api.ScopeVolume)
 	case r.Keep < 0:
 		return nil, control.Invalid("--keep %d: must be the number of backups, or 0 for all", r.Keep)
 	case slices.ContainsFunc([]string{r.Passphrase.Reveal(), t.URL, t.SSHKey.Reveal(), t.SSHHostKey, t.S3Endpoint, t.S3Region, t.S3AccessKey, t.S3SecretKey.Reveal(), t.S3Token.Reveal(), t.Certificates},
 		func(s string) bool { return len(s) > maxCredential }):
 		return nil, control.Invalid("a passphrase, key or certificate file has more than %d KiB: is it the right file?", maxCredential>>10)
 	}
+	plan.Scope = cmp.Or(plan.Scope, api.ScopeGroup)
+	plan.Exclude = slices.Compact(slices.Sorted(slices.Values(plan.Exclude)))
 	return &plan, nil
 }
 
@@ -96,6 +104,12 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 		case !survey.Up(u.Home):
 			return nil, refuse("volume %s cannot be backed up: %s", name, survey.WhyUnavailable(u.Home))
 		}
+		if why := survey.WhyNoBackup(u); why != "" {
+			return nil, refuse("volume %s cannot be backed up: %s", name, why)
+		}
+		if err := checkExcluded(u, r.Exclude); err != nil {
+			return nil, err
+		}
 		if err := control.BackupTargetKnown(v, plan.Target); err != nil {
 			return nil, err
 		}
@@ -109,17 +123,16 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 		if err != nil {
 			return nil, err
 		}
-		if others := slices.DeleteFunc(volumes.GroupOf(u).Names(), func(o string) bool { return o == name }); len(others) > 0 && r.Target.URL != "" {
-			started.Warnings = append(started.Warnings,
-				"volume "+strings.Join(others, ", ")+" of the same service is not in this backup: its backups are made at other times")
+		if others := volumes.OtherData(u).Names(); !survey.BacksUpGroups(u.Home) && slices.ContainsFunc(others, plan.Includes) {
+			started.Warnings = append(started.Warnings, "volume "+strings.Join(others, ", ")+" of the same service is not in this backup: "+
+				"node "+started.Node+" runs an older version of shoal")
 		}
 		if plan.Every > 0 {
 			started.Warnings = append(started.Warnings, plan.Target.ScheduleWarnings()...)
 		}
 		started.Warnings = append(started.Warnings, unprotectedWarnings(u)...)
-		volumes.Group{u}.Begin(api.VolumeOperation{
+		survey.BeginBackup(u, api.VolumeOperation{
 			ID:           started.ID,
-			Kind:         api.OperationBackup,
 			Backup:       plan,
 			TakeOver:     r.TakeOver,
 			ConfirmPrune: r.ConfirmPrune,
@@ -127,6 +140,17 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 		return volumes.Group{u}, nil
 	})
 	return started, err
+}
+
+// checkExcluded returns an error unless all names are those of other members of a volume's group.
+func checkExcluded(u *volumes.Use, excluded []string) error {
+	group := volumes.DataOf(u).Names()
+	for _, name := range excluded {
+		if name == u.Name || !slices.Contains(group, name) {
+			return control.Invalid("--exclude %q: must be another volume in the group of %s (%s)", name, u.Name, strings.Join(group, ", "))
+		}
+	}
+	return nil
 }
 
 // backupReaderNode chooses the node that reads from a backup target. It prefers the node that the user named, then the
@@ -186,99 +210,4 @@ func listBackups(ctx context.Context, c *control.Control, survey *volumes.Survey
 	}
 	all := listOnNodes(ctx, c, survey, name, plan, nodeID, others)
 	return plan, all, listingError(survey, all, locations)
-}
-
-// Restore starts restoring a backup into a volume, which does not have to exist yet. Any existing data of the
-// volume is kept under another name.
-func Restore(ctx context.Context, c *control.Control, name string, r api.BackupRequest) (api.Started, error) {
-	v := c.View()
-	survey, source := volumes.NewSurvey(v), cmp.Or(r.Source, name)
-	u, err := toRestore(v, survey, name, r.Force)
-	if err != nil {
-		return api.Started{}, err
-	}
-	if !validName(source) {
-		return api.Started{}, control.NotFound(api.KindVolume, source)
-	}
-	plan, err := planOf(r, survey.Volume(source), source)
-	if err == nil {
-		err = control.BackupTargetKnown(v, plan.Target)
-	}
-	if err != nil {
-		return api.Started{}, err
-	}
-	to, err := backupReaderNode(c, v, survey, r.Node, u, survey.Volume(source))
-	if err != nil {
-		return api.Started{}, err
-	}
-	to, warnings, err := restoreNode(ctx, c, survey, u, plan, r, to)
-	if err == nil && r.Partial {
-		err = needsUpgrade(survey, to, "restore a part of a backup")
-	}
-	if err != nil {
-		return api.Started{}, err
-	}
-	if why := refusals(v, volumes.Group{u})(to); why != "" && to != u.Home {
-		return api.Started{}, refuse("on node %s, %s; --node chooses another", survey.NodeName(to), why)
-	}
-	if err := refuseOtherTasks(v, survey, volumes.Group{u}, to); err != nil {
-		return api.Started{}, err
-	}
-	answers, err := inspect(ctx, c, []string{name}, false, to)
-	if err != nil {
-		return api.Started{}, err
-	}
-	switch f := answers[to].Volumes[name]; {
-	case len(f.Others) > 0:
-		return api.Started{}, refuse("volume %s is in use by container %s on node %s: stop it first", name, f.Others[0], survey.NodeName(to))
-	case f.Mounted:
-		return api.Started{}, refuse(isOnDisk+"restore to another name with --to and copy the files, or unmount the disk", name, survey.NodeName(to))
-	case !r.Force && f.HasData:
-		return api.Started{}, refuse(hasData, name, survey.NodeName(to))
-	case !r.Force && u.Created && u.Lost == "" && u.Home != to:
-		return api.Started{}, refuse(hasData, name, survey.NodeName(u.Home))
-	}
-	started := api.Started{ID: api.NewID(), Volumes: []string{name}, Node: survey.NodeName(to), Warnings: warnings}
-	return started, update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
-		u, err := toRestore(v, survey, name, r.Force)
-		if err != nil {
-			return nil, err
-		}
-		// End the unfinished operation first. Otherwise tasks would run on a new home node that has not
-		// received the data.
-		if u.Operation != nil {
-			volumes.Group{u}.Fail("the operation was replaced by a restore", c.Now().UTC())
-		}
-		u.Edit().State = api.VolumeReady
-		op := api.VolumeOperation{
-			ID:       started.ID,
-			Kind:     api.OperationRestore,
-			From:     u.Home,
-			To:       to,
-			Limit:    r.Limit,
-			Backup:   plan,
-			Source:   source,
-			Snapshot: r.Snapshot,
-		}
-		op.Partial = r.Partial
-		volumes.Group{u}.Begin(op, c.Now())
-		return volumes.Group{u}, nil
-	})
-}
-
-// isOnDisk is the prefix of the error for a volume whose directory is a mount point. A node replaces the data
-// of a volume by renaming that directory, which is impossible for a mount point.
-const isOnDisk = "a disk is mounted on the directory of volume %s on node %s, so shoal cannot replace its data: "
-
-const hasData = "volume %s has data on node %s: restore to another name with --to, or add --force; its services then stop for a moment, and the data is kept under another name"
-
-// toRestore returns the volume that a restore writes to, or an error if the volume is busy. With force, it
-// also accepts a volume with a problem, for example when the location of its data is unknown or a transfer is
-// stuck.
-func toRestore(v *store.View, survey *volumes.Survey, name string, force bool) (*volumes.Use, error) {
-	u, err := findOrAdd(v, survey, name)
-	if err != nil || u.Version == 0 || force && u.Problem != "" && u.State != api.VolumeRemoving {
-		return u, err
-	}
-	return u, checkIdle(u)
 }

@@ -20,6 +20,9 @@ import (
 
 const timeFormat = time.DateTime + " MST"
 
+// latestBackup stands for the ID of the newest backup.
+const latestBackup = "latest"
+
 // locationsOf returns the nodes that have written backups of a volume to a directory target. The volume may be nil.
 func locationsOf(u *volumes.Use, plan *api.BackupPlan) []api.BackupLocation {
 	if u == nil {
@@ -201,7 +204,7 @@ func restoreNode(
 		return preferred, nil, nil
 	}
 	id := r.Snapshot
-	if id == "latest" {
+	if id == latestBackup {
 		id = ""
 	}
 	all := listOnNodes(ctx, c, survey, source, plan, preferred, locations)

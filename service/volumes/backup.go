@@ -3,6 +3,7 @@ package volumes
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,10 +35,25 @@ func (p *planner) backUp(u *Use) {
 		Group{u}.Fail(api.VolumeMissing(u.Name, p.NodeName(u.Home), u.Lost), p.now)
 		return
 	}
-	r, done := p.do(work{key: key(op.ID, string(op.Phase)), nodeID: u.Home, retryTimeout: longRetryTimeout, routine: op.Scheduled, job: api.VolumeJob{
-		Kind: api.JobBackup, Volumes: Group{u}.jobVolumes(), Backup: p.planForJob(u, op), Limit: op.Backup.Limit,
-		Pause: !u.Settings().NoPause, ClusterID: p.view.Cluster().ID, TakeOver: op.TakeOver, ConfirmPrune: op.ConfirmPrune,
-	}})
+	if why := p.WhyNoBackup(u); why != "" {
+		Group{u}.Fail(why, p.now)
+		return
+	}
+	if u.awaitsOtherBackup() {
+		return
+	}
+	job := api.VolumeJob{
+		Kind:         api.JobBackup,
+		Volumes:      Group{u}.jobVolumes(),
+		With:         p.backupMembers(u),
+		Backup:       p.planForJob(u, op),
+		Limit:        op.Backup.Limit,
+		Pause:        !u.Settings().NoPause,
+		ClusterID:    p.view.Cluster().ID,
+		TakeOver:     op.TakeOver,
+		ConfirmPrune: op.ConfirmPrune,
+	}
+	r, done := p.do(work{key: key(op.ID, string(op.Phase)), nodeID: u.Home, retryTimeout: longRetryTimeout, routine: op.Scheduled, job: job})
 	switch {
 	case !done:
 	case r.err != nil:
@@ -91,8 +107,8 @@ func (p *planner) schedule(u *Use) {
 			next = &b
 		}
 	}
-	if next != nil {
-		Group{u}.Begin(api.VolumeOperation{ID: p.newID(), Kind: api.OperationBackup, Backup: &next.Plan, Scheduled: true}, p.now)
+	if next != nil && !u.isInOtherBackup() {
+		p.BeginBackup(u, api.VolumeOperation{ID: p.newID(), Backup: &next.Plan, Scheduled: true}, p.now)
 	}
 }
 
@@ -114,11 +130,25 @@ func lastAttempt(b *api.VolumeBackup) time.Time {
 
 // backedUp records a completed backup in the volume and ends the backup operation.
 func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
-	b := recordAfter(*cmp.Or(u.BackupTo(op.Backup), &api.VolumeBackup{}), op, r, u.Home)
 	saved := r.Snapshots[0]
-	text := fmt.Sprintf("saved as %s: %s in %d files, %s added to %s", saved.ID, size(saved.Bytes), saved.Files, size(saved.Added), op.Backup.Target.URL)
-	if op.Backup.Verify {
+	members, missing := p.membersBackedUp(u, r)
+	r.Warnings = slices.Concat(r.Warnings, missing)
+	before := cmp.Or(u.BackupTo(op.Backup), &api.VolumeBackup{})
+	b := recordAfter(*before, op, r, u.Home)
+	b.Incomplete = b.Incomplete || len(missing) > 0
+	text := fmt.Sprintf("saved as %s: %s in %d files, %s added to %s",
+		saved.ID, size(saved.Bytes), saved.Files, size(saved.Added), op.Backup.Target.URL)
+	if warning := emptyVolumeWarning(u, r, members); warning != "" {
+		b.VerifiedAt = before.VerifiedAt
+		text += "; warning: " + warning
+	} else if op.Backup.Verify {
 		text += ", and verified"
+	}
+	for _, m := range members {
+		text += fmt.Sprintf("; volume %s was saved at the same moment (%s)", m.Name, size(m.Snapshot.Bytes))
+		for _, warning := range m.Warnings {
+			text += ", but " + warning
+		}
 	}
 	for _, warning := range r.Warnings {
 		text += "; but " + warning
@@ -135,7 +165,6 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 // recordAfter returns the updated record of a backup target after a node has completed a backup. The plan of
 // a manual backup replaces the target's stored plan, unless that would remove an existing schedule.
 func recordAfter(b api.VolumeBackup, op *api.VolumeOperation, r result, nodeID string) api.VolumeBackup {
-	report := cmp.Or(r.Repository, &api.RepositoryReport{})
 	if !op.Scheduled && (op.Backup.Every > 0 || b.Plan.Every == 0) {
 		b.Plan = *op.Backup
 		b.Plan.Target.SSHHostKey = r.SSHHostKey
@@ -151,13 +180,19 @@ func recordAfter(b api.VolumeBackup, op *api.VolumeOperation, r result, nodeID s
 	b.DueFrom = op.Since
 	b.FailedAt = time.Time{}
 	b.Problem = ""
+	return withResult(b, op.Backup, r, nodeID)
+}
+
+// withResult returns the record of a backup target with what a node has reported about a new backup.
+func withResult(b api.VolumeBackup, plan *api.BackupPlan, r result, nodeID string) api.VolumeBackup {
+	report := cmp.Or(r.Repository, &api.RepositoryReport{})
 	b.Warning = strings.Join(r.Warnings, "; ")
 	b.Incomplete = report.Incomplete
 	b.At = r.at.UTC().Add(-r.Age)
-	if op.Backup.Verify {
+	if plan.Verify {
 		b.VerifiedAt = r.at.UTC()
 	}
-	if op.Backup.IsDirectory() {
+	if plan.IsDirectory() {
 		b.Locations = withLocation(b.Locations, api.BackupLocation{NodeID: nodeID, At: b.At, Repository: report.ID, Storage: report.Storage})
 	}
 	if report.Pruned || report.PruneProblem != "" || b.Plan.Keep == 0 {
@@ -167,53 +202,9 @@ func recordAfter(b api.VolumeBackup, op *api.VolumeOperation, r result, nodeID s
 		return b // A node with an older version neither compares backup sizes nor tries several spellings of the passphrase.
 	}
 	b.Shrunk = report.Shrunk
-	if report.Spelling >= 0 && report.Spelling < len(op.Backup.Spellings) {
+	if report.Spelling >= 0 && report.Spelling < len(plan.Spellings) {
 		// Store the spelling that worked, because older nodes try only this field.
-		b.Plan.Passphrase = op.Backup.Spellings[report.Spelling]
+		b.Plan.Passphrase = plan.Spellings[report.Spelling]
 	}
 	return b
-}
-
-// download makes the volume's future home node restore a backup into a separate location. The volume stays in
-// use during the download.
-func (p *planner) download(u *Use, op *api.VolumeOperation) {
-	if c, _ := u.CopyOn(op.To); c.Unwanted {
-		return // Wait until the leftovers of an earlier attempt have been removed.
-	}
-	r, done := p.do(work{key: key(op.ID, string(op.Phase)), nodeID: op.To, retryTimeout: longRetryTimeout, job: api.VolumeJob{
-		Kind: api.JobRestore, Volumes: Group{u}.jobVolumes(), Version: op.ID, Backup: op.Backup, Limit: op.Limit, Source: op.Source, Snapshot: op.Snapshot,
-		Partial: op.Partial,
-		// With the cluster ID, the node can mark damaged backup data, so that the next backup uploads that
-		// data again.
-		ClusterID: p.view.Cluster().ID,
-	}})
-	switch {
-	case !done:
-	case r.err != nil:
-		Group{u}.Fail(r.err.Error(), p.now)
-	case len(r.Snapshots) == 0:
-		Group{u}.Fail(noSnapshot, p.now)
-	case r.Snapshots[0].Shrunk != "" && op.Snapshot == "" && len(u.Users) > 0:
-		// After a data loss, the latest backup is often a backup of the already empty volume. Do not restore
-		// such a backup by default into a volume that a service uses.
-		Group{u}.Fail(r.Snapshots[0].Shrunk+": choose the backup to restore with --backup", p.now)
-	default:
-		next, from := api.Clone(op), r.Snapshots[0]
-		next.Backup, next.Notice = nil, restoreNotice(from, r.Missing)
-		u.Edit().Operation, u.Bytes = next, from.Bytes
-		Group{u}.enter(api.PhaseStopping, p.now)
-	}
-}
-
-// restoreNotice returns a notice that names the backup from which a volume was restored, and any problems
-// with that backup.
-func restoreNotice(from api.VolumeSnapshot, missing string) string {
-	notice := fmt.Sprintf("backup %s of %s", from.ID, from.At.UTC().Format(timeFormat))
-	if missing != "" {
-		notice += api.PartialRestore + missing
-	}
-	if from.Shrunk != "" {
-		notice += "; warning: " + from.Shrunk + ", which --backup restores"
-	}
-	return notice
 }

@@ -1,7 +1,6 @@
 package volumes_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -126,19 +125,10 @@ func TestRestore(t *testing.T) {
 			w.removeByHand("n1", w.volume("data").Former[0].Aside)
 			w.await("what was set aside is not listed any more", func() bool { return len(w.volume("data").Former) == 0 })
 		},
-		"a service gets a suspicious backup only by its ID": func(w *world) {
+		"a backup that has shrunk is restored with a warning": func(w *world) {
 			w.backedUp(0)
 			w.locked(func() { w.backups["data"][0].Shrunk = "backup b1 is far smaller than backup b0" })
-			running := w.tasks("db")[0].ID
 			w.must(w.restore("data", api.BackupRequest{Force: true}))
-			w.ends("data", true, "far smaller than backup b0: choose the backup to restore with --backup")
-			w.rest()
-			if !slices.ContainsFunc(w.tasks("db"), func(t *api.Task) bool { return t.ID == running && t.Status.State == "running" }) {
-				w.t.Fatal("the refused restore has stopped the service")
-			}
-			w.must(w.restore("unused", api.BackupRequest{Source: "data"}))
-			w.ends("unused", false, "warning: backup b1 is far smaller")
-			w.must(w.restore("data", api.BackupRequest{Force: true, Snapshot: "b1"}))
 			w.ends("data", false, "warning: backup b1 is far smaller")
 		},
 		"on another node": func(w *world) {

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,13 +72,16 @@ func (c *jobRunner) results() map[string]result {
 	return out
 }
 
-func (c *jobRunner) progress(key string) uint64 {
+// progress returns how many bytes the jobs have transferred whose keys begin with a prefix.
+func (c *jobRunner) progress(prefix string) (bytes uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if a := c.running[key]; a != nil {
-		return a.bytes.Load()
+	for key, a := range c.running {
+		if strings.HasPrefix(key, prefix) {
+			bytes += a.bytes.Load()
+		}
 	}
-	return 0
+	return bytes
 }
 
 // assign starts the work in list that is not running yet, and cancels all running work that is not in list.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -153,8 +152,7 @@ func (n *node) do(job api.VolumeJob) (r api.JobResult, err error) {
 		if n.dirs[name] == nil || n.dirs[name].loss() != "" {
 			return r, errors.New("volume " + name + " is gone from its engine")
 		}
-		b := backup{api.VolumeSnapshot{ID: fmt.Sprint("b", len(n.w.backups[name])+1), At: time.Now()}, n.read(name)}
-		n.w.backups[name], r.Snapshots = append(n.w.backups[name], b), []api.VolumeSnapshot{b.VolumeSnapshot}
+		return n.backUp(job), nil
 	case api.JobListBackup:
 		for _, b := range n.w.backups[name] {
 			r.Snapshots = append(r.Snapshots, b.VolumeSnapshot)

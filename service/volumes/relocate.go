@@ -42,7 +42,7 @@ func (p *planner) relocate(g Group) {
 	case op.Kind == api.OperationMove && !p.Up(op.From):
 		g.Fail(p.WhyUnavailable(op.From), p.now)
 	case op.Kind == api.OperationRestore && op.Phase == api.PhaseCopying:
-		p.download(g[0], op)
+		p.download(g)
 	case op.Phase == api.PhaseCopying:
 		if !slices.ContainsFunc(g, func(u *Use) bool { return !u.mayCopyTo(op.To) }) && p.send(g, op, false) {
 			g.enter(api.PhasePreparing, p.now)
@@ -248,14 +248,14 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		} else {
 			u.setData(data)
 		}
-		v.Created, v.Fresh, v.Notice = true, len(u.Users) > 0, op.Notice
+		v.Created, v.Fresh, v.Notice = true, len(u.Users) > 0, u.Operation.Notice
 		*u.editCopy(op.To) = api.VolumeCopy{NodeID: op.To, Unwanted: true} // remove the remains of the replica on the new home node
 		if op.Kind == api.OperationFailover {
 			v.FailedOverAt = p.now
 		}
 		text := fmt.Sprintf("moved from %s to %s, %s sent", p.NodeName(op.From), p.NodeName(op.To), size(op.Sent))
 		if op.Kind != api.OperationMove {
-			text = fmt.Sprintf("is on %s: %s", p.NodeName(op.To), op.Notice)
+			text = fmt.Sprintf("is on %s: %s", p.NodeName(op.To), v.Notice)
 			for i := range v.Copies {
 				if v.Copies[i].AwaitsConfirmation() {
 					v.Copies[i].Shrunk, v.Copies[i].Problem = false, ""
@@ -269,6 +269,7 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		}
 		u.end(text+left, false, p.now)
 	}
+	g.summarizeRestore()
 }
 
 // Fail aborts the operation of a group with an error. A volume that was arriving on a new node returns to its
@@ -294,6 +295,9 @@ func (g Group) Fail(why string, now time.Time) {
 func (u *Use) end(text string, failed bool, now time.Time) {
 	v, op := u.Edit(), u.Operation
 	v.Operation, v.Problem, v.Outcome = nil, "", &api.VolumeOutcome{ID: op.ID, Kind: op.Kind, At: now, Failed: failed, Text: text}
+	if op.Implied && !failed {
+		v.Outcome.ImpliedBackup = op.Snapshot
+	}
 }
 
 // Begin starts an operation on the volumes of a group.

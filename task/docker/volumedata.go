@@ -101,12 +101,20 @@ func (e *Executor) RemoveVolume(ctx context.Context, name string) error {
 }
 
 // VolumeUsers returns the running or paused containers that mount a volume.
-func (e *Executor) VolumeUsers(ctx context.Context, name string) (users []task.VolumeUser, err error) {
+func (e *Executor) VolumeUsers(ctx context.Context, name string) ([]task.VolumeUser, error) {
+	among := container.ListOptions{Filters: filters.NewArgs(filters.Arg("volume", name))}
+	return e.mountUsers(ctx, among, func(m container.MountPoint) bool { return m.Name == name })
+}
+
+// mountUsers returns the running or paused containers that have a matching mount.
+func (e *Executor) mountUsers(
+	ctx context.Context, among container.ListOptions, matches func(container.MountPoint) bool,
+) (users []task.VolumeUser, err error) {
 	c, err := e.engine(ctx)
 	if err != nil {
 		return nil, err
 	}
-	found, err := c.ContainerList(ctx, container.ListOptions{Filters: filters.NewArgs(filters.Arg("volume", name))})
+	found, err := c.ContainerList(ctx, among)
 	if err != nil {
 		return nil, translateError(err)
 	}
@@ -118,7 +126,10 @@ func (e *Executor) VolumeUsers(ctx context.Context, name string) (users []task.V
 		if err != nil {
 			return nil, translateError(err)
 		}
-		writes := !in.State.Paused && slices.ContainsFunc(in.Mounts, func(m container.MountPoint) bool { return m.Name == name && m.RW })
+		if !slices.ContainsFunc(in.Mounts, matches) {
+			continue
+		}
+		writes := !in.State.Paused && slices.ContainsFunc(in.Mounts, func(m container.MountPoint) bool { return m.RW && matches(m) })
 		taskID := cmp.Or(s.Labels[labelTaskID], hookOwner(s.Labels))
 		users = append(users, task.VolumeUser{
 			ID: s.ID, Name: strings.TrimPrefix(in.Name, "/"), TaskID: taskID, PID: in.State.Pid, Writes: writes,

@@ -27,6 +27,7 @@ type Engine interface {
 	CreateVolume(ctx context.Context, name string, labels map[string]string) (task.Volume, error)
 	RemoveVolume(ctx context.Context, name string) error
 	VolumeUsers(ctx context.Context, name string) ([]task.VolumeUser, error)
+	PathUsers(ctx context.Context, hostPath string) ([]task.VolumeUser, error)
 	RootDir(ctx context.Context) (string, error)
 	Shell(ctx context.Context, taskID, line string) error
 }

@@ -28,16 +28,31 @@ const maxNamedFiles = 10
 
 // open opens the backup repository of a volume at the job's backup target. The caller must close the target.
 func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*backup.Repository, *target.Target, error) {
-	t := job.Backup.Target
-	store, err := target.Open(ctx, target.ConfigOf(t))
-	if errors.Is(err, target.ErrHostKey) {
-		err = fmt.Errorf("%w; if the change is expected, pass the new key with --ssh-host-key", err)
-	}
+	store, err := openTarget(ctx, job)
 	if err != nil {
 		return nil, nil, err
 	}
+	repository, err := a.openRepository(ctx, store, job, name, nil)
+	if err != nil {
+		_ = store.Close()
+		return nil, nil, err
+	}
+	return repository, store, nil
+}
+
+func openTarget(ctx context.Context, job api.VolumeJob) (*target.Target, error) {
+	store, err := target.Open(ctx, target.ConfigOf(job.Backup.Target))
+	if errors.Is(err, target.ErrHostKey) {
+		err = fmt.Errorf("%w; if the change is expected, pass the new key with --ssh-host-key", err)
+	}
+	return store, err
+}
+
+func (a *Agent) openRepository(
+	ctx context.Context, store *target.Target, job api.VolumeJob, name string, requesters []string,
+) (*backup.Repository, error) {
 	if err := a.opening.take(ctx); err != nil {
-		return nil, nil, errors.Join(err, store.Close())
+		return nil, err
 	}
 	defer a.opening.release()
 	options := backup.Options{
@@ -47,6 +62,7 @@ func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*back
 		Write:      job.Kind == api.JobBackup || job.Kind == api.JobRemoveBackup,
 		MustExist:  job.Kind != api.JobBackup,
 		TakeOver:   job.TakeOver,
+		Requesters: requesters,
 	}
 	if spellings := job.Backup.Spellings; len(spellings) > 0 {
 		options.Passphrase = spellings[0]
@@ -61,10 +77,9 @@ func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*back
 		err = fmt.Errorf("%w; use another target or, if that swarm is gone, add --take-over", err)
 	}
 	if err != nil {
-		_ = store.Close()
-		return nil, nil, fmt.Errorf("%s: %w", t.URL, err)
+		return nil, fmt.Errorf("%s: %w", job.Backup.Target.URL, err)
 	}
-	return repository, store, nil
+	return repository, nil
 }
 
 func (a *Agent) listBackups(ctx context.Context, job api.VolumeJob) (r api.JobResult, err error) {
@@ -76,82 +91,6 @@ func (a *Agent) listBackups(ctx context.Context, job api.VolumeJob) (r api.JobRe
 	list, err := repository.List(ctx)
 	r.Snapshots = list.DescribeAll()
 	return r, err
-}
-
-// backUp backs up a volume. Old backups are removed only after the new backup is complete and, if requested,
-// verified. The exception is a backup target that has no space for the new backup.
-func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
-	name := job.Volumes[0].Name
-	v, own, err := a.source(ctx, job.Volumes[0])
-	if err != nil {
-		return r, err
-	}
-	if job.Backup.IsDirectory() && isInside(job.Backup.Target.URL, v.Dir) {
-		return r, fmt.Errorf("the target %s is inside volume %s itself: choose a directory on another disk", job.Backup.Target.URL, name)
-	}
-	repository, store, err := a.open(ctx, job, name)
-	if err != nil {
-		return r, err
-	}
-	defer store.Close()
-	var read moment
-	options := backup.BackupOptions{
-		Busy: !job.Pause, SpoolDir: filepath.Dir(v.Dir), Limit: int64(job.Limit), Node: a.hostname(),
-		Progress: func(s backup.Stats) { progress.Store(uint64(s.Transferred)) },
-	}
-	options.Labels = own.snapshotLabels()
-	if job.Pause {
-		options.Pause = a.pauser(job.Volumes, &read)
-	}
-	var saved backup.Snapshot
-	var stats backup.Stats
-	commands, err := a.commands(ctx, name)
-	if err != nil {
-		return r, err
-	}
-	old := newRetention(repository, job)
-	lacksDump := job.Volumes[0].Labels[api.BeforeBackupLabel] != "" && len(commands) == 0
-	if lacksDump {
-		old.keep = 0
-	}
-	r.Warnings, err = a.runWithBackupCommands(ctx, commands, func() error {
-		return old.withRoom(ctx, func() (sent int64, err error) {
-			read.set()
-			saved, stats, err = repository.Backup(ctx, v.Dir, options)
-			return stats.Transferred, err
-		})
-	})
-	if err != nil {
-		return r, err
-	}
-	if lacksDump {
-		r.Warnings = append(r.Warnings, "no task is running, so the backup does not include the output of "+api.BeforeBackupLabel+
-			", and no older backup was removed")
-	}
-	for _, warning := range stats.Warnings {
-		a.Log.Warn("problem during a backup", zap.String("volume", name), zap.String("what", warning))
-	}
-	r.Warnings = append(r.Warnings, stats.Warnings[:min(len(stats.Warnings), maxNamedFiles)]...)
-	if job.Backup.Verify {
-		if _, _, err := repository.Verify(ctx, saved.ID, backup.ReadOptions{Limit: options.Limit}); err != nil {
-			return r, fmt.Errorf("verify backup %s: %w", saved.ID, err)
-		}
-	}
-	old.apply(ctx)
-	if problem := old.report.PruneProblem; problem != "" {
-		a.Log.Warn("cannot remove old backups", zap.String("volume", name), zap.String("error", problem))
-	}
-	if job.Backup.IsDirectory() {
-		old.report.Storage = storageOf(job.Backup.Target.URL, v.Dir)
-	}
-	old.report.Incomplete = len(stats.Skipped) > 0
-	r.Warnings = append(r.Warnings, old.warnings...)
-	r.Repository = &old.report
-	r.Snapshots = []api.VolumeSnapshot{backup.Listing{}.Describe(saved)}
-	r.Age = read.age()
-	r.Paused = stats.Pause
-	r.SSHHostKey = store.HostKey()
-	return r, nil
 }
 
 // restore restores a backup into a temporary volume next to the real volume. A later call to activate makes

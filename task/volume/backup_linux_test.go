@@ -17,10 +17,15 @@ import (
 // job creates the repository, each job needs a second to derive the key from the passphrase.
 func createRepository(t *testing.T, dir, clusterID string, passphrase secret.Value) {
 	t.Helper()
+	createRepositoryOf(t, "data", dir, clusterID, passphrase)
+}
+
+func createRepositoryOf(t *testing.T, volume, dir, clusterID string, passphrase secret.Value) {
+	t.Helper()
 	store, err := target.Open(t.Context(), target.ConfigOf(api.BackupTarget{URL: dir}))
 	must(t, err)
 	defer store.Close()
-	options := backup.Options{Volume: "data", Passphrase: passphrase, ClusterID: clusterID, Write: true, WorkFactor: 1}
+	options := backup.Options{Volume: volume, Passphrase: passphrase, ClusterID: clusterID, Write: true, WorkFactor: 1}
 	_, err = backup.Open(t.Context(), store, options)
 	must(t, err)
 }

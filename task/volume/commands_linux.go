@@ -43,22 +43,32 @@ func (a *Agent) commands(ctx context.Context, name string) (all []backupCommands
 	return slices.CompactFunc(all, func(x, y backupCommands) bool { return x.service == y.service }), err
 }
 
-// runWithBackupCommands runs the pre-backup commands, then the save function, and then the post-backup commands. A failed
-// post-backup command does not affect the backup, so it is reported as a warning.
-func (a *Agent) runWithBackupCommands(ctx context.Context, commands []backupCommands, save func() error) (warnings []string, err error) {
-	for _, c := range commands {
-		// run the post-backup command even if the pre-backup command fails, because that command may have
-		// locked something
-		defer func() {
-			if err := a.shell(context.WithoutCancel(ctx), afterTimeout, c, api.AfterBackupLabel, c.after); err != nil {
-				warnings = append(warnings, err.Error())
+// runWithBackupCommands runs the pre-backup commands, then the save function, and then the post-backup commands. Commands
+// that several members have run once. A failed pre-backup command fails its member, and nothing is saved if that is the
+// first member. A failed post-backup command does not affect the backup, so it is reported as a warning.
+func (a *Agent) runWithBackupCommands(ctx context.Context, members []*backupMember, save func()) {
+	results := map[backupCommands]error{}
+	for _, m := range members {
+		for _, c := range m.commands {
+			if _, hasRun := results[c]; !hasRun {
+				// The post-backup command also runs if the pre-backup command fails, which may have locked something.
+				defer func() {
+					if err := a.shell(context.WithoutCancel(ctx), afterTimeout, c, api.AfterBackupLabel, c.after); err != nil {
+						m.warnings = append(m.warnings, err.Error())
+					}
+				}()
+				results[c] = a.shell(ctx, beforeTimeout, c, api.BeforeBackupLabel, c.before)
 			}
-		}()
-		if err := a.shell(ctx, beforeTimeout, c, api.BeforeBackupLabel, c.before); err != nil {
-			return nil, err
+			m.err = results[c]
+			if m.err != nil {
+				break
+			}
+		}
+		if members[0].err != nil {
+			return
 		}
 	}
-	return nil, save()
+	save()
 }
 
 func (a *Agent) shell(ctx context.Context, limit time.Duration, c backupCommands, label, line string) error {

@@ -100,6 +100,10 @@ func (e *engine) VolumeUsers(_ context.Context, name string) ([]task.VolumeUser,
 	return e.users[name], e.call()
 }
 
+func (e *engine) PathUsers(_ context.Context, hostPath string) ([]task.VolumeUser, error) {
+	return e.users[hostPath], e.call()
+}
+
 func (e *engine) RootDir(context.Context) (string, error)     { return e.dir, e.call() }
 func (e *engine) Shell(context.Context, string, string) error { return errors.ErrUnsupported }
 

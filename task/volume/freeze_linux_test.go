@@ -60,12 +60,21 @@ func TestOnePauseForAllVolumes(t *testing.T) {
 			})
 		}
 		both.Wait()
-		if must(t, resume[0]()); !f.isFrozen() {
+		e.users["b"] = append(e.users["b"], task.VolumeUser{Name: "late", Writes: true})
+		first := make(chan error, 1)
+		go func() { first <- resume[0]() }()
+		select {
+		case err := <-first:
+			t.Fatalf("the pause has ended while a volume is still read: %v", err)
+		case <-time.After(20 * time.Millisecond):
+		}
+		if !f.isFrozen() {
 			t.Error("the container goes on while a volume is still read")
 		}
-		e.users["b"] = append(e.users["b"], task.VolumeUser{Name: "late", Writes: true})
-		if err := resume[1](); err == nil || !strings.Contains(err.Error(), "late started") || f.isFrozen() {
-			t.Errorf("after the pause: %v, frozen: %v", err, f.isFrozen())
+		for _, err := range []error{resume[1](), <-first} {
+			if err == nil || !strings.Contains(err.Error(), "late started") || f.isFrozen() {
+				t.Errorf("after the pause: %v, frozen: %v", err, f.isFrozen())
+			}
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -86,18 +87,25 @@ func resolveExisting(path string) string {
 
 // fileSystemType returns the type of the file system that holds a path, according to a table in the format of /proc/mounts.
 func fileSystemType(mounts, path string) (fsType string) {
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 	longest := 0
-	for line := range strings.Lines(mounts) {
-		fields := strings.Split(line, " ")
-		if len(fields) < 3 {
-			continue
-		}
-		if point := unescape.Replace(fields[1]); api.PathContains(point, path) && len(point) >= longest {
-			fsType, longest = fields[2], len(point)
+	for point, pointType := range eachMount(mounts) {
+		if api.PathContains(point, path) && len(point) >= longest {
+			fsType, longest = pointType, len(point)
 		}
 	}
 	return fsType
+}
+
+// eachMount yields the mount points in a table in the format of /proc/mounts, with the types of their file systems.
+func eachMount(mounts string) iter.Seq2[string, string] {
+	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+	return func(yield func(point, fsType string) bool) {
+		for line := range strings.Lines(mounts) {
+			if fields := strings.Split(line, " "); len(fields) >= 3 && !yield(unescape.Replace(fields[1]), fields[2]) {
+				return
+			}
+		}
+	}
 }
 
 // isNetworkType reports whether a type of file system is made for several machines. FUSE alone does not say that, because

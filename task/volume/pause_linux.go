@@ -19,36 +19,36 @@ import (
 // availability of a service is more important than its volume replica.
 const maxPause = 30 * time.Second
 
+var errLongPause = errors.New("the last changes could not be read within a pause")
+
 // pauser returns a function that pauses the containers that write to the given volumes. The capture of each
 // volume calls the function once. The containers are paused when the last capture calls it, and resumed when
-// the last capture is done, so that all volumes are captured at the same point in time.
+// the last capture is done, so that all volumes are captured at the same point in time. All captures get the same errors.
 func (a *Agent) pauser(volumes []api.JobVolume, paused *moment) tree.PauseFunc {
 	var (
-		ready  namedBarriers
-		mu     sync.Mutex
-		resume func() error
-		left   = len(volumes)
+		ready    namedBarriers
+		reading  sync.WaitGroup
+		begin    sync.Once
+		resume   func() error
+		pauseErr error
 	)
+	reading.Add(len(volumes))
+	resumeOnce := sync.OnceValue(func() error { return resume() })
 	return func(ctx context.Context) (func() error, error) {
 		if _, err := ready.wait(ctx, "", len(volumes), 0); err != nil {
 			return nil, err
 		}
-		mu.Lock()
-		defer mu.Unlock()
-		if resume == nil {
-			var err error
-			if resume, err = a.pause(ctx, volumes); err != nil {
-				return nil, err
-			}
+		begin.Do(func() {
+			resume, pauseErr = a.pause(ctx, volumes)
 			paused.set()
+		})
+		if pauseErr != nil {
+			return nil, pauseErr
 		}
 		return func() error {
-			mu.Lock()
-			defer mu.Unlock()
-			if left--; left > 0 {
-				return nil // if the pause was interrupted, the last capture reports the error for all volumes
-			}
-			return resume()
+			reading.Done()
+			reading.Wait()
+			return resumeOnce()
 		}, nil
 	}
 }
@@ -99,7 +99,8 @@ func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume) (resume func
 		<-thawed
 		if errors.Is(late, context.DeadlineExceeded) && ctx.Err() == nil {
 			return fmt.Errorf(
-				"the last changes could not be read within a pause of %s: put the engine's volumes on a file system with reflinks (XFS, btrfs), or do without the pause (%s=false)",
+				"%w of %s: put the engine's volumes on a file system with reflinks (XFS, btrfs), or do without the pause (%s=false)",
+				errLongPause,
 				maxPause,
 				api.PauseLabel,
 			)
@@ -112,9 +113,17 @@ func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume) (resume func
 	}, nil
 }
 
+// usersOf returns the containers that mount a volume or a host path.
+func (a *Agent) usersOf(ctx context.Context, v api.JobVolume) ([]task.VolumeUser, error) {
+	if v.HostPath != "" {
+		return a.Engine.PathUsers(ctx, v.HostPath)
+	}
+	return a.Engine.VolumeUsers(ctx, v.Name)
+}
+
 func (a *Agent) writers(ctx context.Context, volumes []api.JobVolume) (all []task.VolumeUser, err error) {
 	for _, v := range volumes {
-		users, err := a.Engine.VolumeUsers(ctx, v.Name)
+		users, err := a.usersOf(ctx, v)
 		if err != nil {
 			return nil, err
 		}

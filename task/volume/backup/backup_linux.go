@@ -25,6 +25,10 @@ type BackupOptions struct {
 	Progress func(Stats) // Progress is a callback that is called up to five times per second. It must not block.
 	Node     string      // Node is stored in the snapshot's metadata, together with Labels.
 	Labels   map[string]string
+	// File limits the backup to the entry of this name in the directory.
+	File string
+	// BeforeCommit is called when all data has been sent. If it returns an error, no snapshot is stored.
+	BeforeCommit func() error
 }
 
 // Backup stores dir as a new snapshot. It reads only files that have changed since the last snapshot, and
@@ -43,6 +47,11 @@ func (r *Repository) Backup(ctx context.Context, dir string, o BackupOptions) (S
 	b.record.Node, b.record.Labels = o.Node, o.Labels
 	if err := b.run(ctx, dir, o); err != nil {
 		return Snapshot{}, b.meter.stats, err
+	}
+	if o.BeforeCommit != nil {
+		if err := o.BeforeCommit(); err != nil {
+			return Snapshot{}, b.meter.stats, err
+		}
 	}
 	if err := r.commit(ctx, l, b.record); err != nil {
 		return Snapshot{}, b.meter.stats, err
@@ -79,7 +88,15 @@ func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err erro
 	}
 	u := b.newUploader(ctx, &b.meter)
 	b.splitter = newSplitter(b.index, u)
-	pause, err := b.capture(u.ctx, dir, tree.Options{Known: known, Store: b.storeFile, Pause: o.Pause, Busy: o.Busy, SpoolDir: o.SpoolDir, SkipUnsupported: true})
+	pause, err := b.capture(u.ctx, dir, tree.Options{
+		Known:           known,
+		Store:           b.storeFile,
+		Pause:           o.Pause,
+		Busy:            o.Busy,
+		File:            o.File,
+		SpoolDir:        o.SpoolDir,
+		SkipUnsupported: true,
+	})
 	if err := u.finish(cmp.Or(err, b.splitter.wait())); err != nil {
 		return err
 	}

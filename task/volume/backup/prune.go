@@ -38,6 +38,7 @@ func (r *Repository) pruneBefore(ctx context.Context, keep int, oldest string) (
 		if err != nil {
 			return nil, err
 		}
+		foreign := r.ofOtherRequesters(list.Snapshots)
 		expired := names.ids
 		for len(expired) > 0 && (keep > 0 || slices.Contains(expired, oldest)) {
 			last := len(expired) - 1
@@ -45,14 +46,14 @@ func (r *Repository) pruneBefore(ctx context.Context, keep int, oldest string) (
 			if err != nil {
 				return nil, err
 			}
-			if isWhole {
+			if isWhole && !foreign[expired[last]] {
 				keep--
 			}
 			expired = expired[:last]
 		}
 		var removed []string
 		for _, id := range expired {
-			if !list.isHeld(id) {
+			if !list.isHeld(id) && !foreign[id] && !r.isHeldByGroup(list, id) {
 				removed = append(removed, id)
 			} else if _, err := c.keep(ctx, id); err != nil {
 				return nil, err

@@ -65,6 +65,8 @@ type Options struct {
 	Write            bool // allow Backup and Prune, and create the repository if its folder is empty
 	TakeOver         bool // if Write is set: take ownership of a repository that belongs to another cluster
 	MustExist        bool // if Write is set: do not create the repository if it does not exist
+	// Requesters limits Prune to the snapshots that were made for these volumes; see RequesterLabel. The default is Volume.
+	Requesters []string
 
 	// WorkFactor replaces the scrypt work factor of a new repository. Only tests set it, to save time.
 	WorkFactor int
@@ -81,6 +83,7 @@ type Repository struct {
 	passphraseIndex int  // index of the passphrase that opened the repository
 	isOurs          bool // true if this cluster owns the repository; otherwise nothing is written, not even locks
 	packSize        int
+	heldInGroup     []Snapshot // see HoldingWith
 }
 
 // Open opens a backup repository. Deriving a key from the passphrase needs 256 MiB of memory for about a second.

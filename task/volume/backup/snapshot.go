@@ -193,6 +193,9 @@ func (r *Repository) Snapshots(ctx context.Context) ([]Snapshot, error) {
 func (l Listing) Describe(s Snapshot) api.VolumeSnapshot {
 	out := api.VolumeSnapshot{ID: s.ID, At: s.Time, Bytes: uint64(s.Bytes), Files: uint64(s.Files), Added: uint64(s.Added)}
 	out.Shrunk = l.describeShrink(s)
+	out.HostPath = s.Labels[HostPathLabel]
+	out.Moment = s.Labels[MomentLabel]
+	out.With = slices.Collect(strings.FieldsSeq(s.Labels[WithLabel]))
 	return out
 }
 

@@ -44,6 +44,8 @@ type Options struct {
 	// the copy is going to replace the directory.
 	SkipUnsupported bool
 	Limits          Limits
+	// File limits the capture to the entry of this name. The rest of the directory may change at any time.
+	File string
 }
 
 // Snapshot is a directory at one point in time.
@@ -70,6 +72,7 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	defer d.Close()
+	d.only = o.File
 	c := capture{Options: o, dir: d, files: o.Known, reliable: hasReliableStamps(d.fds[0]), live: o.Pause != nil || o.Busy}
 	var s *spool
 	if o.Pause != nil {
@@ -274,7 +277,8 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 		f.Stamp = Stamp{}
 	}
 	var st unix.Statx_t
-	if !c.live && (statx(h.fd, "", &st) != nil || fileFromStatx(f.Path, &st).Stamp != walked) {
+	mayChange := c.live || c.File != "" && f.Path == Root
+	if !mayChange && (statx(h.fd, "", &st) != nil || fileFromStatx(f.Path, &st).Stamp != walked) {
 		return errWritten
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 // path can escape from the tree. It is not safe for concurrent use.
 type Dir struct {
 	path string
+	only string // if set, the name of the only entry of the root directory that a walk lists
 	// The directories of the most recently resolved path stay open, because the next path probably shares
 	// them. fds[0] is the root directory, and fds[i+1] is the subdirectory names[i] of fds[i].
 	fds   []int

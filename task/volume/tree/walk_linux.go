@@ -71,6 +71,9 @@ func (w *walker) list(ctx context.Context, fd int, prefix string, depth int, dir
 	if err != nil && !isGone(err) {
 		return w.fail("list", dir.Path, errors.Unwrap(err))
 	}
+	if depth == 1 && w.only != "" {
+		names = []string{w.only}
+	}
 	slices.Sort(names)
 	// The slice must never be reallocated, because other goroutines hold pointers into it.
 	dir.children = make([]node, 0, len(names))
@@ -82,7 +85,7 @@ func (w *walker) list(ctx context.Context, fd int, prefix string, depth int, dir
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case isGone(err), err == nil && isMount(&st) && !isDir:
+		case isGone(err), err == nil && isMount(&st) && !isDir && path != w.only:
 			continue
 		case err != nil:
 			return w.fail("stat", path, err)

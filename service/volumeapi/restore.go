@@ -1,0 +1,175 @@
+package volumeapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/control"
+	"shoal/service/volumes"
+)
+
+// Restore starts restoring a backup into a volume, which does not have to exist yet. The volumes that were saved at the
+// same moment are restored with it. Any existing data is kept under another name.
+func Restore(ctx context.Context, c *control.Control, name string, request api.BackupRequest) (api.Started, error) {
+	survey := volumes.NewSurvey(c.View())
+	if u := survey.Volume(name); isBeingRestored(u, request) {
+		warning := "volume " + name + " is already being restored with its group, from backup " + u.Operation.Snapshot
+		return api.Started{ID: u.Operation.ID, Volumes: []string{name}, Node: survey.NodeName(u.Operation.To), Warnings: []string{warning}}, nil
+	}
+	r, err := newRestoration(ctx, c, survey, name, request)
+	if err != nil {
+		return api.Started{}, err
+	}
+	holder, err := r.checkDestination(ctx, r.volume)
+	if err != nil {
+		return api.Started{}, err
+	}
+	found, err := r.findBackup(ctx)
+	if err != nil {
+		return api.Started{}, err
+	}
+	// A volume with "o: bind" may have become a plain volume of the same name since the backup.
+	if found.HostPath != "" && r.volume.Version == 0 {
+		return api.Started{}, refuse(isHostPath, name, hostPathAdvice(r.members[0], found.HostPath))
+	}
+	started := api.Started{ID: api.NewID(), Volumes: []string{name}, Node: survey.NodeName(r.nodeID)}
+	if holder != "" && !request.Force {
+		started.ID = impliedRestore(r.volume, found.ID, c.Now())
+		if started.ID == "" || r.volume.Home != r.nodeID {
+			return api.Started{}, r.needsForce(holder, found)
+		}
+		started.Warnings = []string{"volume " + name + " was already restored with its group; --force restores it again"}
+		return started, nil
+	}
+	if err := r.addGroup(ctx, found); err != nil {
+		return api.Started{}, err
+	}
+	started.Warnings = r.warnings
+	return started, update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
+		return r.begin(v, survey, started.ID)
+	})
+}
+
+// newRestoration validates a restore request, and chooses the node that reads the backups.
+func newRestoration(ctx context.Context, c *control.Control, survey *volumes.Survey, name string, r api.BackupRequest) (*restoration, error) {
+	v := c.View()
+	source := cmp.Or(r.Source, name)
+	u, err := toRestore(v, survey, name, r.Force)
+	if err != nil {
+		return nil, err
+	}
+	if !validName(source) {
+		return nil, control.NotFound(api.KindVolume, source)
+	}
+	plan, err := planOf(r, survey.Volume(source), source)
+	if err == nil {
+		err = control.BackupTargetKnown(v, plan.Target)
+	}
+	if err != nil {
+		return nil, err
+	}
+	own := restoreMember{name: name, source: source, snapshot: r.Snapshot, plan: plan}
+	if u.IsHostPath() {
+		return nil, refuse(isHostPath, name, hostPathAdvice(own, u.HostPath))
+	}
+	to, err := backupReaderNode(c, v, survey, r.Node, u, survey.Volume(source))
+	if err != nil {
+		return nil, err
+	}
+	to, warnings, err := restoreNode(ctx, c, survey, u, plan, r, to)
+	if err == nil && r.Partial {
+		err = needsUpgrade(survey, to, "restore a part of a backup")
+	}
+	return &restoration{c: c, survey: survey, request: r, volume: u, nodeID: to, members: []restoreMember{own}, warnings: warnings}, err
+}
+
+// checkDestination returns an error if a volume cannot get other data on the restore's node. Otherwise it returns the name
+// of the node with the data that the restore would replace, or "" if the volume has no data.
+func (r *restoration) checkDestination(ctx context.Context, u *volumes.Use) (holder string, _ error) {
+	v := r.c.View()
+	node := r.survey.NodeName(r.nodeID)
+	if why := refusals(v, volumes.Group{u})(r.nodeID); why != "" && r.nodeID != u.Home {
+		return "", refuse("on node %s, %s; --node chooses another", node, why)
+	}
+	if err := refuseOtherTasks(v, r.survey, volumes.Group{u}, r.nodeID); err != nil {
+		return "", err
+	}
+	answers, err := inspect(ctx, r.c, []string{u.Name}, false, r.nodeID)
+	if err != nil {
+		return "", err
+	}
+	switch f := answers[r.nodeID].Volumes[u.Name]; {
+	case len(f.Others) > 0:
+		return "", refuse("volume %s is in use by container %s on node %s: stop it first", u.Name, f.Others[0], node)
+	case f.Mounted:
+		return "", refuse(isOnDisk+"restore to another name with --to and copy the files, or unmount the disk", u.Name, node)
+	case f.HasData:
+		return node, nil
+	case u.Created && u.Lost == "" && u.Home != r.nodeID:
+		return r.survey.NodeName(u.Home), nil
+	}
+	return "", nil
+}
+
+// needsForce returns the refusal to replace the data that the named volume has on a node.
+func (r *restoration) needsForce(node string, found api.VolumeSnapshot) error {
+	err := refuse(hasData, r.volume.Name, node)
+	if len(found.With) == 0 || r.request.Scope == api.ScopeVolume {
+		return err
+	}
+	return fmt.Errorf("%w. Without --only, the restore includes the rest of the backup: %s", err, strings.Join(found.With, ", "))
+}
+
+// begin starts the operation on all members, and returns their changed records.
+func (r *restoration) begin(v *store.View, survey *volumes.Survey, id string) (g volumes.Group, _ error) {
+	now := r.c.Now().UTC()
+	for i, m := range r.members {
+		u, err := toRestore(v, survey, m.name, r.request.Force)
+		if err != nil {
+			return nil, err
+		}
+		// End the unfinished operation first. Otherwise tasks would run on a new home node that has not
+		// received the data.
+		if u.Operation != nil {
+			volumes.Group{u}.Fail("the operation was replaced by a restore", now)
+		}
+		u.Edit().State = api.VolumeReady
+		volumes.Group{u}.Begin(api.VolumeOperation{
+			ID:       id,
+			Kind:     api.OperationRestore,
+			From:     u.Home,
+			To:       r.nodeID,
+			Limit:    r.request.Limit,
+			Backup:   m.plan,
+			Source:   m.source,
+			Snapshot: m.snapshot,
+			Partial:  r.request.Partial,
+			Implied:  i > 0,
+		}, now)
+		g = append(g, u)
+	}
+	return g, nil
+}
+
+const isHostPath = "volume %s cannot be restored in place: %s"
+
+// isOnDisk is the prefix of the error for a volume whose directory is a mount point. A node replaces the data
+// of a volume by renaming that directory, which is impossible for a mount point.
+const isOnDisk = "a disk is mounted on the directory of volume %s on node %s, so shoal cannot replace its data: "
+
+const hasData = "volume %s has data on node %s: restore to another name with --to, or add --force; its services then stop for a moment, and the data is kept under another name"
+
+// toRestore returns the volume that a restore writes to, or an error if the volume is busy. With force, it
+// also accepts a volume with a problem, for example when the location of its data is unknown or a transfer is
+// stuck.
+func toRestore(v *store.View, survey *volumes.Survey, name string, force bool) (*volumes.Use, error) {
+	u, err := findOrAdd(v, survey, name)
+	if err != nil || u.Version == 0 || force && u.Problem != "" && u.State != api.VolumeRemoving {
+		return u, err
+	}
+	return u, checkIdle(u)
+}

@@ -1,0 +1,192 @@
+package volumeapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/volumes"
+)
+
+// restoration is a restore request while it is being checked.
+type restoration struct {
+	c       *control.Control
+	survey  *volumes.Survey
+	request api.BackupRequest
+	volume  *volumes.Use // the volume that the user has named
+	nodeID  string       // the node that reads the backups
+	// members has the named volume first.
+	members  []restoreMember
+	warnings []string
+}
+
+// restoreMember is a volume and the backup that it gets.
+type restoreMember struct {
+	name, source, snapshot string
+	plan                   *api.BackupPlan
+}
+
+func (r *restoration) list(ctx context.Context, m restoreMember) listing {
+	return listOnNodes(ctx, r.c, r.survey, m.source, m.plan, r.nodeID, nil)[0]
+}
+
+// findBackup returns the requested backup of the named volume. It returns the zero value if the restore cannot involve
+// other data, because opening a repository is slow. The operation itself reports a backup that does not exist.
+func (r *restoration) findBackup(ctx context.Context) (api.VolumeSnapshot, error) {
+	u, own := r.volume, r.members[0]
+	isAlone := u.Home != "" && len(u.Users) > 0 && len(volumes.DataOf(u)) == 1
+	if own.source != u.Name || isAlone {
+		return api.VolumeSnapshot{}, nil
+	}
+	listed := r.list(ctx, own)
+	if listed.err != nil && r.request.Scope != api.ScopeVolume && len(volumes.OtherData(u)) > 0 {
+		return api.VolumeSnapshot{}, refuse("%v", listed.err)
+	}
+	id := own.snapshot
+	if id == latestBackup {
+		id = ""
+	}
+	_, found := holderOf([]listing{listed}, id)
+	return found, nil
+}
+
+// addGroup adds the volumes that were saved at the same moment as a backup, and warns about the data that stays as it is.
+func (r *restoration) addGroup(ctx context.Context, found api.VolumeSnapshot) error {
+	if found.ID == "" || r.request.Scope == api.ScopeVolume {
+		return nil
+	}
+	for _, name := range r.request.Exclude {
+		if !slices.Contains(found.With, name) {
+			return control.Invalid("--exclude %q: no other volume of this name was saved with backup %s", name, found.ID)
+		}
+	}
+	r.members[0].snapshot = found.ID
+	for _, o := range volumes.OtherData(r.volume) {
+		if !slices.Contains(found.With, o.Name) {
+			r.leaveOut(o.Name, "it was not saved with backup "+found.ID)
+		}
+	}
+	for _, name := range found.With {
+		if err := r.addMember(ctx, name, found.Moment); err != nil {
+			return fmt.Errorf("%w; volume %s belongs to the same backup, and --only restores %s without it", err, name, r.volume.Name)
+		}
+	}
+	for _, m := range r.members[1:] {
+		r.warnings = append(r.warnings, "volume "+m.name+" is restored to the same moment; any data that it has is kept under another name")
+	}
+	return nil
+}
+
+func (r *restoration) leaveOut(name, why string) {
+	r.warnings = append(r.warnings, fmt.Sprintf("volume %s is not restored, so its data may not match that of %s: %s", name, r.volume.Name, why))
+}
+
+// addMember adds a volume if it has a backup of a moment, and if the request allows replacing its data.
+func (r *restoration) addMember(ctx context.Context, name, moment string) error {
+	if slices.Contains(r.request.Exclude, name) {
+		return nil
+	}
+	v := r.c.View()
+	o, err := findOrAdd(v, r.survey, name)
+	if err != nil {
+		r.leaveOut(name, err.Error())
+		return nil
+	}
+	if why := r.whyApart(o); why != "" {
+		r.leaveOut(name, why)
+		return nil
+	}
+	m := restoreMember{name: name, source: name, plan: api.Clone(r.members[0].plan)}
+	if known := o.BackupTo(m.plan); known != nil {
+		m.plan.Passphrase = known.Plan.Passphrase
+		m.plan.Spellings = known.Plan.Spellings
+	}
+	listed := r.list(ctx, m)
+	i := slices.IndexFunc(listed.snapshots, func(s api.VolumeSnapshot) bool { return s.Moment == moment })
+	switch {
+	case listed.err != nil && o.Created && r.request.Force:
+		return refuse("%v", listed.err)
+	case listed.err != nil:
+		r.leaveOut(name, listed.err.Error())
+		return nil
+	case i < 0:
+		r.leaveOut(name, "it has no backup of that moment")
+		return nil
+	}
+	m.snapshot = listed.snapshots[i].ID
+	if o.IsHostPath() || listed.snapshots[i].HostPath != "" && o.Version == 0 {
+		r.leaveOut(name, hostPathAdvice(m, cmp.Or(o.HostPath, listed.snapshots[i].HostPath)))
+		return nil
+	}
+	if _, err := toRestore(v, r.survey, name, r.request.Force); err != nil {
+		return err
+	}
+	holder, err := r.checkDestination(ctx, o)
+	switch {
+	case err != nil:
+		return err
+	case holder != "" && !r.request.Force:
+		r.leaveOut(name, "it has data, which only --force replaces")
+	default:
+		r.members = append(r.members, m)
+	}
+	return nil
+}
+
+// whyApart returns the reason why a volume of the same backup cannot be in one operation with the named volume, or "".
+func (r *restoration) whyApart(o *volumes.Use) string {
+	u := r.volume
+	sharesService := slices.ContainsFunc(o.Users, func(s *api.Service) bool { return slices.Contains(u.Users, s) })
+	isConnected := sharesService || slices.Contains(volumes.DataOf(u), o) || len(u.Users)+len(o.Users) == 0
+	switch {
+	case !isConnected:
+		return "the two volumes are no longer used together"
+	case o.Home != u.Home && (cmp.Or(o.Home, r.nodeID) != r.nodeID || cmp.Or(u.Home, r.nodeID) != r.nodeID):
+		return "the two volumes have different home nodes"
+	case control.ManagerWithout(r.c.View(), api.FeatureAppData) != nil:
+		return "a manager runs an older version of shoal, which restores one volume at a time"
+	}
+	return ""
+}
+
+// hostPathAdvice says how to get the files of a host path back.
+func hostPathAdvice(m restoreMember, hostPath string) string {
+	args := []string{m.source, m.plan.Target.URL}
+	if m.snapshot != "" {
+		args = append(args, "--backup", m.snapshot)
+	}
+	if endpoint := m.plan.Target.S3Endpoint; endpoint != "" {
+		args = append(args, "--s3-endpoint", endpoint)
+	}
+	return fmt.Sprintf(`shoal never replaces a host path. On its node, run "shoal volume backup-extract %s --output %s.restored" as root, `+
+		`stop the services, and move the files to %[2]s. To restore into a volume instead, run "shoal volume restore %[1]s --to NAME"`,
+		strings.Join(args, " "), hostPath)
+}
+
+// impliedFor is how long after the restore of a group a request for one of its other members counts as done.
+const impliedFor = time.Hour
+
+// impliedRestore returns the ID of the operation that has just restored a backup into a volume as a member of its group,
+// or "". A script that restores each volume in turn must not fail because its first command has restored them all.
+func impliedRestore(u *volumes.Use, backupID string, now time.Time) string {
+	o := u.Outcome
+	if o == nil || backupID == "" || o.ImpliedBackup != backupID || now.Sub(o.At) > impliedFor {
+		return ""
+	}
+	return o.ID
+}
+
+// isBeingRestored reports whether the restore of its group is giving a volume the backup that a request asks for.
+func isBeingRestored(u *volumes.Use, r api.BackupRequest) bool {
+	if u == nil || u.Operation == nil || !u.Operation.Implied || u.Problem != "" {
+		return false
+	}
+	op := u.Operation
+	sameTarget := r.Target.URL == "" || op.Backup == nil || op.Backup.SameTarget(&r.BackupPlan)
+	return sameTarget && cmp.Or(r.Source, u.Name) == u.Name && cmp.Or(r.Snapshot, op.Snapshot) == op.Snapshot
+}

@@ -1,0 +1,185 @@
+package volumes_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/service/volumeapi"
+)
+
+// backUp simulates a backup job whose own volume exists.
+func (n *node) backUp(job api.VolumeJob) (r api.JobResult) {
+	names := []string{job.Volumes[0].Name}
+	for _, m := range job.With {
+		names = append(names, m.Volume.Name)
+	}
+	moment := api.NewID()
+	save := func(name string) api.VolumeSnapshot {
+		s := api.VolumeSnapshot{ID: fmt.Sprint("b", len(n.w.backups[name])+1), At: time.Now(), Moment: moment}
+		s.With = slices.DeleteFunc(slices.Clone(names), func(other string) bool { return other == name })
+		n.w.backups[name] = append(n.w.backups[name], backup{s, n.read(name)})
+		return s
+	}
+	r.Snapshots = []api.VolumeSnapshot{save(names[0])}
+	for _, name := range names[1:] {
+		if n.dirs[name] == nil || n.dirs[name].loss() != "" {
+			r.With = append(r.With, api.MemberResult{Name: name, Error: "it is gone"})
+		} else {
+			r.With = append(r.With, api.MemberResult{Name: name, Snapshot: save(name)})
+		}
+	}
+	return r
+}
+
+func (w *world) deployWithLog() { w.deploy("db", "n1", mounts("data"), mounts("log")) }
+
+// saves makes a backup, and waits for it.
+func (w *world) saves(name string, every time.Duration, scope api.BackupScope, exclude ...string) {
+	w.t.Helper()
+	r := api.BackupRequest{BackupPlan: plan(every)}
+	r.Scope = scope
+	r.Exclude = exclude
+	_, err := volumeapi.BackUp(w.ctx, w.Control, name, r)
+	w.must(err)
+	w.ends(name, false, "saved as")
+}
+
+// hasMoments checks how many backups the volumes data and log have, and how many moments they share.
+func (w *world) hasMoments(data, log, shared int) {
+	w.t.Helper()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	got := [3]int{len(w.backups["data"]), len(w.backups["log"])}
+	for _, b := range w.backups["data"] {
+		if slices.ContainsFunc(w.backups["log"], func(o backup) bool { return o.Moment == b.Moment }) {
+			got[2]++
+		}
+	}
+	if want := [3]int{data, log, shared}; got != want {
+		w.t.Errorf("backups of data, of log and of both: %v, want %v", got, want)
+	}
+}
+
+func TestGroupBackups(t *testing.T) {
+	scenarios{
+		"a schedule covers a volume that is added later": func(w *world) {
+			w.backedUp(time.Hour)
+			w.change("db", mounts("log"))
+			time.Sleep(150 * time.Minute)
+			w.hasMoments(3, 2, 2)
+			if b := w.volume("log").Backup; b == nil || b.Plan.Every != 0 || !b.At.Equal(w.volume("data").Backup.At) {
+				w.t.Errorf("the record of log: %+v", b)
+			}
+		},
+		"equal schedules run once": func(w *world) {
+			w.deployWithLog()
+			w.saves("data", time.Hour, "")
+			w.saves("log", time.Hour, "")
+			time.Sleep(150 * time.Minute)
+			w.hasMoments(4, 4, 4)
+		},
+		"equal schedules of single volumes share a pause": func(w *world) {
+			w.deployWithLog()
+			w.saves("data", time.Hour, api.ScopeVolume)
+			time.Sleep(80 * time.Minute)
+			w.saves("log", time.Hour, api.ScopeVolume)
+			time.Sleep(130 * time.Minute)
+			w.hasMoments(4, 3, 2)
+		},
+		"an excluded volume stays out": func(w *world) {
+			w.deployWithLog()
+			w.saves("data", time.Hour, "", "log")
+			time.Sleep(90 * time.Minute)
+			w.hasMoments(2, 0, 0)
+		},
+		"requests for both volumes at once": func(w *world) {
+			w.deployWithLog()
+			w.must(w.backUp("log", 0))
+			w.must(w.backUp("data", 0))
+			w.ends("log", false, "volume data was saved at the same moment")
+			w.ends("data", false, "saved as b2")
+			w.hasMoments(2, 2, 2)
+		},
+	}.run(t)
+}
+
+func TestGroupRestore(t *testing.T) {
+	saved := func(w *world) {
+		w.deployWithLog()
+		w.saves("log", 0, api.ScopeVolume)
+		w.saves("data", 0, "")
+	}
+	restore := func(w *world, name string, r api.BackupRequest, warning string) {
+		w.t.Helper()
+		started, err := volumeapi.Restore(w.ctx, w.Control, name, r)
+		w.must(err)
+		if !strings.Contains(strings.Join(started.Warnings, "\n"), warning) {
+			w.t.Errorf("warnings %q, want %q", started.Warnings, warning)
+		}
+	}
+	untouched := func(w *world, name string) {
+		w.t.Helper()
+		w.rest()
+		if v := w.volume(name); v.Notice != "" || len(v.Former) > 0 {
+			w.t.Errorf("volume %s was restored: %+v", name, v)
+		}
+	}
+	scenarios{
+		"from one moment, whoever leads": func(w *world) {
+			saved(w)
+			w.saves("log", 0, api.ScopeVolume)
+			restore(w, "data", api.BackupRequest{Force: true}, "volume log is restored to the same moment")
+			w.lead()
+			w.ends("data", false, "volume log is on n1: backup b2")
+			w.ends("log", false, "is in volume log.until-")
+			w.rest()
+			w.restored("n1", "data")
+		},
+		"after the home was lost, by a script that names each volume": func(w *world) {
+			saved(w)
+			w.removeNode("n1")
+			restore(w, "log", api.BackupRequest{Force: true, Node: "n2"}, "")
+			restore(w, "data", api.BackupRequest{}, "already being restored")
+			w.runs("db", "n2")
+			restore(w, "data", api.BackupRequest{}, "already restored")
+		},
+		"an unreadable member changes nothing": func(w *world) {
+			saved(w)
+			w.locked(func() {
+				w.fault = func(_ string, job api.VolumeJob, _ bool) error {
+					if job.Kind == api.JobRestore && job.Source == "log" {
+						return errors.New("damaged")
+					}
+					return nil
+				}
+			})
+			restore(w, "data", api.BackupRequest{Force: true}, "")
+			w.ends("data", true, "--only")
+			untouched(w, "data")
+		},
+		"only one volume": func(w *world) {
+			saved(w)
+			restore(w, "data", api.BackupRequest{Force: true, BackupPlan: api.BackupPlan{Scope: api.ScopeVolume}}, "")
+			w.ends("data", false, "backup b1")
+			untouched(w, "log")
+		},
+		"a backup of one volume": func(w *world) {
+			saved(w)
+			restore(w, "log", api.BackupRequest{Force: true, Snapshot: "b1"}, "volume data is not restored")
+			untouched(w, "data")
+		},
+		"a volume that another service has taken over": func(w *world) {
+			saved(w)
+			w.removeService("db")
+			w.create("other", mounts("log"))
+			w.rest()
+			restore(w, "data", api.BackupRequest{Force: true}, "no longer used together")
+			untouched(w, "log")
+		},
+	}.run(t)
+}

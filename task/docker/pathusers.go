@@ -1,0 +1,41 @@
+package docker
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
+
+	"shoal/cluster/api"
+	"shoal/task"
+)
+
+// PathUsers returns the running or paused containers that mount a host path, a part of it, or a directory above it.
+// Containers that mount the host's root directory are left out, because they manage or monitor the host.
+func (e *Executor) PathUsers(ctx context.Context, hostPath string) ([]task.VolumeUser, error) {
+	volumes, err := e.Volumes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	boundTo := map[string]string{}
+	for _, v := range volumes {
+		boundTo[v.Name] = v.HostPath
+	}
+	hostPath = followLinks(hostPath)
+	return e.mountUsers(ctx, container.ListOptions{}, func(m container.MountPoint) bool {
+		source := boundTo[m.Name]
+		if m.Type == mount.TypeBind {
+			source = m.Source
+		}
+		return source != "" && source != "/" && api.PathsOverlap(followLinks(source), hostPath)
+	})
+}
+
+// followLinks resolves the symbolic links in a path, if the path exists.
+func followLinks(name string) string {
+	if resolved, err := filepath.EvalSymlinks(name); err == nil {
+		return resolved
+	}
+	return filepath.Clean(name)
+}

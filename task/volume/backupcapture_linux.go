@@ -1,0 +1,131 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"shoal/cluster/api"
+	"shoal/task/volume/backup"
+	"shoal/task/volume/tree"
+)
+
+// groupCapture stores snapshots of several volumes from one pause. In all its methods, the first member is the volume
+// for which the backup was requested.
+type groupCapture struct {
+	agent    *Agent
+	progress *atomic.Uint64
+	read     moment
+}
+
+// save stores the snapshots, and sets the error of each member that has none. If the group is too large for the target
+// or for one pause, the first member is saved alone.
+func (c *groupCapture) save(ctx context.Context, members []*backupMember) {
+	own, others := members[0], members[1:]
+	own.err = own.old.withRoom(ctx, func() (int64, error) {
+		c.attempt(ctx, members)
+		return own.stats.Transferred, own.err
+	})
+	for _, m := range others {
+		if own.err != nil {
+			m.err = own.err
+		}
+		if !errors.Is(m.err, backup.ErrWrite) {
+			continue
+		}
+		if err := m.old.makeRoom(ctx, backup.MayBeFull(m.err)); err != nil {
+			c.agent.Log.Warn("cannot make room for backups", zap.String("volume", m.Name), zap.Error(err))
+		}
+	}
+	isTooLarge := errors.Is(own.err, backup.ErrWrite) || errors.Is(own.err, errLongPause)
+	if isTooLarge && len(others) > 0 {
+		c.save(ctx, members[:1])
+	}
+}
+
+// attempt reads all members at the same time. The others store their snapshots only after the first member has, so that
+// the repetitions of a failing backup do not fill their repositories.
+func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c.read.set()
+	c.progress.Store(0)
+	var names []string
+	var paused []api.JobVolume
+	for _, m := range members {
+		names = append(names, m.Name)
+		if m.job.Pause {
+			paused = append(paused, m.JobVolume)
+		}
+	}
+	pause := c.agent.pauser(paused, &c.read)
+	momentID := api.NewID()
+	own := members[0]
+	ownDone := make(chan struct{})
+	var others sync.WaitGroup
+	for _, m := range members[1:] {
+		options := c.optionsFor(m, momentID, names)
+		options.BeforeCommit = func() error {
+			<-ownDone
+			return own.err
+		}
+		others.Go(func() {
+			if missedPause := m.store(ctx, options, pause); missedPause {
+				skipPause(ctx, pause)
+			}
+		})
+	}
+	own.store(ctx, c.optionsFor(own, momentID, names), pause)
+	close(ownDone)
+	if own.err != nil {
+		cancel()
+	}
+	others.Wait()
+}
+
+func (c *groupCapture) optionsFor(m *backupMember, momentID string, group []string) backup.BackupOptions {
+	labels := map[string]string{}
+	maps.Copy(labels, m.source.labels)
+	if len(group) > 1 {
+		others := slices.DeleteFunc(slices.Clone(group), func(name string) bool { return name == m.Name })
+		labels[backup.MomentLabel] = momentID
+		labels[backup.WithLabel] = strings.Join(others, " ")
+		labels[backup.RequesterLabel] = m.requester
+	}
+	var counted atomic.Int64
+	return backup.BackupOptions{
+		Busy:     !m.job.Pause,
+		File:     m.source.file,
+		SpoolDir: m.source.spoolDir,
+		Node:     c.agent.hostname(),
+		Labels:   labels,
+		Progress: func(s backup.Stats) { c.progress.Add(uint64(s.Transferred - counted.Swap(s.Transferred))) },
+	}
+}
+
+// store makes the member's snapshot. It reports whether it failed before a pause for which the other members wait.
+func (m *backupMember) store(ctx context.Context, options backup.BackupOptions, pause tree.PauseFunc) (missedPause bool) {
+	if m.job.Pause {
+		missedPause = true
+		// The pause gets the context of the whole group, because it must not end when one member's upload fails.
+		options.Pause = func(context.Context) (func() error, error) {
+			missedPause = false
+			return pause(ctx)
+		}
+	}
+	m.saved, m.stats, m.err = m.repository.Backup(ctx, m.source.dir, options)
+	return missedPause
+}
+
+// skipPause takes the place of a failed member in a shared pause.
+func skipPause(ctx context.Context, pause tree.PauseFunc) {
+	if resume, err := pause(ctx); err == nil {
+		_ = resume() // The other members get the same error.
+	}
+}
