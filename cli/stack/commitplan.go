@@ -3,6 +3,7 @@ package stack
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"shoal/cli/command"
 	"shoal/cluster/api"
@@ -55,6 +56,14 @@ func planCommit(ctx context.Context, cli *command.CLI, job api.GitJob, result *a
 		return err
 	}
 	plan.Redact(cli.Decrypted)
+	for _, q := range plan.Questions {
+		asks := func(c deploy.Change) bool {
+			return c.Preview != nil && slices.ContainsFunc(c.Preview.Questions, func(own api.Question) bool { return own.ID() == q.ID() })
+		}
+		if !slices.ContainsFunc(plan.Changes, asks) { // The other questions are shown with their services.
+			warn(cli, q.Text)
+		}
+	}
 	for _, c := range plan.Changes {
 		if c.Action != deploy.Unchanged {
 			result.Changes = append(result.Changes, api.GitPlanChange{

@@ -21,7 +21,7 @@ var notInConsole = map[string][]string{
 		"Metrics", "ScrapeTargets", "CallWebhook", "RecordWebhookCall", "NodeLogs", "AddScanReport",
 	},
 	"it reads or writes files, keys or ports on the user's machine": {
-		"PortForward", "CopyFiles", "ImportVolume", "CreateClientCert", "SaveBackup", "RecordBackup", "SetRole", "SetPolicy", "StackOrigin",
+		"PortForward", "CopyFiles", "CreateClientCert", "SaveBackup", "RecordBackup", "SetRole", "SetPolicy", "StackOrigin",
 		"StageUpgrade", "UpgradeNodes",
 	},
 	"it repairs or rewires the cluster, and the console may be unreachable meanwhile": {

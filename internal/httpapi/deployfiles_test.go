@@ -140,7 +140,7 @@ func TestWrittenFilesBelongToOnePreview(t *testing.T) {
 func TestFailedVolumeLookupStopsTheDeployment(t *testing.T) {
 	p := newFilesProject(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.Contains(r.URL.Path, "/volumes/") {
+		if strings.Contains(r.URL.Path, "/volumes") {
 			http.Error(w, "broken", http.StatusInternalServerError)
 			return
 		}
@@ -148,7 +148,7 @@ func TestFailedVolumeLookupStopsTheDeployment(t *testing.T) {
 	}))
 	defer server.Close()
 	p.deployer.Cluster = client.New(server.URL, server.Client().Transport)
-	if _, err := p.deployer.Plan(t.Context(), p.load("site"), p.options); err == nil || !strings.Contains(err.Error(), "site_conf-") {
+	if _, err := p.deployer.Plan(t.Context(), p.load("site"), p.options); err == nil || !strings.Contains(err.Error(), "which volumes exist") {
 		t.Errorf("got %v", err)
 	}
 }

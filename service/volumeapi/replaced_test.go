@@ -98,3 +98,15 @@ func TestImportNeedsANewVolume(t *testing.T) {
 		}
 	}
 }
+
+func TestImportStaysWithinTheCallersStack(t *testing.T) {
+	shop := twoStacks(t).LimitedTo("shop")
+	for _, name := range []string{"shop_new", "blog_new", "new"} {
+		for _, stack := range []string{"shop", "blog", ""} {
+			_, err := volumeapi.BeginImport(t.Context(), shop, name, api.VolumeImport{Labels: map[string]string{api.StackLabel: stack}})
+			if (err == nil) != (name == "shop_new" && stack == "shop") {
+				t.Errorf("volume %s in stack %q: %v", name, stack, err)
+			}
+		}
+	}
+}

@@ -59,7 +59,7 @@ func (p project) write(r *play.Run) string {
 	case dataDirectory, projectFiles:
 		source = "./" + source
 	}
-	if p.kind == projectFiles && !p.isCleanCheckout {
+	if (p.kind == projectFiles || p.kind == dataDirectory) && !p.isCleanCheckout {
 		world.Must(os.MkdirAll(filepath.Join(dir, name), 0o755))
 		world.Must(os.WriteFile(filepath.Join(dir, name, "settings"), fmt.Append(nil, p.release), 0o644))
 	}
@@ -70,6 +70,9 @@ func (p project) write(r *play.Run) string {
 	text := "volumes: {" + volumes + "}\nservices:\n" + service(p.writerKey(), "db:1", "")
 	if p.hasReader && p.kind != anonymousVolume {
 		text += service("reader", "web:1", ":ro")
+	}
+	if p.kind == dataDirectory && !p.isCleanCheckout {
+		text += "x-shoal-paths: {./" + name + ": copy}\n"
 	}
 	file := filepath.Join(dir, "compose.yaml")
 	world.Must(os.WriteFile(file, []byte(text), 0o644))
