@@ -29,6 +29,9 @@ func RequestsHome(v *store.View, s *api.Service, m api.VolumeMount) bool {
 	if m.Type == api.DataHostPath {
 		return m.NeedsHome && !NeedsSeveralNodes(&s.Spec) && LocatesHostPaths(v)
 	}
+	if m.Type == api.DataProjectFiles {
+		return FilesNeedHome(v, m)
+	}
 	return slices.Contains(s.Homes, m.Source)
 }
 

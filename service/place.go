@@ -153,6 +153,7 @@ func (pl *placer) place(p *planner, t *task) error {
 		n.ClearError()
 	}
 	pl.claim(t, pin)
+	n.Files = taskFiles(pl.term.leases.view, &p.revision(t).Spec)
 	n.Hostname = p.stableHostname(pl.term.leases.view, t, pin)
 	t.reserve(spot.forSidecars)
 	return nil
@@ -171,6 +172,7 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 		return s, pl.err
 	}
 	heldOn := HeldOn(pl.term.leases.view, t.Task)
+	withFiles := p.nodeOfFiles(pl.term.leases.view, t)
 	switch withSidecars := p.nodeOfSidecars(t); {
 	case isSidecar(&p.revision(t).Spec):
 		s.nodeID, err = pl.placeSidecar(p, t, pin)
@@ -178,13 +180,16 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 		s.nodeID = t.Home
 		s.generic, err = pl.pass.PlaceOn(t.Task)
 	case pin.wait || len(pin.volumes) > 0:
-		s.nodeID, s.generic, err = pl.placeWithData(t, pin)
+		s.nodeID, s.generic, err = pl.placeWithData(t, pl.preferNode(pin, withFiles))
 	case heldOn != "":
 		s.nodeID = heldOn
 		s.generic, err = pl.placeHeld(t, heldOn)
-	case pl.keepsSidecars(withSidecars):
+	case pl.fitsOn(withSidecars):
 		s.nodeID = withSidecars
 		s.generic, err = pl.placeOn(t, withSidecars)
+	case pl.fitsOn(withFiles):
+		s.nodeID = withFiles
+		s.generic, err = pl.placeOn(t, withFiles)
 	default:
 		s.nodeID, s.generic, err = pl.pass.Place(t.Task)
 	}

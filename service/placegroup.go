@@ -51,8 +51,8 @@ func (t *task) reserve(amount api.Reservation) {
 	}
 }
 
-// keepsSidecars reports whether a main service's task can be placed on the node where sidecars of its slot still run.
-func (pl *placer) keepsSidecars(nodeID string) bool {
+// fitsOn reports whether a task can be placed on a node that it prefers, such as the node where sidecars of its slot still run.
+func (pl *placer) fitsOn(nodeID string) bool {
 	if nodeID == "" {
 		return false
 	}

@@ -24,7 +24,8 @@ func (p *planner) evict() {
 		p.cancelReplacements(s)
 		for _, t := range s.wanted() {
 			serves := t.serves() || t.servesWithoutSidecar()
-			t.outgoing = movable && (serves && !p.nodeLost(t) && (!p.mayStay(t) || moving[t]) && p.mayOutlast(t) || p.keepsLease(t))
+			leaves := movable && serves && !p.nodeLost(t) && (!p.mayStay(t) || moving[t] || p.movesToFiles(t))
+			t.outgoing = leaves && p.mayOutlast(t) || movable && p.keepsLease(t)
 		}
 		for _, t := range s.wanted() {
 			// A task that has exited for good still moves if it has sidecars, because they run only on its node.
@@ -89,8 +90,8 @@ func (p *planner) replaceOutgoing(s *slot) {
 		case next.running() || p.takesOver(next):
 			last.stopOutgoing()
 			return
-		case p.movesOnlyForSidecar(last):
-			// The task keeps running for as long as the new group does not.
+		case p.movesOnlyForSidecar(last), p.movesToFiles(last):
+			// The task keeps running for as long as the new task or group does not.
 		case !p.replacementFailed(next, last), p.updateDecides(s, next):
 		default:
 			last.stopOutgoing()

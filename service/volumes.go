@@ -51,13 +51,13 @@ func pinOf(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) pin
 
 // ownPin returns the constraints that the volumes of a service revision put on the tasks in a slot.
 func ownPin(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p pin) {
-	if s == nil || !RequestsHomes(s) && v.Volumes.Len() == 0 {
+	if s == nil || !RequestsHomes(s) && !HasData(v) {
 		return p
 	}
 	for _, m := range hostPathsLast(v, api.DataMounts(s, spec, slot)) {
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
 		switch {
-		case !m.RunsOnHomeNode():
+		case !m.RunsOnHomeNode(), vol.IsPerNodeFor(s):
 		case !stored:
 			p.wait = p.wait || RequestsHome(v, s, m)
 		case !slices.Contains(vol.Services, s.ID):
@@ -184,7 +184,8 @@ func (p *planner) withData(t *task) bool {
 	if pin.prepare && t.RunsOnce() && t.DesiredState == swarm.TaskStateRunning {
 		return true
 	}
-	away := slices.ContainsFunc(pin.nodeIDs, func(id string) bool { return id != t.NodeID }) || pin.leftHostPath(t.Task)
+	away := slices.ContainsFunc(pin.nodeIDs, func(id string) bool { return id != t.NodeID }) && !pin.awayFromFiles(t.Task)
+	away = away || pin.leftHostPath(t.Task)
 	return !away && (!pin.hold || t.DesiredState != swarm.TaskStateRunning) && !pin.preparedInVain(t.Task)
 }
 
@@ -290,6 +291,7 @@ func (p *planner) volumesOf(s *slot) (out []*api.Volume) {
 func (t *leaderState) applyVolume(v *store.View, d store.Dirty) {
 	old, _ := d.Old.(*api.Volume)
 	now, _ := v.Volumes.Get(d.ID)
+	t.applyFiles(v, cmp.Or(now, old, &api.Volume{}))
 	t.free(now == nil) // a service may be waiting for the volume without being listed in the volume's record
 	for _, id := range slices.Concat(cmp.Or(old, &api.Volume{}).Services, cmp.Or(now, &api.Volume{}).Services) {
 		t.dirty[id] = true

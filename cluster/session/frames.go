@@ -235,6 +235,8 @@ type Hello struct {
 	EngineSilent string `json:",omitempty"`
 	// Machine identifies the host.
 	Machine api.Machine `json:",omitzero"`
+	// WrittenFiles lists the folders of project files that containers have written to; see api.Node.
+	WrittenFiles []string `json:",omitempty"`
 }
 
 // nodeBeat is the encoded heartbeat of a node, which is the frame that the leader reads most often.

@@ -44,10 +44,23 @@ func NewOutbox() *Outbox {
 func (o *Outbox) Hello(h Hello) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	h.WrittenFiles = o.hello.WrittenFiles
 	if o.greeted && reflect.DeepEqual(o.hello, h) {
 		return
 	}
 	o.hello, o.greeted, o.rehello = h, true, true
+	o.ready.Notify()
+}
+
+// WrittenFiles sets Hello.WrittenFiles. The leader stores the list before any task status that is reported later.
+func (o *Outbox) WrittenFiles(folders []string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if slices.Equal(o.hello.WrittenFiles, folders) {
+		return
+	}
+	o.hello.WrittenFiles = folders
+	o.rehello = o.greeted
 	o.ready.Notify()
 }
 

@@ -13,6 +13,7 @@ var kinds = []Kind{
 	newKind(api.KindCluster, func(v *View) *Table[*api.Cluster] { return &v.Clusters }),
 	newKind(api.KindNode, func(v *View) *Table[*api.Node] { return &v.Nodes },
 		oneKey(ByName, func(n *api.Node) string { return n.Description.Hostname }),
+		Index[*api.Node]{Name: ByVolume, Keys: writtenFolders},
 	),
 	newKind(api.KindService, func(v *View) *Table[*api.Service] { return &v.Services },
 		uniqueKey(ByName, func(s *api.Service) string { return s.Spec.Name }),
@@ -197,6 +198,15 @@ func volumeNames(s *api.Service) (keys []string) {
 	for _, m := range api.DataMounts(s, &s.Spec, 1) {
 		keys = append(keys, AnyVolume, m.Name)
 	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+func writtenFolders(n *api.Node) []string {
+	if len(n.WrittenFiles) == 0 {
+		return nil
+	}
+	keys := append(slices.Clone(n.WrittenFiles), AnyVolume)
 	slices.Sort(keys)
 	return slices.Compact(keys)
 }

@@ -250,3 +250,6 @@ func (tx *Tx) Changed() iter.Seq2[api.Object, api.Object] {
 		}
 	}
 }
+
+// Before returns the state without the transaction's changes.
+func (tx *Tx) Before() *View { return tx.base }

@@ -26,6 +26,7 @@ const (
 	ByStack   = "stack"   // ByStack indexes services by stack.
 	ByCanary  = "canary"  // ByCanary indexes canary services by the name of the service that they are a canary of.
 	// ByVolume indexes services by the named volumes of their first replica slot, and under the key AnyVolume.
+	// It indexes nodes in the same way by their folders with written project files.
 	ByVolume = "volume"
 )
 

@@ -118,7 +118,7 @@ func (h *host) addWorker(l *local, fetcher *images.Fetcher, outbox *session.Outb
 		executor = images.Executor{Executor: h.engine, Fetcher: fetcher}
 	}
 	l.logs = logstore.NewCollector(logstore.NewStore(filepath.Join(h.cfg.DataDir, "logs"), usage.FileSystemOf, h.log), h.engine)
-	executor = l.logs.Observe(volume.NewExecutor(executor, h.engine))
+	executor = l.logs.Observe(volume.NewExecutor(executor, docker.AllVolumes{Executor: h.engine}))
 	l.worker = task.New(task.Config{
 		Executor:        startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started},
 		Report:          reportTo(l.usage.Report, l.logs.WithLastLines(outbox.Report)),

@@ -336,8 +336,10 @@ func (a *assembly) work() []func(context.Context) error {
 			// Record which services may already have clients on this node before the node sends its first
 			// message (Hello) to the leader.
 			outbox.Clients(earlierClients())
+			a.engine.ProjectFiles().ReportTo(outbox.WrittenFiles)
 			return describe.run(ctx)
 		},
+		func(ctx context.Context) error { return a.engine.ProjectFiles().Watch(ctx, a.platform.PollsFiles) },
 		func(ctx context.Context) error { return l.usage.Run(ctx, outbox.Usage) },
 		func(ctx context.Context) error { return a.remote.WatchPorts(ctx, outbox.HeldPorts) },
 		func(ctx context.Context) error { return a.mesh.forwardAsked(ctx, outbox.Wake) },

@@ -43,6 +43,8 @@ type Platform struct {
 	HeldPorts func(protocol string, families ...netkit.Family) ([]uint16, error)
 	// HostPath, if it is not nil, returns where the daemon finds the source of a bind mount.
 	HostPath func(path string) string
+	// PollsFiles makes the daemon look for written project files periodically, instead of using inotify.
+	PollsFiles bool
 	// RunDir is a directory in memory, which is empty after a reboot.
 	RunDir string
 	// PluginSocket and PluginSpec are the paths at which Docker Engine looks for the network driver.

@@ -16,7 +16,11 @@ import (
 // newVolumeAgent returns the agent that manages the volumes on this node.
 func newVolumeAgent(engine *docker.Executor, p *peers, state func() *api.NodeState, log *zap.Logger) *volume.Agent {
 	return volume.New(volume.Config{
-		Engine: engine, State: state, Caller: rpc.Identify, Log: log,
+		Engine:     docker.AllVolumes{Executor: engine},
+		AdoptFiles: engine.ProjectFiles().Adopt,
+		State:      state,
+		Caller:     rpc.Identify,
+		Log:        log,
 		Exchange: func(ctx context.Context, nodeID, addr string, body io.Reader) (io.ReadCloser, error) {
 			if now, ok := p.hosts.Addr(nodeID); ok {
 				addr = now

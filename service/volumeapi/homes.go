@@ -174,7 +174,7 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 		}
 	}
 	out = slices.Concat(out, secondWriterWarnings(v, s), startFirstWarnings(v, s))
-	return slices.Concat(out, imageVolumeWarnings(v, s), failoverWarnings(v, s), noHomeWarnings(s))
+	return slices.Concat(out, imageVolumeWarnings(v, s), failoverWarnings(v, s), noHomeWarnings(s), volumes.FileWarningsOf(v, s))
 }
 
 // Notes returns notes for the user about a service's data: which data does not move with the tasks, and what

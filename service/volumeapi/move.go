@@ -119,6 +119,9 @@ func nextHome(v *store.View, survey *volumes.Survey, g volumes.Group, ref string
 		if id == g[0].Home {
 			return "", refuse("volume %s is already on node %s", g[0].Name, survey.NodeName(id))
 		}
+		if !survey.CanStore(g, id) {
+			return "", refuse("node %s runs an older version of shoal, which cannot receive project files: upgrade it first", survey.NodeName(id))
+		}
 		if why := refusal(id); why != "" {
 			return "", refuse("on node %s, %s", survey.NodeName(id), why)
 		}
@@ -163,12 +166,15 @@ func refuseOtherTasks(v *store.View, survey *volumes.Survey, g volumes.Group, no
 			if !ok || !scheduler.Wanted(t) || api.Terminal(t.Status.State) {
 				continue
 			}
-			for _, m := range api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot) {
+			for _, m := range append(api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot), api.ProjectFileMounts(&r.Spec)...) {
 				i := slices.IndexFunc(g, func(u *volumes.Use) bool { return u.Name == m.Name })
 				if i < 0 || slices.Contains(g[i].Tasks, t) {
 					continue
 				}
 				why := cmp.Or(m.Homeless, "its mount has the label "+api.HomeLabel+"=false")
+				if m.Type == api.DataProjectFiles {
+					why = "it uses each node's own project files"
+				}
 				return refuse("volume %s is in use by service %s on node %s, which does not follow the volume because %s: "+
 					"run \"shoal service stop %[2]s\" first, and start it again afterwards",
 					m.Name, r.Spec.Name, survey.NodeName(nodeID), why)
@@ -211,6 +217,9 @@ func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g 
 			return refuse("container %s on node %s uses its own volume named %s: stop the container first", there.Others[0], survey.NodeName(to), u.Name)
 		case there.Mounted:
 			return refuse(isOnDisk+"unmount the disk, or choose another node", u.Name, survey.NodeName(to))
+		case there.HasData && !wasHome && u.Type == api.DataProjectFiles:
+			return refuse("containers have also written to the files of volume %s on node %s: "+
+				"first choose the files to keep with \"shoal volume update --home NODE %[1]s\"", u.Name, survey.NodeName(to))
 		case there.HasData && !wasHome:
 			return refuse("node %s already has a volume %s, and it is not empty: "+
 				"check its contents on that node, and remove it with \"docker volume rm %[2]s\"", survey.NodeName(to), u.Name)

@@ -145,7 +145,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		}
 	}
 	s.Backup, s.Backups = backupStatus(survey, u)
-	s.Warnings = append(unprotectedWarnings(u), hostPathWarnings(survey, u)...)
+	s.Warnings = slices.Concat(unprotectedWarnings(u), hostPathWarnings(survey, u), survey.FileWarnings(u))
 	if u.State == api.VolumeShared && u.HostPath != "" && !u.IsHostPath() {
 		s.State, s.PerNode = statePerNode, true
 	}

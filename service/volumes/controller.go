@@ -88,9 +88,9 @@ func (c *Controller) Run(ctx context.Context) error {
 }
 
 // awaitUse blocks until the cluster has a volume with a home node, or a service that asks for such a volume,
-// and then returns true. Until then, the controller does not watch tasks and nodes.
+// and then returns true. Until then, the controller does not watch tasks.
 func (c *Controller) awaitUse(ctx context.Context) bool {
-	feed := c.store.Watch(api.KindVolume, api.KindService)
+	feed := c.store.Watch(api.KindVolume, api.KindService, api.KindNode)
 	defer feed.Close()
 	for {
 		select {
@@ -100,7 +100,7 @@ func (c *Controller) awaitUse(ctx context.Context) bool {
 		}
 		v, dirty, all := feed.TakeView()
 		asks := func(s *api.Service) bool { return s != nil && service.RequestsHomes(s) }
-		if v.Volumes.Len() > 0 || all && slices.ContainsFunc(slices.Collect(v.Services.All()), asks) ||
+		if service.HasData(v) || all && slices.ContainsFunc(slices.Collect(v.Services.All()), asks) ||
 			slices.ContainsFunc(dirty, func(d store.Dirty) bool { s, _ := v.Services.Get(d.ID); return asks(s) }) {
 			return true
 		}

@@ -13,6 +13,7 @@ import (
 // time until which the old node had the current data. moved says that the new node has all of that data.
 func (u *Use) changeHome(nodeID string, until time.Time, moved bool) {
 	v := u.Edit()
+	v.Files.HomeChosen = v.Type == api.DataProjectFiles
 	// If the volume's new home node was its home node once before, the old data on that node either becomes
 	// the volume again, or is set aside under another name when other data arrives. The node may already have
 	// set the data aside without the leader knowing. The later cleanup step (tidy) checks for that.

@@ -112,6 +112,7 @@ func (n *node) do(job api.VolumeJob) (r api.JobResult, err error) {
 		return r, err
 	}
 	switch job.Kind {
+	case api.JobAdoptFiles: // The model keeps written files in their volume from the start.
 	case api.JobIdentify:
 		if n.dirs[name] == nil {
 			return r, errors.New("volume " + name + " is gone from its engine")

@@ -139,6 +139,7 @@ func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.
 		u.setData(u.Data.NextLine(now, replaced...))
 	}
 	u.changeHome(nodeID, now, false)
+	u.setOtherFilesAside(facts, now)
 	u.decided(now)
 	v := u.Edit()
 	v.Problem, v.Created = "", chosen.Exists || chosen.Lost != ""

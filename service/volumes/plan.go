@@ -112,7 +112,7 @@ func plan(v *store.View, results map[string]result, now, leading time.Time, newI
 		}
 		if i < len(operations) {
 			p.relocate(g)
-		} else if len(g) > 0 {
+		} else if len(g) > 0 && p.adoptFiles(g) {
 			p.maintain(g)
 		}
 		for _, u := range g {

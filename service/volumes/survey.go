@@ -59,6 +59,7 @@ func NewSurvey(v *store.View) *Survey {
 		}
 	}
 	slices.SortFunc(users, func(a, b *api.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
+	s.addWrittenFiles(users)
 	// First add the volumes of the services that request a home node, because other services that mount these
 	// volumes must run on the same node.
 	for _, svc := range users {
@@ -117,7 +118,7 @@ func mounted(all []api.VolumeMount, m api.VolumeMount) bool {
 // add adds the volumes for which a service requests a home node.
 func (s *Survey) add(svc *api.Service, mounts []api.VolumeMount) {
 	for _, m := range mounts {
-		if s.byName[m.Name] == nil && service.RequestsHome(s.view, svc, m) {
+		if s.byName[m.Name] == nil && m.Type != api.DataProjectFiles && service.RequestsHome(s.view, svc, m) {
 			s.byName[m.Name] = &Use{Volume: &api.Volume{Name: m.Name, Type: m.Type, HostPath: m.HostPath, State: api.VolumeLocating}}
 		}
 	}
@@ -127,7 +128,7 @@ func (s *Survey) use(svc *api.Service, mounts []api.VolumeMount, t *api.Task, cu
 	var first *Use
 	for _, m := range mounts {
 		u := s.byName[m.Name]
-		if u == nil {
+		if u == nil || u.IsPerNodeFor(svc) {
 			continue
 		}
 		s.adoptHostPath(u, svc, m)
@@ -179,6 +180,9 @@ func appendNew[T comparable](list []T, v T) []T {
 // Add adds a volume that should get a home node even though no service requests one.
 func (s *Survey) Add(name string) *Use {
 	u := &Use{Volume: &api.Volume{Name: name}}
+	if api.IsProjectFilesName(name) {
+		u.Type = api.DataProjectFiles
+	}
 	with := &Survey{view: s.view, byName: map[string]*Use{name: u}}
 	for svc := range s.view.Services.By(store.ByVolume, store.AnyVolume) {
 		with.eachSlot(svc, func(mounts []api.VolumeMount, t *api.Task, current bool) { with.use(svc, mounts, t, current) })

@@ -73,6 +73,9 @@ func (e *Executor) Inspect(ctx context.Context, id string) (*task.Container, err
 		e.probes.applyResult(out, ready)
 		e.probes.routes.addFindings(ctx, out, in, ready)
 		e.probes.sockets.addFindings(out)
+		if out.Phase == task.Exited && in != nil {
+			e.projects.Exited(mountSources(in.Mounts))
+		}
 	case errdefs.IsNotFound(err):
 		e.probes.end(id)
 		// A hook must not outlive its task. After an error, the next list of containers removes it.

@@ -75,15 +75,12 @@ func (e *Executor) mountProjectFiles(
 	if err != nil {
 		return nil, release, err
 	}
-	// The managers have checked that the service may use its stack's name.
-	owner := "service " + a.Task.ServiceID
-	if stack := spec.Labels[api.StackLabel]; stack != "" {
-		owner = "stack " + stack
-	}
 	// Inner mounts come first, so that an outer mount knows whether each is a file or a directory.
 	slices.SortStableFunc(mounts, func(a, b api.ProjectMount) int { return len(b.Target) - len(a.Target) })
 	for _, m := range mounts {
-		request := projectfiles.Request{Owner: owner, Mount: m, IDs: projectfiles.IDMap{UID: on.uid, GID: on.gid}, Nested: mountsInside(host.Mounts, m.Target)}
+		request := projectRequest(a, m)
+		request.IDs = projectfiles.IDMap{UID: on.uid, GID: on.gid}
+		request.Nested = mountsInside(host.Mounts, m.Target)
 		if request.Parts, err = projectArchive(s, spec.TaskTemplate.ContainerSpec, m); err != nil {
 			return nil, release, err
 		}
@@ -105,19 +102,42 @@ func (e *Executor) mountProjectFiles(
 	return warnings, release, nil
 }
 
+// projectRequest says which folder and volume a task's mount uses.
+func projectRequest(a *api.Assignment, m api.ProjectMount) projectfiles.Request {
+	// The managers have checked that the service may use its stack's name.
+	stack := a.Revision.Spec.Labels[api.StackLabel]
+	r := projectfiles.Request{Folder: api.ProjectFolder(stack, a.Task.ServiceID, m), Mount: m}
+	if stack == "" || m.Unwritten {
+		return r
+	}
+	r.Volume = api.ProjectFilesName(stack, m)
+	for _, v := range a.Task.Volumes {
+		if v.Name == r.Volume {
+			r.IsHome = true
+			r.Arriving = v.Arriving
+		}
+	}
+	if files := a.Task.Files; files != nil {
+		r.Barrier = files.Barriers[r.Volume]
+	}
+	return r
+}
+
 func (e *Executor) prepareProjectsDir(ctx context.Context) (fileHost, error) {
-	dir := projectsDir(e.cfg.StateDir)
-	if dir == "" {
+	if projectsDir(e.cfg.StateDir) == "" {
 		return fileHost{}, refuse("project files: this node has no data directory")
 	}
 	on, err := e.fileHost(ctx)
 	if err != nil {
 		return on, err
 	}
-	if err := onDisk(dir); err != nil || !on.selinux {
-		return on, err
+	for _, dir := range e.projects.Dirs() {
+		err = errors.Join(err, onDisk(dir))
+		if err == nil && on.selinux {
+			err = setLabel(dir, sharedLabel) // New files inherit the label of their directory.
+		}
 	}
-	return on, setLabel(dir, sharedLabel) // New files inherit the label of their directory.
+	return on, err
 }
 
 func projectArchive(s *api.NodeState, spec *swarm.ContainerSpec, m api.ProjectMount) (parts [][]byte, err error) {
@@ -159,9 +179,7 @@ func (e *Executor) activateProjectFiles(ctx context.Context, id string) (release
 	if e.projects.InUse() {
 		err = e.do(ctx, func(c *client.Client) error {
 			in, err := c.ContainerInspect(ctx, id)
-			for _, m := range in.Mounts {
-				sources = append(sources, m.Source)
-			}
+			sources = mountSources(in.Mounts)
 			return err
 		})
 	}
@@ -186,4 +204,11 @@ func (e *Executor) collectProjectFiles(containers []container.Summary) {
 	if err := e.projects.Collect(running); err != nil {
 		e.log.Warn("cannot remove unused project files", zap.Error(err))
 	}
+}
+
+func mountSources(mounts []container.MountPoint) (sources []string) {
+	for _, m := range mounts {
+		sources = append(sources, m.Source)
+	}
+	return sources
 }

@@ -168,6 +168,9 @@ func (f *folder) carry(from, to string) error {
 	}
 	c := carrier{folder: f, from: from, to: to, originals: originals, blocked: map[string]bool{}}
 	err = f.scan(from, func(e scanned) error {
+		if c.crossesBarrier() && (!e.written || e.info.IsDir()) {
+			return nil
+		}
 		if !e.written {
 			return ignoreMissing(c.carryOwnerAndMode(e))
 		}
@@ -177,6 +180,12 @@ func (f *folder) carry(from, to string) error {
 		return fmt.Errorf("keep the files that containers wrote: %w", err)
 	}
 	return nil
+}
+
+// crossesBarrier reports whether the receiving copy must not get anything from the other copy.
+func (c carrier) crossesBarrier() bool {
+	barrier := c.state.Copies[c.to].Barrier
+	return barrier != "" && barrier != c.state.Copies[c.from].Barrier
 }
 
 // carryOwnerAndMode repeats a container's chown or chmod of a project file, unless the project has changed these, too.
@@ -231,6 +240,9 @@ func (c carrier) carryEntry(e scanned) error {
 
 // isFree reports whether a written file can take its place in the receiving copy without replacing other written data.
 func (c carrier) isFree(e scanned) (bool, error) {
+	if c.crossesBarrier() {
+		return false, nil
+	}
 	if e.name != "." {
 		if ok, err := c.makeDir(path.Dir(e.name)); !ok {
 			return false, err

@@ -13,8 +13,9 @@ import (
 // These tests start from the state that exists if a container replaces an entry just after the daemon has checked it.
 
 func TestLinkStaysInsideItsCopy(t *testing.T) {
-	f, err := openFolder(t.TempDir())
+	files, err := os.OpenRoot(t.TempDir())
 	check(t, err)
+	f := &folder{files: files}
 	defer f.files.Close()
 	check(t, f.files.WriteFile("other", []byte("a copy of one file"), 0o600))
 	check(t, f.files.WriteFile("written", nil, 0o600))

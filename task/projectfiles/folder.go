@@ -26,7 +26,9 @@ const (
 
 // folder holds this node's copies of one project path of one stack.
 type folder struct {
-	dir   string
+	dir string
+	// root stays the same directory while a job renames the folder's volume.
+	root  *os.Root
 	files *os.Root
 	state folderState
 	// mounted has the paths in files at which the host has another file system; see mountedBelow.
@@ -41,6 +43,10 @@ type folderState struct {
 	// Retained is true if no container uses the folder, and the folder remains because it has written files.
 	Retained bool `json:",omitempty"`
 	Copies   map[string]*copyState
+	// Source is the path in the project.
+	Source string `json:",omitempty"`
+	// Anchor identifies the anchorFile.
+	Anchor stamp `json:",omitzero"`
 }
 
 type copyState struct {
@@ -53,30 +59,40 @@ type copyState struct {
 	Origins map[string]string `json:",omitempty"`
 	// Mountpoints are the paths that were created for other mounts.
 	Mountpoints map[string]bool `json:",omitempty"`
+	// Barrier is the Request.Barrier of the copy's containers.
+	Barrier string `json:",omitempty"`
 }
 
-func openFolder(dir string) (*folder, error) {
-	if err := os.MkdirAll(filepath.Join(dir, filesDir), 0o700); err != nil {
-		return nil, err
+// withFolder opens a folder for the time of a call.
+func withFolder(dir string, do func(*folder) error) (err error) {
+	f := &folder{dir: dir}
+	if f.root, err = os.OpenRoot(dir); err != nil {
+		return err
 	}
-	f := &folder{dir: dir, state: folderState{Copies: map[string]*copyState{}}}
-	if err := f.read(stateFile, &f.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+	defer f.root.Close()
+	if f.files, err = f.root.OpenRoot(filesDir); err != nil {
+		return err
 	}
-	var err error
+	defer f.files.Close()
+	if err := f.read(stateFile, &f.state); ignoreMissing(err) != nil {
+		return err
+	}
+	if err := f.checkCopies(); err != nil {
+		return err
+	}
 	if f.mounted, err = mountedBelow(filepath.Join(dir, filesDir)); err != nil {
-		return nil, err
+		return err
 	}
-	f.files, err = os.OpenRoot(filepath.Join(dir, filesDir))
-	return f, err
+	return do(f)
 }
 
 func (f *folder) read(name string, into any) error {
-	data, err := os.ReadFile(filepath.Join(f.dir, name))
+	file, err := openAs(f.root, name, 0)
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(data, into); err != nil {
+	defer file.Close()
+	if err := json.NewDecoder(file).Decode(into); err != nil {
 		return fmt.Errorf("read %s: %w", filepath.Join(f.dir, name), err)
 	}
 	return nil
@@ -87,7 +103,12 @@ func (f *folder) write(name string, value any) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(filepath.Join(f.dir, name), data, 0o600)
+	dir, err := f.root.Open(".")
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return atomicfile.Write(fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), name), data, 0o600)
 }
 
 func (f *folder) save() error { return f.write(stateFile, f.state) }
@@ -100,16 +121,16 @@ func (f *folder) manifest(version string) (m manifest, err error) {
 func (f *folder) versions() []string { return slices.Sorted(maps.Keys(f.state.Copies)) }
 
 // provide makes sure that a version has a copy.
-func (f *folder) provide(version string, parts [][]byte, ids IDMap) error {
+func (f *folder) provide(version string, r Request) error {
 	// An idle copy with written files is unpacked again, because the application may have deleted these files since.
 	if c := f.state.Copies[version]; c != nil && (!c.Idle || len(c.Exchanged) == 0 || f.hasMounts(version)) {
-		return f.restore(version, parts, ids)
+		return f.restore(version, r.Parts, r.IDs)
 	}
 	if err := f.files.RemoveAll(unpackingDir); err != nil {
 		return err
 	}
-	u := unpacker{root: f.files, to: unpackingDir, ids: ids, wanted: func(string) bool { return true }}
-	if err := u.unpack(parts); err != nil {
+	u := unpacker{root: f.files, to: unpackingDir, ids: r.IDs, wanted: func(string) bool { return true }}
+	if err := u.unpack(r.Parts); err != nil {
 		return errors.Join(err, f.files.RemoveAll(unpackingDir))
 	}
 	if err := errors.Join(u.flush(), f.remove(version), f.write(version+".json", u.manifest)); err != nil {
@@ -118,7 +139,7 @@ func (f *folder) provide(version string, parts [][]byte, ids IDMap) error {
 	if err := f.files.Rename(unpackingDir, version); err != nil {
 		return err
 	}
-	f.state.Copies[version] = &copyState{Idle: true}
+	put(&f.state.Copies, version, &copyState{Idle: true, Barrier: r.Barrier})
 	return f.save()
 }
 
@@ -155,7 +176,7 @@ func (f *folder) remove(version string) error {
 			return err
 		}
 	}
-	return errors.Join(f.files.RemoveAll(version), os.RemoveAll(filepath.Join(f.dir, version+".json")))
+	return errors.Join(f.files.RemoveAll(version), f.root.RemoveAll(version+".json"))
 }
 
 // addMountpoints creates the paths at which other mounts lie inside a copy, because the engine cannot create them in a
@@ -191,7 +212,7 @@ func (f *folder) addMountpoints(version string, nested []Mountpoint) error {
 // activate makes a version the current one, and gives its copy everything that containers wrote to the other copies.
 func (f *folder) activate(version string) error {
 	if f.state.Copies[version] == nil {
-		return nil // The engine reports that the files are missing.
+		return fmt.Errorf("%s no longer has the container's version of the files", f.dir)
 	}
 	previous := f.state.Current
 	if previous != version && f.state.Copies[previous] != nil {
@@ -208,7 +229,7 @@ func (f *folder) activate(version string) error {
 			}
 		}
 	}
-	return f.save()
+	return errors.Join(f.save(), f.linkCurrent())
 }
 
 // collect carries over the last writes of stopped containers, and removes the copies that no container uses. running

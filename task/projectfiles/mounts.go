@@ -1,6 +1,8 @@
 package projectfiles
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -42,4 +44,18 @@ func (f *folder) hasMounts(version string) bool {
 		}
 	}
 	return false
+}
+
+var errMounted = errors.New("another file system is mounted inside it")
+
+// removeUnlessMounted deletes a directory, but never the files of a mount below it.
+func removeUnlessMounted(dir string) error {
+	mounted, err := mountedBelow(dir)
+	if err != nil {
+		return ignoreMissing(err)
+	}
+	if len(mounted) > 0 {
+		return fmt.Errorf("remove %s: %w", dir, errMounted)
+	}
+	return os.RemoveAll(dir)
 }

@@ -40,3 +40,5 @@ func statOf(info fs.FileInfo) (inode uint64, uid, gid int) {
 func syncFileSystem(f *os.File) error {
 	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
 }
+
+func changeTime(info fs.FileInfo) int64 { return info.Sys().(*syscall.Stat_t).Ctim.Nano() }

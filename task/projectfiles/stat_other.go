@@ -17,3 +17,11 @@ func renameAt(*os.File, string, *os.File, string) error { return errors.ErrUnsup
 func statOf(fs.FileInfo) (inode uint64, uid, gid int) { return 0, 0, 0 }
 
 func syncFileSystem(*os.File) error { return errors.ErrUnsupported }
+
+func changeTime(fs.FileInfo) int64 { return 0 }
+
+type writeWatcher struct{ notify func() }
+
+func (*writeWatcher) add(string) error { return errors.ErrUnsupported }
+
+func (*writeWatcher) close() {}

@@ -6,18 +6,24 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 )
 
 // Store manages the copies in one directory. It is safe for concurrent use.
 type Store struct {
-	dir string
+	// dir has the folders. See volumes.go and arrival.go for the other two directories.
+	dir, volumes, arrivals string
+	// changed tells Watch to search the folders again.
+	changed notify.Chan
 
 	// work serializes all changes on disk.
 	work sync.Mutex
@@ -27,20 +33,40 @@ type Store struct {
 	held map[string]int
 	// released has the folders that were held at some time since the last call of BeginCollect.
 	released map[string]bool
+	// idle is signaled when a folder is no longer held.
+	idle *sync.Cond
+	// written has the folders that have written files, and have not become volumes.
+	written map[string]bool
+	report  func(folders []string)
 }
 
 // New returns a store in a directory, which must be an absolute path. The directory is created when it is first needed.
 func New(dir string) *Store {
-	return &Store{dir: dir, held: map[string]int{}, released: map[string]bool{}}
+	s := &Store{dir: dir, changed: notify.NewChan(), held: map[string]int{}, released: map[string]bool{}, written: map[string]bool{}}
+	if dir != "" {
+		s.volumes = dir + "-volumes"
+		s.arrivals = dir + "-arrivals"
+	}
+	s.idle = sync.NewCond(&s.mu)
+	return s
 }
+
+// Dirs returns the directories in which the store keeps the files of containers.
+func (s *Store) Dirs() []string { return []string{s.dir, s.volumes, s.arrivals} }
 
 // Request describes the files that one mount of a container needs.
 type Request struct {
-	// Owner identifies the stack or service. Mounts with the same owner and source share their files.
-	Owner string
-	Mount api.ProjectMount
-	Parts [][]byte
-	IDs   IDMap
+	// Folder is the api.ProjectFolder. Mounts with the same folder share their files.
+	Folder string
+	// Volume is the api.ProjectFilesName, or "" if the files cannot become a volume.
+	Volume string
+	// IsHome is true if this node is the volume's home node. Arriving is true if the data is not here yet.
+	IsHome, Arriving bool
+	// Barrier, unless it is "", keeps out the files that containers without the same barrier wrote; see api.FileBarrier.
+	Barrier string
+	Mount   api.ProjectMount
+	Parts   [][]byte
+	IDs     IDMap
 	// Nested lists the container's other mounts that lie inside this one.
 	Nested []Mountpoint
 }
@@ -60,20 +86,39 @@ type Copy struct {
 
 // Prepare unpacks an archive, unless the node has that version already. The caller must call release, also after an
 // error, once the container exists or its creation has failed.
-func (s *Store) Prepare(r Request) (_ Copy, release func(), err error) {
-	key := fmt.Appendf(nil, "%q %q %q %t", r.Owner, r.Mount.Preview, r.Mount.Source, r.Mount.Unwritten)
-	name := fmt.Sprintf("%.12x", sha256.Sum256(key))
-	hash := sha256.New()
-	fmt.Fprintln(hash, r.IDs)
-	for _, part := range r.Parts {
-		hash.Write(part)
+func (s *Store) Prepare(r Request) (made Copy, release func(), err error) {
+	release = s.hold(r.Folder)
+	s.work.Lock()
+	defer s.work.Unlock()
+	if r.Arriving {
+		made, err = s.prepareArrival(r)
+	} else {
+		made, err = s.prepare(r)
 	}
-	version := fmt.Sprintf("%.12x", hash.Sum(nil))
-	made := Copy{Path: filepath.Join(s.dir, name, filesDir, version)}
-	release = s.hold(name)
-	err = s.change(name, func(f *folder) error {
+	return made, release, err
+}
+
+// prepare provides a version in the path's folder. The caller must hold s.work.
+func (s *Store) prepare(r Request) (Copy, error) {
+	if err := s.attach(r.Folder, r.Volume, r.IsHome); err != nil {
+		return Copy{}, err
+	}
+	return prepareIn(filepath.Join(s.dir, r.Folder), r)
+}
+
+func prepareIn(dir string, r Request) (Copy, error) {
+	version := r.version()
+	made := Copy{Path: filepath.Join(dir, filesDir, version)}
+	if err := os.MkdirAll(filepath.Join(dir, filesDir), 0o700); err != nil {
+		return made, err
+	}
+	err := withFolder(dir, func(f *folder) error {
 		f.state.Unwritten, f.state.Retained = r.Mount.Unwritten, false
-		if err := f.provide(version, r.Parts, r.IDs); err != nil {
+		f.state.Source = r.Mount.Source
+		if err := f.adjustToTransfer(); err != nil {
+			return err
+		}
+		if err := f.provide(version, r); err != nil {
 			return err
 		}
 		if err := f.addMountpoints(version, r.Nested); err != nil {
@@ -83,7 +128,27 @@ func (s *Store) Prepare(r Request) (_ Copy, release func(), err error) {
 		made.Warning = warning(r.Mount.Source, made.Path, hidden, f.hasConflicts())
 		return err
 	})
-	return made, release, err
+	return made, err
+}
+
+// version returns the name of the request's copy.
+func (r Request) version() string {
+	hash := sha256.New()
+	fmt.Fprint(hash, r.Barrier)
+	fmt.Fprintln(hash, r.IDs)
+	for _, part := range r.Parts {
+		hash.Write(part)
+	}
+	return fmt.Sprintf("%.12x", hash.Sum(nil))
+}
+
+// isHash reports whether a name has the form of a version or of a folder's ID.
+func isHash(name string) bool { return len(name) == 24 && strings.Trim(name, "0123456789abcdef") == "" }
+
+// folderID returns the ID in the name of a folder, of a folder that a volume has replaced, or of an arrival.
+func folderID(name string) string {
+	id, _, _ := strings.Cut(name, ".")
+	return id
 }
 
 // namedFiles is the number of hidden files that a warning names.
@@ -112,8 +177,7 @@ func warning(source, dir string, hidden []string, conflicts bool) string {
 
 // InUse reports whether this node has any project files.
 func (s *Store) InUse() bool {
-	entries, _ := os.ReadDir(s.dir) // The directory does not exist before its first use.
-	return len(entries) > 0
+	return hasEntries(s.dir) || hasEntries(s.arrivals)
 }
 
 // Activate carries the files that containers wrote over to the copies among a container's mount sources. It is called
@@ -124,7 +188,7 @@ func (s *Store) Activate(sources []string) (release func(), err error) {
 	for _, source := range sources {
 		if name, version, ok := s.parse(source); ok {
 			releases = append(releases, s.hold(name))
-			err = errors.Join(err, s.change(name, func(f *folder) error { return f.activate(version) }))
+			err = errors.Join(err, s.activate(source, name, version))
 		}
 	}
 	return func() {
@@ -132,6 +196,21 @@ func (s *Store) Activate(sources []string) (release func(), err error) {
 			release()
 		}
 	}, err
+}
+
+func (s *Store) activate(source, name, version string) error {
+	defer s.changed.Notify()
+	s.work.Lock()
+	defer s.work.Unlock()
+	if err := s.finishArrival(source); err != nil {
+		return err
+	}
+	return withFolder(filepath.Join(s.dir, name), func(f *folder) error {
+		if err := f.adjustToTransfer(); err != nil {
+			return err
+		}
+		return f.activate(version)
+	})
 }
 
 // BeginCollect must be called before the containers are listed for Collect.
@@ -145,51 +224,77 @@ func (s *Store) BeginCollect() {
 // sources of all containers, and says for each source whether one of its containers runs.
 func (s *Store) Collect(running map[string]bool) error {
 	entries, err := os.ReadDir(s.dir)
-	if err != nil {
-		return ignoreMissing(err)
+	if ignoreMissing(err) != nil {
+		return err
 	}
+	defer s.publish()
 	versions := map[string]map[string]bool{}
 	for source, runs := range running {
 		if name, version, ok := s.parse(source); ok {
 			used := versions[name]
-			put(&used, version, runs)
+			put(&used, version, runs || used[version])
 			versions[name] = used
 		}
 	}
-	var failed error
+	failed := s.collectArrivals(running)
 	for _, e := range entries {
-		failed = errors.Join(failed, s.change(e.Name(), func(f *folder) error {
-			if s.isBusy(e.Name()) {
-				return nil // The list of containers may be out of date.
-			}
-			unused, err := f.collect(versions[e.Name()])
-			if unused {
-				return os.RemoveAll(f.dir)
-			}
-			return err
-		}))
+		failed = errors.Join(failed, s.collect(e.Name(), versions[folderID(e.Name())]))
 	}
 	return failed
 }
 
+// collect does the work of Collect for one folder. running has an entry for each version that a container uses.
+func (s *Store) collect(name string, running map[string]bool) error {
+	s.work.Lock()
+	defer s.work.Unlock()
+	dir, isVolume := filepath.Join(s.dir, name), s.volumeOf(name) != ""
+	isRunning := slices.Contains(slices.Collect(maps.Values(running)), true)
+	switch {
+	case s.isBusy(folderID(name)):
+		return nil // The list of containers may be out of date.
+	case !hasEntries(dir) && len(running) == 0:
+		return ignoreMissing(os.Remove(dir))
+	case isVolume && !isRunning:
+		return nil // A job may be sending or replacing the volume.
+	case name != folderID(name) && isRunning:
+		return nil // The container may have started before a volume replaced this folder.
+	}
+	return withFolder(dir, func(f *folder) error {
+		unused, err := f.collect(running)
+		if !unused {
+			return err
+		}
+		s.setWritten(name, false)
+		return os.RemoveAll(dir)
+	})
+}
+
+// parse returns the folder and the version of a mount source.
 func (s *Store) parse(source string) (name, version string, ok bool) {
 	below, ok := strings.CutPrefix(filepath.ToSlash(source), filepath.ToSlash(s.dir)+"/")
+	if arrival, rest, isArrival := s.arrivalOf(source); isArrival {
+		below, ok = folderID(arrival)+"/"+rest, true
+	}
 	parts := strings.Split(below, "/")
-	if !ok || len(parts) != 3 || parts[1] != filesDir || !filepath.IsLocal(parts[0]) {
+	if !ok || len(parts) != 3 || parts[1] != filesDir || !isHash(parts[0]) {
 		return "", "", false
 	}
 	return parts[0], parts[2], true
 }
 
-func (s *Store) change(name string, do func(*folder) error) error {
-	s.work.Lock()
-	defer s.work.Unlock()
-	f, err := openFolder(filepath.Join(s.dir, name))
-	if err != nil {
-		return err
+// lockWhenIdle takes s.work at a moment when no container of a folder is being created or started.
+func (s *Store) lockWhenIdle(name string) {
+	for {
+		s.work.Lock()
+		s.mu.Lock()
+		if s.held[name] == 0 {
+			s.mu.Unlock()
+			return
+		}
+		s.work.Unlock()
+		s.idle.Wait()
+		s.mu.Unlock()
 	}
-	defer f.files.Close()
-	return do(f)
 }
 
 func (s *Store) hold(name string) (release func()) {
@@ -203,6 +308,7 @@ func (s *Store) hold(name string) (release func()) {
 		s.held[name]--
 		if s.held[name] == 0 {
 			delete(s.held, name)
+			s.idle.Broadcast()
 		}
 	}
 }

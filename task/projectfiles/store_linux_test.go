@@ -3,6 +3,7 @@ package projectfiles
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"errors"
 	"io/fs"
@@ -63,6 +64,7 @@ func newNode(t *testing.T) node { return node{Store: New(t.TempDir()), t: t} }
 func (n node) prepare(r Request) Copy {
 	n.t.Helper()
 	r.Mount.Source = "./conf"
+	r.Folder = cmp.Or(r.Folder, api.ProjectFolder("shop", "", r.Mount))
 	made, release, err := n.Prepare(r)
 	release()
 	check(n.t, err)
@@ -277,10 +279,10 @@ func TestLeakedMountIsLeftAlone(t *testing.T) {
 func TestOwnersDoNotShareFiles(t *testing.T) {
 	n := newNode(t)
 	parts := archive(t, dir("root"))
-	n.write(n.start(n.prepare(Request{Owner: "a", Parts: parts})), "secret", "s")
-	n.has(n.start(n.prepare(Request{Owner: "b", Parts: parts})).Path, "")
-	n.has(n.start(n.prepare(Request{Owner: "a", Parts: parts, Mount: api.ProjectMount{Unwritten: true}})).Path, "")
-	n.has(n.start(n.prepare(Request{Owner: "a", Parts: parts, Mount: api.ProjectMount{Preview: "later"}})).Path, "")
+	n.write(n.start(n.prepare(Request{Parts: parts})), "secret", "s")
+	n.has(n.start(n.prepare(Request{Folder: api.ProjectFolder("blog", "", confMount), Parts: parts})).Path, "")
+	n.has(n.start(n.prepare(Request{Parts: parts, Mount: api.ProjectMount{Unwritten: true}})).Path, "")
+	n.has(n.start(n.prepare(Request{Parts: parts, Mount: api.ProjectMount{Preview: "later"}})).Path, "")
 }
 
 func TestCollectSparesContainersThatTheListMisses(t *testing.T) {

@@ -46,6 +46,8 @@ type Config struct {
 	Log    *zap.Logger
 	// HostPath returns where the daemon finds a path of the engine's host. If it is nil, both see the same paths.
 	HostPath func(path string) string
+	// AdoptFiles turns a folder of written project files into a volume of the Engine.
+	AdoptFiles func(folder, volume string) error
 }
 
 // Agent runs jobs on the volumes of one engine.
@@ -101,6 +103,8 @@ func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uin
 		}
 	}
 	switch job.Kind {
+	case api.JobAdoptFiles:
+		return r, a.AdoptFiles(v.Folder, v.Name)
 	case api.JobIdentify:
 		return a.identify(ctx, v)
 	case api.JobActivate:

@@ -29,6 +29,7 @@ func (p *process) platform() daemon.Platform {
 		Booted:       func() time.Time { return booted },
 		HeldPorts:    func(string, ...netkit.Family) ([]uint16, error) { return nil, nil },
 		HostPath:     h.Engine.HostPath,
+		PollsFiles:   true,
 		RunDir:       h.runDir(),
 		PluginSocket: filepath.Join(h.runDir(), "plugin.sock"),
 		PluginSpec:   filepath.Join(h.runDir(), "plugin.spec"),

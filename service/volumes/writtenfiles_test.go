@@ -1,0 +1,122 @@
+package volumes_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/volumes"
+)
+
+var (
+	siteMount = api.ProjectMount{Source: "./site"}
+	siteFiles = api.ProjectFilesName("shop", siteMount)
+)
+
+func mountsSite(labels ...string) option {
+	return labeled(append(labels, api.StackLabel+"=shop", api.ProjectFilesLabel+`=[{"Source":"./site","Target":"/site"}]`)...)
+}
+
+// writeSite makes a node report that a container has written to the project files.
+func (w *world) writeSite(nodeID string) {
+	w.locked(func() { w.nodes[nodeID].dir(siteFiles).data = &write{} })
+	w.editNode(nodeID, func(n *api.Node) { n.WrittenFiles = []string{api.ProjectFolder("shop", "", siteMount)} })
+}
+
+func (w *world) awaitSiteHome(nodeID string) {
+	w.t.Helper()
+	w.await("the files have their home node", func() bool {
+		v := w.volume(siteFiles)
+		return v.Home == nodeID && v.Identified && v.Type == api.DataProjectFiles
+	})
+}
+
+// recreate replaces the tasks of a service, and waits until they run on the given nodes.
+func (w *world) recreate(name string, nodeIDs ...string) {
+	w.t.Helper()
+	w.change(name, restarted)
+	s, _ := w.View().Services.One(store.ByName, name)
+	w.await("the old tasks have exited", func() bool {
+		return !slices.ContainsFunc(w.tasks(name), func(t *api.Task) bool { return t.Revision != s.Revision && !api.Terminal(t.Status.State) })
+	})
+	w.runs(name, nodeIDs...)
+}
+
+func TestUnwrittenFilesOnlyAttractTasks(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		w.deploy("app", "n2", mountsSite())
+		w.create("worker", mountsSite(), mounts("queue"))
+		w.runs("worker", "n2")
+		w.create("web", mountsSite(), replicas(2))
+		w.runs("web", "n1", "n2")
+		w.recreate("app", "n2")
+		w.availability("n2", swarm.NodeAvailabilityDrain)
+		w.runs("app", "n1")
+	})
+}
+
+func TestServicesFollowWrittenFiles(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		w.deploy("app", "n1", mountsSite())
+		w.deploy("reader", "n2", mountsSite())
+		staying := map[string][]option{
+			"constrained": {mountsSite(), constrained("node.hostname==n2")},
+			"database":    {mountsSite(), mounts("tables")},
+			"disposable":  {mountsSite(api.NoHomeLabel + "=/site")},
+		}
+		for name, options := range staying {
+			w.deploy(name, "n2", options...)
+		}
+		w.writeSite("n1")
+		w.awaitSiteHome("n1")
+		w.runs("reader", "n1")
+		w.availability("n1", swarm.NodeAvailabilityPause)
+		for name := range staying {
+			if tasks := w.tasks(name); len(tasks) != 1 {
+				w.t.Errorf("service %s has %d tasks", name, len(tasks))
+			}
+			w.recreate(name, "n2")
+		}
+	})
+}
+
+func TestFilesWrittenBeforeTheUpgradeRestartNothing(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		older := slices.DeleteFunc(api.Features(), func(f api.Feature) bool { return f == api.FeatureAppData })
+		w.editNode("n2", func(n *api.Node) { n.Features = older })
+		w.deploy("app", "n1", mountsSite())
+		w.writeSite("n1")
+		w.deploy("reader", "n2", mountsSite())
+		w.editNode("n2", func(n *api.Node) { n.Features = api.Features() })
+		w.awaitSiteHome("n1")
+		if n := len(w.tasks("app")) + len(w.tasks("reader")); n != 2 {
+			w.t.Errorf("the services have %d tasks", n)
+		}
+		w.recreate("reader", "n1")
+	})
+}
+
+func TestFilesWrittenOnSeveralNodesStopNothing(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		w.create("web", mountsSite(), replicas(2))
+		w.runs("web", "n1", "n2")
+		w.writeSite("n1")
+		w.await("the files have a record", func() bool { return w.volume(siteFiles).Home == "n1" })
+		w.writeSite("n2")
+		w.awaitSiteHome("n1")
+		w.recreate("web", "n1", "n2")
+		web, _ := w.View().Services.One(store.ByName, "web")
+		if got := strings.Join(volumes.FileWarningsOf(w.View(), web), "\n"); !strings.Contains(got, "nodes n1 and n2") {
+			w.t.Errorf("the warnings are %q", got)
+		}
+		w.must(w.setHome(siteFiles, "n1", false))
+		w.runs("web", "n1", "n1")
+		w.await("n2 has set its files aside", func() bool {
+			return slices.ContainsFunc(w.volume(siteFiles).Former, func(h api.FormerHome) bool { return h.Aside != "" })
+		})
+	})
+}
