@@ -54,6 +54,7 @@ func Commands() []command.Spec {
 				flags.Bool("force", "f", "With --home, set the home node even if that node has no data"),
 				flags.Many("label-add", "", "list", `Add or update a label, such as "shoal.copies=2"`, parseLabel),
 				flags.List("label-rm", "", "Remove a label"),
+				flags.Bool("trust", "", "Let privileged services use what the tasks of tokens and logins have written to these project files"),
 			},
 			Examples: updateExamples,
 		},
@@ -119,6 +120,7 @@ func runFailover(ctx context.Context, cli *command.CLI, in command.Input) error 
 
 func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	change := api.VolumeChange{Home: in.Text("home"), Force: in.Bool("force"), RemoveLabels: in.List("label-rm"), AddLabels: map[string]string{}}
+	change.Trust = in.Bool("trust")
 	for _, label := range flags.Get[[][2]string](in.Set, "label-add") {
 		change.AddLabels[label[0]] = label[1]
 	}

@@ -60,6 +60,9 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 		err = serviceapi.AllowPrivilegedExec(r.control, t)
 	}
 	if err == nil {
+		err = r.control.AdmitFileWrites(r.Context(), t)
+	}
+	if err == nil {
 		w, err = r.stream(w, whileExecuting(r.control, t, opts.Privileged))
 	}
 	if err != nil {

@@ -50,6 +50,11 @@ type toolUse struct {
 	warnings []string
 }
 
+// mayWrite reports whether the tool can change the files of the task.
+func (u toolUse) mayWrite() bool {
+	return u.request.Debug != nil || u.request.Copy != nil && u.request.Copy.ToTask
+}
+
 func portForwardTool(r *request, target serviceapi.Target, o api.ForwardOptions) tool {
 	return tool{action: "port-forward", needsHealthyTask: true, prepare: func(t *api.Task) (toolUse, error) {
 		return toolUse{
@@ -170,6 +175,9 @@ func (s *server) tryTasks(w http.ResponseWriter, r *request, target serviceapi.T
 		use, err := t.prepare(task)
 		if err == nil && use.check != nil {
 			err = use.check(r.control)
+		}
+		if err == nil && use.mayWrite() {
+			err = r.control.AdmitFileWrites(r.Context(), task)
 		}
 		if err != nil {
 			return false, err

@@ -9,15 +9,24 @@ import (
 // guard makes the final check of a caller's transaction once its changes are known, and writes the audit log.
 // Every request that changes the cluster passes through guard, whatever its endpoint.
 func (c *Control) guard(tx *store.Tx) error {
-	if err := c.Permit(tx); err != nil {
+	files := c.newFileAuthors(tx)
+	if err := c.permit(tx, files); err != nil {
 		return err
 	}
-	return c.audit(tx)
+	if err := c.audit(tx); err != nil {
+		return err
+	}
+	return files.save(tx)
 }
 
 // Permit returns an error if the caller's role or a quota does not allow a transaction.
-func (c *Control) Permit(tx *store.Tx) error {
+func (c *Control) Permit(tx *store.Tx) error { return c.permit(tx, c.newFileAuthors(tx)) }
+
+func (c *Control) permit(tx *store.Tx, files *fileAuthors) error {
 	if err := c.authorize(tx); err != nil {
+		return err
+	}
+	if err := files.check(tx); err != nil {
 		return err
 	}
 	return withinQuotas(tx)

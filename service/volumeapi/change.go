@@ -186,6 +186,12 @@ func Update(ctx context.Context, c *control.Control, name string, change api.Vol
 			change.Home = ""
 		}
 	}
+	if change.Trust {
+		if change.Home != "" || change.NoSchedule || len(change.AddLabels)+len(change.RemoveLabels) > 0 {
+			return control.Invalid("--trust cannot be combined with other changes to a volume")
+		}
+		return c.TrustFiles(ctx, name)
+	}
 	var home string
 	var facts map[string]api.VolumeFacts
 	if change.Home != "" {

@@ -1,8 +1,9 @@
 // Package access is the area of the simulation that works with tokens of limited roles.
 //
 // The checker "roles" requires that a limited role never reaches a state that it could not have asked for, that a
-// refused request changes nothing, and that a secret stops working when its token is removed, rotated or expired. It
-// decides by the rules in docs/reference/access-control.md, which grants.go and privileges.go repeat without any code of the product.
+// refused request changes nothing, and that a secret stops working when its token is removed, rotated or expired.
+// A file that a token's code has written counts as that token's code. The checker decides by the rules in
+// docs/reference/access-control.md, which grants.go and privileges.go repeat without any code of the product.
 package access
 
 import (
@@ -30,11 +31,13 @@ const (
 	redStack     = "red"
 	euStack      = "red-eu"
 	previewStack = "red--pr"
+	// filesStack is a Compose project with files that containers write.
+	filesStack = "red-files"
 	// vaultStack has the objects that the services of other stacks must not use.
 	vaultStack = "vault"
 )
 
-func ownStacks() []string { return []string{redStack, euStack, previewStack, vaultStack} }
+func ownStacks() []string { return []string{redStack, euStack, previewStack, filesStack, vaultStack} }
 
 // area is the state of this area in one story.
 type area struct {
@@ -67,7 +70,7 @@ func New() play.Area {
 		everAllowed: map[string][]string{},
 		refusals:    map[string]int{},
 	}
-	actions := slices.Concat(a.tokenActions(), a.ownerActions(), a.requestActions(), a.readActions(), a.webhookActions())
+	actions := slices.Concat(a.tokenActions(), a.ownerActions(), a.requestActions(), a.readActions(), a.webhookActions(), a.fileActions())
 	for i, action := range actions {
 		actions[i].Do = func(r *play.Run, step story.Args) {
 			a.turn.Lock()
@@ -87,6 +90,7 @@ func (a *area) begin(d *play.Draft) {
 func (a *area) watch(r *play.Run) {
 	a.watchRefusals(r)
 	a.watchAuthors(r)
+	a.watchWrittenFiles(r)
 	watchRefusedMarks(r)
 }
 

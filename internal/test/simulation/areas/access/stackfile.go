@@ -57,19 +57,29 @@ func (a *area) stackFiles(r *play.Run, step story.Args, author, mark string) map
 		web["build"] = "."
 	}
 	secrets := object{"key": object{"file": "./data"}}
-	switch step.Get("with") {
-	case "bind":
-		web["volumes"] = []string{r.Dir("host-files") + ":/host:ro"}
-	case "capability":
-		web["cap_add"] = []string{"NET_ADMIN"}
-	case "privileged":
-		deploy["labels"] = object{"shoal.privileged": "true"}
-	case "secret":
-		web["secrets"], secrets["vault_key"] = []string{"key", "vault_key"}, object{"external": true}
-	}
+	addFeature(r, step, web, secrets)
 	text, err := json.Marshal(object{"services": object{"web": web}, "secrets": secrets, "configs": object{"conf": object{"file": "./data"}}})
 	world.Must(err)
 	return map[string]string{composeFile: string(text), "data": "by " + author, "Dockerfile": "FROM " + image + "\nCOPY data /data\n"}
+}
+
+// addFeature gives a service of a stack file the feature of a step. secrets are those of the file.
+func addFeature(r *play.Run, step story.Args, service, secrets object) {
+	add := func(field, value string) {
+		list, _ := service[field].([]string)
+		service[field] = append(list, value)
+	}
+	switch step.Get("with") {
+	case "bind":
+		add("volumes", r.Dir("host-files")+":/host:ro")
+	case "capability":
+		add("cap_add", "NET_ADMIN")
+	case "privileged":
+		service["deploy"].(object)["labels"] = object{"shoal.privileged": "true"}
+	case "secret":
+		add("secrets", "vault_key")
+		secrets["vault_key"] = object{"external": true}
+	}
 }
 
 // deployCommand writes files to a new folder, and returns the command that deploys them to the stack of a step.
@@ -77,6 +87,7 @@ func (a *area) deployCommand(r *play.Run, step story.Args, files map[string]stri
 	a.serial++
 	dir := r.Dir(fmt.Sprint("access-", a.serial))
 	for name, content := range files {
+		world.Must(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755))
 		world.Must(os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644))
 	}
 	command := []string{"stack", "deploy", "--quiet", "--timeout", "15s", "--compose-file", filepath.Join(dir, composeFile)}
