@@ -95,11 +95,7 @@ func (d *deployment) planRollback(ctx context.Context, target api.Rollback) (*Pl
 		return nil, err
 	}
 	existing := maps.Clone(p.had)
-	// A service that was replaced in the target release has to be stopped again, which the leader's rollback never does.
-	target.Services = slices.DeleteFunc(slices.Clone(target.Services), func(s api.RollbackService) bool {
-		had, exists := existing[s.Spec.Name]
-		return exists && isReplaced(s.Spec) && !isReplaced(had.Spec)
-	})
+	target.Services = withTakeoversReverted(target.Services, existing)
 	d.stack.Services = releasedServices(d.stack.Name, target.Services)
 	plan := p.result
 	plan.release = target.To.Number

@@ -189,3 +189,20 @@ func (p *Plan) takeovers() (all []*takeover) {
 // RunningOrphans returns the names of the stack's services that the files do not define, and that the plan leaves running.
 // It returns none with Options.IgnoreOrphans.
 func (p *Plan) RunningOrphans() []string { return slices.Clone(p.orphans) }
+
+// withTakeoversReverted adapts the services of a rollback's target. A service that was replaced since that release is
+// started. A service that was replaced in that release is left out, so that it is stopped in a takeover again.
+func withTakeoversReverted(released []api.RollbackService, existing map[string]swarm.Service) (out []api.RollbackService) {
+	for _, s := range released {
+		had, exists := existing[s.Spec.Name]
+		wasReplaced := s.Spec.Labels[api.ReplacedByLabel] != ""
+		if exists && wasReplaced && writers.IsActive(&had.Spec) && had.Spec.Labels[api.ReplacedByLabel] == "" {
+			continue
+		}
+		if !wasReplaced && isReplaced(had.Spec) {
+			s.Spec.Labels = api.SetStopped(s.Spec.Labels, false)
+		}
+		out = append(out, s)
+	}
+	return out
+}

@@ -177,7 +177,11 @@ func (w *waiter) failedTakeovers() (failed []*takeover) {
 		name := t.replacement().Name
 		f := w.followerOf(name)
 		isReverted := slices.ContainsFunc(failed, func(other *takeover) bool { return other.involves(name) })
-		return isReverted || f == nil || f.Result != health.Succeeded && (f.Done() || f.Failure != nil && !f.Converged)
+		if isReverted || f == nil {
+			return true
+		}
+		isStuck := !f.Converged && (f.Failure != nil || f.Blocked != nil)
+		return f.Result != health.Succeeded && (f.Done() || isStuck)
 	}
 	for {
 		i := slices.IndexFunc(w.begun, func(t *takeover) bool { return !slices.Contains(failed, t) && hasFailed(t) })
@@ -219,11 +223,14 @@ func (w *waiter) undoTakeover(ctx context.Context, t *takeover) error {
 	return w.editService(ctx, t.old.ID, func(swarm.ServiceSpec) swarm.ServiceSpec { return t.old.Spec })
 }
 
-// startIfReplaced starts a service that a rollback has restored, if a deployment had stopped it for a replacement. The
-// leader leaves a stopped service stopped.
+// startIfReplaced starts a service that a rollback has restored, if a deployment had stopped it for a replacement. A
+// leader of release 0.4.0 leaves a stopped service stopped.
 func (a *applier) startIfReplaced(ctx context.Context, op Operation) error {
 	if !isReplaced(op.had.Spec) || !writers.IsActive(&op.service.Spec) {
 		return nil
+	}
+	if now, err := a.cluster.ServiceWithReason(ctx, op.ID); err != nil || writers.IsActive(&now.Spec) {
+		return err
 	}
 	return a.editService(ctx, op.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		spec.Labels = api.SetStopped(spec.Labels, false)

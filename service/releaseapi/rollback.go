@@ -115,7 +115,10 @@ func restoredSpec(c *control.Control, v *store.View, s *releases.Service, presen
 	if present != nil {
 		spec = autoscale.Keep(spec, &present.Spec, c.Now())
 		spec.TaskTemplate.ForceUpdate = present.Spec.TaskTemplate.ForceUpdate
-		spec.Labels = api.KeepStopped(spec.Labels, present.Spec.Labels)
+		// A rollback neither stops nor starts a service, unless a deployment has stopped it for a replacement.
+		if spec.Labels[api.ReplacedByLabel] == present.Spec.Labels[api.ReplacedByLabel] {
+			spec.Labels = api.KeepStopped(spec.Labels, present.Spec.Labels)
+		}
 	}
 	return spec, gone
 }

@@ -31,13 +31,14 @@ const shutdownSpread = time.Minute
 type companion struct {
 	ContainerID string
 	Source      string // Source is the path of the data on the host.
-	// Service and Command describe the task. A database is the companion of a backup job, but not of a second database.
-	Service, Command string
+	// Service and Target describe the task's mount. A database may be the companion of a backup job, but that
+	// does not make it the companion of a second database.
+	Service, Target string
 }
 
 // matches reports whether two entries are about the same container, data and service. The service may have been renamed.
 func (c companion) matches(o companion) bool {
-	return c.ContainerID == o.ContainerID && c.Source == o.Source && (c.Service == o.Service || c.Command == o.Command)
+	return c.ContainerID == o.ContainerID && c.Source == o.Source && (c.Service == o.Service || c.Target == o.Target)
 }
 
 // companions is the content of companionsFile.
@@ -89,10 +90,7 @@ func (e *Executor) isCompanion(
 	if s.isUnderCompose(other) {
 		return false, nil
 	}
-	describe := func(t container.Summary) companion {
-		return companion{ContainerID: other.ID, Source: s.locate(m).Source, Service: t.Labels[labelServiceName], Command: t.Command}
-	}
-	entry := describe(s.own)
+	entry := companion{ContainerID: other.ID, Source: s.locate(m).Source, Service: s.own.Labels[labelServiceName], Target: m.Destination}
 	if e.companions.has(e.cfg.StateDir, entry) {
 		return true, nil
 	}
@@ -101,7 +99,8 @@ func (e *Executor) isCompanion(
 		return false, err
 	}
 	for _, t := range s.writersOf(m, s.tasks) {
-		if !entry.matches(describe(t)) {
+		hasSameTarget := slices.ContainsFunc(t.Mounts, func(o container.MountPoint) bool { return o.Destination == entry.Target })
+		if t.Labels[labelServiceName] != entry.Service && !hasSameTarget {
 			continue
 		}
 		earlier, err := e.lifetimeOf(ctx, c, t.ID)

@@ -49,6 +49,30 @@ func TestOneWriter(t *testing.T) {
 	rollback := h.Shoal("stack", "rollback", "shop")
 	testbed.Must(t, rollback)
 	contains(t, rollback.Stderr, "volume shop_data loses volume replicas")
+	hostname := func(service string) string {
+		t.Helper()
+		r := h.Shoal("exec", service, "cat", "/etc/hostname")
+		testbed.Must(t, r)
+		return r.Stdout
+	}
+	before := hostname("shop_db")
+	// A container that joins a running service blocks none of its later tasks.
+	testbed.Must(t, h.EngineDocker("run", "-d", "--network", "none", "-v", "shop_data:/backup", testbed.WebV1))
+	contains(t, deploy("renamed", 1).Stdout, "Stopping service shop_db")
+	if after := hostname("shop_renamed"); after != before {
+		t.Errorf("the hostname has changed from %q to %q", before, after)
+	}
+	deployBroken := func(fields string) testbed.Result {
+		t.Helper()
+		text := "services: {broken: {volumes: ['data:/data'], " + fields + "}}\nvolumes: {data: {}}"
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return h.Shoal("stack", "deploy", "--prune", "--resolve-image", "never", "-c", file, "shop")
+	}
+	refused(t, deployBroken("image: '127.0.0.1:9/missing:1'"), "service shop_renamed keeps running")
+	const crashes = "image: 'declares-volume:1', entrypoint: [sh, -c, 'exit 1'], deploy: {restart_policy: {delay: 10ms}}"
+	refused(t, deployBroken(crashes), "service shop_renamed was started again")
 	deploy("renamed", 1)
 
 	drain := h.Shoal("node", "update", "--availability", "drain", "--wait", h.Name)
@@ -57,7 +81,7 @@ func TestOneWriter(t *testing.T) {
 		t.Errorf("the drain exited with code %d", drain.Code)
 	}
 	log, err := os.ReadFile(volumeFile(h, "shop_data", "log"))
-	if want := strings.Repeat("start\nexit\n", 4); err != nil || string(log) != want {
+	if want := strings.Repeat("start\nexit\n", 5); err != nil || string(log) != want {
 		t.Errorf("the tasks logged %q, want %q; %v", log, want, err)
 	}
 }

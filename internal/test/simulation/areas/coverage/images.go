@@ -36,6 +36,10 @@ func tryRegistry(t *trial, _ story.Args) {
 	t.atEnd("service rm NAME")
 	t.run("service create --detach --no-resolve-image --name NAME " + registry.Host() + "/private:1")
 	t.expectSoon(20*time.Second, "the start of a private image", func() bool { return len(t.Running(t.name)) > 0 })
+	pulled := call(t, func(ctx context.Context, c *client.Client) (endpoint.PullResult, error) {
+		return c.PullForService(ctx, t.name, endpoint.PullRequest{Image: registry.Host() + "/private:1"})
+	})
+	t.expect(pulled.Error == "", "the pull of a private image has failed: %s", pulled.Error)
 	t.run("registry logout " + registry.Host())
 	t.expect(!strings.Contains(t.run("registry ls"), registry.Host()), "the login for %s is still listed", registry.Host())
 }
