@@ -597,8 +597,8 @@ func (c *Client) Debug(ctx context.Context, id string, params endpoint.ToolParam
 }
 
 // ImportVolume creates a volume from a tar archive; both bodies are streams of frames.
-func (c *Client) ImportVolume(ctx context.Context, name string, body io.Reader) (*http.Response, error) {
-	return Open(ctx, c, endpoint.ImportVolume, name, endpoint.None{}, body)
+func (c *Client) ImportVolume(ctx context.Context, name string, params endpoint.ToolParams, body io.Reader) (*http.Response, error) {
+	return Open(ctx, c, endpoint.ImportVolume, name, params, body)
 }
 
 // Volumes lists the volumes that have a home node, and the other named volumes that services mount.

@@ -47,8 +47,9 @@ var (
 	})
 )
 
-// ImportVolume has the same streams as the task tools. Its options are an api.VolumeImport.
-var ImportVolume = declare[None, Stream, Stream](Spec{
+// ImportVolume has the same streams as the task tools. Its options are an api.VolumeImport. DryRun checks only that all
+// nodes support imports.
+var ImportVolume = declare[ToolParams, Stream, Stream](Spec{
 	Name:          "ImportVolume",
 	Summary:       "creates a volume from a tar archive; both bodies are streams of frames",
 	Method:        http.MethodPost,

@@ -15,10 +15,7 @@ import (
 type Endpoint = endpoint.Endpoint[endpoint.ToolParams, endpoint.Stream, endpoint.Stream]
 
 // Open starts a tool on the service, task or volume that ref names. The stream ends when it is closed or ctx is canceled.
-func Open[Params any](
-	ctx context.Context, c *client.Client, e endpoint.Endpoint[Params, endpoint.Stream, endpoint.Stream], ref string, options any,
-) (*Stream, api.ToolTarget, error) {
-	var noParams Params
+func Open(ctx context.Context, c *client.Client, e Endpoint, ref string, options any) (*Stream, api.ToolTarget, error) {
 	var target api.ToolTarget
 	var first bytes.Buffer
 	if err := api.WriteFrameJSON(&first, api.FrameOptions, options); err != nil {
@@ -29,7 +26,7 @@ func Open[Params any](
 	// Ending the request body with an error keeps net/http from reusing a connection that the daemon is about to close.
 	abort := func() { _ = rest.Close() }
 	context.AfterFunc(ctx, abort)
-	response, err := client.Open(ctx, c, e, ref, noParams, readCloser{io.MultiReader(&first, rest), abort})
+	response, err := client.Open(ctx, c, e, ref, endpoint.ToolParams{}, readCloser{io.MultiReader(&first, rest), abort})
 	if err != nil {
 		cancel()
 		return nil, target, err

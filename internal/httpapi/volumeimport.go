@@ -7,12 +7,24 @@ import (
 	"net/http"
 
 	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/service/control"
 	"shoal/service/volumeapi"
 )
 
 // importVolume relays the content of a new volume to a node, and stores the volume's record when the node has it all.
 func (s *server) importVolume(w http.ResponseWriter, r *request) error {
+	params, err := endpoint.DecodeParams[endpoint.ToolParams](r.Request)
+	if err != nil {
+		return err
+	}
+	if params.DryRun {
+		if err := volumeapi.CheckImportSupport(r.control); err != nil {
+			return err
+		}
+		w.WriteHeader(http.StatusOK)
+		return nil
+	}
 	name := r.vars["name"]
 	options, err := readOptions[api.VolumeImport](r)
 	if err != nil {

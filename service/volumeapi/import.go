@@ -38,6 +38,14 @@ func MayImport(c *control.Control, name string, o api.VolumeImport) error {
 	return c.MayReach(c.View(), writer)
 }
 
+// CheckImportSupport returns an error if a node could not forward or receive an import.
+func CheckImportSupport(c *control.Control) error {
+	if control.Without(c.View(), api.FeatureAppData) != nil {
+		return refuse("a node runs an older version of shoal, which cannot copy content into a volume: upgrade all nodes first")
+	}
+	return nil
+}
+
 // BeginImport checks an import, and returns the ID of the node that is to receive the content.
 func BeginImport(ctx context.Context, c *control.Control, name string, o api.VolumeImport) (nodeID string, err error) {
 	if !volumeName.MatchString(name) {
@@ -47,7 +55,7 @@ func BeginImport(ctx context.Context, c *control.Control, name string, o api.Vol
 	if err != nil {
 		return "", control.Invalid("invalid Constraints %q: %v", o.Constraints, err)
 	}
-	if err := MayImport(c, name, o); err != nil {
+	if err := cmp.Or(MayImport(c, name, o), CheckImportSupport(c)); err != nil {
 		return "", err
 	}
 	// The record's checks run now, too, so that no content is stored that the caller could not register.
@@ -67,9 +75,6 @@ func BeginImport(ctx context.Context, c *control.Control, name string, o api.Vol
 	node := importNode(v, answers, constraints, o.Nodes)
 	if node == nil {
 		return "", refuse("volume %s cannot be created: no active node meets the placement constraints of its services", name)
-	}
-	if control.Without(v, api.FeatureAppData) != nil {
-		return "", refuse("a node runs an older version of shoal, which cannot copy content into a volume: upgrade all nodes first")
 	}
 	if free := answers[node.ID].Free; free > 0 && free < o.Bytes {
 		return "", refuse("volume %s needs %s, but node %s has only %s of free space",
