@@ -62,9 +62,12 @@ func notFound(v *store.View, name string) error {
 	svc, isService := v.Services.One(store.ByName, name)
 	for vol := range v.Volumes.All() {
 		if i := slices.IndexFunc(vol.Former, func(h api.FormerHome) bool { return h.Aside == name }); i >= 0 && name != "" {
-			return fmt.Errorf("%w: it exists only in the Docker engine of node %s, where \"docker volume\" can manage it; "+
-				"\"shoal volume undelete %s\" makes it a cluster volume again",
-				err, control.NodeName(v, vol.Former[i].NodeID), name)
+			node := control.NodeName(v, vol.Former[i].NodeID)
+			place := "the Docker engine of node " + node + `, where "docker volume" can manage it`
+			if vol.Type == api.DataProjectFiles {
+				place = "projects-volumes in shoal's data directory on node " + node
+			}
+			return fmt.Errorf("%w: it exists only in %s; \"shoal volume undelete %s\" makes it a cluster volume again", err, place, name)
 		}
 		if all = append(all, vol.Name); strings.HasSuffix(vol.Name, "_"+name) || isService && slices.Contains(vol.Services, svc.ID) {
 			meant = append(meant, vol.Name)

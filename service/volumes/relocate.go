@@ -8,6 +8,7 @@ import (
 	"github.com/docker/go-units"
 
 	"shoal/cluster/api"
+	"shoal/service"
 	"shoal/service/scheduler"
 )
 
@@ -52,7 +53,7 @@ func (p *planner) relocate(g Group) {
 		if p.prepared(g, op) && p.send(g, op, false) {
 			g.enter(api.PhaseStopping, p.now)
 		}
-	case p.inUse(g, op.From):
+	case p.inUse(g, op.From), g.hasProjectFiles() && p.inUse(g, op.To):
 	case op.Kind == api.OperationRestore || p.send(g, op, true):
 		for _, u := range g {
 			u.arrive(p.now, p.now)
@@ -122,7 +123,7 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 			g.Fail(fmt.Sprintf("%s cannot run on %s: %s", name, p.NodeName(op.To), t.Status.Err), p.now)
 			return false
 		case ended(t) || !scheduler.Wanted(t):
-		case t.NodeID == op.From:
+		case t.NodeID == op.From, service.HasStarted(t): // A task with project files may not have followed them yet.
 			old[k] = t
 		case t.NodeID == "" && t.Failures > 0: // the task is in restart backoff
 		case t.NodeID == "" && t.OneOff != nil: // a one-off task replaces no other task, and may be waiting for this move
@@ -136,7 +137,7 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 	}
 	for k, t := range old {
 		if (!replaced[k] || t.RunsOnce()) && waiting == "" { // the next run of a job does not replace the current run
-			waiting = p.taskName(t) + " still runs on " + p.NodeName(op.From)
+			waiting = p.taskName(t) + " still runs on " + p.NodeName(t.NodeID)
 		}
 	}
 	if waiting != "" && p.due(op.Since, prepareTimeout) {

@@ -156,11 +156,14 @@ func (p *planner) adoptFiles(g Group) (adopted bool) {
 	return adopted
 }
 
+func (g Group) hasProjectFiles() bool {
+	return slices.ContainsFunc(g, func(u *Use) bool { return u.Type == api.DataProjectFiles })
+}
+
 // CanStore reports whether a node's version of shoal knows where the volumes of a group belong.
 func (s *Survey) CanStore(g Group, nodeID string) bool {
 	n := s.node(nodeID)
-	hasFiles := slices.ContainsFunc(g, func(u *Use) bool { return u.Type == api.DataProjectFiles })
-	return !hasFiles || n != nil && slices.Contains(n.Features, api.FeatureAppData)
+	return !g.hasProjectFiles() || n != nil && slices.Contains(n.Features, api.FeatureAppData)
 }
 
 // FileWarningsOf returns the FileWarnings of the project files that a service mounts.
@@ -180,19 +183,24 @@ func (s *Survey) FileWarnings(u *Use) (warnings []string) {
 	if vol.Files.Folder == "" || vol.Home == "" {
 		return nil
 	}
+	var services []string
+	isFollowed := false
+	for svc := range v.Services.By(store.ByVolume, vol.Name) {
+		follows := slices.ContainsFunc(service.FollowedFiles(svc), func(m api.VolumeMount) bool { return m.Name == vol.Name })
+		isFollowed = isFollowed || follows
+		if follows && vol.IsPerNodeFor(svc) {
+			services = append(services, svc.Spec.Name)
+		}
+	}
+	if !isFollowed && s.Mounted(vol.Name) {
+		return nil // The services have declared the files disposable.
+	}
 	source := vol.Labels[api.ProjectPathLabel]
 	others := slices.DeleteFunc(s.nodesWithFiles(vol.Files.Folder), func(id string) bool { return id == vol.Home || u.isFormer(id) })
 	if len(others) > 0 && !vol.Files.HomeChosen {
 		warnings = append(warnings, fmt.Sprintf("containers have written to %s on the nodes %s, but only the files on %s are moved and "+
 			"backed up: choose one node with \"shoal volume update --home NODE %s\", or list the mount in the label %s if it is disposable",
 			source, s.nodeList(append(others, vol.Home)), s.NodeName(vol.Home), vol.Name, api.NoHomeLabel))
-	}
-	var services []string
-	follows := func(m api.VolumeMount) bool { return m.Name == vol.Name }
-	for svc := range v.Services.By(store.ByVolume, vol.Name) {
-		if vol.IsPerNodeFor(svc) && slices.ContainsFunc(service.FollowedFiles(svc), follows) {
-			services = append(services, svc.Spec.Name)
-		}
 	}
 	if len(services) > 0 {
 		slices.Sort(services)

@@ -91,12 +91,17 @@ func TestFilesWrittenBeforeTheUpgradeRestartNothing(t *testing.T) {
 		w.deploy("app", "n1", mountsSite())
 		w.writeSite("n1")
 		w.deploy("reader", "n2", mountsSite())
+		w.deploy("idle", "n2", mountsSite())
 		w.editNode("n2", func(n *api.Node) { n.Features = api.Features() })
 		w.awaitSiteHome("n1")
 		if n := len(w.tasks("app")) + len(w.tasks("reader")); n != 2 {
 			w.t.Errorf("the services have %d tasks", n)
 		}
 		w.recreate("reader", "n1")
+		w.must(w.move(siteFiles, "n2"))
+		w.awaitSiteHome("n2")
+		w.runs("app", "n2")
+		w.runs("idle", "n2")
 	})
 }
 

@@ -3,6 +3,7 @@ package e2e
 import (
 	"crypto/rand"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -88,4 +89,13 @@ func projectFiles(t *testing.T, h *testbed.Host) {
 	testbed.Must(t, p.Shoal("stack", "rollback", "wiki"))
 	shows(state, "one row new mine")
 	contains(t, testbed.Must(t, p.Shoal("run", "--like", "wiki_tool", "/site/run.sh")), "one")
+
+	// The written files are a volume, which outlives the stack and goes through the trash.
+	written := api.ProjectFilesName("wiki", api.ProjectMount{Source: "./conf"})
+	contains(t, testbed.Must(t, p.Shoal("down")), written)
+	testbed.Must(t, p.Shoal("volume", "rm", written))
+	trashed := regexp.MustCompile(regexp.QuoteMeta(api.TrashPrefix+written) + `\S+`)
+	testbed.Must(t, p.Shoal("volume", "undelete", trashed.FindString(testbed.Must(t, p.Shoal("volume", "ls", "--trash")))))
+	up()
+	shows(state, "two row new mine")
 }
