@@ -174,6 +174,10 @@ func startWithPassphrase(ctx context.Context, cli *command.CLI, send backupCall[
 	if err != nil {
 		return err
 	}
+	for _, warning := range started.Warnings {
+		cli.Warnf("%s", warning)
+	}
+	started.Warnings = nil
 	return follow(ctx, cli, started, detach)
 }
 
