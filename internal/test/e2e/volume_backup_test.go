@@ -45,7 +45,7 @@ func TestVolumeBackups(t *testing.T) {
 
 	// If the pre-backup command fails, the backup is aborted and no backup schedule is created.
 	db.must(os.WriteFile(filepath.Join(db.dir, "locked"), nil, 0o600))
-	refused(t, with(h, passphrase, "backup", "--every", "1d", "shop_data", dir), "shoal.backup.before of service shop_db: exit code 3: the tables are locked")
+	refused(t, with(h, passphrase, "backup", "--only", "--every", "1d", "shop_data", dir), "shoal.backup.before of service shop_db: exit code 3: the tables are locked")
 	db.must(os.Remove(filepath.Join(db.dir, "locked")))
 	refused(t, with(h, "not the same", "backup", "shop_data", dir), "wrong passphrase")
 	refused(t, with(h, passphrase, "backup", "shop_data"), "has never been backed up")
@@ -103,14 +103,10 @@ func TestVolumeBackups(t *testing.T) {
 	testbed.Must(t, h.Shoal("service", "start", "--detach", "shop_db"))
 	says(t, h, "shop_db", "Rejected", "volume shop_data is gone from its home h1")
 	contains(t, testbed.Must(t, h.Shoal("volume", "ls", "--format", "{{.Name}} {{.State}}")), "shop_data missing")
-	db.must(os.Truncate(volumeFile(h, "shop_wal", "log"), 0)) // Empty the volume shop_wal, which has no backup.
-	testbed.Must(t, h.Shoal("volume", "restore", "shop_data"))
-	testbed.Eventually(t, patience, func() error {
-		if len(db.starts()) < 2 {
-			return errNotYet
-		}
-		return nil
-	})
+
+	// Both volumes return to one moment, which db.started checks.
+	contains(t, testbed.Must(t, h.Shoal("volume", "restore", "--force", "shop_data")), "is in volume shop_wal.until-")
+	db.started(1)
 	if all := db.starts(); all[1].data < written || all[1].seed != all[0].seed {
 		t.Errorf("after the restore: %+v, and record %d was to be in the backup", all, written)
 	}

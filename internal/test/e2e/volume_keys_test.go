@@ -27,14 +27,16 @@ func (l *ledger) createCheapRepository(at target.Config, passphrase string) {
 	store, err := target.Open(l.t.Context(), at)
 	l.must(err)
 	defer store.Close()
-	_, err = backup.Open(l.t.Context(), store, backup.Options{
-		Volume:     "shop_data",
-		Passphrase: secret.New(passphrase),
-		ClusterID:  cluster.ID,
-		Write:      true,
-		WorkFactor: cheapWorkFactor,
-	})
-	l.must(err)
+	for _, name := range []string{"shop_data", "shop_wal"} {
+		_, err = backup.Open(l.t.Context(), store, backup.Options{
+			Volume:     name,
+			Passphrase: secret.New(passphrase),
+			ClusterID:  cluster.ID,
+			Write:      true,
+			WorkFactor: cheapWorkFactor,
+		})
+		l.must(err)
+	}
 }
 
 // makeRepositoryCheap encrypts the key of the backups of shop_data in a directory again, with cheapWorkFactor.

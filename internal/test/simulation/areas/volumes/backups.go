@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
 	"shoal/internal/test/simulation/world"
@@ -43,6 +44,9 @@ func (a *area) backUp(r *play.Run, args story.Args) {
 	at := a.locate(r, args.Get("target"), args.Get("volume"))
 	if args.Bool("confirm-prune") {
 		a.editRepository(at, func(known *repository) { known.isConfirmed = true })
+	}
+	if _, hasLog := r.State().Volumes.One(store.ByName, at.volume+"-log"); hasLog {
+		a.createRepository(r, location{at.url, at.volume + "-log"})
 	}
 	if a.createRepository(r, at) {
 		run(r, append(a.commandFor(r, "backup", at), flags(args, "every", "keep", "verify", "confirm-prune", "take-over", "limit", "detach")...)...)
