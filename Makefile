@@ -89,7 +89,7 @@ test-engine: setup browser build ## run the tests on a given engine (ENGINE=dire
 		$(GO) test -count=1 $(STORIES) $(E2E)
 
 test-projects: setup build ## run ten Compose projects with shoal up; make test runs two of them (as root)
-	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 30m -run 'TestRealSoftware$$/Projects' ./internal/test/e2e
+	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 30m -run 'TestRealSoftware$$/(Projects|Stores)' ./internal/test/e2e
 
 compare: setup build ## compare shoal with Docker Swarm (as root)
 	SHOAL_COMPARE=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestConversation|TestEveryFlag' ./internal/test/e2e

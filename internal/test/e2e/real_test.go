@@ -67,8 +67,10 @@ func TestRealSoftware(t *testing.T) {
 		},
 		"Projects": func(t *testing.T) { runComposeProjects(t, bed, debian) },
 	})
-	// The examples come last, because one of them publishes the same port as the stack db.
+	// The examples come after the stacks, because one of them publishes the same port as the stack db.
 	t.Run("Examples", func(t *testing.T) { deployExamples(t, bed) })
+	// This subtest comes last, because it ends a host.
+	t.Run("Stores", func(t *testing.T) { runDataStores(t, bed) })
 }
 
 // subtestsAtOnce runs subtests at the same time, and waits for them. Subtests that call t.Parallel would instead queue

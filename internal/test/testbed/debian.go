@@ -27,7 +27,7 @@ var serversScript string
 // debianPackages lists the Debian packages of nginx, Redis, PostgreSQL and clients for these servers. Tests
 // use the versions that Debian ships.
 var debianPackages = []string{
-	"nginx", "redis-server", "redis-tools", "postgresql", "wrk", "curl", // servers under test, and clients
+	"nginx", "redis-server", "redis-tools", "postgresql", "sqlite3", "wrk", "curl", // servers under test, and clients
 	"dash", "busybox-static", "util-linux", // a shell, small tools, and setpriv
 }
 
