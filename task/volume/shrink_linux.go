@@ -129,7 +129,8 @@ func (a *Agent) trashClone(ctx context.Context, large *largeReplica) error {
 
 func (a *Agent) trashLargeReplica(ctx context.Context, large *largeReplica, move func(to string) error) error {
 	after := large.event.After
-	reason := fmt.Sprintf("a volume replica from before the volume shrank to %s (files: %d)", units.HumanSize(float64(after.Bytes)), after.Files)
+	reason := fmt.Sprintf("a volume replica from before the volume shrank to %s (files: %d)",
+		units.HumanSize(float64(after.Bytes)), after.Files)
 	return a.toTrash(ctx, large.volume, reason, large.replica.replicaData().Dir, func(to string) error {
 		raw, _ := json.Marshal(large.event) // cannot fail for numbers
 		if err := atomicfile.Write(shrinkFileOf(to), raw, 0o600); err != nil {

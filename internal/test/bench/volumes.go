@@ -69,7 +69,8 @@ func (v volume) remove(ctx context.Context) error {
 	if err := v.hosts[0].Shoal("service", "rm", v.name).Err(); err != nil {
 		return err
 	}
-	if err := testbed.Poll(ctx, convergence, func() error { return v.hosts[0].Shoal("volume", "rm", "--force", "--purge", v.name).Err() }); err != nil {
+	purge := func() error { return v.hosts[0].Shoal("volume", "rm", "--force", "--purge", v.name).Err() }
+	if err := testbed.Poll(ctx, convergence, purge); err != nil {
 		return err
 	}
 	return testbed.Poll(ctx, copyTime, func() error {
