@@ -117,7 +117,7 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 	defer w.warnNotRemoved()
 	w.takeovers = plan.takeovers()
 	err = w.run(ctx)
-	return cmp.Or(err, w.finishTakeovers(ctx))
+	return cmp.Or(err, w.finishTakeovers(ctx, err))
 }
 
 // endedTasks returns the IDs of the tasks that had already stopped before the deployment began. Failures of

@@ -135,7 +135,7 @@ func (d *deployment) awaitExit(ctx context.Context, id string, isSelected func(s
 
 // finishTakeovers runs when a deployment ends. It starts the old services again whose replacements have failed, and
 // removes the pruned ones whose replacements work.
-func (w *waiter) finishTakeovers(ctx context.Context) error {
+func (w *waiter) finishTakeovers(ctx context.Context, result error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
 	failed := w.failedTakeovers()
@@ -150,6 +150,7 @@ func (w *waiter) finishTakeovers(ctx context.Context) error {
 				w.warn(fmt.Sprintf("cannot start service %s again after %s has failed: %s", name, next, w.explain(err)))
 			} else {
 				w.warn(fmt.Sprintf("service %s was started again, because %s has failed to take over %s", name, next, t.data))
+				reportUndone(result, t)
 			}
 		case t.remove && (w.Detach || w.followerOf(next).Result == health.Succeeded):
 			removals = append(removals, Object{api.KindService, name, t.old.ID})
@@ -159,6 +160,19 @@ func (w *waiter) finishTakeovers(ctx context.Context) error {
 		}
 	}
 	return w.removeAll(ctx, removals)
+}
+
+// reportUndone corrects the outcome in a deployment's error, because the replacement is no longer restarted.
+func reportUndone(result error, t *takeover) {
+	report, ok := errors.AsType[*RolloutError](result)
+	if !ok {
+		return
+	}
+	for i, s := range report.Services {
+		if s.Name == t.replacement().Name && len(s.Details) > 0 {
+			report.Services[i].outcome = "has failed, so " + t.old.Spec.Name + " has the data again"
+		}
+	}
 }
 
 // followerOf returns nil for a service that the deployment has not written.
