@@ -2,6 +2,7 @@ package session
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -81,7 +82,13 @@ func sameCommon(a, b *api.Assignment) bool {
 // listed.
 func sameTask(a, b *api.Task) bool {
 	return a == b || a.DesiredState == b.DesiredState && a.Resumable == b.Resumable && a.Revision == b.Revision &&
-		reflect.DeepEqual(a.Networks, b.Networks)
+		reflect.DeepEqual(a.Networks, b.Networks) && sameData(a, b)
+}
+
+// sameData compares the data of two versions of a task. TaskVolume.OneWriter can change while a task waits to start.
+func sameData(a, b *api.Task) bool {
+	isSame := func(x, y api.TaskVolume) bool { return x.OneWriter == y.OneWriter }
+	return slices.EqualFunc(a.Volumes, b.Volumes, isSame) && slices.EqualFunc(a.HostPaths, b.HostPaths, isSame)
 }
 
 // addFiles adds a task's secrets and configs to a node's state for as long as the task should run on that

@@ -3,7 +3,6 @@ package session
 import (
 	"maps"
 	"reflect"
-	"slices"
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
@@ -136,12 +135,9 @@ func sameImageGuards(a, b *api.Service) bool {
 // a change in whether the task is running or serving.
 func onlyReported(a, b *api.Task) bool {
 	return a.NodeID == b.NodeID && a.DesiredState == b.DesiredState && a.Resumable == b.Resumable &&
-		a.Revision == b.Revision && a.ServiceID == b.ServiceID &&
-		slices.EqualFunc(a.Volumes, b.Volumes, sameWriters) && slices.EqualFunc(a.HostPaths, b.HostPaths, sameWriters) &&
+		a.Revision == b.Revision && a.ServiceID == b.ServiceID && sameData(a, b) &&
 		api.Terminal(a.Status.State) == api.Terminal(b.Status.State) && serves(a) == serves(b) && reflect.DeepEqual(a.Networks, b.Networks)
 }
-
-func sameWriters(a, b api.TaskVolume) bool { return a.OneWriter == b.OneWriter }
 
 // everywhere reports whether a network may be present on a node that has no task listed on that network in
 // the store. This is true for the ingress network, attachable networks and node-local networks.

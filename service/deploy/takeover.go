@@ -87,7 +87,8 @@ func replacedSpec(spec swarm.ServiceSpec, replacement string) swarm.ServiceSpec 
 		api.AutoscaleLabel, api.IdleLabel, api.WakeExceptLabel, api.HostIPLabel, api.ProxyProtocolLabel, api.BeforeLabel, api.FollowLabel,
 	}
 	maps.DeleteFunc(spec.Labels, func(label, _ string) bool {
-		return api.ConcernsHTTP(label) || slices.ContainsFunc(dropped, func(name string) bool { return strings.HasPrefix(label+".", name+".") })
+		belongsTo := func(name string) bool { return strings.HasPrefix(label+".", name+".") }
+		return api.ConcernsHTTP(label) || slices.ContainsFunc(dropped, belongsTo)
 	})
 	spec.Labels[api.ReplacedByLabel] = replacement
 	if spec.EndpointSpec != nil {

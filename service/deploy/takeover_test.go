@@ -32,7 +32,8 @@ func TestFindTakeover(t *testing.T) {
 	} {
 		file := "services: {a: {" + c.old + "}, b: {" + c.next + "}}\n" +
 			"volumes: {data: {}, uploads: {labels: {shoal.overlap: 'true'}}, bound: {driver_opts: {o: bind, device: /srv/db}}}"
-		project, err := compose.Load(t.Context(), compose.Input{Name: "s", Files: []string{"-"}, Stdin: strings.NewReader(file), Dir: t.TempDir()})
+		input := compose.Input{Name: "s", Files: []string{"-"}, Stdin: strings.NewReader(file), Dir: t.TempDir()}
+		project, err := compose.Load(t.Context(), input)
 		if err != nil {
 			t.Fatal(name, err)
 		}

@@ -48,6 +48,11 @@ func (d *deployment) withTimeout(ctx context.Context) (context.Context, context.
 
 // prepareReplacement returns the reason why the replacement in a takeover cannot start, or "".
 func (d *deployment) prepareReplacement(ctx context.Context, plan *Plan, t *takeover) (_ api.ReleaseResult, why string) {
+	tasks, err := d.cluster.TasksWithReasons(ctx, filters.NewArgs(filters.Arg("service", t.old.ID)))
+	runs := func(task api.TaskWithReason) bool { return task.Status.State == swarm.TaskStateRunning }
+	if err == nil && !slices.ContainsFunc(tasks, runs) {
+		return "", "" // The deployment stops nothing that works.
+	}
 	op := t.replacement()
 	for _, c := range plan.Changes {
 		if v := c.Preview; c.Name == op.Name && v != nil && v.Waiting > 0 && len(v.Nodes) == 0 {
@@ -78,7 +83,9 @@ func (w *waiter) stopReplaced(ctx context.Context, op Operation) error {
 		name := t.old.Spec.Name
 		w.begun = append(w.begun, t)
 		w.emit(Writing{Operation: Operation{Verb: VerbUpdate, Object: Object{api.KindService, name, t.old.ID}, takeover: t}})
-		err := w.editService(ctx, t.old.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec { return replacedSpec(spec, t.replacement().Name) })
+		err := w.editService(ctx, t.old.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec {
+			return replacedSpec(spec, t.replacement().Name)
+		})
 		if err == nil {
 			limited, cancel := w.withTimeout(ctx)
 			err = w.awaitExit(limited, t.old.ID, func(swarm.Task) bool { return true })
