@@ -63,6 +63,37 @@ func TestDeploymentRetriesOnlyFailedJobs(t *testing.T) {
 	}
 }
 
+// dataWithoutHome declares a volume that tasks can use although the fake node never reports its volumes.
+const dataWithoutHome = "volumes: {data: {labels: {shoal.home: 'false'}}}"
+
+func TestRenameAndRollBack(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	wantActive := func(want string) {
+		t.Helper()
+		if s.service(want) == nil {
+			t.Fatalf("service %s does not exist", want)
+		}
+		for service := range s.node.store.View().Services.All() {
+			isWanted := service.Spec.Name == "shop_"+want
+			if service.Settings().Stopped == isWanted || (len(service.Endpoint.Ports) == 1) != isWanted {
+				t.Fatalf("%s should be the only active service, but %s has the labels %v and the ports %v",
+					want, service.Spec.Name, service.Spec.Labels, service.Endpoint.Ports)
+			}
+		}
+	}
+	names := []string{"db", "postgres"}
+	for _, name := range names {
+		file := "{" + dataWithoutHome + ", services: {" + name + ": {image: 'db:1', ports: ['5432:5432'], volumes: ['data:/data']}}}"
+		s.must(s.deploy(file, deploy.Options{}, nil))
+		wantActive(name)
+	}
+	for i, name := range names {
+		s.must(s.deployer.Rollback(t.Context(), "shop", uint64(i+1), deploy.Options{Detach: true}))
+		wantActive(name)
+	}
+}
+
 func TestPruneWaitsForCommand(t *testing.T) {
 	t.Parallel()
 	const web = `web: {image: "app:%d", deploy: {labels: {shoal.before: migrate}}}`
@@ -80,7 +111,7 @@ func TestPruneWaitsForCommand(t *testing.T) {
 			t.Run(fmt.Sprint(name, ", detach=", detach), func(t *testing.T) {
 				s := newShop(t)
 				file := func(version int, other string) string {
-					return fmt.Sprintf("{volumes: {data: {}}, services: {"+web+", %s: {image: 'other:1', %s}}}", version, other, c.settings)
+					return fmt.Sprintf("{"+dataWithoutHome+", services: {"+web+", %s: {image: 'other:1', %s}}}", version, other, c.settings)
 				}
 				succeed := func() {
 					s.edit("web", func(n *api.Service) {

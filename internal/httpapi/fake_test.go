@@ -272,14 +272,14 @@ func settle(tx *store.Tx) error {
 		if ok && api.Job(s.Spec.Mode) {
 			continue
 		}
-		if !ok || task.Revision != s.Revision || task.Slot > int(*s.Spec.Mode.Replicated.Replicas) {
+		if !ok || s.Settings().Stopped || task.Revision != s.Revision || task.Slot > int(*s.Spec.Mode.Replicated.Replicas) {
 			if err := tx.Delete(api.KindTask, task.ID); err != nil {
 				return err
 			}
 		}
 	}
 	for s := range tx.Services.All() {
-		if api.Job(s.Spec.Mode) {
+		if api.Job(s.Spec.Mode) || s.Settings().Stopped {
 			continue
 		}
 		have := map[int]bool{}
