@@ -55,7 +55,9 @@ func Restore(ctx context.Context, c *control.Control, name string, request api.B
 }
 
 // newRestoration validates a restore request, and chooses the node that reads the backups.
-func newRestoration(ctx context.Context, c *control.Control, survey *volumes.Survey, name string, r api.BackupRequest) (*restoration, error) {
+func newRestoration(
+	ctx context.Context, c *control.Control, survey *volumes.Survey, name string, r api.BackupRequest,
+) (*restoration, error) {
 	v := c.View()
 	source := cmp.Or(r.Source, name)
 	u, err := toRestore(v, survey, name, r.Force)
@@ -161,7 +163,8 @@ const isHostPath = "volume %s cannot be restored in place: %s"
 // of a volume by renaming that directory, which is impossible for a mount point.
 const isOnDisk = "a disk is mounted on the directory of volume %s on node %s, so shoal cannot replace its data: "
 
-const hasData = "volume %s has data on node %s: restore to another name with --to, or add --force; its services then stop for a moment, and the data is kept under another name"
+const hasData = "volume %s has data on node %s: restore to another name with --to, or add --force; " +
+	"its services then stop for a moment, and the data is kept under another name"
 
 // toRestore returns the volume that a restore writes to, or an error if the volume is busy. With force, it
 // also accepts a volume with a problem, for example when the location of its data is unknown or a transfer is

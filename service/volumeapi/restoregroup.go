@@ -83,7 +83,8 @@ func (r *restoration) addGroup(ctx context.Context, found api.VolumeSnapshot) er
 }
 
 func (r *restoration) leaveOut(name, why string) {
-	r.warnings = append(r.warnings, fmt.Sprintf("volume %s is not restored, so its data may not match that of %s: %s", name, r.volume.Name, why))
+	warning := fmt.Sprintf("volume %s is not restored, so its data may not match that of %s: %s", name, r.volume.Name, why)
+	r.warnings = append(r.warnings, warning)
 }
 
 // addMember adds a volume if it has a backup of a moment, and if the request allows replacing its data.
