@@ -69,7 +69,8 @@ func (f *fileAuthors) checkService(old, s *api.Service) error {
 	}
 	before, after := f.load(stack), fileUsers(f.after, stack)
 	if old == nil || f.rights == nil || !f.onlyNewData(f.after, old, s) {
-		if err := f.mayWrite(after, user, nil); err != nil {
+		// The old version counts even without tasks, because an automatic rollback can bring it back.
+		if err := f.mayWrite(slices.Concat(after, before), user, nil); err != nil {
 			return err
 		}
 	}

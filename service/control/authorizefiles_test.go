@@ -159,3 +159,10 @@ func TestRemovedFilesNeedTrustOnlyToBeRestored(t *testing.T) {
 		return tx.Put(&api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: scriptFiles, Operation: restore})
 	}))
 }
+
+func TestWriterNeedsThePrivilegesOfTheVersionThatItReplaces(t *testing.T) {
+	w := newFilesWorld(t)
+	s := w.Create(controltest.Spec("shop_web", mountingFiles("./scripts"), withNetAdmin))
+	err := w.ChangeAs(w.ci, s.ID, func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.CapabilityAdd = nil })
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "reaches service shop_web")
+}
