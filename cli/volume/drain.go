@@ -36,15 +36,22 @@ func BeforeDrain(ctx context.Context, cli *command.CLI, nodeID, node string, mov
 			return err
 		}
 	}
+	skipped := map[string]bool{}
 	for move { // one move may include several related volumes
-		next := slices.IndexFunc(left, func(s api.VolumeStatus) bool { return s.Type != api.DataHostPath })
+		next := slices.IndexFunc(left, func(s api.VolumeStatus) bool { return s.Type != api.DataHostPath && !skipped[s.Name] })
 		if next < 0 {
 			if what := manage.PinnedServices(node, left); what != "" {
 				command.PrintWarning(cli.Err, what+" shoal does not move host paths, so it waits until the node is active again.")
 			}
 			return nil
 		}
-		if err := start(ctx, cli, cli.Cluster().MoveVolume, api.VolumeMove{Names: []string{left[next].Name}, All: true}, false); err != nil {
+		volume := left[next]
+		err = start(ctx, cli, cli.Cluster().MoveVolume, api.VolumeMove{Names: []string{volume.Name}, All: true}, false)
+		if err != nil && ctx.Err() == nil && volume.Type == api.DataProjectFiles && len(volume.Services) == 0 {
+			// Services that use each node's own files block the move, but they can run without it.
+			command.PrintWarning(cli.Err, fmt.Sprintf("volume %s stays on node %s: %v", volume.Name, node, err))
+			skipped[volume.Name] = true
+		} else if err != nil {
 			return fmt.Errorf("%w; node %s was not drained", err, node)
 		}
 		if left, err = m.VolumesOn(ctx, nodeID); err != nil {

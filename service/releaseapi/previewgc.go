@@ -121,9 +121,10 @@ func ownVolume(stack, name string, labels map[string]string) bool {
 }
 
 // volumesOf returns the volumes of a preview environment that have a home node.
-func volumesOf(v *store.View, stack string) (out []*api.Volume) {
+func volumesOf(v *store.View, p *api.StackPreview) (out []*api.Volume) {
 	for vol := range v.Volumes.All() {
-		if ownVolume(stack, vol.Name, vol.Labels) {
+		files := api.ProjectMount{Source: vol.Labels[api.ProjectPathLabel], Preview: p.ID}
+		if ownVolume(p.Stack, vol.Name, vol.Labels) || vol.Files.Folder == api.ProjectFolder(p.Stack, "", files) {
 			out = append(out, vol)
 		}
 	}
@@ -150,7 +151,7 @@ func removeParts(ctx context.Context, c *control.Control, p *api.StackPreview) (
 	if hasTasks(c.View(), p.Stack) {
 		return errors.Join(left, errors.New("tasks have not stopped"))
 	}
-	homed := volumesOf(c.View(), p.Stack)
+	homed := volumesOf(c.View(), p)
 	for _, vol := range homed {
 		if vol.State != api.VolumeRemoving {
 			note(volumeapi.Remove(ctx, c, vol.Name, false))

@@ -229,6 +229,29 @@ func TestPreviewSparesVolumesOfEarlierStack(t *testing.T) {
 	}
 }
 
+func TestPreviewRemovesOnlyItsOwnWrittenFiles(t *testing.T) {
+	w := newWorld(t)
+	w.mustPreview(w.Control, "eu")
+	p, _ := w.View().StackPreviews.One(store.ByName, "shop--eu")
+	want := map[string]api.VolumeState{}
+	for previewID, state := range map[string]api.VolumeState{p.ID: api.VolumeRemoving, "": api.VolumeReady} {
+		m := api.ProjectMount{Source: "./site", Preview: previewID}
+		vol := &api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: api.ProjectFilesName(p.Stack, m), Home: "node1"}
+		vol.Labels = map[string]string{api.StackLabel: p.Stack, api.ProjectPathLabel: m.Source}
+		vol.Files.Folder = api.ProjectFolder(p.Stack, "", m)
+		w.Put(vol)
+		want[vol.Name] = state
+	}
+	_, err := releaseapi.Forget(t.Context(), w.Control, p.Stack)
+	w.must(err)
+	releaseapi.CollectPreviews(t.Context(), w.Control)
+	for vol := range w.View().Volumes.All() {
+		if vol.State != want[vol.Name] {
+			t.Errorf("volume %s has the state %q", vol.Name, vol.State)
+		}
+	}
+}
+
 // TestNewLeaderEndsPreview checks that a new leader removes an expired preview environment using only the
 // data in the store.
 func TestNewLeaderEndsPreview(t *testing.T) {
