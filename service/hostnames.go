@@ -67,7 +67,7 @@ func LastHostname(v *store.View, tasks []*api.Task) (hostname string, isRunning 
 	if r, ok := v.Revisions.Get(last.Revision); !ok || !mayGetHostname(&r.Spec) {
 		return "", false
 	}
-	return cmp.Or(last.Hostname, last.Status.ContainerStatus.ContainerID[:hostnameLength]), !api.Terminal(last.Status.State)
+	return cmp.Or(last.Data().Hostname, last.Status.ContainerStatus.ContainerID[:hostnameLength]), !api.Terminal(last.Status.State)
 }
 
 // stableHostname returns the hostname for a task that has just been assigned to a node, or "" if it gets none.
@@ -75,10 +75,6 @@ func (p *planner) stableHostname(v *store.View, t *task, pin pin) string {
 	spec := &p.revision(t).Spec
 	data := dataWithHostname(p.service, spec, t.Slot, pin)
 	if len(data) == 0 || t.OneOff != nil || !mayGetHostname(spec) || runsConcurrently(p.service) {
-		return ""
-	}
-	// An older node would ignore the hostname, and the task's record would then be wrong.
-	if n := p.node(t.NodeID); n == nil || !slices.Contains(n.Features, api.FeatureAppData) {
 		return ""
 	}
 	var earlier []*api.Task

@@ -48,7 +48,7 @@ func TestWhichTasksGetAHostname(t *testing.T) {
 			w.create(2, "v1", writes("data", nil), c.change)
 			w.wait(time.Minute)
 			tasks := w.tasks(isRunning)
-			if a, b := tasks[0].Hostname, tasks[1].Hostname; (a != "") != c.want || c.want && a == b {
+			if a, b := tasks[0].Data().Hostname, tasks[1].Data().Hostname; (a != "") != c.want || c.want && a == b {
 				t.Errorf("%s: the replicas have the hostnames %q and %q", name, a, b)
 			}
 		})
@@ -63,7 +63,7 @@ func TestHostnameFromBeforeTheUpgradeIsKept(t *testing.T) {
 		w.upgradeN1()
 		w.change("v2", writes("data", nil))
 		w.wait(time.Minute)
-		if got := w.tasks(isRunning)[0].Hostname; got != "0123456789ab" {
+		if got := w.tasks(isRunning)[0].Data().Hostname; got != "0123456789ab" {
 			t.Errorf("the new task has the hostname %q", got)
 		}
 	})
@@ -86,7 +86,7 @@ func TestRecordedHostname(t *testing.T) {
 			w.editData(func(vol *api.Volume) { vol.Hostnames = []api.DataHostname{c.entry} })
 			w.create(1, "mq:4", writes("data", nil))
 			w.wait(time.Minute)
-			if got := w.tasks(isRunning)[0].Hostname; (got == "recorded") != c.want {
+			if got := w.tasks(isRunning)[0].Data().Hostname; (got == "recorded") != c.want {
 				t.Errorf("%s: the task has the hostname %q", name, got)
 			}
 		})

@@ -82,15 +82,15 @@ func (p *pin) addHostPath(v *store.View, s *api.Service, m api.VolumeMount, vol 
 func (p pin) leftHostPath(t *api.Task) bool {
 	return slices.ContainsFunc(p.volumes, func(vol *api.Volume) bool {
 		isAway := vol.State == api.VolumeReady && vol.Home != "" && vol.Home != t.NodeID
-		return isAway && slices.ContainsFunc(t.HostPaths, func(h api.TaskVolume) bool { return h.Name == vol.Name })
+		return isAway && slices.ContainsFunc(t.Data().HostPaths, func(h api.TaskHostPath) bool { return h.Name == vol.Name })
 	})
 }
 
 // taskHostPaths returns the information about a task's host paths that the task's node needs.
-func (p pin) taskHostPaths() (out []api.TaskVolume) {
+func (p pin) taskHostPaths() (out []api.TaskHostPath) {
 	for _, vol := range p.volumes[:len(p.volumes)-p.ofSidecars] {
 		if vol.Type == api.DataHostPath {
-			out = append(out, api.TaskVolume{Name: vol.Name, HostPath: vol.HostPath})
+			out = append(out, api.TaskHostPath{Name: vol.Name, HostPath: vol.HostPath})
 		}
 	}
 	return out

@@ -190,20 +190,20 @@ func (p *planner) showWriter(s *slot, t *task) {
 // told to run, because the number of replicas or the volume's labels may have changed since the task was
 // scheduled.
 func (t *task) markOneWriter(pin pin) {
-	if len(t.Volumes)+len(t.HostPaths) == 0 {
+	if len(t.Volumes) == 0 {
 		return
 	}
 	sole := pin.soleVolumes(t.Task)
-	marked := func(data []api.TaskVolume) []api.TaskVolume {
-		data = slices.Clone(data)
-		for i := range data {
-			data[i].OneWriter = slices.Contains(sole, data[i].Name)
-		}
-		return data
+	volumes, data := slices.Clone(t.HomeVolumes()), t.Data()
+	for i, v := range volumes {
+		volumes[i].OneWriter = slices.Contains(sole, v.Name)
 	}
-	n := t.edit()
-	n.Volumes = marked(n.Volumes)
-	n.HostPaths = marked(n.HostPaths)
+	data.HostPaths = slices.Clone(data.HostPaths)
+	for i, h := range data.HostPaths {
+		data.HostPaths[i].OneWriter = slices.Contains(sole, h.Name)
+	}
+	t.edit().Volumes = volumes
+	t.edit().SetData(data)
 }
 
 // releaseWaiting renews the marks of a task that its node holds back, so that allowing several writers ends the wait.
@@ -213,7 +213,7 @@ func (p *planner) releaseWaiting(t *task) {
 	}
 	pin := p.pin(t)
 	isOutdated := func(v api.TaskVolume) bool { return v.OneWriter && !slices.Contains(pin.oneWriter, v.Name) }
-	if !pin.wait && slices.ContainsFunc(slices.Concat(t.Volumes, t.HostPaths), isOutdated) {
+	if !pin.wait && slices.ContainsFunc(t.PinnedData(), isOutdated) {
 		t.markOneWriter(pin)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -153,8 +154,11 @@ func (pl *placer) place(p *planner, t *task) error {
 		n.ClearError()
 	}
 	pl.claim(t, pin)
-	n.Files = taskFiles(pl.term.leases.view, &p.revision(t).Spec)
-	n.Hostname = p.stableHostname(pl.term.leases.view, t, pin)
+	if node := p.node(n.NodeID); node != nil && slices.Contains(node.Features, api.FeatureAppData) {
+		v := pl.term.leases.view
+		n.SetData(api.TaskData{HostPaths: pin.taskHostPaths(), Hostname: p.stableHostname(v, t, pin), Files: taskFiles(v, &p.revision(t).Spec)})
+	}
+	t.markOneWriter(pin)
 	t.reserve(spot.forSidecars)
 	return nil
 }

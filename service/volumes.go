@@ -265,8 +265,6 @@ func (pl *placer) placeWithData(t *task, pin pin) (nodeID string, generic []swar
 // claim records the volumes of a task that has just been assigned to a node.
 func (pl *placer) claim(t *task, pin pin) {
 	t.edit().Volumes = pin.taskVolumes()
-	t.edit().HostPaths = pin.taskHostPaths()
-	t.markOneWriter(pin)
 	for _, vol := range pin.volumes {
 		if vol.Home == "" && vol.Operation == nil {
 			homed := api.Clone(vol)

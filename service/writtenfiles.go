@@ -76,7 +76,7 @@ func (p pin) awayFromFiles(t *api.Task) (away bool) {
 // movesToFiles reports whether a task is replaced now to see what others have written to its project files. A task from
 // before the upgrade follows only when it is replaced for another reason.
 func (p *planner) movesToFiles(t *task) bool {
-	return t.Files != nil && !p.sidecar() && p.pin(t).awayFromFiles(t.Task) && p.mayStay(t)
+	return t.Data().Files != nil && !p.sidecar() && p.pin(t).awayFromFiles(t.Task) && p.mayStay(t)
 }
 
 // nodeOfFiles returns the node that a task prefers because of project files that do not pin it, or "". Containers on that
@@ -143,7 +143,7 @@ func (pl *placer) preferNode(p pin, nodeID string) pin {
 	return preferring
 }
 
-// taskFiles returns the value of Task.Files for a new task.
+// taskFiles returns the value of TaskData.Files for a new task.
 func taskFiles(v *store.View, spec *swarm.ServiceSpec) *api.TaskFiles {
 	mounts := api.ProjectFileMounts(spec)
 	if len(mounts) == 0 || v.Cluster() == nil {

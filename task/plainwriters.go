@@ -32,7 +32,7 @@ type writerCheck struct {
 
 // soleData returns the data that a task must be the only writer of.
 func soleData(t *api.Task) []api.TaskVolume {
-	return slices.DeleteFunc(slices.Concat(t.Volumes, t.HostPaths), func(v api.TaskVolume) bool { return !v.OneWriter })
+	return slices.DeleteFunc(t.PinnedData(), func(v api.TaskVolume) bool { return !v.OneWriter })
 }
 
 // withWriterCheck returns checkWriters if that action has to come before the given one, and otherwise the given action.

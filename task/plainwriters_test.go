@@ -67,7 +67,7 @@ func TestOneWriterOfNestedHostPaths(t *testing.T) {
 			source := map[string]string{"old": "/srv/db/", "new": "/srv/db/data"}[id]
 			a.Revision.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: source, Target: "/data"}}
 			a.Task.Volumes = nil
-			a.Task.HostPaths = []api.TaskVolume{{Name: id, HostPath: source, OneWriter: true}}
+			a.Task.SetData(api.TaskData{HostPaths: []api.TaskHostPath{{Name: id, HostPath: source, OneWriter: true}}})
 		}
 		return s
 	}

@@ -425,12 +425,8 @@ type Task struct {
 	// Generic lists the generic resources of the node that are assigned to the task.
 	Generic []swarm.GenericResource `json:",omitempty"`
 	// Volumes lists the volumes with a home node (primary) that the task mounts. It is set when the task is
-	// assigned to a node.
+	// assigned to a node. Read it with HomeVolumes, because its last entry may hold the TaskData.
 	Volumes []TaskVolume `json:",omitempty"`
-	// HostPaths is like Volumes, for data of the type DataHostPath.
-	HostPaths []TaskVolume `json:",omitempty"`
-	// Hostname is the stable hostname of a task with data. If it is empty, the spec or the engine chooses the hostname.
-	Hostname string `json:",omitempty"`
 	// NotBefore is the end of the restart backoff. A replacement task stays at desired state READY until this time.
 	NotBefore time.Time
 	// Attempts counts how many earlier tasks in this slot stopped in a row without running stably. The
@@ -486,8 +482,6 @@ type Task struct {
 	// Sidecar is set if the task runs beside a task of another service. Group is set if the task's service has sidecars.
 	Sidecar *SidecarTask `json:",omitempty"`
 	Group   *TaskGroup   `json:",omitempty"`
-	// Files is set for a task with ProjectFileMounts, unless the task was placed while a node ran release 0.4.0.
-	Files *TaskFiles `json:",omitempty"`
 }
 
 // RestartTimes returns the times in Restarts, or nil.

@@ -276,8 +276,10 @@ const DataNotice = "started with earlier data: "
 // TaskVolume describes a volume that a task mounts and that has a home node (primary).
 type TaskVolume struct {
 	Name string
-	// HostPath is set for the entries of Task.HostPaths.
+	// HostPath is set for the host paths in the result of Task.PinnedData.
 	HostPath string `json:",omitempty"`
+	// Other is set instead of all other fields; see TaskData.
+	Other *TaskData `json:",omitempty"`
 	// Expected is true if the volume must already exist on the node. The task then does not start with a new,
 	// empty volume.
 	Expected bool `json:",omitempty"`

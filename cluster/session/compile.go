@@ -62,8 +62,8 @@ func hosts(t *api.Task, v *store.View) (out []string) {
 	if c := t.Status.ContainerStatus; c != nil && len(c.ContainerID) >= shortID {
 		out = append(out, c.ContainerID[:shortID])
 	}
-	if t.Hostname != "" {
-		out = append(out, t.Hostname)
+	if hostname := t.Data().Hostname; hostname != "" {
+		out = append(out, hostname)
 	}
 	rev, ok := v.Revisions.Get(t.Revision)
 	if !ok || rev.Spec.TaskTemplate.ContainerSpec == nil {

@@ -88,7 +88,7 @@ func sameTask(a, b *api.Task) bool {
 // sameData compares the data of two versions of a task. TaskVolume.OneWriter can change while a task waits to start.
 func sameData(a, b *api.Task) bool {
 	isSame := func(x, y api.TaskVolume) bool { return x.OneWriter == y.OneWriter }
-	return slices.EqualFunc(a.Volumes, b.Volumes, isSame) && slices.EqualFunc(a.HostPaths, b.HostPaths, isSame)
+	return slices.EqualFunc(a.PinnedData(), b.PinnedData(), isSame)
 }
 
 // addFiles adds a task's secrets and configs to a node's state for as long as the task should run on that

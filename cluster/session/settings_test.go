@@ -43,8 +43,6 @@ var notResent = map[string]string{
 	"Task.Home":         constant,
 	"Task.NodeID":       constant,
 	"Task.Generic":      constant,
-	"Task.Hostname":     constant,
-	"Task.Files":        constant,
 	"Task.Attempts":     constant,
 	"Task.Restarts":     constant,
 	"Task.MustListen":   constant,

@@ -166,7 +166,7 @@ func (n *node) next(ctx context.Context, v *store.View) func() {
 	for t := range v.Tasks.By(store.ByNode, n.id) {
 		r, _ := v.Revisions.Get(t.Revision)
 		if n.containers[t.ID] == nil {
-			n.containers[t.ID] = &container{mounts: api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot), volumes: t.Volumes, service: r.Spec.Name, exclusive: api.Exclusive(&r.Spec)}
+			n.containers[t.ID] = &container{mounts: api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot), volumes: t.HomeVolumes(), service: r.Spec.Name, exclusive: api.Exclusive(&r.Spec)}
 			if api.Terminal(t.Status.State) { // record the exit, so that a later restore of the cluster does not start the task again
 				n.containers[t.ID].status, n.containers[t.ID].reported = t.Status, t.Status.State
 			} else if !api.Before(t.Status.State, swarm.TaskStateReady) { // the task is past READY but has no container, so the cluster was restored from a backup
@@ -213,7 +213,7 @@ func (n *node) create(t *api.Task, c *container) {
 		c.become(swarm.TaskStateRejected, "no such image", 0)
 		return
 	}
-	for _, v := range t.Volumes {
+	for _, v := range t.HomeVolumes() {
 		if loss := n.claim(v); loss != "" && !v.Arriving {
 			c.become(swarm.TaskStateRejected, api.VolumeMissing(v.Name, n.id, loss), 0)
 			return

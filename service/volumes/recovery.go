@@ -31,7 +31,7 @@ func AfterRecovery(ctx context.Context, state *store.Store, now time.Time) error
 		}
 	}
 	for t := range view.Tasks.All() {
-		if len(t.Volumes)+len(t.HostPaths) > 0 && placed(t.ForNode()) && api.Before(t.Status.State, running) {
+		if len(t.PinnedData()) > 0 && placed(t.ForNode()) && api.Before(t.Status.State, running) {
 			taskIDs = append(taskIDs, t.ID)
 		}
 	}

@@ -111,13 +111,13 @@ func projectRequest(a *api.Assignment, m api.ProjectMount) projectfiles.Request 
 		return r
 	}
 	r.Volume = api.ProjectFilesName(stack, m)
-	for _, v := range a.Task.Volumes {
+	for _, v := range a.Task.HomeVolumes() {
 		if v.Name == r.Volume {
 			r.IsHome = true
 			r.Arriving = v.Arriving
 		}
 	}
-	if files := a.Task.Files; files != nil {
+	if files := a.Task.Data().Files; files != nil {
 		r.Barrier = files.Barriers[r.Volume]
 	}
 	return r

@@ -112,7 +112,7 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 		labelServiceID: t.ServiceID, labelServiceName: spec.Name, labelCluster: s.ClusterID,
 	})
 	ports := hostModePorts(spec)
-	host, domain, env := splitHostname(cmp.Or(cs.Hostname, t.Hostname), cs.Env, s, a)
+	host, domain, env := splitHostname(cmp.Or(cs.Hostname, t.Data().Hostname), cs.Env, s, a)
 	c.config = &container.Config{
 		Image: cs.Image, Labels: labels,
 		Entrypoint: cs.Command, Cmd: cs.Args,

@@ -35,7 +35,7 @@ func NewExecutor(inner task.Executor, engine Engine) *Executor {
 // Create implements task.Executor.
 func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignment) (id, warning string, err error) {
 	var notes, created []string
-	for _, v := range a.Task.Volumes {
+	for _, v := range a.Task.HomeVolumes() {
 		isNew, err := e.checkExpectedData(ctx, v, a, s.Node.Description.Hostname)
 		if err != nil {
 			return "", "", err
@@ -49,7 +49,7 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	}
 	id, warning, err = e.Executor.Create(ctx, s, withMountOptions(a, created))
 	if err == nil {
-		e.remember(id, a.Task.Volumes)
+		e.remember(id, a.Task.HomeVolumes())
 	}
 	if warning != "" {
 		notes = append(notes, warning)

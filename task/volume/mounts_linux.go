@@ -14,7 +14,7 @@ import (
 // engine creates must survive a prune.
 func withMountOptions(a *api.Assignment, created []string) *api.Assignment {
 	var arriving []string
-	for _, v := range a.Task.Volumes {
+	for _, v := range a.Task.HomeVolumes() {
 		if v.Arriving {
 			arriving = append(arriving, v.Name)
 		}

@@ -47,7 +47,7 @@ func (w *newDataWatcher) Create(ctx context.Context, s *api.NodeState, a *api.As
 			all = append(all, newData{name: name, dir: found.Dir, imageFiles: countFiles(found.Dir, math.MaxInt)})
 		}
 	}
-	for _, p := range a.Task.HostPaths {
+	for _, p := range a.Task.Data().HostPaths {
 		if countFiles(p.HostPath, 1) == 0 {
 			all = append(all, newData{name: p.HostPath, dir: p.HostPath})
 		}
@@ -62,7 +62,7 @@ func (w *newDataWatcher) Create(ctx context.Context, s *api.NodeState, a *api.As
 
 // emptyVolumes returns the volumes of a task that have no files, or do not exist yet.
 func (w *newDataWatcher) emptyVolumes(ctx context.Context, t *api.Task) (names []string) {
-	for _, v := range t.Volumes {
+	for _, v := range t.HomeVolumes() {
 		found, err := w.engine.Volume(ctx, v.Name)
 		isEmpty := errdefs.IsNotFound(err) || err == nil && found.Driver == "" && countFiles(found.Dir, 1) == 0
 		if isEmpty && !v.Arriving {

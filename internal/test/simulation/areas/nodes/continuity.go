@@ -83,7 +83,7 @@ func isSteady(state *store.View, t *api.Task) bool {
 }
 
 func volumesChange(state *store.View, t *api.Task) bool {
-	return slices.ContainsFunc(t.Volumes, func(mounted api.TaskVolume) bool {
+	return slices.ContainsFunc(t.PinnedData(), func(mounted api.TaskVolume) bool {
 		v, exists := state.Volumes.One(store.ByName, mounted.Name)
 		return !exists || v.Operation != nil || v.Problem != "" || v.Lost != "" || v.Home != t.NodeID
 	})

@@ -87,7 +87,7 @@ func (a *area) scaledDown(s *api.Service, t *task) bool {
 
 // volumeNeedsStop reports whether one of a task's volumes is being moved, replaced or removed, or has lost its data.
 func (a *area) volumeNeedsStop(t *task) bool {
-	return slices.ContainsFunc(t.Volumes, func(mounted api.TaskVolume) bool {
+	return slices.ContainsFunc(t.PinnedData(), func(mounted api.TaskVolume) bool {
 		v, exists := a.state.Volumes.One(store.ByName, mounted.Name)
 		if !exists {
 			return false
@@ -103,7 +103,7 @@ func (a *area) movesForSidecar(s *api.Service, t *task) bool {
 	prepared := func(next *task) bool { return isWanted(next.Task) && next.host != nil }
 	for _, sidecar := range a.state.SidecarsOf(s) {
 		for o := range a.state.Tasks.By(store.ByService, sidecar.ID) {
-			hasVolume := len(o.Volumes) > 0 && o.NodeID == t.NodeID
+			hasVolume := len(o.PinnedData()) > 0 && o.NodeID == t.NodeID
 			if hasVolume && (a.volumeNeedsStop(&task{Task: o}) || slices.ContainsFunc(a.others(t), prepared)) {
 				return true
 			}
@@ -140,7 +140,7 @@ func (a *area) waitsFor(s *api.Service, next, old *task, mustLeave bool) bool {
 		return false
 	}
 	isUpdate := next.Revision != old.Revision
-	if api.Exclusive(next.spec) || api.Exclusive(old.spec) || len(next.Volumes) > 0 && next.NodeID == old.NodeID {
+	if api.Exclusive(next.spec) || api.Exclusive(old.spec) || len(next.PinnedData()) > 0 && next.NodeID == old.NodeID {
 		return isUpdate || mustLeave || old.Leave
 	}
 	noRoomForBoth := next.NodeID == old.NodeID && needsRoom(next.spec)

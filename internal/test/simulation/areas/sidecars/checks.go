@@ -94,7 +94,7 @@ func checkStop(r *play.Run, h *world.Host, c engine.Container) {
 		r.Violationf(checker, "%s on %s got its stop signal while its group got new connections", c.Name, h.Name)
 	}
 	ownerTask, stored := state.Tasks.Get(t.Sidecar.Owner)
-	mayStay := s.UpdateStatus == nil && t.Revision == s.Revision && len(t.Volumes) == 0
+	mayStay := s.UpdateStatus == nil && t.Revision == s.Revision && len(t.PinnedData()) == 0
 	if mayStay && stored && ownerTask.DesiredState == swarm.TaskStateRunning {
 		r.Violationf(checker, "%s on %s was stopped, although it is up to date and its owner keeps running", c.Name, h.Name)
 	}
