@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
@@ -50,6 +51,12 @@ func CheckImportSupport(c *control.Control) error {
 func BeginImport(ctx context.Context, c *control.Control, name string, o api.VolumeImport) (nodeID string, err error) {
 	if !volumeName.MatchString(name) {
 		return "", control.Invalid("invalid volume name %q: must match %s", name, volumeName)
+	}
+	// These names stand for data whose origin the cluster trusts: project files, volume replicas, restores and the trash.
+	_, isFiles := api.CutProjectFilesName(name)
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+	if isFiles || slices.ContainsFunc([]string{"shoal-copy.", "shoal-restore.", api.TrashPrefix}, hasPrefix) {
+		return "", control.Invalid("invalid volume name %q: shoal reserves this name", name)
 	}
 	constraints, err := scheduler.ParseConstraints(o.Constraints)
 	if err != nil {
