@@ -99,6 +99,7 @@ func (p *planner) backupMembers(u *Use) (all []api.BackupMember) {
 // repository at the target keeps its passphrase.
 func operationOfMember(member *Use, group *api.VolumeOperation) *api.VolumeOperation {
 	op := api.Clone(group)
+	op.ConfirmPrune = false
 	op.Scheduled = sharesSchedule(member, group)
 	known := member.BackupTo(group.Backup)
 	if op.Scheduled {

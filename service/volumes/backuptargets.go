@@ -70,7 +70,11 @@ func (u *Use) suspendPruning() {
 		return
 	}
 	u.editBackups(func(b *api.VolumeBackup) {
-		if b.Plan.Keep > 0 {
+		prunesGroup := func(o *Use) bool {
+			other := o.BackupTo(&b.Plan)
+			return other != nil && (other.Plan.Keep > 0 || !other.EarlierAt.IsZero())
+		}
+		if b.Plan.Keep > 0 || b.EarlierAt.IsZero() && slices.ContainsFunc(append(DataOf(u), u.with...), prunesGroup) {
 			b.Plan.Keep = 0
 			b.EarlierAt = b.At
 		}

@@ -39,6 +39,7 @@ func membersOf(job api.VolumeJob) []*backupMember {
 		m := &backupMember{JobVolume: with.Volume, job: job, requester: job.Volumes[0].Name}
 		m.job.Volumes = []api.JobVolume{with.Volume}
 		m.job.Backup = &with.Plan
+		m.job.ConfirmPrune = false // The user has confirmed it only for the named volume.
 		m.job.Pause = !settingsOf(with.Volume).NoPause
 		if with.Scheduled {
 			m.requester = m.Name
