@@ -38,7 +38,9 @@ func (p *planner) release(u *Use) {
 	case !p.Up(u.Home):
 	case waiting >= 0 && u.Lost == "":
 		facts, _ := p.ask(u.Home, u.InspectName(), lookAgain, "release", u.Tasks[waiting].ID)
-		if f, answered := facts[u.Home]; answered && !f.HasData && p.LossAtHome(u, f) == "" {
+		f, answered := facts[u.Home]
+		staysForReplica := u.hasCopy() && !f.Exists // Locating the volume would give it the same home again, without end.
+		if answered && !f.HasData && p.LossAtHome(u, f) == "" && !staysForReplica {
 			u.Edit().State = api.VolumeLocating
 		}
 	case forgettable && !p.mayHaveMoved(u):
