@@ -38,6 +38,7 @@ func (p *planner) applyComposeRules(ctx context.Context, op Operation) (notes []
 	if p.stack.Semantics != compose.ComposeSemantics {
 		return nil, nil
 	}
+	keepStopFirst(op)
 	notes = slices.Concat(p.adaptBindMounts(ctx, op), p.keepImageVolumes(ctx, op))
 	for _, note := range notes {
 		p.result.warnings = append(p.result.warnings, "service "+op.Name+": "+note)
@@ -52,6 +53,22 @@ func (p *planner) applyComposeRules(ctx context.Context, op Operation) (notes []
 	}
 	op.service.Spec.TaskTemplate.ForceUpdate = op.had.Spec.TaskTemplate.ForceUpdate + 1
 	return append(notes, "started again: "+why), nil
+}
+
+// keepStopFirst keeps the update order of a service whose only mounts are project files that it may write. Release 0.4.0
+// chose stop-first for a database file, and the cluster sees such writes only when all nodes are upgraded.
+func keepStopFirst(op Operation) {
+	had, spec := op.had.Spec, &op.service.Spec
+	if !op.service.DefaultOrder || had.UpdateConfig == nil || had.UpdateConfig.Order != swarm.UpdateOrderStopFirst {
+		return
+	}
+	stillWritten := func(m api.ProjectMount) bool {
+		return !m.ReadOnly && slices.Contains(api.ProjectMounts(spec.Labels), m)
+	}
+	if !api.WritesMounts(&had) && slices.ContainsFunc(api.ProjectMounts(had.Labels), stillWritten) {
+		spec.UpdateConfig, spec.RollbackConfig = api.Clone(spec.UpdateConfig), api.Clone(spec.RollbackConfig)
+		spec.UpdateConfig.Order, spec.RollbackConfig.Order = swarm.UpdateOrderStopFirst, swarm.UpdateOrderStopFirst
+	}
 }
 
 // replacesTasks reports whether updating an existing service to a spec gives it new tasks.
