@@ -6,6 +6,7 @@ package volumeapi
 import (
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -162,6 +163,10 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 			out = append(out, fmt.Sprintf("volume %s has a label that shoal ignores: %v", m.Source, problem))
 		}
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
+		if stored && vol.Created && m.HostPath != "" && path.Clean(m.HostPath) != vol.HostPath {
+			out = append(out, fmt.Sprintf("volume %s does not use the device %s, because Docker keeps the options of an existing volume: "+
+				"give the volume a new name", m.Name, m.HostPath))
+		}
 		if !m.RunsOnHomeNode() || m.PerSlot || !stored && !slices.Contains(s.Homes, m.Source) || stored && vol.State == api.VolumeShared {
 			continue
 		}

@@ -19,21 +19,14 @@ const dryRunTimeout = 2 * time.Second
 // cluster state that includes these home nodes. The transaction is never committed.
 func Rehearse(ctx context.Context, c *control.Control, tx *store.Tx) *store.View {
 	survey := volumes.NewSurvey(&tx.View)
-	var unknown []string
 	for _, u := range survey.Volumes {
-		if u.Follow(); u.State == api.VolumeLocating {
-			unknown = append(append(unknown, u.InspectName()), survey.Related(u)...)
-		}
+		u.Follow()
 	}
-	slices.Sort(unknown)
-	unknown = slices.Compact(unknown)
-	var answers api.VolumeAnswers
-	if len(unknown) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, dryRunTimeout)
-		defer cancel()
-		answers = c.Volumes.InspectVolumes(ctx, unknown, false)
+	locateNow(ctx, c, survey)
+	isNewPath := func(u *volumes.Use) bool { return u.State == api.VolumeLocating && u.Problem == "" }
+	if slices.ContainsFunc(survey.Volumes, isNewPath) { // A volume has turned out to be bound to a host path.
+		locateNow(ctx, c, survey)
 	}
-	survey.LocateAll(answers, c.Now())
 	next := tx.Next()
 	for _, u := range survey.Volumes {
 		// The volume's name cannot conflict with another volume, and a dry run can do without the volume, so
@@ -41,6 +34,23 @@ func Rehearse(ctx context.Context, c *control.Control, tx *store.Tx) *store.View
 		_ = u.Put(next)
 	}
 	return &next.View
+}
+
+// locateNow asks the nodes about the volumes that wait to be located.
+func locateNow(ctx context.Context, c *control.Control, survey *volumes.Survey) {
+	var unknown []string
+	for _, u := range survey.Volumes {
+		if u.State == api.VolumeLocating {
+			unknown = append(append(unknown, u.InspectName()), survey.Related(u)...)
+		}
+	}
+	if len(unknown) == 0 {
+		return
+	}
+	slices.Sort(unknown)
+	ctx, cancel := context.WithTimeout(ctx, dryRunTimeout)
+	defer cancel()
+	survey.LocateAll(c.Volumes.InspectVolumes(ctx, slices.Compact(unknown), false), c.Now())
 }
 
 // Describe explains, for a dry run, what will happen to each named volume and writable bind mount of a

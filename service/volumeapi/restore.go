@@ -123,7 +123,7 @@ func (r *restoration) needsForce(node string, found api.VolumeSnapshot) error {
 	if len(found.With) == 0 || r.request.Scope == api.ScopeVolume {
 		return err
 	}
-	return fmt.Errorf("%w. Without --only, the restore includes the rest of the backup: %s", err, strings.Join(found.With, ", "))
+	return fmt.Errorf("%w. Without --only, the restore includes the rest of the backup: %s. Host paths among them are not restored", err, strings.Join(found.With, ", "))
 }
 
 // begin starts the operation on all members, and returns their changed records.

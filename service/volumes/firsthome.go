@@ -18,6 +18,9 @@ type Reports map[string]map[string]api.VolumeFacts
 
 // Related returns the names under which nodes know the other data of a volume's group, as far as it has no home node.
 func (s *Survey) Related(u *Use) (names []string) {
+	if _, isNamed := u.namedMount(); isNamed && u.IsHostPath() {
+		names = append(names, u.Name)
+	}
 	for _, other := range u.with {
 		if other.Home == "" && other.IsHostPath() {
 			names = append(names, other.HostPath)
@@ -82,7 +85,7 @@ func (s *Survey) nodeWithMostData(u *Use, reports Reports) string {
 		}
 		for _, id := range candidates {
 			f, sum := facts[id], scores[id]
-			if f.Exists && f.Driver == "" {
+			if f.Exists && (f.Driver == "" || f.HostPath != "") {
 				sum.existing++
 			}
 			if f.HasData {
@@ -117,9 +120,13 @@ func (s *Survey) nodeWithMostData(u *Use, reports Reports) string {
 
 // LocateAll locates all volumes that wait for it. Host paths come last, because they depend on the volumes of their services.
 func (s *Survey) LocateAll(answers api.VolumeAnswers, now time.Time) {
+	wasHostPath := map[*Use]bool{} // The answers say nothing about a path that is found only now.
+	for _, u := range s.Volumes {
+		wasHostPath[u] = u.IsHostPath()
+	}
 	for _, hostPaths := range []bool{false, true} {
 		for _, u := range s.Volumes {
-			if u.State != api.VolumeLocating || u.IsHostPath() != hostPaths {
+			if u.State != api.VolumeLocating || wasHostPath[u] != hostPaths {
 				continue
 			}
 			reports := Reports{}

@@ -63,7 +63,7 @@ func isSharedPath(facts map[string]api.VolumeFacts, nodeIDs []string) bool {
 // locateHostPath sets the home node of a host path. Running tasks never have to move for it.
 func (s *Survey) locateHostPath(u *Use, reports Reports) {
 	isPending := func(o *Use) bool { return !o.IsHostPath() && o.State == api.VolumeLocating && o.Problem == "" }
-	if slices.ContainsFunc(u.with, isPending) {
+	if slices.ContainsFunc(u.with, isPending) || u.correctBinding(reports[u.Name]) {
 		return
 	}
 	facts := s.aboutHostPath(reports[u.HostPath])

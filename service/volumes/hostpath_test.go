@@ -199,20 +199,45 @@ func TestHostPathsAfterUpgrade(t *testing.T) {
 		w.deploy("app", "n1", binds(shopPath))
 		w.deploy("worker", "n2", binds(shopPath))
 		w.deploy("web", "n3", binds(shopPath+":ro"))
+		w.deploy("proxy", "n3", binds(shopPath+":ro"), binds("/srv/log"))
+		w.setPath("/srv/log", withFiles, "n3")
 		w.setPath(shopPath, withFiles, "n1", "n2")
 		w.editNode("n1", func(n *api.Node) { n.Features = api.Features() })
 		w.rest()
-		if n := w.View().Tasks.Len(); n != 3 {
+		if n := w.View().Tasks.Len(); n != 4 {
 			w.t.Fatalf("the upgrade has replaced tasks: there are %d", n)
 		}
-		if warnings := w.status(shopPathName).Warnings; len(warnings) != 1 || !strings.Contains(warnings[0], "service worker") {
+		if warnings := w.status(shopPathName).Warnings; len(warnings) != 1 || !strings.Contains(warnings[0], "service proxy, worker") {
 			w.t.Errorf("warnings: %q", warnings)
 		}
 		w.change("web", restarted)
 		w.runs("web", "n1")
+		w.crash("n3")
+		time.Sleep(time.Minute)
+		w.runs("proxy", "n3")
 		w.availability("n2", swarm.NodeAvailabilityDrain)
 		w.waits("worker", "is on node n2")
 	})
+}
+
+func TestBoundVolume(t *testing.T) {
+	bound := api.VolumeFacts{Exists: true, Driver: "none", HostPath: shopPath}
+	changedDevice := func(s *swarm.ServiceSpec) {
+		options := map[string]string{"type": "none", "o": "bind", "device": "/srv/other"}
+		s.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions.DriverConfig = &mount.Driver{Options: options}
+	}
+	followsEngine := func(change option) func(*world) {
+		return func(w *world) {
+			w.setPath("media", bound, "n1", "n3")
+			w.setPath(shopPath, withFiles, "n3")
+			w.create("db", mounts("media"), addLabel(api.StackLabel, "shop"), inGroup(api.DataGroup{}), change)
+			w.runs("db", "n3")
+			if got := w.status("media").HostPath; got != shopPath {
+				w.t.Errorf("the volume has the path %q", got)
+			}
+		}
+	}
+	scenarios{"external": followsEngine(func(*swarm.ServiceSpec) {}), "the file has another device": followsEngine(changedDevice)}.run(t)
 }
 
 func TestGroupGetsOneHome(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 	"shoal/service"
 )
 
@@ -41,7 +42,13 @@ func (s *Survey) updateElsewhere(u *Use) {
 		return
 	}
 	for _, svc := range u.Users {
-		_, isListed := u.Elsewhere[svc.Spec.Name]
+		nodeID, isListed := u.Elsewhere[svc.Spec.Name]
+		if next, ok := s.view.Services.One(store.ByName, svc.Spec.Labels[api.ReplacedByLabel]); ok && isListed {
+			u.setElsewhere(next, nodeID)
+		}
+		if !isListed && u.isReadBesideOtherData(svc) {
+			u.setElsewhere(svc, "")
+		}
 		if isListed || s.allows(svc, u.Home) || service.NeedsSeveralNodes(&svc.Spec) {
 			continue
 		}
@@ -50,6 +57,19 @@ func (s *Survey) updateElsewhere(u *Use) {
 			u.setElsewhere(svc, "")
 		}
 	}
+}
+
+// isReadBesideOtherData reports whether a service has read a host path on another node since before the path had a home,
+// and cannot leave that node because it writes other data there.
+func (u *Use) isReadBesideOtherData(svc *api.Service) bool {
+	isAway := func(t *api.Task) bool {
+		followed := slices.ContainsFunc(t.Data().HostPaths, func(h api.TaskHostPath) bool { return h.Name == u.Name })
+		return t.ServiceID == svc.ID && placed(t) && t.NodeID != u.Home && !followed
+	}
+	if slices.Contains(u.Writers, svc) || !slices.ContainsFunc(u.Tasks, isAway) {
+		return false
+	}
+	return slices.ContainsFunc(api.DataMounts(svc, &svc.Spec, 1), func(m api.VolumeMount) bool { return !m.ReadOnly && m.RunsOnHomeNode() })
 }
 
 func (u *Use) setElsewhere(svc *api.Service, nodeID string) {

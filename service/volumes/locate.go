@@ -74,6 +74,10 @@ func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
 	if at.Problem != "" {
 		return
 	}
+	if s.keepsHostPath(u, at.HostPath) {
+		u.bindTo(at.HostPath)
+		return
+	}
 	if u.Unverified && at.Created {
 		s.resume(u, at, facts, now)
 		return
