@@ -148,21 +148,3 @@ func TestLocalDataOfAKnownPath(t *testing.T) {
 		t.Errorf("data on the nodes and in a volume: %v", err)
 	}
 }
-
-func TestUnreadableDataNeedsAChoice(t *testing.T) {
-	if os.Geteuid() == 0 {
-		t.Skip("root can read every directory")
-	}
-	dir := folder(t, map[string]string{"pg/PG_VERSION": ""})
-	path := filepath.Join(dir, "pg")
-	if err := os.Chmod(path, 0); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.Chmod(path, 0o700) })
-	if _, err := attached(t, Input{Dir: dir}, mounting("./pg:/x"), Deployed{}); err == nil || !strings.Contains(err.Error(), "sudo") {
-		t.Errorf("got %v", err)
-	}
-	if a := mustAttach(t, Input{Dir: dir}, mounting("./pg:/x"), Deployed{HasVolume: func(string) bool { return true }}); a.kinds() != "volume ./pg" {
-		t.Errorf("a volume becomes %q", a.kinds())
-	}
-}

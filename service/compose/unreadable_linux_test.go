@@ -1,0 +1,32 @@
+package compose
+
+import (
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestUnreadableDataNeedsAChoice(t *testing.T) {
+	// Root can read every directory, so this thread gives up its capabilities. The thread ends with the test.
+	runtime.LockOSThread()
+	var none [2]unix.CapUserData
+	if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0]); err != nil {
+		t.Fatal(err)
+	}
+	dir := folder(t, map[string]string{"pg/PG_VERSION": ""})
+	path := filepath.Join(dir, "pg")
+	if err := os.Chmod(path, 0); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.Chmod(path, 0o700) })
+	if _, err := attached(t, Input{Dir: dir}, mounting("./pg:/x"), Deployed{}); err == nil || !strings.Contains(err.Error(), "sudo") {
+		t.Errorf("got %v", err)
+	}
+	if a := mustAttach(t, Input{Dir: dir}, mounting("./pg:/x"), Deployed{HasVolume: func(string) bool { return true }}); a.kinds() != "volume ./pg" {
+		t.Errorf("a volume becomes %q", a.kinds())
+	}
+}
