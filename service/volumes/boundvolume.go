@@ -37,7 +37,13 @@ func (u *Use) correctBinding(facts map[string]api.VolumeFacts) bool {
 	if _, answered := facts[u.Home]; !isNamed || u.Home != "" && !answered {
 		return false
 	}
+	if u.Unverified && !facts[u.Home].Exists {
+		return false // After a restore of the cluster, the home node may be another machine.
+	}
 	actual := m.HostPath
+	if isExternal := m.Labels[api.StackLabel] == ""; isExternal && actual == "" {
+		actual = u.HostPath
+	}
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
 		if facts[id].HostPath != "" && u.Home == "" {
 			actual = facts[id].HostPath

@@ -79,6 +79,9 @@ func (s *Survey) locateHostPath(u *Use, reports Reports) {
 	if problem == "" {
 		s.setHostHome(u, home, facts[home].HasData || u.Created && home == u.Home)
 		s.keepRunningTasks(u)
+		if own := reports[u.Name][home]; own.HasData || own.HostPath != "" {
+			u.correctBinding(reports[u.Name])
+		}
 	}
 }
 

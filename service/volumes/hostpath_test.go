@@ -237,7 +237,20 @@ func TestBoundVolume(t *testing.T) {
 			}
 		}
 	}
-	scenarios{"external": followsEngine(func(*swarm.ServiceSpec) {}), "the file has another device": followsEngine(changedDevice)}.run(t)
+	external := followsEngine(func(*swarm.ServiceSpec) {})
+	scenarios{
+		"external":                    external,
+		"the file has another device": followsEngine(changedDevice),
+		"the home node has lost the engine's volume": func(w *world) {
+			external(w)
+			w.setPath("media", api.VolumeFacts{}, "n3")
+			w.restoreCluster(w.saveCluster())
+			time.Sleep(time.Minute)
+			if v := w.volume("media"); v.Home != "n3" || v.HostPath != shopPath || v.State != api.VolumeReady {
+				w.t.Errorf("the record is %+v", v)
+			}
+		},
+	}.run(t)
 }
 
 func TestGroupGetsOneHome(t *testing.T) {

@@ -46,7 +46,7 @@ func (s *Survey) updateElsewhere(u *Use) {
 		if next, ok := s.view.Services.One(store.ByName, svc.Spec.Labels[api.ReplacedByLabel]); ok && isListed {
 			u.setElsewhere(next, nodeID)
 		}
-		if !isListed && u.isReadBesideOtherData(svc) {
+		if !isListed && s.isReadBesideOtherData(u, svc) {
 			u.setElsewhere(svc, "")
 		}
 		if isListed || s.allows(svc, u.Home) || service.NeedsSeveralNodes(&svc.Spec) {
@@ -61,7 +61,7 @@ func (s *Survey) updateElsewhere(u *Use) {
 
 // isReadBesideOtherData reports whether a service has read a host path on another node since before the path had a home,
 // and cannot leave that node because it writes other data there.
-func (u *Use) isReadBesideOtherData(svc *api.Service) bool {
+func (s *Survey) isReadBesideOtherData(u *Use, svc *api.Service) bool {
 	isAway := func(t *api.Task) bool {
 		followed := slices.ContainsFunc(t.Data().HostPaths, func(h api.TaskHostPath) bool { return h.Name == u.Name })
 		return t.ServiceID == svc.ID && placed(t) && t.NodeID != u.Home && !followed
@@ -69,7 +69,13 @@ func (u *Use) isReadBesideOtherData(svc *api.Service) bool {
 	if slices.Contains(u.Writers, svc) || !slices.ContainsFunc(u.Tasks, isAway) {
 		return false
 	}
-	return slices.ContainsFunc(api.DataMounts(svc, &svc.Spec, 1), func(m api.VolumeMount) bool { return !m.ReadOnly && m.RunsOnHomeNode() })
+	return slices.ContainsFunc(api.DataMounts(svc, &svc.Spec, 1), func(m api.VolumeMount) bool {
+		other := s.byName[m.Name]
+		if other == nil || m.ReadOnly || !m.RunsOnHomeNode() {
+			return false
+		}
+		return other.Home != "" && other.Home != u.Home || other.Elsewhere[svc.Spec.Name] != ""
+	})
 }
 
 func (u *Use) setElsewhere(svc *api.Service, nodeID string) {

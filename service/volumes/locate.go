@@ -76,6 +76,9 @@ func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
 	}
 	if s.keepsHostPath(u, at.HostPath) {
 		u.bindTo(at.HostPath)
+		if facts[u.Home].HostPath == "" {
+			u.Home = "" // The binding is that of another node.
+		}
 		return
 	}
 	if u.Unverified && at.Created {
