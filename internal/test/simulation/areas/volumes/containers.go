@@ -45,7 +45,7 @@ func (a *area) opened(r *play.Run, h *world.Host, event engine.Event) {
 	c, view := event.Container, r.State()
 	others := writersOn(h, event.Volume)
 	task, isKnown := view.Tasks.Get(c.Labels[taskIDLabel])
-	hasHome := isKnown && slices.ContainsFunc(task.Volumes, func(v api.TaskVolume) bool { return v.Name == event.Volume })
+	hasHome := isKnown && slices.ContainsFunc(task.HomeVolumes(), func(v api.TaskVolume) bool { return v.Name == event.Volume })
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
