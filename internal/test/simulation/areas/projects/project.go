@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 
+	"shoal/cluster/api"
 	"shoal/internal/test/simulation/engine"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/world"
@@ -63,13 +65,15 @@ func (p project) write(r *play.Run) string {
 		world.Must(os.MkdirAll(filepath.Join(dir, name), 0o755))
 		world.Must(os.WriteFile(filepath.Join(dir, name, "settings"), fmt.Append(nil, p.release), 0o644))
 	}
-	service := func(key, image, mode string) string {
-		return fmt.Sprintf("  %s: {image: %q, restart: always, environment: {RELEASE: %d}, labels: {%s: '%d'}, volumes: [%q]}\n",
-			key, r.Image(image), p.release, dataSetLabel, p.dataSet, source+dataTarget+mode)
+	service := func(key, image, labels, mounts string) string {
+		return fmt.Sprintf("  %s: {image: %q, restart: always, environment: {RELEASE: %d}, labels: {%s: '%d', %s}, volumes: [%s]}\n",
+			key, r.Image(image), p.release, dataSetLabel, p.dataSet, labels, mounts)
 	}
-	text := "volumes: {" + volumes + "}\nservices:\n" + service(p.writerKey(), "db:1", "")
+	text := "volumes: {" + volumes + "}\nservices:\n" + service(p.writerKey(), "db:1", "", strconv.Quote(source+dataTarget))
 	if p.hasReader && p.kind != anonymousVolume {
-		text += service("reader", "web:1", ":ro")
+		// The disposable cache must not keep the reader from following the data.
+		mounts := fmt.Sprintf("%q, %q", source+dataTarget+":ro", filepath.Join(engine.LocalPaths, "cache")+":/cache")
+		text += service("reader", "web:1", api.NoHomeLabel+": /cache", mounts)
 	}
 	if p.kind == dataDirectory && !p.isCleanCheckout {
 		text += "x-shoal-paths: {./" + name + ": copy}\n"
