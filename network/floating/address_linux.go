@@ -26,6 +26,8 @@ const (
 	// renewEvery is how often the holder of a floating IP extends the IP's lifetime in the kernel and
 	// announces the IP again.
 	renewEvery = lifetime / 4
+	// mayExpireAfter is the earliest expiry of a renewed floating IP. The kernel counts in whole seconds.
+	mayExpireAfter = lifetime - time.Second
 	// retryEvery is the delay before another attempt to take a floating IP after an error.
 	retryEvery = 2 * time.Second
 )
@@ -175,6 +177,7 @@ func (a *address) keep(ctx context.Context, w *wire) error {
 	told := a.holder.cfg.Command == ""
 	// whether another machine has claimed the floating IP since the last round, and for how many consecutive rounds
 	claimed, rounds := false, 0
+	renewed := time.Now()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for n := 0; ; {
@@ -203,9 +206,16 @@ func (a *address) keep(ctx context.Context, w *wire) error {
 			if here, err := a.remains(w); !here {
 				return err
 			}
+			renewing := time.Now()
 			if err := set(w.on, w.addr); err != nil {
 				return err
 			}
+			if time.Since(renewed) > mayExpireAfter {
+				// The process was suspended, possibly after the check above. Then set has added an expired IP
+				// again, which another node may hold by now. The caller probes before it takes the IP back.
+				return unset(w.on, w.addr)
+			}
+			renewed = renewing
 			if rounds++; !claimed {
 				rounds = 0
 				a.problem("")
