@@ -32,16 +32,21 @@ var recordings = map[string]struct {
 	backup bool       // The recording includes a cluster backup.
 	kinds  []api.Kind // The object kinds that must be present in addition to commonKinds.
 }{
-	"b284747": {},
-	"b2b630e": {format: 1},
-	"ba1d5a1": {format: 1},
-	"9903287": {format: 1},
-	"51ccca4": {format: 1, backup: true},
-	"fffd74c": {format: 2, backup: true, kinds: []api.Kind{
-		api.KindVolume, api.KindToken, api.KindRole, api.KindQuota, api.KindPolicy, api.KindReceiver,
-		api.KindGitStack, api.KindHook, api.KindStackPreview, api.KindAuditBlock,
-	}},
+	"b284747":           {},
+	"b2b630e":           {format: 1},
+	"ba1d5a1":           {format: 1},
+	"9903287":           {format: 1},
+	"51ccca4":           {format: 1, backup: true},
+	"fffd74c":           {format: 2, backup: true, kinds: featureKinds},
 	"fffd74c-wireguard": {format: 3, backup: true},
+	"1ebd528":           {format: 2, backup: true, kinds: featureKinds},
+	"1ebd528-wireguard": {format: 3, backup: true},
+}
+
+// featureKinds are the object kinds that release 0.3.0 introduced.
+var featureKinds = []api.Kind{
+	api.KindVolume, api.KindToken, api.KindRole, api.KindQuota, api.KindPolicy, api.KindReceiver,
+	api.KindGitStack, api.KindHook, api.KindStackPreview, api.KindAuditBlock,
 }
 
 // commonKinds are the object kinds that the recorded data of every release must contain.

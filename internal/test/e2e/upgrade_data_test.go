@@ -20,7 +20,7 @@ func TestUpgradeFromStoredData(t *testing.T) {
 	bed := testbed.Start(t, 2)
 	h, worker, client := bed.Host(0), bed.Host(1), bed.Client()
 	isUsed := false
-	for _, release := range []string{"51ccca4", "fffd74c", "fffd74c-wireguard"} {
+	for _, release := range []string{"51ccca4", "fffd74c", "fffd74c-wireguard", "1ebd528", "1ebd528-wireguard"} {
 		passed := t.Run(release, func(t *testing.T) {
 			if isUsed {
 				testbed.Must(t, worker.Shoal("swarm", "leave"))
@@ -31,7 +31,7 @@ func TestUpgradeFromStoredData(t *testing.T) {
 			works := func() {
 				t.Helper()
 				recordedServiceRuns(t, h, client)
-				if release == "fffd74c" {
+				if release == "fffd74c" || release == "1ebd528" {
 					hasRecordedObjects(t, h)
 				}
 			}
