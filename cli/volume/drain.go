@@ -41,7 +41,7 @@ func BeforeDrain(ctx context.Context, cli *command.CLI, nodeID, node string, mov
 		next := slices.IndexFunc(left, func(s api.VolumeStatus) bool { return s.Type != api.DataHostPath && !skipped[s.Name] })
 		if next < 0 {
 			if what := manage.PinnedServices(node, left); what != "" {
-				command.PrintWarning(cli.Err, what+" shoal does not move host paths, so it waits until the node is active again.")
+				command.PrintWarning(cli.Err, what+" shoal does not move host paths, so the tasks wait until the node is active again.")
 			}
 			return nil
 		}

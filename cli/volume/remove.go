@@ -59,7 +59,7 @@ func Remove(ctx context.Context, cli *command.CLI, name string, how endpoint.Rem
 // a full disk and a leader with release 0.4.0 put nothing there.
 func undoNote(was api.VolumeStatus, before, after []api.TrashEntry) string {
 	const text = "%s of %s is in the trash until %s. To restore it:\n  shoal volume undelete %s\n"
-	note := fmt.Sprintf("No data of %s was moved to the trash.\n", was.Name)
+	note := fmt.Sprintf("Volume %s has nothing to undelete: it was empty, or its data was deleted at once.\n", was.Name)
 	for _, e := range slices.Backward(after) {
 		isOld := slices.ContainsFunc(before, func(old api.TrashEntry) bool { return old.Name == e.Name })
 		switch {

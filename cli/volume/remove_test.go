@@ -13,9 +13,9 @@ func TestUndoNote(t *testing.T) {
 	replica := api.TrashEntry{Name: "replica", Volume: "data", NodeID: "n2"}
 	other := api.TrashEntry{Name: "other", Volume: "logs", NodeID: "n1"}
 	for want, after := range map[string][]api.TrashEntry{
-		"undelete home":    {old, home, replica, other},
-		"undelete replica": {old, replica},
-		"No data":          {old, other},
+		"undelete home":       {old, home, replica, other},
+		"undelete replica":    {old, replica},
+		"nothing to undelete": {old, other},
 	} {
 		if got := undoNote(api.VolumeStatus{Name: "data", NodeID: "n1"}, []api.TrashEntry{old}, after); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -106,10 +106,18 @@ func PinnedServices(node string, volumes []api.VolumeStatus) string {
 		return ""
 	}
 	slices.Sort(services)
-	return fmt.Sprintf("Node %s has the data of volume %s, so service %s cannot run elsewhere.",
-		node, strings.Join(names, ", "), strings.Join(slices.Compact(services), ", "))
+	return fmt.Sprintf("Node %s has the data of %s, so %s cannot run elsewhere.",
+		node, namedList("volume", names), namedList("service", slices.Compact(services)))
+}
+
+// namedList returns a text such as "volume a" or "volumes a, b".
+func namedList(noun string, names []string) string {
+	if len(names) > 1 {
+		noun += "s"
+	}
+	return noun + " " + strings.Join(names, ", ")
 }
 
 // PinnedServicesWait is appended to the warning about services that cannot leave a node because they use its
 // volumes (see PinnedServices), if the node is drained without moving those volumes.
-const PinnedServicesWait = ` It waits until the node is active again, or "shoal volume move" has moved the data.`
+const PinnedServicesWait = ` The tasks wait until the node is active again, or "shoal volume move" has moved the data.`

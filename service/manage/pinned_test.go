@@ -1,0 +1,15 @@
+package manage
+
+import (
+	"testing"
+
+	"shoal/cluster/api"
+)
+
+func TestPinnedServices(t *testing.T) {
+	volumes := []api.VolumeStatus{{Name: "data", Services: []string{"db"}}, {Name: "log", Services: []string{"db"}}}
+	const want = "Node n1 has the data of volumes data, log, so service db cannot run elsewhere."
+	if got := PinnedServices("n1", volumes); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
