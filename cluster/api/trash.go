@@ -30,6 +30,10 @@ type TrashEntry struct {
 	Bytes     *uint64           `json:",omitempty"` // Bytes is nil if the size is unknown.
 	DeletedAt time.Time
 	ExpiresAt time.Time
+	// Hostnames are the hostnames under which the data was written.
+	Hostnames []DataHostname `json:",omitempty"`
+	// ScheduledTo has the target URLs of the volume's backup schedules. Their credentials are never stored in the trash.
+	ScheduledTo []string `json:",omitempty"`
 }
 
 // Undelete is a request to restore a volume from data that is in the trash or was set aside.

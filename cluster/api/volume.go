@@ -176,6 +176,8 @@ type FormerHome struct {
 	// Aside is the name of the Docker volume that now holds the old data. It is empty until the node has set
 	// the data aside.
 	Aside string `json:",omitempty"`
+	// Hostnames are the hostnames under which the old data was written.
+	Hostnames []DataHostname `json:",omitempty"`
 }
 
 // AsideName returns the name of the Docker volume in which a node sets aside the data that a volume had until
@@ -233,6 +235,8 @@ type VolumeOperation struct {
 	With []string `json:",omitempty"`
 	// Implied is true if the volume is restored because the user has named another member of its group.
 	Implied bool `json:",omitempty"`
+	// Hostnames are the hostnames under which the data of a restore was written. They are set when the tasks begin to stop.
+	Hostnames []DataHostname `json:",omitempty"`
 }
 
 // OperationKind is the type of a volume operation.

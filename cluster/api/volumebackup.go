@@ -248,6 +248,10 @@ type VolumeSnapshot struct {
 	// Moment is an ID that is the same for all backups from one pause. With names the other data that was read then.
 	Moment string   `json:",omitempty"`
 	With   []string `json:",omitempty"`
+	// Without names the data that should have been read then, too, but was not available.
+	Without []string `json:",omitempty"`
+	// Hostnames are the hostnames under which the data was written.
+	Hostnames []DataHostname `json:",omitempty"`
 	// HostPath is the directory or file that was backed up, if it was not a volume.
 	HostPath string `json:",omitempty"`
 }

@@ -111,6 +111,8 @@ type VolumeJob struct {
 	RemoveLast bool     `json:",omitempty"`
 	// With lists further data that a backup saves during the same pause. It requires FeatureAppData.
 	With []BackupMember `json:",omitempty"`
+	// Without names the members that belong in the backup, but cannot be saved.
+	Without []string `json:",omitempty"`
 }
 
 // JobVolume is a volume that a VolumeJob operates on.
@@ -124,6 +126,10 @@ type JobVolume struct {
 	HostPath string `json:",omitempty"`
 	// Folder is the ProjectFolder for JobAdoptFiles.
 	Folder string `json:",omitempty"`
+	// Hostnames is stored with backups and in the trash, which outlive the volume's record.
+	Hostnames []DataHostname `json:",omitempty"`
+	// ScheduledTo is stored in the trash; see TrashEntry.
+	ScheduledTo []string `json:",omitempty"`
 }
 
 // JobKind is the type of operation that a VolumeJob performs.
