@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -22,6 +23,8 @@ type groupCapture struct {
 	agent    *Agent
 	progress *atomic.Uint64
 	read     moment
+	// wanted names all members that belong in the backup, including those that cannot be saved.
+	wanted []string
 }
 
 // save stores the snapshots, and sets the error of each member that has none. If the group is too large for the target
@@ -97,6 +100,14 @@ func (c *groupCapture) optionsFor(m *backupMember, momentID string, group []stri
 		labels[backup.MomentLabel] = momentID
 		labels[backup.WithLabel] = strings.Join(others, " ")
 		labels[backup.RequesterLabel] = m.requester
+	}
+	isRead := func(name string) bool { return slices.Contains(group, name) }
+	if without := slices.DeleteFunc(slices.Clone(c.wanted), isRead); len(without) > 0 {
+		labels[backup.WithoutLabel] = strings.Join(without, " ")
+	}
+	if len(m.Hostnames) > 0 {
+		raw, _ := json.Marshal(m.Hostnames) // This cannot fail for strings and numbers.
+		labels[backup.HostnamesLabel] = string(raw)
 	}
 	var counted atomic.Int64
 	return backup.BackupOptions{

@@ -67,8 +67,10 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 	members := membersOf(job)
 	own := members[0]
 	var requesters []string
+	wanted := slices.Clone(job.Without)
 	for _, m := range members {
 		requesters = append(requesters, m.requester)
+		wanted = append(wanted, m.Name)
 	}
 	for _, m := range members {
 		m.err = a.prepareBackup(ctx, m, store, requesters)
@@ -76,9 +78,11 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 			return r, own.err
 		}
 	}
-	capture := groupCapture{agent: a, progress: progress}
+	capture := groupCapture{agent: a, progress: progress, wanted: wanted}
 	a.runWithBackupCommands(ctx, withoutFailed(members), func() { capture.save(ctx, withoutFailed(members)) })
-	shareHolds(ctx, withoutFailed(members))
+	if own.err == nil && len(wanted) > 1 {
+		shareHolds(ctx, withoutFailed(members), lastSharedSnapshots(ctx, members, job.Without))
+	}
 	for _, m := range withoutFailed(members) {
 		if own.err == nil {
 			m.err = a.finishBackup(ctx, m)
@@ -127,12 +131,35 @@ func (a *Agent) prepareBackup(ctx context.Context, m *backupMember, store *targe
 	return nil
 }
 
-// shareHolds makes each member keep its snapshots of the moments that another member holds because it has shrunk.
-func shareHolds(ctx context.Context, members []*backupMember) {
-	if len(members) < 2 {
-		return
+// lastSharedSnapshots returns, for each member that was not saved, a snapshot of the last moment at which it was saved with
+// the job's own volume. Incomplete backups must not push out the last backup from which the whole group can be restored.
+func lastSharedSnapshots(ctx context.Context, members []*backupMember, leftOut []string) (found []backup.Snapshot) {
+	own := members[0]
+	search := func(repository *backup.Repository, partner string) (isListed bool) {
+		if repository == nil {
+			return false
+		}
+		list, err := repository.List(ctx)
+		if s, ok := list.LastWith(partner); ok {
+			found = append(found, s)
+		}
+		return err == nil
 	}
-	var held []backup.Snapshot
+	for _, m := range members[1:] {
+		// The member's repository is asked first, because the other snapshots also name a member whose upload has failed.
+		if m.err != nil && !search(m.repository, own.Name) {
+			search(own.repository, m.Name)
+		}
+	}
+	for _, name := range leftOut {
+		search(own.repository, name)
+	}
+	return found
+}
+
+// shareHolds makes each member keep its snapshots of the moments in held, and of the moments that another member holds
+// because it has shrunk.
+func shareHolds(ctx context.Context, members []*backupMember, held []backup.Snapshot) {
 	for _, m := range members {
 		// If the listing fails, so does the pruning of this member, which reports the error.
 		if list, err := m.repository.List(ctx); err == nil && !m.old.confirm && !m.old.mayShrink {

@@ -17,8 +17,9 @@ import (
 // backupGroup has the volumes "data" and "log", and their repositories.
 type backupGroup struct {
 	*engine
-	agent *Agent
-	plan  api.BackupPlan
+	agent        *Agent
+	plan         api.BackupPlan
+	confirmPrune bool
 }
 
 func newBackupGroup(t *testing.T, dir string) *backupGroup {
@@ -34,6 +35,7 @@ func newBackupGroup(t *testing.T, dir string) *backupGroup {
 
 func (g *backupGroup) try(own, other api.JobVolume) (api.JobResult, error) {
 	job := api.VolumeJob{Kind: api.JobBackup, Volumes: []api.JobVolume{own}, Backup: &g.plan, ClusterID: "one", Pause: true}
+	job.ConfirmPrune = g.confirmPrune
 	job.With = []api.BackupMember{{Volume: other, Plan: g.plan}}
 	return g.agent.Run(g.t.Context(), job, new(atomic.Uint64))
 }
@@ -84,6 +86,66 @@ func TestHeldBackupKeepsItsGroup(t *testing.T) {
 	g.put("log", "new")
 	g.save("data", "log")
 	g.keeps(large, g.save("data", "log"))
+}
+
+func TestPruningKeepsWholeMoments(t *testing.T) {
+	g := newBackupGroup(t, t.TempDir())
+	g.plan.Keep = 2
+	g.save("data", "log")
+	g.keeps(g.save("data", "log"), g.save("data", "log"))
+}
+
+func TestConfirmPruneAppliesToTheNamedVolume(t *testing.T) {
+	for _, shrunk := range []string{"data", "log"} {
+		g := newBackupGroup(t, t.TempDir())
+		g.plan.Keep = 1
+		g.put(shrunk, string(treetest.Bytes(1, 1<<20)))
+		large := g.save("data", "log")
+		g.put(shrunk, "new")
+		g.keeps(large, g.save("data", "log"))
+		g.confirmPrune = true
+		if confirmed := g.save("data", "log"); shrunk == "data" {
+			g.keeps(confirmed)
+		} else {
+			g.keeps(large, confirmed)
+		}
+	}
+}
+
+func TestIncompleteBackupsKeepTheLastCompleteMoment(t *testing.T) {
+	g := newBackupGroup(t, t.TempDir())
+	g.plan.Keep = 1
+	complete := g.save("data", "log").Snapshots[0].Moment
+	check := func(r api.JobResult, err error) {
+		t.Helper()
+		must(t, err)
+		if got := g.moments("data"); len(got) != 2 || got[0] != complete {
+			t.Errorf("the moments are %q, want %s and the latest", got, complete)
+		}
+		if got := r.Snapshots[0].Without; !slices.Equal(got, []string{"log"}) {
+			t.Errorf("the backup names %q as missing", got)
+		}
+	}
+	check(g.try(api.JobVolume{Name: "data"}, api.JobVolume{Name: "log", HostPath: filepath.Join(t.TempDir(), "gone")}))
+	check(run(t, g.agent, api.VolumeJob{Kind: api.JobBackup, Backup: &g.plan, ClusterID: "one", Without: []string{"log"}}, "data"))
+	g.keeps(g.save("data", "log"))
+}
+
+func TestBackupsAndTheTrashKeepHostnames(t *testing.T) {
+	g := newBackupGroup(t, t.TempDir())
+	log := api.JobVolume{Name: "log", ScheduledTo: []string{"/backups"}}
+	log.Hostnames = []api.DataHostname{{Service: "mq", Slot: 1, Hostname: "0123456789ab"}}
+	_, err := g.try(api.JobVolume{Name: "data"}, log)
+	must(t, err)
+	r, err := run(t, g.agent, api.VolumeJob{Kind: api.JobRestore, Backup: &g.plan, Source: "log"}, "copy")
+	must(t, err)
+	if !slices.Equal(r.Snapshots[0].Hostnames, log.Hostnames) {
+		t.Errorf("the backup: %+v", r.Snapshots[0])
+	}
+	must(t, runOn(t, g.agent, api.VolumeJob{Kind: api.JobDelete}, log))
+	if e := trashOf(t, g.agent)[0]; !slices.Equal(e.Hostnames, log.Hostnames) || !slices.Equal(e.ScheduledTo, log.ScheduledTo) {
+		t.Errorf("the trash: %+v", e)
+	}
 }
 
 func TestBackupWithAFailingMember(t *testing.T) {

@@ -47,13 +47,15 @@ func (a *Agent) toTrash(ctx context.Context, v api.JobVolume, reason, dir string
 func (a *Agent) fillTrash(ctx context.Context, v api.JobVolume, reason, dir string, move func(to string) error) (local, error) {
 	now, id := time.Now().UTC(), api.NewID()
 	entry := api.TrashEntry{
-		Name:      api.TrashPrefix + v.Name + "." + now.Format("20060102-150405") + "-" + id[len(id)-4:],
-		Volume:    v.Name,
-		Reason:    reason,
-		Labels:    v.Labels,
-		Bytes:     diskUsage(dir, now.Add(measureTime)),
-		DeletedAt: now,
-		ExpiresAt: now.Add(settingsOf(v).Trash),
+		Name:        api.TrashPrefix + v.Name + "." + now.Format("20060102-150405") + "-" + id[len(id)-4:],
+		Volume:      v.Name,
+		Reason:      reason,
+		Labels:      v.Labels,
+		Bytes:       diskUsage(dir, now.Add(measureTime)),
+		DeletedAt:   now,
+		ExpiresAt:   now.Add(settingsOf(v).Trash),
+		Hostnames:   v.Hostnames,
+		ScheduledTo: v.ScheduledTo,
 	}
 	defer a.trashChanged.Notify()
 	to, err := a.create(ctx, entry.Name, map[string]string{ownerLabel: v.Name})

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // These labels connect the snapshots of several repositories that were read during one pause.
@@ -11,12 +12,27 @@ const (
 	MomentLabel = "moment"
 	// WithLabel lists the names of the other repositories, separated by spaces.
 	WithLabel = "with"
+	// WithoutLabel lists the repositories that belong to the group, but whose data was not read.
+	WithoutLabel = "without"
 	// RequesterLabel names the volume whose backup has caused the snapshot. The default is the repository's own volume.
 	RequesterLabel = "requester"
 )
 
 // HostPathLabel is the directory or file of a snapshot that was not read from a volume.
 const HostPathLabel = "host-path"
+
+// HostnamesLabel has the hostnames under which the data of a snapshot was written, as a JSON list of api.DataHostname.
+const HostnamesLabel = "hostnames"
+
+// LastWith returns the newest snapshot that was read during one pause with the data of another repository.
+func (l Listing) LastWith(name string) (Snapshot, bool) {
+	for _, s := range slices.Backward(l.Snapshots) {
+		if slices.Contains(strings.Fields(s.Labels[WithLabel]), name) {
+			return s, true
+		}
+	}
+	return Snapshot{}, false
+}
 
 // ofOtherRequesters returns the IDs of the snapshots that Prune must neither count nor remove. Otherwise the hourly
 // backups of one volume would push out the daily backups of another volume of its group.

@@ -196,6 +196,8 @@ func (l Listing) Describe(s Snapshot) api.VolumeSnapshot {
 	out.HostPath = s.Labels[HostPathLabel]
 	out.Moment = s.Labels[MomentLabel]
 	out.With = slices.Collect(strings.FieldsSeq(s.Labels[WithLabel]))
+	out.Without = slices.Collect(strings.FieldsSeq(s.Labels[WithoutLabel]))
+	_ = json.Unmarshal([]byte(s.Labels[HostnamesLabel]), &out.Hostnames) // A snapshot may not have the label.
 	return out
 }
 
