@@ -77,6 +77,10 @@ func (p *planner) stableHostname(v *store.View, t *task, pin pin) string {
 	if len(data) == 0 || t.OneOff != nil || !mayGetHostname(spec) || runsConcurrently(p.service) {
 		return ""
 	}
+	restored := pin.restoredHostnames()
+	if hostname := cmp.Or(ownHostname(restored, p.service, t.Slot), inheritedHostname(v, restored, p.service, t.Slot)); hostname != "" {
+		return hostname
+	}
 	var earlier []*api.Task
 	for _, o := range t.slot.tasks {
 		earlier = append(earlier, o.Task)
@@ -93,6 +97,23 @@ func (p *planner) stableHostname(v *store.View, t *task, pin pin) string {
 	digest := sha256.Sum256(fmt.Appendln(nil, spec.Name, t.Slot, t.Home, slices.Min(data)))
 	first := fmt.Sprintf("%x", digest)[:hostnameLength]
 	return cmp.Or(ownHostname(recorded, p.service, t.Slot), last, inheritedHostname(v, recorded, p.service, t.Slot), first)
+}
+
+// restoredHostnames returns the hostnames of the data that restores are about to put into a task's volumes.
+func (p pin) restoredHostnames() (all []api.DataHostname) {
+	for _, vol := range p.volumes {
+		if vol.Operation != nil {
+			all = append(all, vol.Operation.Hostnames...)
+		}
+	}
+	return all
+}
+
+// restoresOtherHostname reports whether a task would not find the data that is being restored. A task in restart backoff
+// got its hostname before the restore began.
+func (p pin) restoresOtherHostname(s *api.Service, t *api.Task) bool {
+	restored := ownHostname(p.restoredHostnames(), s, t.Slot)
+	return restored != "" && t.Data().Hostname != "" && t.Data().Hostname != restored
 }
 
 // dataWithHostname returns the names of the data for which a task keeps its hostname. A local volume without a

@@ -92,3 +92,24 @@ func TestRecordedHostname(t *testing.T) {
 		})
 	}
 }
+
+func TestRestoredDataBringsItsHostname(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.upgradeN1()
+		w.homeOnN1("data", nil)
+		w.create(1, "mq", writes("data", nil))
+		w.wait(time.Minute)
+		// The first restore meets a running task, and the second a task that is only prepared.
+		for _, hostname := range []string{"first", "second"} {
+			op := &api.VolumeOperation{Kind: api.OperationRestore, Phase: api.PhaseStopping, From: "n1", To: "n1"}
+			op.Hostnames = []api.DataHostname{{Service: "web", Slot: 1, Hostname: hostname}}
+			w.editData(func(vol *api.Volume) { vol.Operation = op })
+			w.wait(time.Minute)
+		}
+		w.editData(func(vol *api.Volume) { vol.Operation = nil })
+		w.wait(time.Minute)
+		if got := w.tasks(isRunning)[0].Data().Hostname; got != "second" {
+			t.Errorf("the task has the hostname %q", got)
+		}
+	})
+}

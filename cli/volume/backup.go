@@ -174,11 +174,16 @@ func startWithPassphrase(ctx context.Context, cli *command.CLI, send backupCall[
 	if err != nil {
 		return err
 	}
+	return follow(ctx, cli, markWarnings(cli, started), detach)
+}
+
+// markWarnings prints the warnings of an operation with the prefix "Warning", and returns the operation without them.
+func markWarnings(cli *command.CLI, started api.Started) api.Started {
 	for _, warning := range started.Warnings {
 		cli.Warnf("%s", warning)
 	}
 	started.Warnings = nil
-	return follow(ctx, cli, started, detach)
+	return started
 }
 
 // scheduleOfOlderLeader returns the target of a volume's backup schedule if the leader runs an older release

@@ -56,6 +56,9 @@ func runBackups(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err := cli.PrintTable(backupTable(all), command.ListFormat(in, "{{.ID}}")); err != nil {
 		return err
 	}
+	if n := len(all); n > 0 && len(all[n-1].Without) > 0 {
+		cli.Warnf("the latest backup is incomplete: it was made without %s.", strings.Join(all[n-1].Without, ", "))
+	}
 	for _, note := range notes {
 		fmt.Fprintln(cli.Err, note)
 	}

@@ -30,7 +30,7 @@ func runUndelete(ctx context.Context, cli *command.CLI, in command.Input) error 
 	if err != nil {
 		return err
 	}
-	return follow(ctx, cli, started, in.Bool("detach"))
+	return follow(ctx, cli, markWarnings(cli, started), in.Bool("detach"))
 }
 
 // trashMatching returns the entries in the volume trash that match the filters of "volume ls".

@@ -34,7 +34,7 @@ func (f facts) backupConditions(v api.VolumeStatus) (all []condition) {
 			add(kindBackup, "the backup of "+name+" is overdue", "the last backup was made at "+b.At.UTC().Format(timeFormat))
 		}
 		if b.Incomplete && b.Every > 0 { // For a manual backup without a schedule, the backup command has already shown this warning.
-			add(kindBackupIncomplete, "the backup of "+name+" is incomplete: some files were skipped", b.Warning)
+			add(kindBackupIncomplete, "the backup of "+name+" is incomplete: some files or volumes were skipped", b.Warning)
 		}
 		if b.Shrunk != "" {
 			add(kindBackupShrunk, "volume "+v.Name+" may have lost data, so its old backups are kept", b.Shrunk)

@@ -67,13 +67,10 @@ func endSchedules(u *volumes.Use, change api.VolumeChange) error {
 	if !change.NoSchedule {
 		return nil
 	}
-	var scheduled []string
+	scheduled := u.ScheduledTo()
 	isKnown := change.ScheduleTarget == ""
 	for _, b := range u.Backups() {
 		isKnown = isKnown || api.SameBackupURL(b.Plan.Target.URL, change.ScheduleTarget)
-		if b.Plan.Every > 0 {
-			scheduled = append(scheduled, b.Plan.Target.URL)
-		}
 	}
 	if !isKnown && len(scheduled) > 0 {
 		return control.Invalid("volume %s has no schedule to that TARGET, only to %s", u.Name, strings.Join(scheduled, " and "))

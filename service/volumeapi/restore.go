@@ -24,11 +24,12 @@ func Restore(ctx context.Context, c *control.Control, name string, request api.B
 	if err != nil {
 		return api.Started{}, err
 	}
-	holder, err := r.checkDestination(ctx, r.volume)
+	found, err := r.findBackup(ctx)
 	if err != nil {
 		return api.Started{}, err
 	}
-	found, err := r.findBackup(ctx)
+	r.followGroup(ctx, found)
+	holder, err := r.checkDestination(ctx, r.volume)
 	if err != nil {
 		return api.Started{}, err
 	}

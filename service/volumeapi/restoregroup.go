@@ -55,6 +55,27 @@ func (r *restoration) findBackup(ctx context.Context) (api.VolumeSnapshot, error
 	return found, nil
 }
 
+// followGroup restores a removed volume on the node that has the rest of its group, if that node can read the backup.
+// "shoal down --volumes" keeps directories and host paths, and a service cannot run with data on two nodes.
+func (r *restoration) followGroup(ctx context.Context, found api.VolumeSnapshot) {
+	if r.request.Node != "" || r.volume.Version != 0 {
+		return
+	}
+	own := r.members[0]
+	for _, name := range found.With {
+		o := r.survey.Volume(name)
+		if o == nil || !r.survey.Up(o.Home) {
+			continue
+		}
+		if o.Home != r.nodeID {
+			if _, there := holderOf(listOnNodes(ctx, r.c, r.survey, own.source, own.plan, o.Home, nil), found.ID); there.ID != "" {
+				r.nodeID = o.Home
+			}
+		}
+		return
+	}
+}
+
 // addGroup adds the volumes that were saved at the same moment as a backup, and warns about the data that stays as it is.
 func (r *restoration) addGroup(ctx context.Context, found api.VolumeSnapshot) error {
 	if found.ID == "" || r.request.Scope == api.ScopeVolume {
@@ -66,9 +87,12 @@ func (r *restoration) addGroup(ctx context.Context, found api.VolumeSnapshot) er
 		}
 	}
 	r.members[0].snapshot = found.ID
-	for _, o := range volumes.OtherData(r.volume) {
-		if !slices.Contains(found.With, o.Name) {
-			r.leaveOut(o.Name, "it was not saved with backup "+found.ID)
+	// In a new cluster, only the backup knows which members are missing.
+	group := append(volumes.OtherData(r.volume).Names(), found.Without...)
+	slices.Sort(group)
+	for _, name := range slices.Compact(group) {
+		if !slices.Contains(found.With, name) {
+			r.leaveOut(name, "it was not saved with backup "+found.ID)
 		}
 	}
 	for _, name := range found.With {

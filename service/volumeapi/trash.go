@@ -57,7 +57,14 @@ func findDeleted(ctx context.Context, c *control.Control, name string) (api.Tras
 	for _, u := range survey.Volumes {
 		for _, h := range u.Former {
 			if h.Aside == name && name != "" {
-				aside = append(aside, api.TrashEntry{Name: name, Volume: u.Name, NodeID: h.NodeID, Node: survey.NodeName(h.NodeID), DeletedAt: h.Until})
+				aside = append(aside, api.TrashEntry{
+					Name:      name,
+					Volume:    u.Name,
+					NodeID:    h.NodeID,
+					Node:      survey.NodeName(h.NodeID),
+					DeletedAt: h.Until,
+					Hostnames: h.Hostnames,
+				})
 			}
 		}
 	}
@@ -114,6 +121,11 @@ func Undelete(ctx context.Context, c *control.Control, name string, r api.Undele
 		if split := splitWarning(u, entry); split != "" {
 			started.Warnings = append(started.Warnings, split)
 		}
+		if others := volumes.OtherData(u).Names(); len(others) > 0 {
+			started.Warnings = append(started.Warnings, fmt.Sprintf("only volume %s is undeleted, so the other data of its services "+
+				"may be from another moment: %s", to, strings.Join(others, ", ")))
+		}
+		started.Warnings = append(started.Warnings, lostScheduleWarnings(u, entry)...)
 		if u.Operation != nil {
 			g.Fail("the operation was replaced by an undelete", c.Now().UTC())
 		}
@@ -121,8 +133,15 @@ func Undelete(ctx context.Context, c *control.Control, name string, r api.Undele
 		if u.Version == 0 && to == entry.Volume {
 			u.Labels = entry.Labels
 		}
-		notice := "the data of " + entry.Name
-		g.Begin(api.VolumeOperation{ID: started.ID, Kind: api.OperationRestore, From: u.Home, To: entry.NodeID, Undelete: name, Notice: notice}, c.Now())
+		g.Begin(api.VolumeOperation{
+			ID:        started.ID,
+			Kind:      api.OperationRestore,
+			From:      u.Home,
+			To:        entry.NodeID,
+			Undelete:  name,
+			Notice:    "the data of " + entry.Name,
+			Hostnames: entry.Hostnames,
+		}, c.Now())
 		return g, nil
 	})
 	return started, err
@@ -175,6 +194,17 @@ func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, 
 		return refuse(hasData, to, survey.NodeName(u.Home))
 	}
 	return nil
+}
+
+// lostScheduleWarnings names the backup schedules that a volume had when its data went to the trash, and no longer has.
+func lostScheduleWarnings(u *volumes.Use, entry api.TrashEntry) (warnings []string) {
+	for _, url := range entry.ScheduledTo {
+		if u.Name == entry.Volume && !slices.Contains(u.ScheduledTo(), url) {
+			warnings = append(warnings, fmt.Sprintf("the backup schedule of volume %s is not restored: "+
+				`set it again with "shoal volume backup %[1]s %s --every INTERVAL"`, u.Name, url))
+		}
+	}
+	return warnings
 }
 
 // splitWarning returns a warning with next steps if an undelete would put a volume on a different node than

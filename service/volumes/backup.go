@@ -42,10 +42,12 @@ func (p *planner) backUp(u *Use) {
 	if u.awaitsOtherBackup() {
 		return
 	}
+	members, leftOut := p.backupMembers(u)
 	job := api.VolumeJob{
 		Kind:         api.JobBackup,
 		Volumes:      Group{u}.jobVolumes(),
-		With:         p.backupMembers(u),
+		With:         members,
+		Without:      leftOut,
 		Backup:       p.planForJob(u, op),
 		Limit:        op.Backup.Limit,
 		Pause:        !u.Settings().NoPause,
@@ -132,6 +134,7 @@ func lastAttempt(b *api.VolumeBackup) time.Time {
 func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	saved := r.Snapshots[0]
 	members, missing := p.membersBackedUp(u, r)
+	ownWarnings := r.Warnings
 	r.Warnings = slices.Concat(r.Warnings, missing)
 	before := cmp.Or(u.BackupTo(op.Backup), &api.VolumeBackup{})
 	b := recordAfter(*before, op, r, u.Home)
@@ -144,18 +147,24 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	} else if op.Backup.Verify {
 		text += ", and verified"
 	}
-	for _, m := range members {
-		text += fmt.Sprintf("; volume %s was saved at the same moment (%s)", m.Name, size(m.Snapshot.Bytes))
-		for _, warning := range m.Warnings {
-			text += ", but " + warning
-		}
+	if len(missing) > 0 {
+		text += api.PartialGroup
 	}
-	for _, warning := range r.Warnings {
+	for _, warning := range ownWarnings {
 		text += "; but " + warning
 	}
 	// Older clients show only this text, so the text must say that old backups were not pruned.
 	if b.PruneProblem != "" || b.Shrunk != "" || !b.EarlierAt.IsZero() {
 		text += "; but old backups were not removed"
+	}
+	for _, m := range members {
+		text += api.MemberClause + fmt.Sprintf("%s was saved at the same moment (%s)", m.Name, size(m.Snapshot.Bytes))
+		for _, warning := range m.Warnings {
+			text += ", but " + warning
+		}
+	}
+	for _, warning := range missing {
+		text += "; " + warning
 	}
 	u.putBackup(b)
 	u.Bytes = saved.Bytes

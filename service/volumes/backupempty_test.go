@@ -22,7 +22,7 @@ func TestEmptyBackupIsNotVerified(t *testing.T) {
 		"data in a volume that has failed": {
 			elsewhere: []string{"image"},
 			with:      []api.MemberResult{{Name: "image", Error: "wrong passphrase"}},
-			want:      "is not in this backup: wrong passphrase",
+			want:      "INCOMPLETE; volume image of the same group is not in this backup: wrong passphrase",
 		},
 	} {
 		op := &api.VolumeOperation{Backup: &api.BackupPlan{Verify: true}}

@@ -82,17 +82,19 @@ func (p *planner) whyLeftOut(u, member *Use) string {
 	return p.WhyNoBackup(member)
 }
 
-// backupMembers returns the other members of a volume's backup in the form that the job needs.
-func (p *planner) backupMembers(u *Use) (all []api.BackupMember) {
+// backupMembers returns the other members of a volume's backup in the form that the job needs, and the names of
+// those that cannot be saved.
+func (p *planner) backupMembers(u *Use) (all []api.BackupMember, leftOut []string) {
 	for _, name := range u.Operation.With {
 		member := p.Volume(name)
 		if p.whyLeftOut(u, member) != "" {
+			leftOut = append(leftOut, name)
 			continue
 		}
 		op := operationOfMember(member, u.Operation)
 		all = append(all, api.BackupMember{Volume: Group{member}.jobVolumes()[0], Plan: *p.planForJob(member, op), Scheduled: op.Scheduled})
 	}
-	return all
+	return all, leftOut
 }
 
 // operationOfMember returns a group's backup as it applies to one of the other members. A member that already has a

@@ -21,6 +21,7 @@ func (n *node) backUp(job api.VolumeJob) (r api.JobResult) {
 	moment := api.NewID()
 	save := func(name string) api.VolumeSnapshot {
 		s := api.VolumeSnapshot{ID: fmt.Sprint("b", len(n.w.backups[name])+1), At: time.Now(), Moment: moment}
+		s.Hostnames = job.Volumes[0].Hostnames
 		s.With = slices.DeleteFunc(slices.Clone(names), func(other string) bool { return other == name })
 		n.w.backups[name] = append(n.w.backups[name], backup{s, n.read(name)})
 		return s
@@ -161,6 +162,11 @@ func TestGroupRestore(t *testing.T) {
 			restore(w, "data", api.BackupRequest{Force: true}, "")
 			w.ends("data", true, "--only")
 			untouched(w, "data")
+		},
+		"a member that only the backup knows": func(w *world) {
+			saved(w)
+			w.locked(func() { w.backups["data"][0].Without = []string{"uploads"} })
+			restore(w, "data", api.BackupRequest{Force: true}, "volume uploads is not restored")
 		},
 		"only one volume": func(w *world) {
 			saved(w)

@@ -164,3 +164,13 @@ func withLocation(all []api.BackupLocation, latest api.BackupLocation) []api.Bac
 	})
 	return append(others, latest)
 }
+
+// ScheduledTo returns the target URLs of a volume's backup schedules.
+func (u *Use) ScheduledTo() (urls []string) {
+	for _, b := range u.Backups() {
+		if b.Plan.Every > 0 {
+			urls = append(urls, b.Plan.Target.URL)
+		}
+	}
+	return urls
+}

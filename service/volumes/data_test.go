@@ -42,6 +42,7 @@ type dir struct {
 	damaged bool
 	version string
 	arrived time.Time
+	removed api.JobVolume // for data in the trash, the volume of the job that put it there
 	driver  string
 	mounted bool // a disk is mounted on the volume's directory
 	hidden  bool // the disk that was mounted on the volume has been missing
@@ -234,7 +235,7 @@ func (n *node) trash(name, volume string) {
 	}
 	delete(n.dirs, name)
 	if d != nil && d.data != nil && !n.older {
-		n.dirs[api.TrashPrefix+volume+"."+api.NewID()] = &dir{data: d.data, torn: d.torn}
+		n.dirs[api.TrashPrefix+volume+"."+api.NewID()] = &dir{data: d.data, torn: d.torn, removed: d.removed}
 	}
 }
 

@@ -247,7 +247,10 @@ func TestUndeleteOfOneOfTwoVolumes(t *testing.T) {
 		if _, err := volumeapi.Undelete(w.ctx, w.Control, entry.Name, api.Undelete{}); err == nil || !strings.Contains(err.Error(), advice) {
 			t.Fatalf("without --force: %v", err)
 		}
-		_, err := volumeapi.Undelete(w.ctx, w.Control, entry.Name, api.Undelete{Force: true})
+		started, err := volumeapi.Undelete(w.ctx, w.Control, entry.Name, api.Undelete{Force: true})
+		if !strings.Contains(strings.Join(started.Warnings, "\n"), "from another moment") {
+			w.t.Errorf("the warnings do not name the rest of the group: %q", started.Warnings)
+		}
 		w.must(err)
 		w.waits("db", `"shoal volume move wal n3" brings them together`)
 		w.ends("data", false, "is on n3")

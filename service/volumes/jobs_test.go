@@ -54,7 +54,8 @@ func (n *node) addInventory(answer *api.NodeVolumes) {
 			answer.Volumes[volume] = n.facts(volume)
 		} else if rest, ok := strings.CutPrefix(name, api.TrashPrefix); ok {
 			volume, _, _ := strings.Cut(rest, ".")
-			answer.Trash = append(answer.Trash, api.TrashEntry{Name: name, Volume: volume})
+			entry := api.TrashEntry{Name: name, Volume: volume, Hostnames: d.removed.Hostnames, ScheduledTo: d.removed.ScheduledTo}
+			answer.Trash = append(answer.Trash, entry)
 		} else if volume, isReplica := strings.CutPrefix(name, copyPrefix); isReplica || !d.identity.IsUnset() {
 			answer.Volumes[volume] = n.facts(volume)
 		}
@@ -188,6 +189,9 @@ func (n *node) mayGiveUp(job api.VolumeJob) error {
 }
 
 func (n *node) remove(name string, job api.VolumeJob) {
+	if d := n.dirs[name]; d != nil {
+		d.removed = job.Volumes[0]
+	}
 	if job.Purge {
 		n.discard(name, job.Volumes[0].Name)
 	} else {

@@ -286,7 +286,7 @@ const clockSkew = time.Minute
 // jobVolumes returns the volumes of a group in the form that a job needs.
 func (g Group) jobVolumes() (out []api.JobVolume) {
 	for _, u := range g {
-		v := api.JobVolume{Name: u.Name, Labels: u.Labels, Data: u.Data}
+		v := api.JobVolume{Name: u.Name, Labels: u.Labels, Data: u.Data, Hostnames: u.Hostnames, ScheduledTo: u.ScheduledTo()}
 		if u.IsHostPath() {
 			v.HostPath = u.HostPath
 		}

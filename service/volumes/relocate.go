@@ -265,8 +265,11 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 			}
 		}
 		if slices.Contains(aside, u.Name) {
-			h := api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)}
+			h := api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since), Hostnames: v.Hostnames}
 			v.Former, text = append(v.Former, h), text+"; the data that was there before is in volume "+h.Aside
+		}
+		if restored := u.Operation.Hostnames; len(restored) > 0 {
+			v.Hostnames = restored
 		}
 		u.end(text+left, false, p.now)
 	}

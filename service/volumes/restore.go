@@ -42,6 +42,7 @@ func (p *planner) download(g Group) {
 		from := results[i].Snapshots[0]
 		next := api.Clone(u.Operation)
 		next.Backup = nil
+		next.Hostnames = from.Hostnames
 		next.Notice = restoreNotice(from, results[i].Missing)
 		u.Edit().Operation = next
 		u.Bytes = from.Bytes
@@ -67,7 +68,7 @@ func (g Group) summarizeRestore() {
 	named := slices.IndexFunc(g, func(u *Use) bool { return u.Outcome.ImpliedBackup == "" })
 	for _, u := range g {
 		if named >= 0 && u.Outcome.ImpliedBackup != "" {
-			g[named].Outcome.Text += "; volume " + u.Name + " " + u.Outcome.Text
+			g[named].Outcome.Text += api.MemberClause + u.Name + " " + u.Outcome.Text
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (p *planner) tidy(u *Use, g Group) {
 	for i := len(u.Former) - 1; i >= 0; i-- {
 		if h, keep := p.tidyFormer(u, g, u.Former[i]); !keep {
 			u.Edit().Former = slices.Delete(u.Edit().Former, i, i+1)
-		} else if h != u.Former[i] {
+		} else if h.Aside != u.Former[i].Aside {
 			u.Edit().Former[i] = h
 		}
 	}
