@@ -1,51 +1,16 @@
 package volumeapi
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service"
-	"shoal/service/control"
 )
 
 // replacement is a mount that takes the place of other storage.
 type replacement struct{ old, next storage }
-
-// ReplacedData returns, for each change of a dry run, the questions about data that something empty would replace. before
-// is the state without the changes. Nodes are asked only if a mount is replaced.
-func ReplacedData(ctx context.Context, c *control.Control, before *store.View, changes []service.PlannedChange) [][]api.Question {
-	found := make([][]replacement, len(changes))
-	visible := c.Sees(before)
-	var names []string
-	for i, change := range changes {
-		found[i] = replacements(visible, change)
-		for _, r := range found[i] {
-			names = append(names, r.old.inspectName(), r.next.inspectName())
-		}
-	}
-	questions := make([][]api.Question, len(changes))
-	slices.Sort(names)
-	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
-	if len(names) == 0 {
-		return questions
-	}
-	ctx, cancel := context.WithTimeout(ctx, dryRunTimeout)
-	defer cancel()
-	answers := c.Volumes.InspectVolumes(ctx, names, false)
-	for i := range changes {
-		for _, r := range found[i] {
-			// Nodes report only on whole volumes, which says nothing about another subpath of the same volume.
-			isFilled := r.next.inspectName() != r.old.inspectName() && r.next.hasData(before, answers)
-			if !isFilled && r.old.mayHaveData(before, answers) {
-				questions[i] = append(questions[i], r.question())
-			}
-		}
-	}
-	return questions
-}
 
 // replacements pairs the new mounts of a service with the storage that was at their paths before.
 func replacements(v *store.View, change service.PlannedChange) (found []replacement) {
@@ -94,14 +59,26 @@ func earlierStorage(v *store.View, s *api.Service, mounts []storage) (earlier []
 	return slices.DeleteFunc(earlier, func(old storage) bool { return continued[old.target] })
 }
 
-func (r replacement) question() api.Question {
+func (r replacement) inspectNames() []string {
+	return []string{r.old.inspectName(), r.next.inspectName()}
+}
+
+func (r replacement) question(v *store.View, answers api.VolumeAnswers) (api.Question, bool) {
+	// Nodes report only on whole volumes, which says nothing about another subpath of the same volume.
+	isFilled := r.next.inspectName() != r.old.inspectName() && r.next.hasData(v, answers)
+	if isFilled || !r.old.mayHaveData(v, answers) {
+		return api.Question{}, false
+	}
 	q := api.Question{Kind: api.QuestionReplaceData, Subject: r.next.service + ":" + r.next.target + ":" + r.old.inspectName()}
 	old := r.old.text
 	if r.old.service != r.next.service {
 		q.FormerService = r.old.service
 		old += " of the former service " + r.old.service
 	}
-	q.Text = fmt.Sprintf("service %s starts without its data at %s: %s replaces %s. The old data is kept, but is not copied",
-		r.next.service, r.next.target, r.next.text, old)
-	return q
+	q.Text = fmt.Sprintf("service %s starts without its data at %s: it mounts %s instead of %s. The old data is kept, but is not copied: "+
+		"to use it, mount it at %s", r.next.service, r.next.target, r.next.text, old, r.old.target)
+	if r.old.hostPath == "" && !r.old.isFiles {
+		q.Text += fmt.Sprintf(` (in a Compose file, as a volume with "name: %s")`, r.old.name)
+	}
+	return q, true
 }

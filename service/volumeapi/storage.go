@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/mount"
 
@@ -19,6 +20,8 @@ type storage struct {
 	name, subpath string
 	hostPath      string
 	isFiles       bool // isFiles is true for project files.
+	// isExternal is true for a volume that the service's stack mounts, but does not define.
+	isExternal bool
 	// keepsData is true if the service can write data there that is meant to outlast the task.
 	keepsData bool
 }
@@ -30,6 +33,8 @@ func (s storage) isSame(other storage) bool {
 
 // inspectName returns the name by which nodes are asked about the storage, or "" if they cannot be asked.
 func (s storage) inspectName() string { return cmp.Or(s.hostPath, s.name) }
+
+func (s storage) inspectNames() []string { return []string{s.inspectName()} }
 
 // storageOf returns the mounts of a service's first slot.
 func storageOf(s *api.Service) (all []storage) {
@@ -53,6 +58,8 @@ func storageOf(s *api.Service) (all []storage) {
 			one.keepsData = one.keepsData && api.MayHoldData(one.hostPath)
 		case one.name != "" && !volume.Local:
 			one.text = volumeText(one.name, volume.Labels)
+			isDefined := len(volume.Labels) > 0 || volume.Driver
+			one.isExternal = s.Spec.Labels[api.StackLabel] != "" && m.VolumeOptions != nil && !isDefined && !strings.Contains(one.name, "{{")
 		default:
 			one.text = "a temporary " + string(m.Type) + " mount"
 			one.keepsData = false
@@ -97,21 +104,32 @@ func volumeText(name string, labels map[string]string) string {
 
 // mayHaveData reports whether a service may have left data in the storage. It is true if a node cannot tell.
 func (s storage) mayHaveData(v *store.View, answers api.VolumeAnswers) bool {
-	return slices.ContainsFunc(s.nodes(v), func(nodeID string) bool {
-		answer, answered := answers[nodeID]
-		facts := answer.Volumes[s.inspectName()]
-		isUnknown := !answered || facts.Driver != "" || facts.Lost != "" || s.hostPath != "" && !facts.Exists
-		return isUnknown || s.isFiles || facts.HasData && !facts.Special
-	})
+	if home := s.home(v); home != "" {
+		return s.mayHaveDataOn(home, answers)
+	}
+	// Project files get a home node when they are written.
+	return !s.isFiles && slices.ContainsFunc(s.nodesOfTasks(v), func(id string) bool { return s.mayHaveDataOn(id, answers) })
 }
 
-// nodes returns the IDs of the nodes on which the service may have written to the storage.
-func (s storage) nodes(v *store.View) (ids []string) {
-	if vol, ok := v.Volumes.One(store.ByName, s.name); ok && vol.Home != "" {
-		return []string{vol.Home}
+func (s storage) mayHaveDataOn(nodeID string, answers api.VolumeAnswers) bool {
+	answer, answered := answers[nodeID]
+	facts := answer.Volumes[s.inspectName()]
+	isUnknown := !answered || facts.Driver != "" || facts.Lost != "" || s.hostPath != "" && !facts.Exists
+	return isUnknown || s.isFiles || facts.HasData && !facts.Special
+}
+
+// home returns the ID of the storage's home node, or "".
+func (s storage) home(v *store.View) string {
+	if vol, ok := v.Volumes.One(store.ByName, s.name); ok {
+		return vol.Home
 	}
+	return ""
+}
+
+// nodesOfTasks returns the IDs of the nodes on which the service has had a container.
+func (s storage) nodesOfTasks(v *store.View) (ids []string) {
 	svc, ok := v.Services.One(store.ByName, s.service)
-	if !ok || s.isFiles { // Project files get a home node when they are written.
+	if !ok {
 		return nil
 	}
 	for t := range v.Tasks.By(store.ByService, svc.ID) {
