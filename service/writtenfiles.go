@@ -26,6 +26,19 @@ func FilesNeedHome(v *store.View, m api.VolumeMount) bool {
 	return false
 }
 
+// UnwrittenFiles returns the writable project paths of a service that no container has written to. It returns none if a
+// node does not report writes.
+func UnwrittenFiles(v *store.View, spec *swarm.ServiceSpec) (paths []string) {
+	for _, m := range api.ProjectFileMounts(spec) {
+		_, isReported := v.Nodes.One(store.ByVolume, m.Folder)
+		_, isVolume := v.Volumes.One(store.ByName, m.Name)
+		if !isReported && !isVolume && LocatesHostPaths(v) {
+			paths = append(paths, m.Labels[api.ProjectPathLabel])
+		}
+	}
+	return paths
+}
+
 // WritesFiles reports whether a service can write to the named project files, and has not opted out of their home node.
 func WritesFiles(s *api.Service, name string) bool {
 	return slices.ContainsFunc(FollowedFiles(s), func(m api.VolumeMount) bool { return m.Name == name && !m.ReadOnly })

@@ -56,6 +56,8 @@ type Preview struct {
 	Warnings []string `json:",omitempty"`
 	// Questions lists the risks to data that the user should confirm before the real request.
 	Questions []Question `json:",omitempty"`
+	// UnwrittenFiles lists the service's writable project paths that are known to have no written files.
+	UnwrittenFiles []string `json:",omitempty"`
 }
 
 // NewObjects are the objects that a deployment creates before its services.

@@ -114,6 +114,10 @@ func (p *planner) planTakeovers(ctx context.Context, had map[string]swarm.Servic
 			continue
 		}
 		t := findTakeover(had[name], p.result.operations, !isComplete)
+		if t != nil && !slices.ContainsFunc(checks, t.isRemoval) && !t.concernsData(p.unwrittenFiles(ctx, t.old)) {
+			p.result.addQuestions(t.twinQuestions()...)
+			t = nil
+		}
 		if t == nil {
 			if !p.Prune && !p.IgnoreOrphans && p.result.release == 0 && !isReplaced(had[name].Spec) {
 				p.result.orphans = append(p.result.orphans, name)
@@ -138,6 +142,40 @@ func (p *planner) planTakeovers(ctx context.Context, had map[string]swarm.Servic
 		p.result.addTakeover(t)
 	}
 	return checks, nil
+}
+
+// unwrittenFiles returns the project paths of a service that the leader knows to have no written files.
+func (p *planner) unwrittenFiles(ctx context.Context, s swarm.Service) []string {
+	if len(api.ProjectFileMounts(&s.Spec)) == 0 {
+		return nil
+	}
+	previews, err := p.previews(ctx, []api.PreviewRequest{{ID: s.ID, Spec: s.Spec}})
+	if err != nil {
+		return nil // The files may be written.
+	}
+	return previews[0].UnwrittenFiles
+}
+
+// concernsData reports whether the old service shares more than unwritten project files and mounts in its api.NoHomeLabel.
+// These are no reason to stop a service that the user has not asked to remove.
+func (t *takeover) concernsData(unwritten []string) bool {
+	exempt := slices.Concat(unwritten, writers.WithoutHome(&t.old.Spec))
+	isData := func(name string) bool { return !slices.Contains(exempt, name) }
+	return slices.ContainsFunc(t.by, func(op Operation) bool {
+		return slices.ContainsFunc(writers.SharedData(&t.old.Spec, &op.service.Spec), isData)
+	})
+}
+
+// twinQuestions returns a question if the old service keeps running beside the same program. A mount without a home node
+// may be a database on a network share, and an unwritten file may be a database that has only been read so far.
+func (t *takeover) twinQuestions() []api.Question {
+	next := t.replacement()
+	if !writers.SameProgram(&t.old.Spec, &next.service.Spec) {
+		return nil
+	}
+	text := fmt.Sprintf(`service %s keeps running beside %s, and both can write to %s: if that is not safe, run "shoal service rm %[1]s" first`,
+		t.old.Spec.Name, next.Name, t.data)
+	return []api.Question{{Kind: api.QuestionSecondWriter, Subject: t.old.Spec.Name + " " + next.Name, Text: text}}
 }
 
 func (t *takeover) isRemoval(c serviceCheck) bool {

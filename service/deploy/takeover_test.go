@@ -1,6 +1,8 @@
 package deploy
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -32,15 +34,7 @@ func TestFindTakeover(t *testing.T) {
 	} {
 		file := "services: {a: {" + c.old + "}, b: {" + c.next + "}}\n" +
 			"volumes: {data: {}, uploads: {labels: {shoal.overlap: 'true'}}, bound: {driver_opts: {o: bind, device: /srv/db}}}"
-		input := compose.Input{Name: "s", Files: []string{"-"}, Stdin: strings.NewReader(file), Dir: t.TempDir()}
-		project, err := compose.Load(t.Context(), input)
-		if err != nil {
-			t.Fatal(name, err)
-		}
-		stack, err := project.Stack("s")
-		if err != nil {
-			t.Fatal(name, err)
-		}
+		stack := loadedStack(t, compose.SwarmSemantics, file)
 		op := Operation{service: &stack.Services[1]}
 		if c.existed {
 			op.ID = "b"
@@ -48,6 +42,46 @@ func TestFindTakeover(t *testing.T) {
 		}
 		if got := findTakeover(swarm.Service{Spec: stack.Services[0].Spec}, []Operation{op}, c.isPartial); (got != nil) != c.want {
 			t.Errorf("%s: takes over: %t", name, got != nil)
+		}
+	}
+}
+
+// loadedStack converts a Compose file whose folder also has the file app.db.
+func loadedStack(t *testing.T, semantics compose.Semantics, file string) *compose.Stack {
+	t.Helper()
+	input := compose.Input{Name: "s", Files: []string{"-"}, Stdin: strings.NewReader(file), Dir: t.TempDir(), Semantics: semantics}
+	if err := os.WriteFile(filepath.Join(input.Dir, "app.db"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	project, err := compose.Load(t.Context(), input)
+	if err != nil {
+		t.Fatal(file, err)
+	}
+	stack, err := project.Stack("s")
+	if err != nil {
+		t.Fatal(file, err)
+	}
+	return stack
+}
+
+func TestOrphanIsStoppedOnlyForData(t *testing.T) {
+	const noHome = ", labels: {shoal.no-home: /x}"
+	for name, c := range map[string]struct {
+		mounts    string
+		unwritten []string
+		stops     bool
+	}{
+		"written file":      {mounts: "['./app.db:/x']", stops: true},
+		"unwritten file":    {mounts: "['./app.db:/x']", unwritten: []string{"./app.db"}},
+		"disposable path":   {mounts: "['/srv/log:/x']" + noHome},
+		"disposable volume": {mounts: "['data:/x']" + noHome},
+		"also a volume":     {mounts: "['/srv/log:/x', 'data:/y']" + noHome, stops: true},
+	} {
+		service := "{image: a, volumes: " + c.mounts + "}"
+		stack := loadedStack(t, compose.ComposeSemantics, "{services: {a: "+service+", b: "+service+"}, volumes: {data: {}}}")
+		found := findTakeover(swarm.Service{Spec: stack.Services[0].Spec}, []Operation{{service: &stack.Services[1]}}, false)
+		if got := found.concernsData(c.unwritten); got != c.stops || len(found.twinQuestions()) != 1 {
+			t.Errorf("%s: stops: %t, with the questions %v", name, got, found.twinQuestions())
 		}
 	}
 }

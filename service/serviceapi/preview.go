@@ -55,6 +55,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		out[i].Warnings = append(out[i].Warnings, beforeWarnings(made.old, made.next)...)
 		if made.next != nil {
 			turnIntoQuestions(&out[i], volumeapi.NewSecondWriters(r.before, r.after, made.next))
+			out[i].UnwrittenFiles = service.UnwrittenFiles(r.before, &made.next.Spec)
 		}
 		out[i].ResolvesSecrets = made.next != nil && api.UsesSecretVariables(&made.next.Spec)
 		if made.old != nil && made.next != nil {

@@ -47,6 +47,16 @@ func SharedData(a, b *swarm.ServiceSpec) (names []string) {
 	return names
 }
 
+// WithoutHome names the data of a service that api.NoHomeLabel lists, in the same way as SharedData.
+func WithoutHome(spec *swarm.ServiceSpec) (names []string) {
+	for _, m := range writtenMounts(spec) {
+		if api.HasNoHome(spec.Labels, m.target) {
+			names = append(names, m.name)
+		}
+	}
+	return names
+}
+
 type namedMount struct {
 	source, target string
 	name           string // name is for messages.
