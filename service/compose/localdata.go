@@ -121,13 +121,14 @@ func (a *attacher) decideNewFiles(p *projectPath) error {
 }
 
 // decideUntracked asks about a writable directory whose content only this checkout has. If that is a database, a later
-// deployment from another checkout would leave it incomplete.
+// deployment with other local files would mix two states of the database.
 func (a *attacher) decideUntracked(p *projectPath, untracked []string) error {
 	if len(untracked) == 0 || len(a.copyChoice(p)) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("%s is sent as project files, but git does not track %s: a deployment from another checkout removes such files, "+
-		"unless a container has changed them. If they are data, add %s", p.name, somePaths(untracked), p.choice(asCopy))
+	text := fmt.Sprintf("%s is sent as project files, but has files that are not in git (%s). If they change or are missing locally, "+
+		"the next deployment replaces or removes those that no container has changed, which corrupts a database. If they are data, add %s",
+		p.name, somePaths(untracked), p.choice(asCopy))
 	send := api.Choice{Answer: api.AnswerYes, Text: "Send project files, as for source code and configuration"}
 	return a.ask(p, text, append([]api.Choice{send}, a.copyChoice(p)...)...)
 }

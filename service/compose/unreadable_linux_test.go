@@ -30,3 +30,16 @@ func TestUnreadableDataNeedsAChoice(t *testing.T) {
 		t.Errorf("a volume becomes %q", a.kinds())
 	}
 }
+
+func TestFilesOfAContainerAreAQuestionOutsideGit(t *testing.T) {
+	dir := folder(t, map[string]string{"x/rows": ""})
+	if err := os.Chown(filepath.Join(dir, "x/rows"), os.Getuid()+1, -1); err != nil {
+		t.Skip("the test needs root:", err)
+	}
+	for mount, choices := range map[string]string{"./x:/x": "yes copy", "./x:/x:ro": ""} {
+		user, offered := answering(Deployed{}, "")
+		if mustAttach(t, Input{Dir: dir}, mounting(mount), user); offered() != choices {
+			t.Errorf("%s: the choices are %q, want %q", mount, offered(), choices)
+		}
+	}
+}

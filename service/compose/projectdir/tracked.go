@@ -3,6 +3,7 @@ package projectdir
 import (
 	"archive/tar"
 	"bytes"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -43,8 +44,8 @@ func trackedFiles(path string) map[string]bool {
 	return tracked
 }
 
-// untracked returns the listed files that other checkouts of the repository do not have. It returns nothing if git tracks
-// no file of the project, because there is no other checkout then.
+// untracked returns the listed files that other checkouts of the repository do not have. If git tracks no file of the
+// project, there is no other checkout, and it returns the files that a container may have created.
 func (p *packer) untracked() (names []string) {
 	if p.dir.Checkout {
 		return nil
@@ -55,13 +56,29 @@ func (p *packer) untracked() (names []string) {
 		hasProject = hasProject || Contains(p.dir.Path, path)
 	}
 	if !hasProject {
-		return nil
+		return p.ofOtherUsers()
 	}
 	for _, e := range p.entries {
 		switch {
 		case tracked[e.path] || tracked[filepath.Dir(e.path)]:
 			tracked[e.path] = true // A tracked directory is a submodule or a symlink, which stands for all that is in it.
 		case e.header.Typeflag != tar.TypeDir && !isPlaceholder(filepath.Base(e.path)):
+			names = append(names, p.relative(e.path))
+		}
+	}
+	return names
+}
+
+// ofOtherUsers returns the listed files that are not known to belong to the owner of the project's directory. Owners say
+// nothing on macOS and Windows, where Docker Desktop gives a container's files to the user.
+func (p *packer) ofOtherUsers() (names []string) {
+	info, err := os.Stat(p.dir.Path)
+	if err != nil {
+		return nil
+	}
+	owner, _, isKnown := ownerOf(info)
+	for _, e := range p.entries {
+		if e.header.Typeflag != tar.TypeDir && !isPlaceholder(filepath.Base(e.path)) && (!isKnown || e.header.Uid != owner) {
 			names = append(names, p.relative(e.path))
 		}
 	}
