@@ -39,7 +39,7 @@ func Keep(next, had swarm.ServiceSpec) (_ swarm.ServiceSpec, note string) {
 		next.Mode.ReplicatedJob = &job
 		stays = was.TotalCompletions
 	}
-	if stays != nil && *stays != 1 {
+	if stays != nil && *stays != 1 && next.Labels[api.SidecarOfLabel] == "" { // A sidecar is scaled with its owner.
 		note = fmt.Sprintf("keeping the current %d replicas: the Compose file does not set deploy.replicas", *stays)
 	}
 	return next, note

@@ -36,3 +36,11 @@ func TestKeepMountedImages(t *testing.T) {
 		t.Errorf("differences: %v", Differences(had, next))
 	}
 }
+
+func TestReplicasOfASidecarNeedNoNote(t *testing.T) {
+	next := specOf(t, "services: {a: {image: x}}")
+	next.Labels[api.SidecarOfLabel] = "owner"
+	if _, note := Keep(next, specOf(t, "services: {a: {image: x, deploy: {replicas: 0}}}")); note != "" {
+		t.Error(note)
+	}
+}

@@ -42,3 +42,23 @@ func TestWritersOfAKeptVolume(t *testing.T) {
 		t.Errorf("warns %q", a.warnings)
 	}
 }
+
+func TestAdviceForSeveralWritersCanBeFollowed(t *testing.T) {
+	warnings := func(file string) string {
+		c, err := convertAs(t, ComposeSemantics, file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Join(c.warnings, "\n")
+	}
+	const file = "services: {db: {image: x, scale: 2, volumes: ['./x:/x']}}"
+	_, advice, _ := strings.Cut(warnings(file), `"`)
+	advice, _, _ = strings.Cut(advice, `"`)
+	if got := warnings(file + "\nvolumes: {x: " + advice + "}"); got != "" {
+		t.Errorf("after the advice %q: %s", advice, got)
+	}
+	external := warnings("{services: {db: {image: x, scale: 2, volumes: ['ext:/x']}}, volumes: {ext: {external: true}}}")
+	if !strings.Contains(external, "shoal volume update --label-add shoal.overlap=true ext") {
+		t.Errorf("an external volume: %s", external)
+	}
+}

@@ -18,12 +18,12 @@ import (
 // does not manage.
 func startFirstWarnings(v *store.View, s *api.Service) []string {
 	startsFirst := func(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
-	if !startsFirst(s.Spec.UpdateConfig) && !startsFirst(s.Spec.RollbackConfig) {
+	if !startsFirst(s.Spec.UpdateConfig) && !startsFirst(s.Spec.RollbackConfig) || s.Settings().Stopped {
 		return nil
 	}
 	var out []string
 	for _, m := range service.OneWriterMounts(v, s) {
-		name := "volume " + m.Source
+		name := "volume " + m.Name
 		if m.Type != api.DataVolume {
 			name = writers.Describe(m)
 		}

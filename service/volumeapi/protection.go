@@ -21,7 +21,7 @@ func LostProtection(serviceID string, old, next *swarm.ServiceSpec) (out []strin
 		hasData = true
 		i := slices.IndexFunc(mounts, func(m api.VolumeMount) bool { return m.Source == was.Source })
 		if i < 0 {
-			out = append(out, fmt.Sprintf("volume %s is no longer mounted: its data is kept, but the service runs without it", was.Source))
+			out = append(out, fmt.Sprintf("volume %s is no longer mounted: its data is kept, but the service runs without it", was.Name))
 			continue
 		}
 		before, _ := api.ReadVolumeSettings(was.Labels)

@@ -107,7 +107,8 @@ func TestStopFirstIsAnnounced(t *testing.T) {
 		want string
 	}{
 		"one replica": {[]option{mounts("data")}, warning},
-		"per slot":    {[]option{mounts("data{{.Task.Slot}}"), replicas(2)}, warning},
+		"per slot":    {[]option{mounts("data{{.Task.Slot}}"), replicas(2)}, "volume data1 allows one writer at a time, so service db " + warning},
+		"stopped":     {[]option{mounts("data"), func(s *swarm.ServiceSpec) { s.Labels = api.SetStopped(s.Labels, true) }}, ""},
 		"allowed":     {[]option{mounts("data", "shoal.overlap=true")}, ""},
 		"no home":     {[]option{mounts("data", "shoal.home=false", "shoal.overlap=false")}, ""},
 		"replicas":    {[]option{mounts("data", "shoal.home=true"), replicas(2)}, ""},

@@ -34,7 +34,12 @@ func Describe(m api.VolumeMount) string {
 
 // HowToAllow says how to allow several writers for the data of a mount.
 func HowToAllow(m api.VolumeMount) string {
-	if m.Type == api.DataVolume || m.Driver {
+	if dir := m.Labels[api.ProjectPathLabel]; dir != "" && m.Type == api.DataVolume {
+		return fmt.Sprintf(`declare a volume with "{name: %s, driver_opts: {o: bind, device: %s}, labels: [%s=true]}"`,
+			m.Name, dir, api.VolumeOverlapLabel)
+	}
+	// A Compose file cannot give labels to an external volume.
+	if m.Type == api.DataVolume && (len(m.Labels) > 0 || m.PerSlot) || m.Driver {
 		return "give the volume the label " + api.VolumeOverlapLabel + "=true"
 	}
 	return fmt.Sprintf(`run "shoal volume update --label-add %s=true %s"`, api.VolumeOverlapLabel, m.Name)
