@@ -35,9 +35,19 @@ func (c *CLI) Asker(in Input) func(context.Context, api.Question) (api.Answer, e
 	}
 }
 
-// Confirmer returns a Deployer whose Confirm method asks the user, or else prints warnings.
-func (c *CLI) Confirmer(in Input) deploy.Deployer {
-	return deploy.Deployer{Cluster: c.Cluster(), Ask: c.Asker(in), OnEvent: func(e deploy.Event) { c.Warnf("%s", e) }}
+// AskOrWarn asks the user each question once, or else prints it as a marked warning. It returns an error if the user cancels.
+func (c *CLI) AskOrWarn(ctx context.Context, in Input, questions []api.Question) error {
+	confirmer := deploy.Deployer{Ask: c.Asker(in), OnEvent: func(e deploy.Event) { c.Warnf("%s", e) }}
+	for _, q := range questions {
+		if slices.Contains(c.confirmed, q.Text) {
+			continue
+		}
+		if err := confirmer.Confirm(ctx, q); err != nil {
+			return err
+		}
+		c.confirmed = append(c.confirmed, q.Text)
+	}
+	return nil
 }
 
 // ask prints a question, and reads lines until it gets a valid answer. An empty line cancels.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"shoal/cli/flags"
 	"shoal/cluster/api"
 	"shoal/service/deploy"
 )
@@ -30,5 +31,16 @@ func TestAsk(t *testing.T) {
 		if got != c.want || errors.Is(err, deploy.ErrDeclined) != (c.want == "") {
 			t.Errorf("%q: got %q, %v", c.typed, got, err)
 		}
+	}
+}
+
+func TestQuestionWithoutATerminalIsOneMarkedWarning(t *testing.T) {
+	var out strings.Builder
+	cli := &CLI{In: strings.NewReader(""), Out: io.Discard, Err: &out}
+	q := api.Question{Text: "two writers"}
+	err := cli.AskOrWarn(t.Context(), Input{Set: flags.Set{YesFlag()}}, []api.Question{q, q})
+	cli.Warn([]string{q.Text, "another warning"})
+	if err != nil || out.String() != "Warning: two writers\nanother warning\n" {
+		t.Errorf("got %q, %v", out.String(), err)
 	}
 }

@@ -44,6 +44,8 @@ type CLI struct {
 	Contexts []string
 	// TableWidth is the width that tables must fit in. It is 0 if the output is no terminal, and with --no-trunc or --format.
 	TableWidth int
+	// confirmed has the texts of the questions that AskOrWarn has shown. The daemon repeats some of them as warnings.
+	confirmed []string
 	// headers are sent with every request. A change to the map takes effect with the next request.
 	headers map[string]string
 	login   func() (*login.Login, error) // login returns the saved login to use, with a valid token, or nil if no login is used.

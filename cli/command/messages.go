@@ -3,6 +3,7 @@ package command
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"shoal/cluster/lib/visible"
@@ -16,7 +17,9 @@ func (c *CLI) Warnf(format string, values ...any) {
 // Warn prints warnings whose text must not change in piped output, such as those of the daemon. See PrintWarning.
 func (c *CLI) Warn(warnings []string) {
 	for _, warning := range warnings {
-		PrintWarning(c.Err, warning)
+		if !slices.Contains(c.confirmed, warning) {
+			PrintWarning(c.Err, warning)
+		}
 	}
 }
 

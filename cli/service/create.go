@@ -81,7 +81,6 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	same := manage.Unchanged()
-	confirmed := map[string]bool{}
 	id, _, err := m.ChangeService(ctx, name, &options, func(now *swarm.Service) (_ string, err error) {
 		if in.Bool("rollback") {
 			if err := errors.Join(onlyRollback(in.Set), same(now)); err != nil {
@@ -92,7 +91,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 			if err := updateSpec(ctx, cli, in.Set, &now.Spec); err != nil {
 				return "", err
 			}
-			if err := confirmUpdate(ctx, cli, in, now, confirmed); err != nil {
+			if err := confirmUpdate(ctx, cli, in, now); err != nil {
 				return "", err
 			}
 			if in.AnyChanged("env-add", "secret-add") {

@@ -236,12 +236,9 @@ func runScale(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	// Without a terminal, the leader's response has the same texts as warnings.
-	if confirmer := cli.Confirmer(in); confirmer.Ask != nil {
-		for _, o := range orders {
-			if err := confirmer.Confirm(ctx, m.ScaleQuestions(ctx, o.name, o.n)...); err != nil {
-				return err
-			}
+	for _, o := range orders {
+		if err := cli.AskOrWarn(ctx, in, m.ScaleQuestions(ctx, o.name, o.n)); err != nil {
+			return err
 		}
 	}
 	type scaled struct{ id, name string }
