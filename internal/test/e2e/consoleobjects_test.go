@@ -34,6 +34,7 @@ func TestConsoleForms(t *testing.T) {
 	gitInBrowser(t, v, bed)
 	v.leave()
 	restoreInBrowser(t, v, h)
+	questionsInBrowser(t, v, h)
 	logInWithNewToken(t, v, bed)
 }
 
@@ -75,6 +76,50 @@ func restoreInBrowser(t *testing.T, v *viewer, h *testbed.Host) {
 	v.sees("The restore finished", "orders.until-")
 	holds("all orders")
 	v.usable("volumes/orders")
+}
+
+// questionsInBrowser checks that the console asks before it starts a second writer, and before it replaces a volume with data.
+func questionsInBrowser(t *testing.T, v *viewer, h *testbed.Host) {
+	plan := func(volume string) {
+		v.open("deploy")
+		file := "services: {db: {image: '" + testbed.WebV1 + "', volumes: ['" + volume + ":/data']}}\n" +
+			"volumes: {" + volume + ": {labels: {shoal.home: 'true'}}}\n"
+		v.do(nil, chromium.Fill("input[name=stack]", "mail"), chromium.Type("textarea", file))
+		v.sees("mail_db", "Deploy mail")
+	}
+	hasOneWriterOf := func(volume string) {
+		t.Helper()
+		spec := service(t, h, "mail_db").Spec
+		if got, n := spec.TaskTemplate.ContainerSpec.Mounts[0].Source, *spec.Mode.Replicated.Replicas; got != volume || n != 1 {
+			t.Fatalf("%d replicas mount %s, want 1 with %s", n, got, volume)
+		}
+	}
+	plan("old")
+	v.click("button.go")
+	v.sees("mail_db", "healthy")
+	if err := os.WriteFile(volumeFile(h, "mail_old", "inbox"), []byte("mail"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	v.open("services/mail_db")
+	v.do(nil, chromium.Fill("input[name=replicas]", "2"))
+	v.click("form[action='do/scale'] button")
+	v.sees("2 replicas write to the volume mail_old")
+	v.click("#confirm [data-back]")
+	v.sees("Revisions")
+	hasOneWriterOf("mail_old")
+
+	plan("new")
+	v.sees("Confirm: service mail_db starts without its data")
+	v.usable("deploy")
+	v.click("button.go")
+	v.sees("was not confirmed")
+	hasOneWriterOf("mail_old")
+	v.click("input[type=checkbox][name=confirmed]")
+	v.click("button.go")
+	v.sees("mail_db", "healthy")
+	v.open("services/mail_db")
+	v.sees("/data is the volume mail_new")
 }
 
 func logInWithNewToken(t *testing.T, v *viewer, bed *testbed.Bed) {
