@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
 )
 
 // backupRetry is the initial delay before a failed scheduled backup is retried, and backupRetryMax is the
@@ -139,8 +140,8 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	before := cmp.Or(u.BackupTo(op.Backup), &api.VolumeBackup{})
 	b := recordAfter(*before, op, r, u.Home)
 	b.Incomplete = b.Incomplete || len(missing) > 0
-	text := fmt.Sprintf("saved as %s: %s in %d files, %s added to %s",
-		saved.ID, size(saved.Bytes), saved.Files, size(saved.Added), op.Backup.Target.URL)
+	text := fmt.Sprintf("saved as %s: %s in %d %s, %s added to %s",
+		saved.ID, size(saved.Bytes), saved.Files, format.Plural(int(saved.Files), "file"), size(saved.Added), op.Backup.Target.URL)
 	if warning := emptyVolumeWarning(u, r, members); warning != "" {
 		b.VerifiedAt = before.VerifiedAt
 		text += "; warning: " + warning
