@@ -11,6 +11,22 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
+// PathContent is what is known about the content of a host path on its home node.
+type PathContent struct {
+	// Digest is set while the content is unchanged since another node was found to have the same; see VolumeFacts.Digest.
+	Digest string `json:",omitempty"`
+	// HadFiles is true if the path has not always been empty.
+	HadFiles bool `json:",omitempty"`
+}
+
+// LeftPath is a host path on a node that was down when its services left it.
+type LeftPath struct {
+	NodeID string
+	Digest string // the last known content
+	// Written is true if the node has returned with other content.
+	Written bool `json:",omitempty"`
+}
+
 // KeepsHostPaths reports whether a service stays with the host paths that it writes. That holds for the services of
 // Compose projects. Release 0.4.0 wrote no DataGroupLabel, but the bind mounts of its Compose projects create their
 // source, which those of a stack file never do.

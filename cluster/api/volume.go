@@ -73,6 +73,9 @@ type Volume struct {
 	// Elsewhere lists, by name, the services that use a host path on other nodes than its home node. The value is the ID of
 	// the node on which the service stays, or "" if the service's placement rules decide.
 	Elsewhere map[string]string `json:",omitempty"`
+	// Content and Left are set for host paths.
+	Content PathContent `json:",omitzero"`
+	Left    LeftPath    `json:",omitzero"`
 	// Hostnames lists the hostnames of the tasks that write the data. Later tasks get the same hostnames.
 	Hostnames []DataHostname `json:",omitempty"`
 	// Operation is the operation in progress. Outcome is the result of the previous operation.

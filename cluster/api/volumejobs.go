@@ -22,7 +22,8 @@ type VolumeFacts struct {
 	Data DataIdentity `json:",omitzero"`
 	// Prunable is set if "docker volume prune" would remove the volume once no container uses it.
 	Prunable bool `json:",omitempty"`
-	// Lost is the reason why the volume has lost its data. If Lost is set, Exists and HasData are false.
+	// Lost is the reason why the volume has lost its data. If Lost is set, Exists is false, and HasData is true
+	// only for a host path.
 	Lost string `json:",omitempty"`
 	// Mounted is set if a disk is mounted on the volume's directory. The directory then cannot be swapped for
 	// a directory with other data.
@@ -34,6 +35,9 @@ type VolumeFacts struct {
 	Special bool `json:",omitempty"`
 	// Modified is the last change of a host path, or of an entry directly in it.
 	Modified time.Time `json:",omitzero"`
+	// Digest identifies the names and contents of the files in a host path. It is empty if the path is large or unreadable.
+	// A missing path has the digest of an empty directory.
+	Digest string `json:",omitempty"`
 }
 
 // NodeVolumes is a node's response to a query about volumes.
@@ -149,6 +153,8 @@ const (
 	JobRemoveBackup JobKind = "remove-backup" // remove backups from a backup target
 	JobIdentify     JobKind = "identify"      // store the identity of the volume's data
 	JobAdoptFiles   JobKind = "adopt-files"   // turn a folder of written project files into the volume
+	JobWatchPath    JobKind = "watch-path"    // wait until the digest of a host path is not the job's Version
+	JobConfirmPath  JobKind = "confirm-path"  // accept that a host path is no longer on its former disk
 )
 
 // ShrunkMarker is a substring of the error for a transfer that was refused because a volume has shrunk. In

@@ -111,6 +111,10 @@ func (h *host) addNetworks(l *local, id membership.Identity, ask rpc.Target) {
 	})
 }
 
+func (h *host) pathDisks() volume.PathDisks {
+	return volume.PathDisks{Dir: filepath.Join(h.cfg.DataDir, "path-disks")}
+}
+
 // addWorker constructs the worker, which runs the tasks. It needs the network driver.
 func (h *host) addWorker(l *local, fetcher *images.Fetcher, outbox *session.Outbox) {
 	executor := task.Executor(h.engine)
@@ -118,7 +122,9 @@ func (h *host) addWorker(l *local, fetcher *images.Fetcher, outbox *session.Outb
 		executor = images.Executor{Executor: h.engine, Fetcher: fetcher}
 	}
 	l.logs = logstore.NewCollector(logstore.NewStore(filepath.Join(h.cfg.DataDir, "logs"), usage.FileSystemOf, h.log), h.engine)
-	executor = l.logs.Observe(volume.NewExecutor(executor, docker.AllVolumes{Executor: h.engine}))
+	guard := volume.NewExecutor(executor, docker.AllVolumes{Executor: h.engine})
+	guard.Disks = h.pathDisks()
+	executor = l.logs.Observe(guard)
 	l.worker = task.New(task.Config{
 		Executor:        startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started},
 		Report:          reportTo(l.usage.Report, l.logs.WithLastLines(outbox.Report)),

@@ -163,6 +163,8 @@ func (a *assembly) addIdentity() {
 func (a *assembly) addRemote() {
 	a.volumes = newVolumeAgent(a.engine, a.peers, a.state.Load, a.log)
 	a.volumes.HostPath = a.platform.HostPath
+	a.volumes.PollsFiles = a.platform.PollsFiles
+	a.volumes.Disks = a.pathDisks()
 	a.builder = a.newBuilder()
 	a.remote = &remote.Node{
 		Engine:       a.engine,

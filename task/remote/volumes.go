@@ -79,6 +79,9 @@ func (n *Node) volumeJob(ctx context.Context, job api.VolumeJob, w io.Writer) er
 	}()
 	tick := time.NewTicker(progressEvery)
 	defer tick.Stop()
+	if job.Kind == api.JobWatchPath {
+		tick.Stop() // The job may wait for months, and has no progress.
+	}
 	for {
 		_ = out.Encode(jobReport{Bytes: bytes.Load()}) // If the leader has disconnected, ctx cancels the job.
 		select {

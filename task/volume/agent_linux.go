@@ -46,6 +46,9 @@ type Config struct {
 	Log    *zap.Logger
 	// HostPath returns where the daemon finds a path of the engine's host. If it is nil, both see the same paths.
 	HostPath func(path string) string
+	// PollsFiles makes the agent read watched host paths periodically, instead of using inotify.
+	PollsFiles bool
+	Disks      PathDisks
 	// AdoptFiles turns a folder of written project files into a volume of the Engine.
 	AdoptFiles func(folder, volume string) error
 }
@@ -60,7 +63,8 @@ type Agent struct {
 	// MiB of memory for a second.
 	opening contextMutex
 
-	hostPaths singleflight.Group // the inspections of host paths that are in progress
+	hostPaths   singleflight.Group // the inspections of host paths that are in progress
+	pathWatches atomic.Int32       // the number of host paths that are being watched
 
 	trashing     sync.RWMutex // read-locked while volume data is being moved to the trash
 	trashChanged notify.Chan
@@ -83,6 +87,10 @@ func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uin
 		return a.send(ctx, job, progress)
 	case api.JobBackup:
 		return a.backUp(ctx, job, progress)
+	case api.JobWatchPath:
+		return r, a.watchPath(ctx, job.Volumes[0].HostPath, job.Version)
+	case api.JobConfirmPath:
+		return r, a.Disks.remember(job.Volumes[0].HostPath, mountTable())
 	case api.JobListBackup:
 		return a.listBackups(ctx, job)
 	case api.JobRemoveBackup:

@@ -39,6 +39,9 @@ func (a *Agent) hostPathSource(ctx context.Context, hostPath string) (source bac
 	if a.HostPath != nil {
 		hostPath = a.HostPath(hostPath)
 	}
+	if why := a.Disks.loss(hostPath, mountTable()); why != "" {
+		return source, fmt.Errorf("read host path %s: %s", hostPath, why)
+	}
 	resolved, err := filepath.EvalSymlinks(hostPath)
 	if err != nil {
 		return source, fmt.Errorf("read host path %s: %w", hostPath, err)

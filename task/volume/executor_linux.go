@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 
@@ -19,11 +20,12 @@ import (
 // containers start and exit.
 type Executor struct {
 	task.Executor
+	Disks  PathDisks
 	engine Engine
 	node   string // this node's hostname
 
 	mu         sync.Mutex
-	containers map[string][]api.TaskVolume // the volumes of each known container, by container ID
+	containers map[string][]api.TaskVolume // the volumes and host paths of each known container, by container ID
 }
 
 // NewExecutor returns an Executor that checks volumes and delegates all container operations to inner.
@@ -34,6 +36,11 @@ func NewExecutor(inner task.Executor, engine Engine) *Executor {
 
 // Create implements task.Executor.
 func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignment) (id, warning string, err error) {
+	for _, p := range a.Task.Data().HostPaths {
+		if err := e.Disks.claim(p.HostPath, s.Node.Description.Hostname); err != nil {
+			return "", "", err
+		}
+	}
 	var notes, created []string
 	for _, v := range a.Task.HomeVolumes() {
 		isNew, err := e.checkExpectedData(ctx, v, a, s.Node.Description.Hostname)
@@ -49,7 +56,7 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	}
 	id, warning, err = e.Executor.Create(ctx, s, withMountOptions(a, created))
 	if err == nil {
-		e.remember(id, a.Task.HomeVolumes())
+		e.remember(id, a.Task.PinnedData())
 	}
 	if warning != "" {
 		notes = append(notes, warning)
@@ -133,19 +140,29 @@ func (e *Executor) Start(ctx context.Context, containerID string) error {
 		return err
 	}
 	for _, want := range volumes {
-		found, err := e.engine.Volume(ctx, want.Name)
-		if err != nil {
-			return err
-		}
-		v := local{found, want.Name}
-		if want.Arriving && v.dataMovedAway() { // the volume's data was removed before the container was created
-			return missingError(want.Name, e.node, api.VolumeRemoved)
-		}
-		if err := v.claim(want, e.node); err != nil {
+		if err := e.checkBeforeStart(ctx, want); err != nil {
 			return err
 		}
 	}
 	return e.Executor.Start(ctx, containerID)
+}
+
+func (e *Executor) checkBeforeStart(ctx context.Context, want api.TaskVolume) error {
+	if want.HostPath != "" {
+		return e.Disks.claim(want.HostPath, e.node)
+	}
+	found, err := e.engine.Volume(ctx, want.Name)
+	if err != nil {
+		return err
+	}
+	if device := filepath.Clean(found.HostPath); e.Disks.mountPoint(device) != "" {
+		return e.Disks.claim(device, e.node)
+	}
+	v := local{found, want.Name}
+	if want.Arriving && v.dataMovedAway() { // the volume's data was removed before the container was created
+		return missingError(want.Name, e.node, api.VolumeRemoved)
+	}
+	return v.claim(want, e.node)
 }
 
 // Inspect implements task.Executor.
@@ -165,6 +182,9 @@ func (e *Executor) Inspect(ctx context.Context, containerID string) (*task.Conta
 func (e *Executor) exited(ctx context.Context, containerID string) {
 	volumes, _ := e.volumesOf(ctx, containerID)
 	for _, want := range volumes {
+		if want.HostPath != "" {
+			continue
+		}
 		found, err := e.engine.Volume(ctx, want.Name)
 		if v := (local{found, want.Name}); err == nil && !v.dataMovedAway() {
 			v.observe()
@@ -173,7 +193,7 @@ func (e *Executor) exited(ctx context.Context, containerID string) {
 }
 
 // volumesOf returns the volumes of a container. If the container was created before the daemon restarted,
-// only the names of the volumes are known.
+// only the names of the volumes are known, and the host paths whose disks are remembered.
 func (e *Executor) volumesOf(ctx context.Context, containerID string) ([]api.TaskVolume, error) {
 	e.mu.Lock()
 	volumes, known := e.containers[containerID]
@@ -187,6 +207,15 @@ func (e *Executor) volumesOf(ctx context.Context, containerID string) ([]api.Tas
 	}
 	for _, name := range names {
 		volumes = append(volumes, api.TaskVolume{Name: name})
+	}
+	c, err := e.Executor.Inspect(ctx, containerID)
+	if err != nil {
+		return nil, err
+	}
+	for _, path := range c.Writes {
+		if e.Disks.mountPoint(path) != "" {
+			volumes = append(volumes, api.TaskVolume{HostPath: path})
+		}
 	}
 	e.remember(containerID, volumes)
 	return volumes, nil

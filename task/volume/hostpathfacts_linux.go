@@ -26,12 +26,12 @@ func (a *Agent) inspectHostPath(path string, measureUntil time.Time) api.VolumeF
 	if a.HostPath != nil {
 		path = a.HostPath(path)
 	}
-	mounts, _ := os.ReadFile("/proc/self/mounts") // Without the table, every path counts as local.
+	mounts := mountTable()
 	// All requests share a call that hangs, because nothing can interrupt it.
-	answer := a.hostPaths.DoChan(path, func() (any, error) { return hostPathFacts(path, string(mounts)), nil })
+	answer := a.hostPaths.DoChan(path, func() (any, error) { return a.Disks.facts(path, mounts), nil })
 	select {
 	case <-time.After(hostPathTimeout):
-		return api.VolumeFacts{Exists: true, HasData: true, Network: isNetworkType(fileSystemType(string(mounts), path))}
+		return api.VolumeFacts{Exists: true, HasData: true, Network: isNetworkType(fileSystemType(mounts, path))}
 	case r := <-answer:
 		f := r.Val.(api.VolumeFacts)
 		if f.Exists && !f.Network && !measureUntil.IsZero() {
@@ -86,14 +86,25 @@ func resolveExisting(path string) string {
 }
 
 // fileSystemType returns the type of the file system that holds a path, according to a table in the format of /proc/mounts.
-func fileSystemType(mounts, path string) (fsType string) {
-	longest := 0
+func fileSystemType(mounts, path string) string {
+	_, fsType := mountOf(mounts, path)
+	return fsType
+}
+
+// mountTable returns the content of /proc/mounts. Without the table, every path counts as local.
+func mountTable() string {
+	mounts, _ := os.ReadFile("/proc/self/mounts")
+	return string(mounts)
+}
+
+// mountOf returns the mount point and the type of the file system that holds a path.
+func mountOf(mounts, path string) (mountPoint, fsType string) {
 	for point, pointType := range eachMount(mounts) {
-		if api.PathContains(point, path) && len(point) >= longest {
-			fsType, longest = pointType, len(point)
+		if api.PathContains(point, path) && len(point) >= len(mountPoint) {
+			mountPoint, fsType = point, pointType
 		}
 	}
-	return fsType
+	return mountPoint, fsType
 }
 
 // eachMount yields the mount points in a table in the format of /proc/mounts, with the types of their file systems.
