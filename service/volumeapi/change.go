@@ -310,7 +310,7 @@ func Confirm(ctx context.Context, c *control.Control, name string) error {
 		return err
 	}
 	if u.IsHostPath() {
-		return nil // Tasks always use a host path as it is.
+		return confirmHostPath(ctx, c, u)
 	}
 	home := u.Home
 	answers, err := inspect(ctx, c, []string{name}, false, home)

@@ -55,15 +55,24 @@ func setHostHome(ctx context.Context, c *control.Control, path *volumes.Use, cha
 	})
 }
 
+// confirmHostPath lets tasks start without the disk that a host path was on.
+func confirmHostPath(ctx context.Context, c *control.Control, path *volumes.Use) error {
+	job := api.VolumeJob{Kind: api.JobConfirmPath, Volumes: []api.JobVolume{{Name: path.Name, HostPath: path.HostPath}}}
+	_, err := c.Volumes.RunVolumeJob(ctx, path.Home, job, func(uint64) {})
+	return err
+}
+
 // pathsLeftByMove returns a warning for each host path with files that the services of a group would leave behind.
-func pathsLeftByMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g volumes.Group) (out []string, err error) {
+func pathsLeftByMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g volumes.Group, to string) (out []string, err error) {
 	from := g[0].Home
 	for _, u := range g.HostPathsOn(from) {
-		answers, err := inspect(ctx, c, []string{u.HostPath}, false, from)
+		answers, err := inspect(ctx, c, []string{u.HostPath}, false, from, to)
 		if err != nil {
 			return nil, err
 		}
-		if f := answers[from].Volumes[u.HostPath]; f.HasData && !f.Network {
+		f := answers[from].Volumes[u.HostPath]
+		isSame := f.Digest != "" && f.Digest == answers[to].Volumes[u.HostPath].Digest
+		if f.HasData && !f.Network && !isSame {
 			out = append(out, survey.DescribeLeftPath(u))
 		}
 	}
@@ -75,6 +84,10 @@ func hostPathWarnings(survey *volumes.Survey, u *volumes.Use) (out []string) {
 	g := volumes.GroupOf(u)
 	if s := g.Settings(); s.Copies > 1 && !s.Manual && g.WhyNoFailover() != "" {
 		out = append(out, g.WhyNoFailover())
+	}
+	if u.Left.Written {
+		out = append(out, fmt.Sprintf("%s has changed on node %s while that node was down, and the services do not see these files: "+
+			"merge the files on one node and run \"shoal volume update --home NODE %s\"", u.HostPath, survey.NodeName(u.Left.NodeID), u.Name))
 	}
 	apart := slices.DeleteFunc(slices.Sorted(maps.Keys(u.Elsewhere)), func(name string) bool { return !survey.CouldJoin(u, name) })
 	if len(apart) > 0 {
@@ -128,7 +141,7 @@ func failoverWarnings(v *store.View, s *api.Service) (out []string) {
 	for _, m := range mounts {
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
 		if replicated >= 0 && m.Type == api.DataHostPath && service.RequestsHome(v, s, m) && (!stored || vol.State != api.VolumeShared) {
-			out = append(out, fmt.Sprintf("volume %s does not fail over automatically, because the host path %s has no replica: "+
+			out = append(out, fmt.Sprintf("volume %s does not fail over automatically if the host path %s is written or differs between nodes: "+
 				"use a volume instead, or add the service label %s=%s if the path is disposable",
 				mounts[replicated].Source, m.HostPath, api.NoHomeLabel, m.Target))
 		}

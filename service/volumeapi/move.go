@@ -35,7 +35,7 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 	if err := refuseOtherTasks(v, survey, g, from, to); err != nil {
 		return api.Started{}, err
 	}
-	lost, err := pathsLeftByMove(ctx, c, survey, g)
+	lost, err := pathsLeftByMove(ctx, c, survey, g, to)
 	if err != nil {
 		return api.Started{}, err
 	}

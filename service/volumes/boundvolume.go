@@ -67,5 +67,6 @@ func (u *Use) bindTo(hostPath string) {
 	if hostPath != "" {
 		v.Type, v.HostPath = api.DataHostPath, path.Clean(hostPath)
 	}
+	v.Content, v.Left, v.Lost = api.PathContent{}, api.LeftPath{}, ""
 	v.State, v.Created = api.VolumeLocating, false
 }

@@ -37,6 +37,9 @@ func (p *planner) failOver(g Group) bool {
 	if p.node(home) != nil && (!p.due(since, s.Failover) || !p.due(p.leading, min(s.Failover, copyRetry))) {
 		return false
 	}
+	if !p.confirmHostPaths(g, to) {
+		return false
+	}
 	if !p.confirmFailover(g, to) {
 		return false
 	}

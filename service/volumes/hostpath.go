@@ -27,12 +27,37 @@ func (p *planner) maintainHostPath(u *Use) {
 	default:
 		p.followHomeMachine(u)
 		p.updateElsewhere(u)
-		p.confirm(u)
+		p.observeHostPath(u)
+		p.watchContent(u)
+		p.checkLeftPath(u)
 		p.backUp(u)
 		p.releaseHostPath(u)
 	}
 	if u.stored != nil && len(u.Users) == 0 && u.State != api.VolumeRemoving {
 		p.release(u)
+	}
+}
+
+// observeHostPath updates the record from what the home node reports, whenever a task there changes.
+func (p *planner) observeHostPath(u *Use) {
+	if !p.Up(u.Home) {
+		return
+	}
+	again := lookAgain
+	if u.Lost != "" {
+		again = checkAgain
+	}
+	facts, _ := p.ask(u.Home, u.HostPath, again, "observe", u.versionKey(), stamp(u.lastTaskUpdate()))
+	f, answered := p.aboutHostPath(facts)[u.Home]
+	if !answered {
+		return
+	}
+	u.setLost(f.Lost, p.now)
+	if f.HasData && !u.Created {
+		u.Edit().Created = true
+	}
+	if len(u.Users) > 0 {
+		p.recordContent(u, f)
 	}
 }
 
@@ -77,8 +102,9 @@ func (s *Survey) locateHostPath(u *Use, reports Reports) {
 	home, problem := s.findHostPath(u, reports)
 	u.explain(problem)
 	if problem == "" {
+		u.Edit().Content.Digest = "" // The path was not watched meanwhile.
 		s.setHostHome(u, home, facts[home].HasData || u.Created && home == u.Home)
-		s.keepRunningTasks(u)
+		s.keepRunningTasks(u, facts)
 		if own := reports[u.Name][home]; own.HasData || own.HostPath != "" {
 			u.correctBinding(reports[u.Name])
 		}
@@ -124,10 +150,14 @@ func (s *Survey) findHostPath(u *Use, reports Reports) (home, problem string) {
 }
 
 func (s *Survey) setHostHome(u *Use, nodeID string, hasData bool) {
-	if u.Home != nodeID {
-		u.suspendPruning()
-	}
 	v := u.Edit()
+	if v.Home != nodeID {
+		u.suspendPruning()
+		v.Content, v.Lost = api.PathContent{}, ""
+	}
+	if v.Left.NodeID == nodeID {
+		v.Left = api.LeftPath{}
+	}
 	v.State, v.Home, v.Problem = api.VolumeReady, nodeID, ""
 	v.Created, v.Unverified = hasData, false
 	if n := s.node(nodeID); n != nil {
@@ -139,6 +169,7 @@ func (s *Survey) setHostHome(u *Use, nodeID string, hasData bool) {
 func (s *Survey) SetHostHome(u *Use, nodeID string, f api.VolumeFacts) {
 	s.setHostHome(u, nodeID, f.HasData)
 	u.Elsewhere = nil
+	u.Left = api.LeftPath{}
 	s.updateElsewhere(u)
 }
 
@@ -162,19 +193,27 @@ func (p *planner) followHomeMachine(u *Use) {
 	}
 }
 
-// releaseHostPath lets a task that cannot run on the home node go elsewhere if that loses nothing: the path is empty, or the
-// user has changed the service's constraints to a node that has files at the path.
+// releaseHostPath lets a task that cannot run on the home node go elsewhere if that loses nothing: the path is empty or
+// unwritten, or the user has changed the service's constraints to a node that has files at the path.
 func (p *planner) releaseHostPath(u *Use) {
 	waiting := slices.IndexFunc(u.Tasks, func(t *api.Task) bool {
 		return t.NodeID == "" && !ended(t) && t.StatusReason().Code == api.ReasonNoSuitableNode
 	})
-	if waiting < 0 || u.Operation != nil {
+	if waiting < 0 || u.Operation != nil || u.Home != u.stored.Home {
 		return
 	}
-	if !p.allowsAny(u.Users, u.Home) && p.node(u.Home) != nil {
+	if !p.allowsAny(u.writersOrUsers(), u.Home) && p.node(u.Home) != nil {
 		facts, _ := p.ask("", u.HostPath, checkAgain, "constrained", u.Tasks[waiting].ID)
-		if to := p.nodeWithMostData(u, Reports{u.HostPath: facts}); facts[to].HasData && p.allowsAny(u.Users, to) {
+		if to := p.nodeWithMostData(u, Reports{u.HostPath: facts}); facts[to].HasData && p.allowsAny(u.writersOrUsers(), to) {
 			p.setHostHome(u, to, true)
+			return
+		}
+	}
+	// On a node that is up, an empty path is released below, which leaves the choice of the node to the scheduler.
+	if !p.Up(u.Home) || u.Content.HadFiles {
+		from := u.Home
+		p.leaveUnwrittenPaths(DataOf(u), u.Tasks[waiting])
+		if u.Home != from {
 			return
 		}
 	}
@@ -208,9 +247,9 @@ func (s *Survey) DescribeLeftPath(u *Use) string {
 // WhyNoFailover returns the reason why a host path keeps a group from failing over automatically, or "".
 func (g Group) WhyNoFailover() string {
 	for _, u := range g.HostPathsOn(g[0].Home) {
-		if u.Created {
-			return fmt.Sprintf("there is no automatic failover, because its services also write the host path %s, which has no replica: "+
-				"use a volume instead, or list the mount in the service label %s if it is disposable", u.HostPath, api.NoHomeLabel)
+		if u.Created && u.Content.Digest == "" {
+			return fmt.Sprintf("there is no automatic failover, because its services can write the host path %s, which has no replica: "+
+				"use a volume instead, add \":ro\", or list the mount in the service label %s if it is disposable", u.HostPath, api.NoHomeLabel)
 		}
 	}
 	return ""
@@ -224,7 +263,7 @@ func (p *planner) leaveHostPaths(g Group, op *api.VolumeOperation) (text string)
 	}
 	for _, u := range g.HostPathsOn(op.From) {
 		text += "; " + p.DescribeLeftPath(u)
-		p.setHostHome(u, op.To, false)
+		p.leaveHostPath(u, op.To)
 	}
 	return text
 }

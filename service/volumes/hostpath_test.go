@@ -107,6 +107,37 @@ func TestHostPathKeepsItsService(t *testing.T) {
 			w.setPath(shopPath, withFiles, "n3")
 			w.runs("db", "n3")
 		},
+		"with a new constraint that its reader does not have": func(w *world) {
+			w.deployWriter()
+			w.create("web", binds(shopPath+":ro"))
+			w.rest()
+			w.removeService("db")
+			time.Sleep(time.Minute)
+			w.create("db", binds(shopPath), constrained("node.hostname==n3"))
+			w.waits("db", "is on node n2")
+			w.setPath(shopPath, withFiles, "n3")
+			w.runs("db", "n3")
+			w.runs("web", "n3")
+		},
+		"that once had a constraint for another node": func(w *world) {
+			w.deployWriter()
+			w.create("worker", binds(shopPath), constrained("node.hostname==n3"))
+			w.runs("worker", "n3")
+			w.change("worker", constrained("node.hostname==n2"))
+			w.runs("worker", "n2")
+			w.change("worker", constrained())
+			w.rest()
+			w.lose("n2")
+			w.waits("worker", "is on node n2")
+		},
+		"while its disk is missing": func(w *world) {
+			w.deployWriter()
+			w.setPath(shopPath, api.VolumeFacts{HasData: true, Lost: "the disk at /srv is not mounted"}, "n2")
+			w.change("db", restarted)
+			w.shows(shopPathName, api.VolumeStateMissing, "Mount the disk", "shoal volume confirm")
+			w.setPath(shopPath, withFiles, "n2")
+			w.shows(shopPathName, "ready")
+		},
 		"until a user chooses another node": func(w *world) {
 			w.deployWriter()
 			w.create("web", binds(shopPath+":ro"))

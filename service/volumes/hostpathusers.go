@@ -21,15 +21,27 @@ func (u *Use) tasksOf(services ...*api.Service) *Use {
 	return &part
 }
 
+// writersOrUsers returns the services whose constraints decide where a host path has to be.
+func (u *Use) writersOrUsers() []*api.Service {
+	if len(u.Writers) > 0 {
+		return u.Writers
+	}
+	return u.Users
+}
+
 // keepRunningTasks lets the services that already use a host path on other nodes stay with the files that they have there.
-func (s *Survey) keepRunningTasks(u *Use) {
+func (s *Survey) keepRunningTasks(u *Use, facts map[string]api.VolumeFacts) {
+	home := facts[u.Home]
 	for _, svc := range u.Users {
 		at, _ := u.tasksOf(svc).nodesOfTasks()
 		switch {
 		case len(at) == 0 || len(at) == 1 && at[0] == u.Home:
 		case len(at) > 1 && slices.Contains(u.Writers, svc), len(svc.Homes) > 0:
 			u.setElsewhere(svc, "")
-		case slices.Contains(u.Writers, svc):
+		case !slices.Contains(u.Writers, svc):
+		case home.HasData && u.findsContent(facts[at[0]], home.Digest):
+			u.setElsewhere(svc, "") // The service has no files of its own to stay with.
+		default:
 			u.setElsewhere(svc, at[0])
 		}
 	}
@@ -46,17 +58,39 @@ func (s *Survey) updateElsewhere(u *Use) {
 		if next, ok := s.view.Services.One(store.ByName, svc.Spec.Labels[api.ReplacedByLabel]); ok && isListed {
 			u.setElsewhere(next, nodeID)
 		}
+		if isListed && nodeID == "" && s.hasJoined(u, svc) {
+			u.Edit().Elsewhere = maps.Clone(u.Elsewhere)
+			delete(u.Elsewhere, svc.Spec.Name)
+		}
 		if !isListed && s.isReadBesideOtherData(u, svc) {
 			u.setElsewhere(svc, "")
 		}
 		if isListed || s.allows(svc, u.Home) || service.NeedsSeveralNodes(&svc.Spec) {
 			continue
 		}
-		wasAtHome := slices.ContainsFunc(u.tasksOf(svc).Tasks, func(t *api.Task) bool { return t.NodeID == u.Home })
-		if !wasAtHome || !slices.Contains(u.Writers, svc) {
+		if !slices.Contains(u.Writers, svc) || !s.needsFilesAtHome(u, svc) {
 			u.setElsewhere(svc, "")
 		}
 	}
+}
+
+// hasJoined reports whether a service now runs only on the home node of a host path, and may stay there.
+func (s *Survey) hasJoined(u *Use, svc *api.Service) bool {
+	tasks := u.tasksOf(svc).Tasks
+	isAway := func(t *api.Task) bool { return !ended(t) && t.NodeID != u.Home }
+	return slices.ContainsFunc(tasks, placed) && !slices.ContainsFunc(tasks, isAway) && s.CouldJoin(u, svc.Spec.Name)
+}
+
+// needsFilesAtHome reports whether a writer whose constraints exclude the home node has to wait for the files there. That
+// holds if it has run there, or if only readers are left there, which could follow it.
+func (s *Survey) needsFilesAtHome(u *Use, svc *api.Service) bool {
+	if slices.ContainsFunc(u.tasksOf(svc).Tasks, func(t *api.Task) bool { return t.NodeID == u.Home }) {
+		return true
+	}
+	suitsAll := func(nodeID string) bool {
+		return !slices.ContainsFunc(u.Users, func(user *api.Service) bool { return !s.allows(user, nodeID) })
+	}
+	return u.Content.HadFiles && !s.allowsAny(u.Writers, u.Home) && slices.ContainsFunc(s.allowedNodes(u), suitsAll)
 }
 
 // isReadBesideOtherData reports whether a service has read a host path on another node since before the path had a home,

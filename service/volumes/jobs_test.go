@@ -64,6 +64,9 @@ func (n *node) addInventory(answer *api.NodeVolumes) {
 
 // RunVolumeJob implements control.VolumeNodes. A canceled job may still take effect.
 func (w *world) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJob, _ func(uint64)) (r api.JobResult, err error) {
+	if job.Kind == api.JobWatchPath {
+		return r, w.watchPath(ctx, nodeID, job)
+	}
 	n, turns := w.nodes[nodeID], map[string]int{}
 	possible := func(done bool) error {
 		if !n.connected() || job.To != "" && !w.nodes[job.To].connected() {

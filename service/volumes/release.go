@@ -13,15 +13,19 @@ func (p *planner) confirm(u *Use) {
 	if u.Created || u.Operation != nil || !p.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, u.Home) }) {
 		return
 	}
-	var last time.Time // part of the query key, so that each task update triggers a new query
+	if facts, _ := p.ask(u.Home, u.Name, lookAgain, "confirm", stamp(u.lastTaskUpdate())); facts[u.Home].HasData {
+		u.Edit().Created = true
+	}
+}
+
+// lastTaskUpdate returns when a task on the home node last changed. In the key of a query, it repeats the query after each change.
+func (u *Use) lastTaskUpdate() (last time.Time) {
 	for _, t := range u.Tasks {
 		if t.NodeID == u.Home && t.UpdatedAt.After(last) {
 			last = t.UpdatedAt
 		}
 	}
-	if facts, _ := p.ask(u.Home, u.InspectName(), lookAgain, "confirm", stamp(last)); facts[u.Home].HasData {
-		u.Edit().Created = true
-	}
+	return last
 }
 
 // release unpins a volume from a home node that has no data of it, so that a service that cannot run on that

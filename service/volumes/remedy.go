@@ -50,6 +50,9 @@ func (s *Survey) DescribeLoss(u *Use, why string) string {
 	if why == api.VolumeHidden {
 		return fmt.Sprintf("%s. Unmount the disk, or continue with the data on the disk: \"shoal volume confirm %s\"", missing, u.Name)
 	}
+	if u.IsHostPath() {
+		return fmt.Sprintf("%s. Mount the disk, or continue without its files: \"shoal volume confirm %s\"", missing, u.Name)
+	}
 	g := GroupOf(u)
 	ways := []string{"Put the data back"}
 	if why == api.VolumeUnmounted {
