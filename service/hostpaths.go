@@ -78,6 +78,25 @@ func (p *pin) addHostPath(v *store.View, s *api.Service, m api.VolumeMount, vol 
 	}
 }
 
+// nodeOfReadPath returns the node where another project writes a host path that a service reads, or "". The service only
+// prefers that node. A limited token must not learn from it where the data of other stacks is.
+func nodeOfReadPath(v *store.View, s *api.Service) string {
+	if s == nil || !api.KeepsHostPaths(&s.Spec) || !RunsOneTask(&s.Spec) || s.Scope() != nil {
+		return ""
+	}
+	for _, m := range api.DataMounts(s, &s.Spec, 1) {
+		if m.Type != api.DataHostPath || !m.ReadOnly || !m.RunsOnHomeNode() {
+			continue
+		}
+		for vol := range v.Volumes.All() {
+			if vol.Type == api.DataHostPath && vol.Home != "" && api.PathContains(vol.HostPath, m.HostPath) {
+				return vol.Home
+			}
+		}
+	}
+	return ""
+}
+
 // leftHostPath reports whether a task was placed with a host path whose home is now another node.
 func (p pin) leftHostPath(t *api.Task) bool {
 	return slices.ContainsFunc(p.volumes, func(vol *api.Volume) bool {

@@ -177,6 +177,9 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 	}
 	heldOn := HeldOn(pl.term.leases.view, t.Task)
 	withFiles := p.nodeOfFiles(pl.term.leases.view, t)
+	if withFiles == "" {
+		withFiles = nodeOfReadPath(pl.term.leases.view, p.service)
+	}
 	switch withSidecars := p.nodeOfSidecars(t); {
 	case isSidecar(&p.revision(t).Spec):
 		s.nodeID, err = pl.placeSidecar(p, t, pin)

@@ -313,6 +313,12 @@ func TestGroupGetsOneHome(t *testing.T) {
 			w.runs("app", "n2")
 			w.rest()
 		},
+		"another project reads the path": func(w *world) {
+			w.deployWriter()
+			w.create("proxy", binds(shopPath+":ro"), addLabel(api.StackLabel, "edge"))
+			w.runs("proxy", "n2")
+			w.leaves("proxy", "n2")
+		},
 		"one path has files on all nodes": func(w *world) {
 			w.setPath("/a/log", withFiles, "n2", "n3")
 			w.setPath("/a/log", api.VolumeFacts{Exists: true, HasData: true, Modified: time.Now()}, "n1")
