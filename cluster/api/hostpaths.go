@@ -19,11 +19,11 @@ type PathContent struct {
 	HadFiles bool `json:",omitempty"`
 }
 
-// LeftPath is a host path on a node that was down when its services left it.
+// LeftPath is a host path that its services have left while their containers could still write to it.
 type LeftPath struct {
 	NodeID string
 	Digest string // the last known content
-	// Written is true if the node has returned with other content.
+	// Written is true if the node has reported other content.
 	Written bool `json:",omitempty"`
 }
 

@@ -86,7 +86,7 @@ func hostPathWarnings(survey *volumes.Survey, u *volumes.Use) (out []string) {
 		out = append(out, g.WhyNoFailover())
 	}
 	if u.Left.Written {
-		out = append(out, fmt.Sprintf("%s has changed on node %s while that node was down, and the services do not see these files: "+
+		out = append(out, fmt.Sprintf("%s has changed on node %s, which its services have left, so they do not see these files: "+
 			"merge the files on one node and run \"shoal volume update --home NODE %s\"", u.HostPath, survey.NodeName(u.Left.NodeID), u.Name))
 	}
 	apart := slices.DeleteFunc(slices.Sorted(maps.Keys(u.Elsewhere)), func(name string) bool { return !survey.CouldJoin(u, name) })

@@ -158,17 +158,23 @@ func (p *planner) leaveHostPath(u *Use, to string) {
 // if they have no other data. Otherwise a user has to merge the files.
 func (p *planner) checkLeftPath(u *Use) {
 	left := u.Left
-	if left.Written || !p.Up(left.NodeID) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, left.NodeID) }) {
+	if !p.Up(left.NodeID) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, left.NodeID) }) {
 		return
 	}
-	facts, _ := p.ask(left.NodeID, u.HostPath, checkAgain, "left", u.ID)
+	again := checkAgain
+	if left.Written {
+		again = lookAgain
+	}
+	facts, _ := p.ask(left.NodeID, u.HostPath, again, "left", u.versionKey())
 	f, answered := facts[left.NodeID]
 	switch g := DataOf(u); {
 	case !answered || f.Lost != "":
 	case f.Digest == left.Digest || !f.HasData || u.findsContent(f, u.Content.Digest):
 		u.Edit().Left = api.LeftPath{}
-	case g.isUnwritten() && p.availability(left.NodeID) > 0 && p.suitable(g)(p.node(left.NodeID)):
+	case u.Content.Digest == left.Digest && g.isUnwritten() && p.availability(left.NodeID) > 0 && p.suitable(g)(p.node(left.NodeID)):
 		for _, o := range g {
+			// The tasks still run, and may write when they stop.
+			o.Edit().Left = api.LeftPath{NodeID: o.Home, Digest: o.Content.Digest}
 			p.setHostHome(o, left.NodeID, true)
 		}
 	default:

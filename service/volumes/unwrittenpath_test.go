@@ -149,3 +149,49 @@ func TestFirstWriteHoldsTheService(t *testing.T) {
 		},
 	}.run(t)
 }
+
+// warns waits until a warning about a volume contains a text.
+func (w *world) warns(name, text string) {
+	w.t.Helper()
+	w.await(name+" has the warning: "+text, func() bool { return strings.Contains(strings.Join(w.status(name).Warnings, "\n"), text) })
+}
+
+func TestReturnToWrittenPath(t *testing.T) {
+	leaveRowsOnN2 := func(w *world, onN3 api.VolumeFacts) {
+		w.deployUnwritten(emptyDirectory)
+		w.setPath(shopPath, onN3, "n3")
+		w.lose("n2")
+		w.setPath(shopPath, withContent("rows"), "n2")
+		time.Sleep(time.Minute)
+	}
+	scenarios{
+		"if the node is back before the new task has created the directory": func(w *world) {
+			leaveRowsOnN2(w, api.VolumeFacts{Digest: emptyDirectory.Digest})
+			w.reconnect("n2")
+			w.warns(shopPathName, "has changed on node n2")
+			w.setPath(shopPath, emptyDirectory, "n3")
+			w.runs("db", "n2")
+			w.rest()
+		},
+		"not from newer files that were copied to a third node": func(w *world) {
+			leaveRowsOnN2(w, emptyDirectory)
+			w.setPath(shopPath, withContent("newer rows"), "n1", "n3")
+			time.Sleep(time.Minute)
+			w.reconnect("n2")
+			w.warns(shopPathName, "has changed on node n2")
+			w.rest()
+			w.runs("db", "n3")
+		},
+		"reports what the task writes when it stops": func(w *world) {
+			leaveRowsOnN2(w, emptyDirectory)
+			w.reconnect("n2")
+			for deadline := time.Now().Add(time.Minute); w.volume(shopPathName).Home != "n2" && time.Now().Before(deadline); {
+				time.Sleep(time.Millisecond)
+			}
+			w.setPath(shopPath, withContent("dump"), "n3")
+			w.warns(shopPathName, "has changed on node n3")
+			w.rest()
+			w.runs("db", "n2")
+		},
+	}.run(t)
+}
