@@ -28,8 +28,9 @@ func (p *planner) recordContent(u *Use, home api.VolumeFacts) {
 	if home.HasData && !u.Content.HadFiles {
 		u.Edit().Content.HadFiles = true
 	}
-	isEmptied := u.Content.HadFiles && !home.HasData // A queue is empty most of the time, but it is written.
-	if u.Content.Digest != "" || home.Digest == "" || !home.Exists || isEmptied {
+	isEmptied := u.Content.HadFiles && !home.HasData                        // A queue is empty most of the time, but it is written.
+	hasChanged := u.Content.Digest != "" && u.Content.Digest != home.Digest // watchContent records the write.
+	if hasChanged || home.Digest == "" || !home.Exists || isEmptied {
 		return
 	}
 	if home.Digest == u.Left.Digest { // The other node with this content may still be down.
@@ -37,11 +38,28 @@ func (p *planner) recordContent(u *Use, home api.VolumeFacts) {
 		return
 	}
 	facts, _ := p.ask("", u.HostPath, lookAgain, "compare", u.versionKey(), home.Digest, strconv.Itoa(len(p.inventories.answered)))
+	if u.differsAtReplicas(facts, home.Digest) {
+		u.Edit().Content.Digest = "" // WhyNoFailover now names the path.
+		return
+	}
 	for id, f := range facts {
 		if id != u.Home && u.findsContent(f, home.Digest) && facts[u.Home].Digest == home.Digest {
 			u.Edit().Content.Digest = home.Digest
 		}
 	}
+}
+
+// differsAtReplicas reports whether the group has volume replicas, and all their nodes have reported other content.
+func (u *Use) differsAtReplicas(facts map[string]api.VolumeFacts, digest string) bool {
+	var replicas []api.VolumeCopy
+	for _, o := range DataOf(u) {
+		replicas = append(replicas, o.Copies...)
+	}
+	mayMatch := func(c api.VolumeCopy) bool {
+		f, answered := facts[c.NodeID]
+		return !answered || u.findsContent(f, digest)
+	}
+	return len(replicas) > 0 && !slices.ContainsFunc(replicas, mayMatch)
 }
 
 // watchContent removes the digest from the record when the content changes, or may have changed unnoticed.
@@ -89,8 +107,8 @@ func (p *planner) confirmHostPaths(g Group, to string) bool {
 			continue
 		}
 		facts, _ := p.ask(to, u.HostPath, checkAgain, "failover", u.versionKey())
-		f, answered := facts[to]
-		if !answered {
+		f := facts[to]
+		if f.Digest == "" { // The node or its disk may only be slow.
 			return false
 		}
 		if !u.findsContent(f, u.Content.Digest) {

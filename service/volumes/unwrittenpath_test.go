@@ -195,3 +195,23 @@ func TestReturnToWrittenPath(t *testing.T) {
 		},
 	}.run(t)
 }
+
+func TestUnwrittenPathOnNodeOfVolumeReplica(t *testing.T) {
+	scenarios{
+		"other content causes a warning before the outage": func(w *world) {
+			w.setPath(shopPath, withContent("config"), "n1")
+			w.deployReplicated()
+			w.setPath(shopPath, withContent("other"), "n3")
+			w.warns("shop_data", "no automatic failover")
+			w.rest()
+		},
+		"a slow disk only delays the failover": func(w *world) {
+			w.deployReplicated()
+			w.lose("n2")
+			w.setPath(shopPath, withFiles, "n3")
+			time.Sleep(api.DefaultFailover + time.Minute)
+			w.setPath(shopPath, withContent("config"), "n3")
+			w.runs("db", "n3")
+		},
+	}.run(t)
+}
