@@ -153,12 +153,16 @@ func (g Group) isUnwritten() bool {
 	return !slices.ContainsFunc(g, func(u *Use) bool { return u.Content.Digest == "" || u.Operation != nil })
 }
 
-// mayLeaveHome reports whether the group's tasks on its home node have exited, or count as lost.
+// mayLeaveHome reports whether the group's tasks on its home node have exited, or count as lost without a write.
 func (p *planner) mayLeaveHome(g Group) bool {
 	home := g[0].Home
 	since, down := p.downSince(home)
 	if !down {
 		return p.Up(home) && !slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return t.NodeID == home && !ended(t) })
+	}
+	// An empty directory is mounted to be written. Redis, for example, first saves when its host shuts down.
+	if slices.ContainsFunc(g, func(u *Use) bool { return !u.Content.HadFiles }) {
+		return false
 	}
 	n := p.node(home)
 	return (n == nil || !n.HostUp) && p.stayingTask(g) == nil && p.due(since, leaveAfter) && p.due(p.leading, leaveAfter)

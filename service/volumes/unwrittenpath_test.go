@@ -49,19 +49,15 @@ func (w *world) deployReplicated() {
 }
 
 func TestUnwrittenPathLetsItsServiceGo(t *testing.T) {
-	afterLoss := func(content api.VolumeFacts) func(*world) {
-		return func(w *world) {
-			w.deployUnwritten(content)
+	scenarios{
+		"a configuration file": func(w *world) {
+			w.deployUnwritten(withContent("config"))
 			w.lose("n2")
 			time.Sleep(time.Minute)
 			w.reconnect("n2")
 			w.rest()
 			w.runs("db", "n3")
-		}
-	}
-	scenarios{
-		"an empty directory":   afterLoss(emptyDirectory),
-		"a configuration file": afterLoss(withContent("config")),
+		},
 		"and the node returns without its disk": func(w *world) {
 			w.deployUnwritten(withContent("config"))
 			w.lose("n2")
@@ -107,7 +103,7 @@ func TestUnwrittenPathLetsItsServiceGo(t *testing.T) {
 func TestFirstWriteHoldsTheService(t *testing.T) {
 	holds := func(contents ...api.VolumeFacts) func(*world) {
 		return func(w *world) {
-			w.deployUnwritten(emptyDirectory)
+			w.deployUnwritten(withContent("config"))
 			for _, content := range contents {
 				w.setPath(shopPath, content, "n2")
 				time.Sleep(200 * time.Millisecond)
@@ -127,8 +123,14 @@ func TestFirstWriteHoldsTheService(t *testing.T) {
 	scenarios{
 		"just before an outage":  holds(withContent("rows")),
 		"although it is deleted": holds(withContent("rows"), emptyDirectory),
-		"during an outage": func(w *world) {
+		"that is still to come in an empty directory": func(w *world) {
 			w.deployUnwritten(emptyDirectory)
+			w.lose("n2")
+			time.Sleep(time.Hour)
+			w.shows(shopPathName, "down")
+		},
+		"during an outage": func(w *world) {
+			w.deployUnwritten(withContent("config"))
 			writeWhileCutOff(w)
 			w.runs("db", "n2")
 			w.rest()
@@ -157,24 +159,15 @@ func (w *world) warns(name, text string) {
 }
 
 func TestReturnToWrittenPath(t *testing.T) {
-	leaveRowsOnN2 := func(w *world, onN3 api.VolumeFacts) {
-		w.deployUnwritten(emptyDirectory)
-		w.setPath(shopPath, onN3, "n3")
+	leaveRowsOnN2 := func(w *world) {
+		w.deployUnwritten(withContent("config"))
 		w.lose("n2")
 		w.setPath(shopPath, withContent("rows"), "n2")
 		time.Sleep(time.Minute)
 	}
 	scenarios{
-		"if the node is back before the new task has created the directory": func(w *world) {
-			leaveRowsOnN2(w, api.VolumeFacts{Digest: emptyDirectory.Digest})
-			w.reconnect("n2")
-			w.warns(shopPathName, "has changed on node n2")
-			w.setPath(shopPath, emptyDirectory, "n3")
-			w.runs("db", "n2")
-			w.rest()
-		},
 		"not from newer files that were copied to a third node": func(w *world) {
-			leaveRowsOnN2(w, emptyDirectory)
+			leaveRowsOnN2(w)
 			w.setPath(shopPath, withContent("newer rows"), "n1", "n3")
 			time.Sleep(time.Minute)
 			w.reconnect("n2")
@@ -183,7 +176,7 @@ func TestReturnToWrittenPath(t *testing.T) {
 			w.runs("db", "n3")
 		},
 		"reports what the task writes when it stops": func(w *world) {
-			leaveRowsOnN2(w, emptyDirectory)
+			leaveRowsOnN2(w)
 			w.reconnect("n2")
 			for deadline := time.Now().Add(time.Minute); w.volume(shopPathName).Home != "n2" && time.Now().Before(deadline); {
 				time.Sleep(time.Millisecond)
