@@ -106,7 +106,7 @@ func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
 		return true, fmt.Errorf("%s: the %s failed: %s", p.names, s.Outcome.Kind, s.Outcome.Text)
 	default:
 		p.completed = time.Now()
-		p.showOutcome(s.Outcome.Text)
+		p.showOutcome(s.Outcome)
 		p.isIncomplete = s.Outcome.Kind == api.OperationRestore && strings.Contains(s.Outcome.Text, api.PartialRestore)
 		if s.Outcome.Kind == api.OperationBackup {
 			p.showTargets(s)
@@ -125,9 +125,9 @@ func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
 }
 
 // showOutcome prints the result of a successful operation, with one line for each member of the volume's group.
-func (p *progress) showOutcome(text string) {
-	fmt.Fprintf(p.cli.Out, "%s: %s\n", p.names, strings.ReplaceAll(text, api.MemberClause, "\n  volume "))
-	if strings.Contains(text, api.PartialGroup) {
+func (p *progress) showOutcome(outcome *api.VolumeOutcome) {
+	fmt.Fprintf(p.cli.Out, "%s: %s\n", p.names, strings.ReplaceAll(outcome.Text, api.MemberClause, "\n  volume "))
+	if outcome.PartialGroup {
 		p.cli.Warnf("this backup cannot restore all data of the application: fix the cause and repeat it, or leave the missing volume out with --exclude.")
 	}
 }

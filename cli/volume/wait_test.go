@@ -9,12 +9,12 @@ import (
 )
 
 func TestOutcomeOfAGroupBackup(t *testing.T) {
-	for _, marker := range []string{"", api.PartialGroup} {
+	for _, isPartial := range []bool{false, true} {
 		var out, warnings strings.Builder
 		p := &progress{cli: &command.CLI{Out: &out, Err: &warnings}, names: "data"}
-		p.showOutcome("saved as b1" + marker + "; volume log was saved")
-		want := "data: saved as b1" + marker + "\n  volume log was saved\n"
-		if out.String() != want || (warnings.Len() > 0) != (marker != "") {
+		p.showOutcome(&api.VolumeOutcome{Text: "saved as b1; volume log was saved", PartialGroup: isPartial})
+		want := "data: saved as b1\n  volume log was saved\n"
+		if out.String() != want || (warnings.Len() > 0) != isPartial {
 			t.Errorf("got %q and the warnings %q, want %q", &out, &warnings, want)
 		}
 	}

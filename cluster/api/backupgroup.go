@@ -15,10 +15,6 @@ const (
 	ScopeVolume BackupScope = "volume" // only the volume
 )
 
-// PartialGroup is a marker in the outcome text of a backup that could not save all members of the group. Clients search
-// for this marker.
-const PartialGroup = ", but the backup of its group is INCOMPLETE"
-
 // MemberClause starts the part of an outcome text that is about another member of the group.
 const MemberClause = "; volume "
 

@@ -275,6 +275,8 @@ type VolumeOutcome struct {
 	Text   string
 	// ImpliedBackup is the ID of the backup that was restored, if the operation was Implied.
 	ImpliedBackup string `json:",omitempty"`
+	// PartialGroup is true if a backup could not save all members of the volume's group.
+	PartialGroup bool `json:",omitempty"`
 }
 
 // DataNotice is the prefix of the warning for a task that started with an older version of its volume's data.

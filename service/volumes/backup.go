@@ -149,7 +149,7 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 		text += ", and verified"
 	}
 	if len(missing) > 0 {
-		text += api.PartialGroup
+		text += ", but the backup of its group is INCOMPLETE"
 	}
 	for _, warning := range ownWarnings {
 		text += "; but " + warning
@@ -170,6 +170,7 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	u.putBackup(b)
 	u.Bytes = saved.Bytes
 	u.end(text, false, p.now)
+	u.Outcome.PartialGroup = len(missing) > 0
 }
 
 // recordAfter returns the updated record of a backup target after a node has completed a backup. The plan of

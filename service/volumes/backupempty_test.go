@@ -33,6 +33,9 @@ func TestEmptyBackupIsNotVerified(t *testing.T) {
 		u := &Use{Volume: &api.Volume{Name: "data", Home: "n1", Operation: op}, with: []*Use{other}}
 		p := &planner{Survey: &Survey{byName: map[string]*Use{"image": other}}}
 		p.backedUp(u, op, result{JobResult: api.JobResult{Snapshots: []api.VolumeSnapshot{{}}, With: c.with, DataElsewhere: c.elsewhere}})
+		if u.Outcome.PartialGroup != strings.Contains(c.want, "INCOMPLETE") {
+			t.Errorf("%s: PartialGroup is %v", name, u.Outcome.PartialGroup)
+		}
 		text := u.Outcome.Text
 		if !strings.Contains(text, c.want) || strings.Contains(text, "verified") != strings.Contains(c.want, "verified") {
 			t.Errorf("%s: %s", name, text)
