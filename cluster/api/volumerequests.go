@@ -43,6 +43,8 @@ type VolumeStatus struct {
 	// Type is empty for a named volume. HostPath is set if the type is DataHostPath.
 	Type     DataType `json:",omitempty"`
 	HostPath string   `json:",omitempty"`
+	// Unwritten is true for a host path that its services can leave, because another node has the same content.
+	Unwritten bool `json:",omitempty"`
 }
 
 // Values of VolumeStatus.State that need a user's attention.

@@ -119,6 +119,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	s.Type = u.Type
 	if u.Type == api.DataHostPath {
 		s.HostPath = u.HostPath
+		s.Unwritten = u.Content.Digest != ""
 	}
 	if settings.Copies > 1 {
 		s.CopyEvery = settings.CopyEvery
