@@ -150,7 +150,11 @@ func (p *planner) leaveUnwrittenPaths(g Group, waiting *api.Task) {
 
 // isUnwritten reports whether a group consists of idle host paths whose content is known.
 func (g Group) isUnwritten() bool {
-	return !slices.ContainsFunc(g, func(u *Use) bool { return u.Content.Digest == "" || u.Operation != nil })
+	isBusy := func(u *Use) bool { return u.Operation != nil }
+	return !slices.ContainsFunc(g, func(u *Use) bool {
+		// A volume that is arriving at another node has left the group, but the path still has to follow it.
+		return u.Content.Digest == "" || isBusy(u) || slices.ContainsFunc(u.with, isBusy)
+	})
 }
 
 // mayLeaveHome reports whether the group's tasks on its home node have exited, or count as lost without a write.

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 )
@@ -197,6 +199,19 @@ func TestUnwrittenPathOnNodeOfVolumeReplica(t *testing.T) {
 			w.setPath(shopPath, withContent("other"), "n3")
 			w.warns("shop_data", "no automatic failover")
 			w.rest()
+		},
+		"the path does not go to a third node while the volume arrives": func(w *world) {
+			w.setPath(shopPath, withContent("config"), "n1")
+			w.deployReplicated()
+			w.change("db", func(s *swarm.ServiceSpec) { s.TaskTemplate.Placement = nil })
+			w.rest()
+			w.lose("n2")
+			time.Sleep(time.Minute)
+			w.availability("n3", swarm.NodeAvailabilityPause) // The task stays unassigned, as with a slow scheduler.
+			w.must(w.failOver("shop_data", "n3", true))
+			time.Sleep(5 * time.Second)
+			w.availability("n3", swarm.NodeAvailabilityActive)
+			w.runs("db", "n3")
 		},
 		"a slow disk only delays the failover": func(w *world) {
 			w.deployReplicated()
