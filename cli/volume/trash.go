@@ -99,7 +99,7 @@ func noteTrash(ctx context.Context, cli *command.CLI, in command.Input) {
 		fmt.Fprintf(cli.Err, "In the trash of %s until %s: %s\n", e.Node, utcIfKnown(e.ExpiresAt), e.Name)
 	}
 	if len(all) > shown {
-		fmt.Fprintf(cli.Err, "The trash has %d more entries. ", len(all)-shown)
+		fmt.Fprintf(cli.Err, "The trash has %d entries in total. ", len(all))
 	}
 	fmt.Fprintln(cli.Err, `"shoal volume ls --trash" shows details, and "shoal volume undelete NAME" restores data.`)
 }

@@ -45,7 +45,7 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 		return nil, control.Invalid("there is no cluster volume %s: check its name (a stack's volume is named STACK_%[1]s), "+
 			"or specify the TARGET that has its backups", name)
 	case t.URL == "" && known == nil:
-		return nil, control.Invalid("volume %s has never been backed up in this swarm: specify the TARGET", name)
+		return nil, control.Invalid("no backup target is recorded for volume %s: specify the TARGET after the volume's name", name)
 	case t.URL == "":
 		plan.Target = known.Target
 		plan.Passphrase = known.Passphrase

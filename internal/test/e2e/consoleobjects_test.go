@@ -59,7 +59,7 @@ func restoreInBrowser(t *testing.T, v *viewer, h *testbed.Host) {
 	v.sees("/data is the volume orders")
 	v.click("#palette-open")
 	v.do(nil, chromium.Type("#palette input", "vol ord\r"))
-	v.sees("never been backed up")
+	v.sees("No backups are recorded")
 
 	v.click("#new-backup summary")
 	v.do(nil, chromium.Fill("#new-backup [name=target]", t.TempDir()))

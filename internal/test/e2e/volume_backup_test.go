@@ -48,7 +48,7 @@ func TestVolumeBackups(t *testing.T) {
 	refused(t, with(h, passphrase, "backup", "--only", "--every", "1d", "shop_data", dir), "shoal.backup.before of service shop_db: exit code 3: the tables are locked")
 	db.must(os.Remove(filepath.Join(db.dir, "locked")))
 	refused(t, with(h, "not the same", "backup", "shop_data", dir), "wrong passphrase")
-	refused(t, with(h, passphrase, "backup", "shop_data"), "has never been backed up")
+	refused(t, with(h, passphrase, "backup", "shop_data"), "no backup target is recorded")
 
 	key := filepath.Join(t.TempDir(), "key")
 	db.must(os.WriteFile(key, ssh.Config.SSHKey.Reveal(), 0o600))
