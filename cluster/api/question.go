@@ -58,8 +58,12 @@ func PathAnswers(labels map[string]string) (answers map[string]Answer) {
 	return answers
 }
 
+// ImageVolumeLabel marks a volume that stands for a VOLUME instruction of the service's image.
+const ImageVolumeLabel = "com.shoal.image-volume"
+
 // LastMount records how a service has mounted a volume. The record outlasts the service.
 type LastMount struct {
+	// Target is empty if the service has since been deployed without the volume.
 	Service, Target string
 	// Path is the relative path in the Compose project, if there is one. Answer is its entry in PathAnswersLabel.
 	Path   string `json:",omitempty"`

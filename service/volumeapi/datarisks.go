@@ -24,9 +24,13 @@ type dataRisk interface {
 func ReplacedData(ctx context.Context, c *control.Control, before *store.View, changes []service.PlannedChange) [][]api.Question {
 	found := make([][]dataRisk, len(changes))
 	visible := c.Sees(before)
+	var allAdded []storage
+	for _, change := range changes {
+		allAdded = append(allAdded, addedStorage(change)...)
+	}
 	var names []string
 	for i, change := range changes {
-		found[i] = dataRisks(visible, change)
+		found[i] = dataRisks(visible, change, allAdded)
 		for _, r := range found[i] {
 			names = append(names, r.inspectNames()...)
 		}
@@ -50,7 +54,7 @@ func ReplacedData(ctx context.Context, c *control.Control, before *store.View, c
 	return questions
 }
 
-func dataRisks(v *store.View, change service.PlannedChange) (risks []dataRisk) {
+func dataRisks(v *store.View, change service.PlannedChange, allAdded []storage) (risks []dataRisk) {
 	if change.Next == nil {
 		return nil
 	}
@@ -60,7 +64,7 @@ func dataRisks(v *store.View, change service.PlannedChange) (risks []dataRisk) {
 			risks = append(risks, newExternal{next})
 		}
 	}
-	for _, r := range replacements(v, change) {
+	for _, r := range findMissingData(v, change, allAdded) {
 		risks = append(risks, r)
 	}
 	for _, old := range had {

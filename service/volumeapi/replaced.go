@@ -2,37 +2,99 @@ package volumeapi
 
 import (
 	"fmt"
+	"path"
 	"slices"
+	"strings"
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service"
 )
 
-// replacement is a mount that takes the place of other storage.
-type replacement struct{ old, next storage }
+// missingData is storage that a service no longer finds at the path where it had it.
+type missingData struct {
+	old storage
+	// next is the mount that takes the place of old, or old's mount at another path. It is zero if there is neither.
+	next storage
+	// isFormer is true if old belongs to another service, which may have been renamed.
+	isFormer bool
+}
 
-// replacements pairs the new mounts of a service with the storage that was at their paths before.
-func replacements(v *store.View, change service.PlannedChange) (found []replacement) {
-	had, mounts := storageOf(change.Old), storageOf(change.Next)
-	if len(mounts) == 0 || change.Next.Spec.Labels[api.CanaryOfLabel] != "" {
+// findMissingData returns the storage that a service loses with a change. allAdded has the mounts that the whole
+// deployment adds.
+func findMissingData(v *store.View, change service.PlannedChange, allAdded []storage) (found []missingData) {
+	spec := &change.Next.Spec
+	if spec.Labels[api.CanaryOfLabel] != "" {
 		return nil
 	}
-	earlier := had
+	earlier, mounts, added := storageOf(change.Old), storageOf(change.Next), addedStorage(change)
 	if change.Old == nil {
 		earlier = earlierStorage(v, change.Next, mounts)
 	}
-	for _, next := range mounts {
-		isUnchanged := slices.ContainsFunc(had, func(s storage) bool { return s.target == next.target && s.isSame(next) })
-		for _, old := range earlier {
-			isDropped := !slices.ContainsFunc(mounts, old.isSame)
-			takesPlace := old.target == next.target || isDropped && next.keepsData && api.PathsOverlap(old.target, next.target)
-			if old.keepsData && takesPlace && !isUnchanged && !old.isSame(next) {
-				found = append(found, replacement{old: old, next: next})
-			}
+	for _, old := range earlier {
+		if !old.keepsData || old.isFoundIn(mounts) {
+			continue
+		}
+		isFormer := change.Old == nil && old.service != spec.Name
+		replacements := old.replacements(added)
+		if isFormer && (len(replacements) == 0 || isTakenOver(v, old, allAdded)) {
+			continue
+		}
+		for _, next := range replacements {
+			found = append(found, missingData{old: old, next: next, isFormer: isFormer})
+		}
+		if len(replacements) == 0 && !old.awaitsImage && !api.HasNoHome(spec.Labels, old.target) {
+			found = append(found, missingData{old: old})
 		}
 	}
 	return found
+}
+
+// addedStorage returns the mounts that a change adds to a service.
+func addedStorage(change service.PlannedChange) []storage {
+	had := storageOf(change.Old)
+	return slices.DeleteFunc(storageOf(change.Next), func(next storage) bool { return slices.ContainsFunc(had, next.isSameMount) })
+}
+
+// isFoundIn reports whether a container with these mounts has the storage at the same path.
+func (s storage) isFoundIn(mounts []storage) bool {
+	var innermost storage
+	for _, m := range mounts {
+		if api.PathContains(m.target, s.target) && len(m.target) > len(innermost.target) {
+			innermost = m
+		}
+	}
+	below := strings.TrimPrefix(s.target, innermost.target)
+	isInsideHostPath := innermost.hostPath != "" && path.Join(innermost.hostPath, innermost.subpath, below) == path.Join(s.hostPath, s.subpath)
+	return s.isSameMount(innermost) || isInsideHostPath
+}
+
+// replacements returns the added mounts that explain why the storage is no longer at its path.
+func (s storage) replacements(added []storage) (found []storage) {
+	if i := slices.IndexFunc(added, func(next storage) bool { return next.target == s.target }); i >= 0 {
+		return added[i : i+1]
+	}
+	if i := slices.IndexFunc(added, s.isSame); i >= 0 {
+		return added[i : i+1]
+	}
+	for _, next := range added {
+		if next.keepsData && api.PathsOverlap(s.target, next.target) {
+			found = append(found, next)
+		}
+	}
+	return found
+}
+
+// isTakenOver reports whether another service continues with the storage of a former service.
+func isTakenOver(v *store.View, old storage, allAdded []storage) bool {
+	continues := func(m storage) bool { return m.keepsData && m.continues(old) }
+	if former, ok := v.Services.One(store.ByName, old.service); ok {
+		replacement, _ := v.Services.One(store.ByName, former.Spec.Labels[api.ReplacedByLabel])
+		if slices.ContainsFunc(storageOf(replacement), continues) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(allAdded, continues)
 }
 
 // earlierStorage returns the data of a stack that a new service may be meant to continue with: that of a removed service
@@ -47,38 +109,55 @@ func earlierStorage(v *store.View, s *api.Service, mounts []storage) (earlier []
 			continue
 		}
 		for _, m := range vol.LastMounts {
-			earlier = append(earlier, recordedStorage(vol, m))
+			if m.Target != "" {
+				earlier = append(earlier, recordedStorage(vol, m))
+			}
 		}
 	}
 	// A service that returns to storage which was at this path before replaces nothing, even if the storage is still empty.
 	continued := map[string]bool{}
 	for _, old := range earlier {
-		isMounted := func(m storage) bool { return m.target == old.target && m.inspectName() == old.inspectName() }
-		continued[old.target] = continued[old.target] || slices.ContainsFunc(mounts, isMounted)
+		continued[old.target] = continued[old.target] || slices.ContainsFunc(mounts, old.continues)
 	}
 	return slices.DeleteFunc(earlier, func(old storage) bool { return continued[old.target] })
 }
 
-func (r replacement) inspectNames() []string {
-	return []string{r.old.inspectName(), r.next.inspectName()}
+func (m missingData) inspectNames() []string {
+	return []string{m.old.inspectName(), m.next.inspectName()}
 }
 
-func (r replacement) question(v *store.View, answers api.VolumeAnswers) (api.Question, bool) {
+func (m missingData) question(v *store.View, answers api.VolumeAnswers) (api.Question, bool) {
 	// Nodes report only on whole volumes, which says nothing about another subpath of the same volume.
-	isFilled := r.next.inspectName() != r.old.inspectName() && r.next.hasData(v, answers)
-	if isFilled || !r.old.mayHaveData(v, answers) {
+	isFilled := m.next.inspectName() != m.old.inspectName() && m.next.hasData(v, answers)
+	if isFilled || !m.old.mayHaveData(v, answers) {
 		return api.Question{}, false
 	}
-	q := api.Question{Kind: api.QuestionReplaceData, Subject: r.next.service + ":" + r.next.target + ":" + r.old.inspectName()}
-	old := r.old.text
-	if r.old.service != r.next.service {
-		q.FormerService = r.old.service
-		old += " of the former service " + r.old.service
-	}
-	q.Text = fmt.Sprintf("service %s starts without its data at %s: it mounts %s instead of %s. The old data is kept, but is not copied: "+
-		"to use it, mount it at %s", r.next.service, r.next.target, r.next.text, old, r.old.target)
-	if r.old.hostPath == "" && !r.old.isFiles {
-		q.Text += fmt.Sprintf(` (in a Compose file, as a volume with "name: %s")`, r.old.name)
+	q := api.Question{Kind: api.QuestionReplaceData, Subject: m.old.service + ":" + m.old.target + ":" + m.old.inspectName(), Text: m.text()}
+	if m.isFormer {
+		q.FormerService = m.old.service
 	}
 	return q, true
+}
+
+func (m missingData) text() string {
+	old, next := m.old, m.next
+	loss := fmt.Sprintf("service %s starts without its data at %s", old.service, old.target)
+	advice := "to use it, mount it at " + old.target
+	if old.hostPath == "" && !old.isFiles {
+		advice += fmt.Sprintf(` (in a Compose file, as a volume with "name: %s")`, old.name)
+	}
+	switch {
+	case m.isFormer:
+		// Any new service with a mount at this path may be the renamed one, so the text names none of them.
+		return fmt.Sprintf("no service takes over %s, which the former service %s had at %s. If you have renamed that service, "+
+			"it starts without its data. The data is kept: %s", old.text, old.service, old.target, advice)
+	case next.target == "":
+		return fmt.Sprintf("%s: it no longer mounts %s. The data is kept: %s", loss, old.text, advice)
+	case next.isSame(old):
+		return fmt.Sprintf("%s: it now mounts %s at %s. Check that the application uses the new path", loss, old.text, next.target)
+	case next.isUnwritten && next.text == old.text:
+		return fmt.Sprintf(`%s: all services now mount %s read-only, which hides the files that containers have written there. `+
+			`These files are kept: to use them, remove ":ro" from one mount`, loss, old.text)
+	}
+	return fmt.Sprintf("%s: it mounts %s instead of %s. The old data is kept, but is not copied: %s", loss, next.text, old.text, advice)
 }

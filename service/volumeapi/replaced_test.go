@@ -1,12 +1,14 @@
 package volumeapi_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	orchestration "shoal/service"
 	"shoal/service/control/controltest"
 	"shoal/service/serviceapi"
 	"shoal/service/volumeapi"
@@ -46,7 +48,9 @@ func TestReplacedDataIsAQuestion(t *testing.T) {
 		"unchanged":         {old: volume("a"), next: volume("a")},
 		"old is empty":      {old: volume("a"), next: volume("b"), empty: "a"},
 		"new has data":      {old: volume("a"), next: bind("/srv/full")},
-		"unrelated path":    {old: volume("a"), next: shopMount(mount.TypeVolume, "b", "/cache")},
+		"mistyped target":   {old: volume("a"), next: shopMount(mount.TypeVolume, "a", "/dta"), asks: true},
+		"empty and moved":   {old: volume("a"), next: shopMount(mount.TypeVolume, "a", "/dta"), empty: "a"},
+		"parent host path":  {old: bind("/srv/full"), next: shopMount(mount.TypeBind, "/srv", "/db"), asks: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -72,6 +76,71 @@ func TestReplacedDataIsAQuestion(t *testing.T) {
 			check("", "shop_db", "")
 			check("", "shop_postgres", "shop_db")
 		})
+	}
+}
+
+func TestDeletedMountIsAQuestion(t *testing.T) {
+	w, data := newWorld(t), shopMount(mount.TypeVolume, "a", "/data")
+	s := w.Create(controltest.Spec("shop_db", data))
+	w.follow()
+	wantLine(t, "an update", w.questions(t, s.ID, data, unmounted), "no longer mounts the volume a")
+	if err := serviceapi.Remove(t.Context(), w.Control, s.ID); err != nil {
+		t.Fatal(err)
+	}
+	wantLine(t, "after the removal", w.questions(t, "", data, unmounted), "no longer mounts the volume a")
+	recorded := w.volume("a")
+	for name, change := range map[string]func(*api.Volume){
+		"dropped earlier": func(v *api.Volume) { v.LastMounts = []api.LastMount{{Service: "shop_db"}} },
+		"another service": func(v *api.Volume) { v.LastMounts = []api.LastMount{{Service: "shop_web", Target: "/data"}} },
+		"an image's VOLUME": func(v *api.Volume) {
+			v.Labels = map[string]string{api.StackLabel: "shop", api.ImageVolumeLabel: "true"}
+		},
+	} {
+		w.editVolume("a", func(v *api.Volume) {
+			v.Labels, v.LastMounts = recorded.Labels, recorded.LastMounts
+			change(v)
+		})
+		if got := w.questions(t, "", shopMount(mount.TypeVolume, "b", "/cache")); got != nil {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+func TestHidingWrittenFilesIsAQuestion(t *testing.T) {
+	w := newWorld(t)
+	withFiles := func(flags string) *api.Service {
+		s := &api.Service{Spec: controltest.Spec("shop_db")}
+		s.Spec.Labels = map[string]string{api.StackLabel: "shop", api.ProjectFilesLabel: `[{"Source":"./conf","Target":"/data"` + flags + `}]`}
+		return s
+	}
+	ask := func(flags string) []api.Question {
+		return volumeapi.ReplacedData(t.Context(), w.Control, w.View(), []orchestration.PlannedChange{{Old: withFiles(""), Next: withFiles(flags)}})[0]
+	}
+	const readOnly, readOnlyForAll = `,"ReadOnly":true`, `,"ReadOnly":true,"Unwritten":true`
+	if got := ask(readOnlyForAll); got != nil {
+		t.Errorf("nothing was written: %+v", got)
+	}
+	name := api.ProjectFilesName("shop", api.ProjectMount{Source: "./conf"})
+	w.Put(&api.Volume{Meta: api.Meta{ID: "v"}, Name: name, Type: api.DataProjectFiles, Home: "node1"})
+	if got := ask(readOnly); got != nil {
+		t.Errorf("another service still writes: %+v", got)
+	}
+	if got := ask(readOnlyForAll); len(got) != 1 || !strings.Contains(got[0].Text, `remove ":ro"`) {
+		t.Errorf("written files: %+v", got)
+	}
+}
+
+func TestFormerDataIsNotAttributedToANewService(t *testing.T) {
+	w, data := newWorld(t), shopMount(mount.TypeVolume, "a", "/data")
+	w.Create(controltest.Spec("shop_old", data))
+	w.follow()
+	unrelated := shopMount(mount.TypeVolume, "b", "/data")
+	if got := w.questions(t, "", unrelated); len(got) != 1 || strings.Contains(got[0], "shop_db") {
+		t.Errorf("data that is left behind: %q", got)
+	}
+	requests := []api.PreviewRequest{{Spec: controltest.Spec("shop_db", unrelated)}, {Spec: controltest.Spec("shop_renamed", data)}}
+	if got, err := serviceapi.Preview(t.Context(), w.Control, requests); err != nil || got[0].Questions != nil {
+		t.Errorf("data that is taken over: %+v, %v", got, err)
 	}
 }
 

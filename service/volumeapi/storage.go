@@ -20,6 +20,11 @@ type storage struct {
 	name, subpath string
 	hostPath      string
 	isFiles       bool // isFiles is true for project files.
+	// isUnwritten is true for project files that all services mount read-only. Their copy has no written files.
+	isUnwritten bool
+	// awaitsImage is true for a removed service's volume at a VOLUME path of its image. A dry run has no such mounts
+	// until the image is built.
+	awaitsImage bool
 	// isExternal is true for a volume that the service's stack mounts, but does not define.
 	isExternal bool
 	// keepsData is true if the service can write data there that is meant to outlast the task.
@@ -28,7 +33,14 @@ type storage struct {
 
 func (s storage) isSame(other storage) bool {
 	sameRoot := s.name != "" && s.name == other.name || s.hostPath != "" && s.hostPath == other.hostPath || s.text == other.text
-	return sameRoot && s.subpath == other.subpath
+	return sameRoot && s.subpath == other.subpath && s.isUnwritten == other.isUnwritten
+}
+
+func (s storage) isSameMount(other storage) bool { return s.target == other.target && s.isSame(other) }
+
+// continues is like isSameMount, for a comparison with a recordedStorage, which has no subpath.
+func (s storage) continues(other storage) bool {
+	return s.target == other.target && s.inspectName() == other.inspectName()
 }
 
 // inspectName returns the name by which nodes are asked about the storage, or "" if they cannot be asked.
@@ -74,6 +86,7 @@ func storageOf(s *api.Service) (all []storage) {
 		one := at(m.Target, m.ReadOnly)
 		one.text = filesText(m.Source)
 		one.isFiles = true
+		one.isUnwritten = m.Unwritten
 		all = append(all, one)
 	}
 	return all
@@ -81,7 +94,8 @@ func storageOf(s *api.Service) (all []storage) {
 
 // recordedStorage returns the storage that a volume was for a service, which may have been removed since.
 func recordedStorage(vol *api.Volume, m api.LastMount) storage {
-	one := storage{service: m.Service, target: m.Target, name: vol.Name, text: volumeText(vol.Name, vol.Labels), keepsData: true}
+	one := storage{service: m.Service, target: m.Target, name: vol.Name, text: volumeText(vol.Name, vol.Labels), keepsData: !api.IsScratchPath(m.Target)}
+	one.awaitsImage = vol.Labels[api.ImageVolumeLabel] != ""
 	switch vol.Type {
 	case api.DataHostPath:
 		one.text = "the host path " + vol.HostPath

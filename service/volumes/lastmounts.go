@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 )
 
 // recordMounts stores where services write the volume. After the stack was removed, that tells which new volume would
@@ -20,6 +21,20 @@ func (u *Use) recordMounts() {
 	}
 	if len(mounts) > 0 && !slices.Equal(mounts, u.LastMounts) {
 		u.Edit().LastMounts = mounts
+	}
+}
+
+// forgetDroppedMounts clears the recorded paths of services that exist without the volume. Otherwise the user would be
+// asked about the same dropped mount whenever the stack is removed and deployed again.
+func (u *Use) forgetDroppedMounts(v *store.View) {
+	isThisVolume := func(m api.VolumeMount) bool { return m.Name == u.Name }
+	for i, last := range u.LastMounts {
+		svc, exists := v.Services.One(store.ByName, last.Service)
+		if exists && last.Target != "" && !slices.ContainsFunc(api.DataMounts(svc, &svc.Spec, 1), isThisVolume) {
+			mounts := slices.Clone(u.LastMounts)
+			mounts[i].Target = ""
+			u.Edit().LastMounts = mounts
+		}
 	}
 }
 

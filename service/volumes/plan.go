@@ -74,6 +74,7 @@ func plan(v *store.View, results map[string]result, now, leading time.Time, newI
 	operations, grouped := map[string]int{}, map[*Use]bool{}
 	for _, u := range p.Volumes {
 		u.Follow()
+		u.forgetDroppedMounts(v)
 		p.recordHostnames(u)
 		if op := u.Operation; op != nil && op.Kind != api.OperationBackup {
 			if _, known := operations[op.ID]; !known {
