@@ -30,14 +30,29 @@ const maxSharedMounts = 100_000
 
 // nameVolume gives the mount of an anonymous volume its name.
 func nameVolume(m *mount.Mount, spec *swarm.ServiceSpec, slot string) {
-	target := pathpkg.Clean(m.Target)
-	base := notInName.ReplaceAllString(pathpkg.Base(target), "-")
-	m.Source = strings.Join([]string{spec.Name, base, shortHash(target), slot}, "-")
+	m.Source = anonymousVolumeName(spec.Name, m.Target, slot)
 	m.VolumeOptions = cmp.Or(m.VolumeOptions, &mount.VolumeOptions{})
 	m.VolumeOptions.Labels = withStackLabel(spec.Labels[LabelNamespace], m.VolumeOptions.Labels)
 	if slot == everySlot {
 		m.VolumeOptions.Labels[labelAnonymousVolume] = "true"
 	}
+}
+
+func anonymousVolumeName(service, target, slot string) string {
+	target = pathpkg.Clean(target)
+	base := notInName.ReplaceAllString(pathpkg.Base(target), "-")
+	return strings.Join([]string{service, base, shortHash(target), slot}, "-")
+}
+
+// AnonymousVolumes returns the names that the anonymous volumes of a service have in its first slot, by mount target.
+func AnonymousVolumes(spec *swarm.ServiceSpec) map[string]string {
+	names := map[string]string{}
+	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
+		if name := anonymousVolumeName(spec.Name, m.Target, "1"); strings.Replace(m.Source, everySlot, "1", 1) == name {
+			names[pathpkg.Clean(m.Target)] = name
+		}
+	}
+	return names
 }
 
 // shareVolumes names the anonymous volumes, applies volumes_from, and keeps the users of a volume on one node.

@@ -41,6 +41,10 @@ type MountedPath struct {
 	Text string
 	// EmptyArchive is the name of the path's secret if the path is writable project files, and has no files in this checkout.
 	EmptyArchive string
+	// Path is the name in the project, such as ./data.
+	Path string
+	// InitialData is the path on this machine if it is copied into a volume, or first sent as writable project files.
+	InitialData string
 }
 
 // maxStackFiles limits the compressed size of all project files of a stack.
@@ -79,7 +83,8 @@ func (s *Stack) AttachFiles(deployed Deployed) (mounted []MountedPath, warnings 
 			a.users[name] = append(a.users[name], service.Spec.Name)
 		}
 	}
-	if err := a.decideKinds(); err != nil {
+	had := a.recall()
+	if err := a.decideKinds(had); err != nil {
 		return nil, nil, err
 	}
 	a.storeAnswers()
@@ -88,7 +93,10 @@ func (s *Stack) AttachFiles(deployed Deployed) (mounted []MountedPath, warnings 
 		if wrong != nil {
 			err = errors.Join(err, a.checker.errorAt(a.paths[name].where, "%v", wrong))
 		}
-		m := MountedPath{Services: a.users[name], Text: name + " " + text}
+		m := MountedPath{Services: a.users[name], Text: name + " " + text, Path: name}
+		if p := a.paths[name]; a.isCopied(p) || p.kind == asFiles && p.written && had[name] != asFiles {
+			m.InitialData = p.local
+		}
 		if p := a.paths[name]; p.kind == asFiles && p.written && !p.chosen && p.content == projectdir.Empty {
 			m.EmptyArchive = a.pathObjectName(name) + ".0"
 		}
@@ -208,12 +216,16 @@ func (a *attacher) describeVolume(p *projectPath) (string, error) {
 	}
 	text := "is data, stored in the volume " + p.volume
 	switch {
-	case slices.ContainsFunc(a.out.Copies, func(c LocalCopy) bool { return c.Path == p.name }):
+	case a.isCopied(p):
 		text += "; its local content is copied into the volume"
 	case p.hasEntries():
 		text += "; its local content is not uploaded"
 	}
 	return text, nil
+}
+
+func (a *attacher) isCopied(p *projectPath) bool {
+	return slices.ContainsFunc(a.out.Copies, func(c LocalCopy) bool { return c.Path == p.name })
 }
 
 // packOptions selects the project files of a path. without names the paths inside it that are mounted separately.

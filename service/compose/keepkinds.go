@@ -13,8 +13,7 @@ import (
 )
 
 // decideKinds makes each path stay what it is in the cluster, and asks about local content that would be left out.
-func (a *attacher) decideKinds() (wrong error) {
-	had := a.recall()
+func (a *attacher) decideKinds(had map[string]pathKind) (wrong error) {
 	names := slices.Sorted(maps.Keys(a.paths))
 	for _, name := range names {
 		wrong = errors.Join(wrong, a.keepKind(a.paths[name], had[name]))

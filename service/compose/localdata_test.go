@@ -148,3 +148,19 @@ func TestLocalDataOfAKnownPath(t *testing.T) {
 		t.Errorf("data on the nodes and in a volume: %v", err)
 	}
 }
+
+func TestOnlyTheFirstDeploymentHasInitialData(t *testing.T) {
+	in := Input{Dir: folder(t, map[string]string{"x/a": ""})}
+	for file, want := range map[string]bool{
+		mounting("./x:/x"):    true,
+		mounting("./x:/x:ro"): false,
+		mounting("./x:/x") + "x-shoal-paths: {./x: copy}":   true,
+		mounting("./x:/x") + "x-shoal-paths: {./x: volume}": false,
+	} {
+		first := mustAttach(t, in, file, Deployed{})
+		next := mustAttach(t, in, file, first.deployed())
+		if (first.mounted[0].InitialData != "") != want || next.mounted[0].InitialData != "" {
+			t.Errorf("%s: the first deployment has %+v, and the next has %+v", file, first.mounted, next.mounted)
+		}
+	}
+}

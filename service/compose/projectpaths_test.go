@@ -21,6 +21,7 @@ func mounting(volumes ...string) string {
 type attachment struct {
 	*Stack
 	notes, warnings string
+	mounted         []MountedPath
 }
 
 func attached(t *testing.T, in Input, file string, deployed Deployed) (attachment, error) {
@@ -31,7 +32,7 @@ func attached(t *testing.T, in Input, file string, deployed Deployed) (attachmen
 		return attachment{}, err
 	}
 	mounted, warnings, err := stack.AttachFiles(deployed)
-	return attachment{Stack: stack, notes: fmt.Sprint(mounted), warnings: early + strings.Join(warnings, "\n")}, err
+	return attachment{Stack: stack, mounted: mounted, notes: fmt.Sprint(mounted), warnings: early + strings.Join(warnings, "\n")}, err
 }
 
 func mustAttach(t *testing.T, in Input, file string, deployed Deployed) attachment {

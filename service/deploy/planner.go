@@ -151,6 +151,7 @@ func (d *deployment) plan(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.askAboutAnonymousVolumes(ctx)
 	p.describeGroups()
 	p.describeLeftovers()
 	if checks, err = p.planTakeovers(ctx, p.had, append(checks, changed...)); err != nil {

@@ -42,7 +42,10 @@ func (d *deployment) attachFiles(ctx context.Context, deployed compose.Deployed)
 	mounted, warnings, err := d.stack.AttachFiles(deployed)
 	d.mounted = mounted
 	d.warn(warnings...)
-	return err
+	if err != nil {
+		return err
+	}
+	return d.checkLocalWriters(ctx, deployed.Ask)
 }
 
 // addVolumes tells deployed which data the cluster has.

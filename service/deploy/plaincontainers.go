@@ -1,0 +1,153 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/api/types/volume"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/compose"
+	"shoal/service/compose/projectdir"
+)
+
+// A project that comes from Docker Compose may still have its containers on the node that the client talks to. The first
+// deployment of a path or a service lists them like "docker ps", with the caller's own permissions.
+
+// Docker Compose puts these labels on its containers.
+const (
+	labelComposeProject = "com.docker.compose.project"
+	labelComposeService = "com.docker.compose.service"
+	labelComposeOneOff  = "com.docker.compose.oneoff"
+)
+
+// anonymousName matches the names that the engine gives to anonymous volumes. Older engines do not label these volumes.
+var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// plainContainers returns the containers that are not tasks. It returns none if the caller may not list them or the
+// engine is unavailable, because a deployment needs neither.
+func (d *deployment) plainContainers(ctx context.Context) []container.Summary {
+	// A refused request would appear in the audit log.
+	if may, err := d.cluster.CanI(ctx, endpoint.CanIParams{Verb: "read", Kind: "engine"}); err != nil || !may.Allowed {
+		return nil
+	}
+	found, _ := d.docker.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("is-task", "false"))})
+	return found
+}
+
+// containerName returns a container's name. The list also has the names of links to the container, such as /web/db.
+func containerName(c container.Summary) string {
+	if i := slices.IndexFunc(c.Names, func(name string) bool { return strings.LastIndex(name, "/") == 0 }); i >= 0 {
+		return c.Names[i][1:]
+	}
+	return c.ID
+}
+
+// checkLocalWriters refuses to copy a directory that plain containers write, and asks before it sends such project files.
+func (d *deployment) checkLocalWriters(ctx context.Context, ask func(api.Question) (api.Answer, error)) error {
+	paths, writers := d.findLocalWriters(ctx)
+	if len(paths) == 0 {
+		return nil
+	}
+	stop := fmt.Sprintf(`run "docker stop %s", and deploy again`, strings.Join(writers, " "))
+	for _, local := range d.stack.Copies {
+		if slices.Contains(paths, local.Path) {
+			return fmt.Errorf("%s cannot be copied while a running container can write to it: %s", local.Path, stop)
+		}
+	}
+	subject := strings.Join(paths, ", ")
+	text := fmt.Sprintf("a running container can write to %s, so the project files may be inconsistent, and will miss its later "+
+		"writes: if it stores data there, %s", subject, stop)
+	_, err := ask(api.Question{Kind: api.QuestionSecondWriter, Subject: subject, Text: text})
+	return err
+}
+
+// findLocalWriters returns the newly uploaded paths that plain containers can write, and the names of these containers.
+func (d *deployment) findLocalWriters(ctx context.Context) (paths, writers []string) {
+	uploads := slices.DeleteFunc(slices.Clone(d.mounted), func(m compose.MountedPath) bool { return m.InitialData == "" })
+	if len(uploads) == 0 {
+		return nil, nil
+	}
+	containers := d.plainContainers(ctx)
+	if len(containers) == 0 {
+		return nil, nil
+	}
+	bound := map[string]string{}
+	listed, _ := d.docker.VolumeList(ctx, volume.ListOptions{}) // Without the list, bind mounts are still found.
+	for _, v := range listed.Volumes {
+		bound[v.Name] = api.VolumeHostPath(v.Driver, v.Options)
+	}
+	for _, m := range uploads {
+		for _, c := range containers {
+			if writesPath(c, m.InitialData, d.stack.Name, bound) {
+				paths = append(paths, m.Path)
+				writers = append(writers, containerName(c))
+			}
+		}
+	}
+	slices.Sort(writers)
+	return slices.Compact(paths), slices.Compact(writers)
+}
+
+// writesPath reports whether a container can write to a path. bound has the host paths of volumes with "o: bind". The
+// mount of a parent directory counts only within the project, because tools such as file browsers have such mounts.
+func writesPath(c container.Summary, path, project string, bound map[string]string) bool {
+	if c.State != container.StateRunning && c.State != container.StatePaused && c.State != container.StateRestarting {
+		return false
+	}
+	path = followLinks(path)
+	isInProject := c.Labels[labelComposeProject] == project
+	return slices.ContainsFunc(c.Mounts, func(m container.MountPoint) bool {
+		source := followLinks(cmp.Or(bound[m.Name], m.Source))
+		return m.RW && (projectdir.Contains(path, source) || isInProject && projectdir.Contains(source, path))
+	})
+}
+
+// followLinks resolves the symbolic links in a path, if the path exists.
+func followLinks(path string) string {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	return path
+}
+
+// askAboutAnonymousVolumes adds a question for each anonymous volume that a new service has had under Docker Compose.
+func (p *planner) askAboutAnonymousVolumes(ctx context.Context) {
+	created := map[string]*swarm.ServiceSpec{}
+	for _, op := range p.result.operations {
+		if op.service != nil && op.Verb == VerbCreate && len(compose.AnonymousVolumes(&op.service.Spec)) > 0 {
+			created[op.service.Key] = &op.service.Spec
+		}
+	}
+	if len(created) == 0 {
+		return
+	}
+	for _, c := range p.plainContainers(ctx) {
+		spec := created[c.Labels[labelComposeService]]
+		if spec == nil || c.Labels[labelComposeProject] != p.stack.Name || strings.EqualFold(c.Labels[labelComposeOneOff], "true") {
+			continue
+		}
+		for _, m := range c.Mounts {
+			next := compose.AnonymousVolumes(spec)[m.Destination]
+			if next == "" || api.IsScratchPath(m.Destination) || api.HasNoHome(spec.Labels, m.Destination) || !anonymousName.MatchString(m.Name) {
+				continue
+			}
+			if _, err := p.cluster.Volume(ctx, next, endpoint.VolumeParams{}); err == nil {
+				continue // The service has run before, and returns to its own data.
+			}
+			text := fmt.Sprintf(`service %s starts with a new volume at %s, and not with the anonymous volume of Docker Compose's `+
+				`container %s: to keep that data, run "docker stop %[3]s", declare a volume with "{external: true, name: %s}", and mount it at %[2]s`,
+				spec.Name, m.Destination, containerName(c), m.Name)
+			p.result.addQuestions(api.Question{Kind: api.QuestionReplaceData, Subject: m.Name, Text: text})
+		}
+	}
+}
