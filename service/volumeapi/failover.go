@@ -31,7 +31,7 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 	if err := hasReplicas(v, answers, g, to); err != nil {
 		return started, err
 	}
-	if err := refuseOtherTasks(v, survey, g, to); err != nil {
+	if err := refuseOtherTasks(survey, g, to); err != nil {
 		return started, err
 	}
 	started = api.Started{ID: api.NewID(), Volumes: g.Names(), Node: control.NodeName(v, to)}

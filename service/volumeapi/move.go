@@ -32,7 +32,7 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 	if to, err = nextHome(v, survey, g, m.Node); err != nil {
 		return api.Started{}, err
 	}
-	if err := refuseOtherTasks(v, survey, g, from, to); err != nil {
+	if err := refuseOtherTasks(survey, g, from, to); err != nil {
 		return api.Started{}, err
 	}
 	lost, err := pathsLeftByMove(ctx, c, survey, g, to)
@@ -159,7 +159,8 @@ func refusals(v *store.View, g volumes.Group) func(nodeID string) string {
 // refuseOtherTasks returns an error if a task on one of the nodes mounts one of the volumes but is not pinned
 // to the volume's home node, such as a task of a global service. A volume operation does not stop such a
 // task, so the data could not be replaced.
-func refuseOtherTasks(v *store.View, survey *volumes.Survey, g volumes.Group, nodeIDs ...string) error {
+func refuseOtherTasks(survey *volumes.Survey, g volumes.Group, nodeIDs ...string) error {
+	v := survey.View() // A newer view can have tasks that the survey does not know.
 	for _, nodeID := range nodeIDs {
 		for t := range v.Tasks.By(store.ByNode, nodeID) {
 			r, ok := v.Revisions.Get(t.Revision)

@@ -98,7 +98,7 @@ func (r *restoration) checkDestination(ctx context.Context, u *volumes.Use) (hol
 	if why := refusals(v, volumes.Group{u})(r.nodeID); why != "" && r.nodeID != u.Home {
 		return "", refuse("on node %s, %s; --node chooses another", node, why)
 	}
-	if err := refuseOtherTasks(v, r.survey, volumes.Group{u}, r.nodeID); err != nil {
+	if err := refuseOtherTasks(r.survey, volumes.Group{u}, r.nodeID); err != nil {
 		return "", err
 	}
 	answers, err := inspect(ctx, r.c, []string{u.Name}, false, r.nodeID)

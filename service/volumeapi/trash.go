@@ -165,7 +165,7 @@ func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, 
 	if err != nil {
 		return err
 	}
-	if err := refuseOtherTasks(v, survey, volumes.Group{u}, entry.NodeID); err != nil {
+	if err := refuseOtherTasks(survey, volumes.Group{u}, entry.NodeID); err != nil {
 		return err
 	}
 	answers, err := inspect(ctx, c, []string{to, entry.Name}, false, entry.NodeID)

@@ -190,6 +190,9 @@ func (s *Survey) Add(name string) *Use {
 	return u
 }
 
+// View returns the state that the survey was built from.
+func (s *Survey) View() *store.View { return s.view }
+
 // Volume returns the volume with the given name, or nil if that volume has no home node and is not about to get one.
 func (s *Survey) Volume(name string) *Use { return s.byName[name] }
 
