@@ -16,7 +16,7 @@ import (
 // the task. So each anonymous volume gets a name, which is made of the service, the path and the task's slot.
 
 // labelImageVolume marks a volume that stands for a VOLUME instruction of the service's image.
-const labelImageVolume = "com.shoal.image-volume"
+const labelImageVolume = api.ImageVolumeLabel
 
 // labelAnonymousVolume marks a volume of one slot that has a name only so that it survives updates. The volume stands
 // for an anonymous volume of a Compose file, or for a VOLUME instruction of an image.
