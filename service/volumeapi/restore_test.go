@@ -25,7 +25,7 @@ func (d duringJobs) RunVolumeJob(ctx context.Context, nodeID string, job api.Vol
 
 func TestRestoreWhileItsServiceRestarts(t *testing.T) {
 	w := afterMove(t, "node1")
-	s := w.Create(controltest.Spec("crashing", mounts("data")))
+	s := w.Create(controltest.Spec("crashing", mounts("data"), mounts("log")))
 	w.follow()
 	w.Volumes = duringJobs{w.Volumes, func() {
 		w.Put(&api.Task{
