@@ -288,6 +288,7 @@ var otherTests = map[string]map[string]string{
 		"autoscale": "cli/spec", "http": "cli/spec", "port": "cli/spec",
 		"abort": "TestCanary", "canary": "TestCanary", "promote": "TestCanary",
 		"canary-errors": "TestCanary", "canary-for": "TestCanary", "canary-latency": "TestCanary",
+		"yes": "cli/command",
 	},
 }
 
