@@ -198,6 +198,7 @@ var evening = []struct {
 	{regexp.MustCompile(`(vxlanid_list": ?)"\d+"`), `$1"N"`},
 	{regexp.MustCompile(`\b\d+\.\d+\.\d+\.\d+\b`), "IP"},
 	{regexp.MustCompile(`\bh[12]\b`), "HOST"},
+	{regexp.MustCompile(`\.[0-9a-z]{12}@HOST`), ".ID@HOST"}, // The task ID in a log line may have no digit.
 	{regexp.MustCompile(`[ \t]+`), " "},
 	// The following texts differ between shoal and Docker Swarm in all commands; docs/reference/compatibility.md explains why.
 	{regexp.MustCompile(`rpc error: code = [A-Za-z]+ desc = `), ""},
