@@ -3,9 +3,15 @@ package proxy
 import (
 	"context"
 	"slices"
+	"time"
 
+	"shoal/cluster/lib/notify"
 	"shoal/lb"
 )
+
+// handoverTime is how long a socket stays open after the kernel has taken over its port. Closing it at once would reset
+// the clients that have connected, but are not forwarded yet.
+const handoverTime = 250 * time.Millisecond
 
 // BesideIPv6 returns the data planes for the IPv6 load balancer table: the given kernel data planes, preceded
 // and followed by two data planes that let this userspace proxy forward IPv6 clients to IPv4 backends (ports
@@ -55,7 +61,7 @@ func (ipv6Opener) Differs() (string, error) { return "", nil }
 type ipv6Closer struct{ plane *Plane }
 
 // Apply implements lb.Plane.
-func (cl ipv6Closer) Apply(_ context.Context, c lb.Change) error {
+func (cl ipv6Closer) Apply(ctx context.Context, c lb.Change) error {
 	p := cl.plane
 	gone := map[key]bool{}
 	for _, port := range c.Old.WithPorts(p.translates).Ports {
@@ -65,6 +71,12 @@ func (cl ipv6Closer) Apply(_ context.Context, c lb.Change) error {
 		delete(gone, keysOf(port)[0])
 	}
 	if len(gone) > 0 {
+		movesToKernel := func(port lb.Port) bool {
+			return len(port.Backends) > 0 && slices.ContainsFunc(keysOf(port), func(k key) bool { return gone[k] })
+		}
+		if slices.ContainsFunc(c.New.Ports, movesToKernel) {
+			notify.Sleep(ctx, handoverTime)
+		}
 		p.closeTranslated(func(k key) bool { return gone[k] })
 	}
 	return nil

@@ -59,3 +59,34 @@ func TestToIPv4(t *testing.T) {
 		}
 	}
 }
+
+func TestClientIsServedWhileItsPortMovesToTheKernel(t *testing.T) {
+	published, target := free(t), free(t)
+	startTask(t, "127.0.0.2", int(target), echo("task"))
+	m := newMesh(zaptest.NewLogger(t), func(lb.Port) bool { return false })
+	var last net.Conn
+	m.WithIPv6(m.BesideIPv6(kernelStep(func() {
+		c, err := net.Dial("tcp6", fmt.Sprintf("[::1]:%d", published))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { c.Close() })
+		last = c
+	}))...)
+	runPlane(t, m)
+	for _, ipv4Only := range [][]api.SocketPort{{{Protocol: "tcp", Number: target}}, nil} {
+		s := state("tcp", published, target, false, "127.0.0.2")
+		s.Node.Features = []api.Feature{api.FeatureIPv6}
+		s.Networks["ing"].IPv6 = netip.MustParsePrefix("fd00:1::/96")
+		b := &s.Endpoints["web"].Backends[0]
+		b.Networks[0].Dual = true
+		b.IPv4Only = ipv4Only
+		if err := m.Set(t.Context(), s); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_ = last.SetDeadline(time.Now().Add(10 * time.Second))
+	if answer, err := bufio.NewReader(last).ReadString('\n'); answer != "task\n" {
+		t.Errorf("the last client of the socket got %q, %v", answer, err)
+	}
+}
