@@ -106,8 +106,8 @@ func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
 		return true, fmt.Errorf("%s: the %s failed: %s", p.names, s.Outcome.Kind, s.Outcome.Text)
 	default:
 		p.completed = time.Now()
-		p.showOutcome(s.Outcome)
-		p.isIncomplete = len(api.NotesWith(s.Outcome.AllNotes(), api.ReasonPartialRestore)) > 0 && s.Outcome.Kind == api.OperationRestore
+		p.showOutcome(s)
+		p.isIncomplete = len(api.NotesWith(s.AllOutcomeNotes(), api.ReasonPartialRestore)) > 0 && s.Outcome.Kind == api.OperationRestore
 		if s.Outcome.Kind == api.OperationBackup {
 			p.showTargets(s)
 			return true, nil
@@ -125,9 +125,9 @@ func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
 }
 
 // showOutcome prints the result of a successful operation, with one line for each member of the volume's group.
-func (p *progress) showOutcome(outcome *api.VolumeOutcome) {
-	fmt.Fprintf(p.cli.Out, "%s: %s\n", p.names, strings.Join(api.NoteTexts(outcome.AllNotes()), "\n  "))
-	if outcome.PartialGroup {
+func (p *progress) showOutcome(s *api.VolumeStatus) {
+	fmt.Fprintf(p.cli.Out, "%s: %s\n", p.names, strings.Join(api.NoteTexts(s.AllOutcomeNotes()), "\n  "))
+	if s.Outcome.PartialGroup {
 		p.cli.Warnf("this backup cannot restore all data of the application: fix the cause and repeat it, or leave the missing volume out with --exclude.")
 	}
 }

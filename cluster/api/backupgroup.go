@@ -16,7 +16,7 @@ const (
 )
 
 // MemberClause starts the part of an outcome text that is about another member of the group. Programs use
-// VolumeOutcome.AllNotes.
+// VolumeStatus.AllOutcomeNotes.
 const MemberClause = "; volume "
 
 // Includes reports whether a volume's plan covers another member of the volume's group.

@@ -122,7 +122,7 @@ func TestLegacyOutcomeNotes(t *testing.T) {
 		{Text: "is on n1: backup b1; the data that was there before is in volume x"},
 		{Text: "volume log is on n1: backup b2, INCOMPLETE: 1 file", Code: ReasonPartialRestore},
 	}
-	if got := (VolumeOutcome{Text: JoinNotes(want)}).AllNotes(); !slices.Equal(got, want) {
+	if got := (VolumeStatus{Outcome: &VolumeOutcome{Text: JoinNotes(want)}}).AllOutcomeNotes(); !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

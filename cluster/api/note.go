@@ -75,17 +75,25 @@ func (p Preview) AllWarnings() []Note { return givenOrLegacyNotes(p.CodedWarning
 // SetWarnings replaces the warnings of a dry run.
 func (p *Preview) SetWarnings(notes []Note) { p.Warnings, p.CodedWarnings = NoteTexts(notes), notes }
 
-// AllNotes returns the text of an outcome in parts: the first is about the volume itself, and each of the others is about
-// another member of its group.
-func (o VolumeOutcome) AllNotes() []Note {
-	if len(o.Notes) > 0 {
-		return o.Notes
+// AllOutcomeNotes returns the text of the outcome in parts: the first is about the volume itself, and each of the others
+// is about another member of its group.
+func (s VolumeStatus) AllOutcomeNotes() []Note { return outcomeNotes(s.Outcome, s.OutcomeNotes) }
+
+// AllOutcomeNotes is the same as the method of VolumeStatus.
+func (v *Volume) AllOutcomeNotes() []Note { return outcomeNotes(v.Outcome, v.OutcomeNotes) }
+
+func outcomeNotes(outcome *VolumeOutcome, given []Note) []Note {
+	if outcome == nil || len(given) > 0 {
+		return given
 	}
-	return legacyOutcomeNotes(o.Text)
+	return legacyOutcomeNotes(outcome.Text)
 }
 
-// SetNotes replaces the text of an outcome.
-func (o *VolumeOutcome) SetNotes(notes []Note) { o.Text, o.Notes = JoinNotes(notes), notes }
+// SetOutcomeNotes replaces the text of an outcome that has not been stored yet.
+func (v *Volume) SetOutcomeNotes(notes []Note) {
+	v.Outcome.Text = JoinNotes(notes)
+	v.OutcomeNotes = notes
+}
 
 // NoticeCode returns the code of the operation's Notice.
 func (op *VolumeOperation) NoticeCode() ReasonCode {

@@ -82,9 +82,13 @@ type Volume struct {
 	Left    LeftPath    `json:",omitzero"`
 	// Hostnames lists the hostnames of the tasks that write the data. Later tasks get the same hostnames.
 	Hostnames []DataHostname `json:",omitempty"`
+	// FormerHostnames has the hostnames for the entries of Former. Use AddFormer and HostnamesOf.
+	FormerHostnames []FormerHostnames `json:",omitempty"`
 	// Operation is the operation in progress. Outcome is the result of the previous operation.
 	Operation *VolumeOperation `json:",omitempty"`
 	Outcome   *VolumeOutcome   `json:",omitempty"`
+	// OutcomeNotes has the parts of the outcome's text with their codes. Read them with AllOutcomeNotes.
+	OutcomeNotes []Note `json:",omitempty"`
 	// Backup is the backup record for the default target. It is nil if the volume has never been backed up.
 	Backup *VolumeBackup `json:",omitempty"`
 	// OtherBackups holds the backup records for additional targets.
@@ -189,8 +193,43 @@ type FormerHome struct {
 	// Aside is the name of the Docker volume that now holds the old data. It is empty until the node has set
 	// the data aside.
 	Aside string `json:",omitempty"`
-	// Hostnames are the hostnames under which the old data was written.
-	Hostnames []DataHostname `json:",omitempty"`
+}
+
+// FormerHostnames are the hostnames under which the data of a FormerHome was written. They are not part of FormerHome,
+// because programs may compare that type with ==.
+type FormerHostnames struct {
+	NodeID    string
+	Until     time.Time
+	Hostnames []DataHostname
+}
+
+func (f FormerHostnames) isFor(h FormerHome) bool {
+	return f.NodeID == h.NodeID && f.Until.Equal(h.Until)
+}
+
+// AddFormer records a former home node, whose data was written under the volume's present hostnames.
+func (v *Volume) AddFormer(h FormerHome) {
+	var kept []FormerHostnames
+	for _, f := range v.FormerHostnames {
+		if !f.isFor(h) && slices.ContainsFunc(v.Former, f.isFor) {
+			kept = append(kept, f)
+		}
+	}
+	if len(v.Hostnames) > 0 {
+		kept = append(kept, FormerHostnames{NodeID: h.NodeID, Until: h.Until, Hostnames: v.Hostnames})
+	}
+	v.FormerHostnames = kept
+	v.Former = append(slices.Clip(v.Former), h)
+}
+
+// HostnamesOf returns the hostnames under which the data of a former home node was written, if they are known.
+func (v *Volume) HostnamesOf(h FormerHome) []DataHostname {
+	for _, f := range v.FormerHostnames {
+		if f.isFor(h) {
+			return f.Hostnames
+		}
+	}
+	return nil
 }
 
 // AsideName returns the name of the Docker volume in which a node sets aside the data that a volume had until
@@ -285,8 +324,6 @@ type VolumeOutcome struct {
 	At     time.Time
 	Failed bool `json:",omitempty"`
 	Text   string
-	// Notes has the parts of Text with their codes. Read them with AllNotes.
-	Notes []Note `json:",omitempty"`
 	// ImpliedBackup is the ID of the backup that was restored, if the operation was Implied.
 	ImpliedBackup string `json:",omitempty"`
 	// PartialGroup is true if a backup could not save all members of the volume's group.

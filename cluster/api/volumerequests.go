@@ -34,6 +34,7 @@ type VolumeStatus struct {
 	Former       []FormerStatus   `json:",omitempty"`
 	Operation    *OperationStatus `json:",omitempty"`
 	Outcome      *VolumeOutcome   `json:",omitempty"`
+	OutcomeNotes []Note           `json:",omitempty"` // Use AllOutcomeNotes to read this field.
 	Backup       *BackupStatus    `json:",omitempty"`
 	Backups      []BackupStatus   `json:",omitempty"` // Use AllBackups to read this field.
 	// Starting is set from the end of a move, failover or restore until a task runs with the data.

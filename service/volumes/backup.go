@@ -163,7 +163,7 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	u.putBackup(b)
 	u.Bytes = saved.Bytes
 	u.end(text, false, p.now)
-	u.Outcome.SetNotes(append(notes, api.NewNotes(api.ReasonMemberMissing, missing...)...))
+	u.SetOutcomeNotes(append(notes, api.NewNotes(api.ReasonMemberMissing, missing...)...))
 	u.Outcome.PartialGroup = len(missing) > 0
 }
 

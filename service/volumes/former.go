@@ -44,7 +44,7 @@ func (u *Use) addFormer(nodeID string, until time.Time, moved bool) {
 	for u.hasAside(nodeID, until) {
 		until = until.Add(time.Second)
 	}
-	v.Former = append(v.Former, api.FormerHome{NodeID: nodeID, Until: until.UTC(), Moved: moved, Hostnames: v.Hostnames})
+	v.AddFormer(api.FormerHome{NodeID: nodeID, Until: until.UTC(), Moved: moved})
 }
 
 // chooseAsideTime must be called after all volumes of a group have begun to arrive. The new home node sets its old data aside

@@ -263,15 +263,16 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 			}
 		}
 		if slices.Contains(aside, u.Name) {
-			h := api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since), Hostnames: v.Hostnames}
-			v.Former, text = append(v.Former, h), text+"; the data that was there before is in volume "+h.Aside
+			h := api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)}
+			v.AddFormer(h)
+			text += "; the data that was there before is in volume " + h.Aside
 		}
 		if restored := u.Operation.Hostnames; len(restored) > 0 {
 			v.Hostnames = restored
 		}
 		note := api.Note{Text: text + left, Code: u.Operation.NoticeCode(), Name: u.Name}
 		u.end(note.Text, false, p.now)
-		u.Outcome.SetNotes([]api.Note{note})
+		u.SetOutcomeNotes([]api.Note{note})
 	}
 	g.summarizeRestore()
 }
@@ -300,6 +301,7 @@ func (u *Use) end(text string, failed bool, now time.Time) {
 	v, op := u.Edit(), u.Operation
 	v.SetProblem("", nil)
 	v.Operation, v.Outcome = nil, &api.VolumeOutcome{ID: op.ID, Kind: op.Kind, At: now, Failed: failed, Text: text}
+	v.OutcomeNotes = nil
 	if op.Implied && !failed {
 		v.Outcome.ImpliedBackup = op.Snapshot
 	}

@@ -69,9 +69,9 @@ func (g Group) summarizeRestore() {
 	named := slices.IndexFunc(g, func(u *Use) bool { return u.Outcome.ImpliedBackup == "" })
 	for _, u := range g {
 		if named >= 0 && u.Outcome.ImpliedBackup != "" {
-			member := u.Outcome.AllNotes()[0]
+			member := u.AllOutcomeNotes()[0]
 			member.Text = "volume " + u.Name + " " + u.Outcome.Text
-			g[named].Outcome.SetNotes(append(g[named].Outcome.AllNotes(), member))
+			g[named].SetOutcomeNotes(append(g[named].AllOutcomeNotes(), member))
 		}
 	}
 }

@@ -124,6 +124,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 			stateReady,
 		), Problem: u.Problem, Notice: u.Notice, FailedOverAt: u.FailedOverAt, WantedCopies: settings.Copies, Outcome: u.Outcome, Starting: u.Fresh, CreatedAt: u.CreatedAt,
 		ProblemReason: u.ProblemReason,
+		OutcomeNotes:  u.OutcomeNotes,
 	}
 	s.Prunable = u.Prunable
 	s.Type = u.Type

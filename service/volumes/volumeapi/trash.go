@@ -63,7 +63,7 @@ func findDeleted(ctx context.Context, c *control.Control, name string) (api.Tras
 					NodeID:    h.NodeID,
 					Node:      survey.NodeName(h.NodeID),
 					DeletedAt: h.Until,
-					Hostnames: h.Hostnames,
+					Hostnames: u.HostnamesOf(h),
 				})
 			}
 		}
