@@ -82,6 +82,7 @@ type situation struct {
 	status            status     // the task's last known and reported status
 	container         *Container // nil if the task has no container
 	stoppedWithEngine bool       // the container exited because its engine was stopped
+	rebooted          bool       // the container was last seen running before the host booted
 	pulled            bool       // the image was pulled, or found locally
 	hold              time.Time  // until when stopping the task waits for connection draining; zero if it need not wait
 	job               bool       // the task runs once, to completion
@@ -164,7 +165,7 @@ func (s situation) observe(now time.Time) step {
 		if api.Before(state, swarm.TaskStateReady) {
 			return step{} // the container has not been created yet
 		}
-		return s.become(swarm.TaskStateFailed, s.status.Message, errRemoved, now)
+		return s.become(swarm.TaskStateFailed, s.status.Message, errRemoved, now).withCode(api.ReasonInterrupted)
 	}
 	switch c.Phase {
 	case Created:
@@ -224,11 +225,13 @@ func (s situation) observe(now time.Time) step {
 		case s.status.Unhealthy:
 			return s.become(swarm.TaskStateFailed, "started", cmp.Or(s.hooks.postStartError, exitError(c, unhealthy(c))), at)
 		case c.ExitCode == 0 && s.stoppedWithEngine:
-			return s.become(swarm.TaskStateFailed, "started", errStoppedWithEngine, at)
+			return s.become(swarm.TaskStateFailed, "started", errStoppedWithEngine, at).withCode(api.ReasonInterrupted)
 		case c.ExitCode == 0 && c.Signalled:
 			return s.become(swarm.TaskStateFailed, "started", errStopped, at).withCode(api.ReasonStoppedOutside)
 		case c.ExitCode == 0:
 			return s.become(swarm.TaskStateComplete, "finished", "", at)
+		case !c.OOMKilled && (s.stoppedWithEngine || s.rebooted || c.Signalled):
+			return s.become(swarm.TaskStateFailed, "started", exitError(c, ""), at).withCode(api.ReasonInterrupted)
 		}
 		return s.become(swarm.TaskStateFailed, "started", exitError(c, ""), at)
 	}

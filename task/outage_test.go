@@ -58,6 +58,13 @@ func TestStoppedWithItsHost(t *testing.T) {
 	if st := next(s, now); st.status == nil || st.status.State != swarm.TaskStateComplete {
 		t.Errorf("done by itself: %+v", st)
 	}
+	s.container.ExitCode = 255
+	for _, s.rebooted = range []bool{false, true} {
+		st := next(s, now).status
+		if interrupted := api.TaskStatusReason(st.TaskStatus, st.Reason).Code == api.ReasonInterrupted; interrupted != s.rebooted {
+			t.Errorf("exit code 255, rebooted %v: %+v", s.rebooted, st)
+		}
+	}
 }
 
 func TestForgottenExit(t *testing.T) {

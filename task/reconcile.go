@@ -147,6 +147,8 @@ func (l *loop) situation(e *entry) situation {
 		// Without evidence, a job is taken to have completed, and any other task to have been stopped.
 		presumed := c.ExitForgotten && e.assignment != nil && !e.assignment.Task.RunsOnce()
 		s.stoppedWithEngine = host || presumed || l.outage.covers(c.FinishedAt)
+		// After a power cut, the engine records its own start as the time of the exit.
+		s.rebooted = !e.ran && e.status.Timestamp.Before(l.cfg.Booted)
 	}
 	s.hooks, s.postStartDue = e.hooks, e.postStartDue()
 	s.held, s.resumes, s.confirmed = e.held != "", e.resumes, l.confirmed

@@ -68,6 +68,8 @@ func legacyReason(field statusText, text string) Reason {
 			r.Code = ReasonStartFailed
 		case contains("stopped outside of shoal"):
 			r.Code = ReasonStoppedOutside
+		case text == "stopped with its engine", text == "container was removed outside of shoal":
+			r.Code = ReasonInterrupted
 		case begins("task: non-zero exit (") && contains("): OOM killed"):
 			r.Code = ReasonOOMKilled
 		case contains("No such image"):

@@ -23,6 +23,7 @@ const (
 	ReasonStartFailed    ReasonCode = "StartFailed"    // The engine could not start the container.
 	ReasonOOMKilled      ReasonCode = "OOMKilled"      // The kernel has killed the task for lack of memory.
 	ReasonStoppedOutside ReasonCode = "StoppedOutside" // Something other than shoal has stopped the container.
+	ReasonInterrupted    ReasonCode = "Interrupted"    // The container has ended with its engine or host, or was killed or removed outside of shoal.
 	ReasonStaysOnNode    ReasonCode = "StaysOnNode"    // The node is down, and the label shoal.stay prevents a replacement.
 )
 
