@@ -23,7 +23,7 @@ type Rollout struct {
 	Result RolloutResult `json:",omitempty"` // Result is empty until the rollout is paused or has finished.
 	// Revision is the ID of the revision that the rollout gives to the tasks, if that is known.
 	Revision string `json:",omitempty"`
-	// StartedAt is zero if the rollout has never left the phase RolloutPending. EndedAt is set when it finishes.
+	// StartedAt is zero if an update has had no work to do so far. EndedAt is set when it finishes.
 	StartedAt time.Time `json:",omitzero"`
 	EndedAt   time.Time `json:",omitzero"`
 	// Message describes the progress or the result to people, and Reason describes it to programs.
@@ -36,6 +36,9 @@ type RolloutKind string
 
 // The kinds of rollouts.
 const (
+	// RolloutCreate records the creation of a service. It has no earlier task to replace, keep or return to, so it
+	// finishes at once as RolloutUnneeded, and has no UpdateStatus. The service's tasks show whether it runs.
+	RolloutCreate   RolloutKind = "create"
 	RolloutUpdate   RolloutKind = "update"
 	RolloutRollback RolloutKind = "rollback"
 	RolloutStop     RolloutKind = "stop"

@@ -20,15 +20,19 @@ import (
 // ID is "" if the change has started no rollout, or if the leader runs release 0.4.0. ServiceWithReason returns the
 // phase and the result of the rollout.
 
+// CreateService is like ServiceCreate of Docker's client, which drops the ID of the rollout. It ignores
+// options.QueryRegistry. apiVersion is the version of the Docker Engine API for which the caller has written the spec.
+func (c *Client) CreateService(
+	ctx context.Context, apiVersion string, spec swarm.ServiceSpec, options swarm.ServiceCreateOptions,
+) (response swarm.ServiceCreateResponse, rollout string, err error) {
+	return sendSpec[swarm.ServiceCreateResponse](ctx, c, "/v"+apiVersion+"/services/create", spec, options.EncodedRegistryAuth)
+}
+
 // UpdateService is like ServiceUpdate of Docker's client, which drops the ID of the rollout. It ignores
 // options.QueryRegistry. apiVersion is the version of the Docker Engine API with which the caller has read the spec.
 func (c *Client) UpdateService(
 	ctx context.Context, apiVersion string, service swarm.Service, options swarm.ServiceUpdateOptions,
 ) (response swarm.ServiceUpdateResponse, rollout string, err error) {
-	spec, err := json.Marshal(withTaggedImage(service.Spec))
-	if err != nil {
-		return response, "", fmt.Errorf("encode the spec of service %s: %w", service.Spec.Name, err)
-	}
 	query := url.Values{"version": {service.Version.String()}}
 	if options.RegistryAuthFrom != "" {
 		query.Set("registryAuthFrom", options.RegistryAuthFrom)
@@ -36,12 +40,22 @@ func (c *Client) UpdateService(
 	if options.Rollback != "" {
 		query.Set("rollback", options.Rollback)
 	}
-	header := http.Header{"Content-Type": {"application/json"}}
-	if options.EncodedRegistryAuth != "" {
-		header.Set(registry.AuthHeader, options.EncodedRegistryAuth)
-	}
 	target := "/v" + apiVersion + "/services/" + url.PathEscape(service.ID) + "/update?" + query.Encode()
-	return decodeWithRollout[swarm.ServiceUpdateResponse](c.Do(ctx, http.MethodPost, target, header, bytes.NewReader(spec)))
+	return sendSpec[swarm.ServiceUpdateResponse](ctx, c, target, service.Spec, options.EncodedRegistryAuth)
+}
+
+func sendSpec[Response any](
+	ctx context.Context, c *Client, target string, spec swarm.ServiceSpec, auth string,
+) (response Response, rollout string, err error) {
+	body, err := json.Marshal(withTaggedImage(spec))
+	if err != nil {
+		return response, "", fmt.Errorf("encode the spec of service %s: %w", spec.Name, err)
+	}
+	header := http.Header{"Content-Type": {"application/json"}}
+	if auth != "" {
+		header.Set(registry.AuthHeader, auth)
+	}
+	return decodeWithRollout[Response](c.Do(ctx, http.MethodPost, target, header, bytes.NewReader(body)))
 }
 
 // withTaggedImage spells the image of a spec as Docker's client does in every request, for example "app" as "app:latest".

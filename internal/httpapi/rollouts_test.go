@@ -46,3 +46,20 @@ func TestWritesNameTheirRollouts(t *testing.T) {
 		t.Errorf("the current rollout is %+v, want the rollback %q", current, rollback)
 	}
 }
+
+func TestCreationHasRollout(t *testing.T) {
+	s := newShop(t)
+	cluster := s.deployer.Cluster
+	spec := swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "web:1"}}}
+	made, id, err := cluster.CreateService(t.Context(), "1.50", spec, swarm.ServiceCreateOptions{})
+	s.must(err)
+	service, err := cluster.ServiceWithReason(t.Context(), made.ID)
+	s.must(err)
+	r := service.RecentRollouts().Current()
+	if id == "" || r.ID != id || r.Kind != api.RolloutCreate || r.Revision == "" || r.StartedAt.IsZero() {
+		t.Errorf("the creation has named the rollout %q, and the service has %+v", id, r)
+	}
+	if service.UpdateStatus != nil {
+		t.Errorf("a new service has the update status %+v", service.UpdateStatus)
+	}
+}

@@ -30,6 +30,12 @@ func RequestRollout(s, old *api.Service, now time.Time) {
 	addRollout(s, old.RecentRollouts(), r, now)
 }
 
+// RecordCreation gives a new service its first rollout.
+func RecordCreation(s *api.Service, now time.Time) {
+	r := api.Rollout{Kind: api.RolloutCreate, StartedAt: now}
+	addRollout(s, nil, finished(r, api.RolloutUnneeded, now), now)
+}
+
 // RequestRollback is like RequestRollout, for a change that returns to an earlier spec.
 func RequestRollback(s, old *api.Service, message string, why api.Reason, now time.Time) {
 	if api.Job(s.Spec.Mode) {

@@ -12,12 +12,14 @@ import (
 	"shoal/cluster/api"
 )
 
-// expectRollouts checks the kind, phase and result of the service's rollouts, oldest first.
+// expectRollouts checks the kind, phase and result of the service's rollouts after its creation, oldest first.
 func (w *world) expectRollouts(want ...string) {
 	w.t.Helper()
 	var got []string
 	for _, r := range w.service().RecentRollouts() {
-		got = append(got, strings.TrimSpace(fmt.Sprint(r.Kind, " ", r.Phase, " ", r.Result)))
+		if r.Kind != api.RolloutCreate {
+			got = append(got, strings.TrimSpace(fmt.Sprint(r.Kind, " ", r.Phase, " ", r.Result)))
+		}
 	}
 	if !slices.Equal(got, want) {
 		w.t.Fatalf("the rollouts are %q, want %q%s", got, want, w.dump())

@@ -278,6 +278,7 @@ func (w *world) create(replicas uint64, image string, options ...option) {
 		s.Endpoint.Ports = e.Ports
 	}
 	s.Revision = "web-1"
+	RecordCreation(s, time.Now())
 	SetSchedule(s, nil, false, time.Now())
 	w.update(func(tx *store.Tx) error {
 		if err := tx.Put(&api.Revision{Meta: api.Meta{ID: s.Revision}, ServiceID: s.ID, Number: 1, Spec: s.Spec}); err != nil {

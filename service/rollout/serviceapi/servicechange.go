@@ -366,8 +366,11 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 	case old != nil:
 		s.RolledBackImages = rolledback.AfterChange(old.RolledBackImages, &old.Spec, &s.Spec, ch.Rollback || ch.restored != nil)
 		starts = recordUpdate(s, old, ch.Rollback, w.message, now)
-	case api.Job(s.Spec.Mode):
-		s.JobStatus = &swarm.JobStatus{LastExecution: now.UTC()}
+	default:
+		orchestrator.RecordCreation(s, now.UTC())
+		if api.Job(s.Spec.Mode) {
+			s.JobStatus = &swarm.JobStatus{LastExecution: now.UTC()}
+		}
 	}
 	if err := hold(c, tx, s, old, ch); err != nil {
 		return err
