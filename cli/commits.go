@@ -73,11 +73,6 @@ func (s *invocation) deployCommit(ctx context.Context, cli *command.CLI, in comm
 	} else {
 		result.Began, err = stack.DeployCommit(ctx, within.CLI, job)
 	}
-	// When a user deploys manually, an interrupt only stops the wait for the services. In a deployment from
-	// git, an interrupt must be reported as an error.
-	if err == nil && ctx.Err() != nil {
-		err = errors.New("the deployment was interrupted before its services had converged")
-	}
 	result.ExitCode, result.Error = within.exitStatus(err)
 	return json.NewEncoder(visible.Raw(cli.Out)).Encode(result)
 }

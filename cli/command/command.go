@@ -100,3 +100,6 @@ const (
 	ExitUnplaceable = 3
 	ExitTimedOut    = 4
 )
+
+// ErrInterrupted is the result of a command that a signal has ended before it saw its change finish.
+var ErrInterrupted = ExitError{Code: ExitFailed, Msg: "interrupted before the change had finished; the cluster continues with it"}

@@ -61,7 +61,7 @@ func awaitDrain(ctx context.Context, cli *command.CLI, node swarm.Node, displace
 		switch {
 		case ctx.Err() != nil:
 			fmt.Fprintf(cli.Out, "Operation continuing in background.\nUse `shoal node ps %s` to check progress.\n", visible.Text(node.Description.Hostname))
-			return nil
+			return command.ErrInterrupted
 		case client.IsErrConnectionFailed(err) && time.Since(answered) < command.UnreachableFor:
 		case err != nil:
 			return err

@@ -75,7 +75,7 @@ func waitMoved(ctx context.Context, cli *command.CLI, moves []api.Move) error {
 		switch {
 		case ctx.Err() != nil:
 			fmt.Fprintln(cli.Out, "The tasks continue to move in the background.")
-			return nil
+			return command.ErrInterrupted
 		case client.IsErrConnectionFailed(err) && time.Since(answered) < command.UnreachableFor:
 		case err != nil:
 			return err

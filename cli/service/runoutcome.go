@@ -35,13 +35,13 @@ func waitForRun(ctx context.Context, cli *command.CLI, made manage.Change, name 
 	if run == 0 {
 		return wait(ctx, cli, made, name, quiet)
 	}
-	if err := waitWith(ctx, cli, made, name, quiet, observeRun(cli, run)); err != nil || ctx.Err() != nil {
+	if err := waitWith(ctx, cli, made, name, quiet, observeRun(cli, run)); err != nil {
 		return err
 	}
 	for began := time.Now(); ; {
 		runs, err := cli.Cluster().JobRuns(ctx, made.Service)
 		if ctx.Err() != nil {
-			return nil
+			return command.ErrInterrupted
 		} else if err != nil {
 			return fmt.Errorf("get the result of the job run: %w", err)
 		}
@@ -56,7 +56,7 @@ func waitForRun(ctx context.Context, cli *command.CLI, made manage.Change, name 
 			return nil
 		}
 		if !notify.Sleep(ctx, command.PollEvery) {
-			return nil
+			return command.ErrInterrupted
 		}
 	}
 }

@@ -63,8 +63,8 @@ func changeAll(ctx context.Context, cli *command.CLI, in command.Input, runs boo
 		case err != nil:
 			failed = append(failed, fmt.Errorf("%s: %w", name, err))
 		case nothing != "":
-			// The command may repeat one that was interrupted, and must not report success before that has finished.
-			switch unfinished, err := m.IsStoppingOrStarting(ctx, made.Service); {
+			// The command may repeat one that has failed or was interrupted, and must not report success before that has finished.
+			switch unfinished, err := m.IsUnfinished(ctx, made.Service); {
 			case err != nil:
 				failed = append(failed, fmt.Errorf("%s: %w", name, err))
 			case unfinished:

@@ -46,13 +46,13 @@ func waitWith(ctx context.Context, cli *command.CLI, made manage.Change, name st
 	return err
 }
 
-// stoppedWaiting handles the user interrupting the wait. It returns no error, because the service continues
-// to converge in the background.
+// stoppedWaiting handles the user interrupting the wait. The service continues to converge in the background, and may
+// still fail.
 func stoppedWaiting(cli *command.CLI, watch *health.Watch, id string, quiet bool) error {
 	if !watch.Converged() && !quiet {
 		fmt.Fprintf(cli.Out, "Operation continuing in background.\nUse `shoal service ps %s` to check progress.\n", id)
 	}
-	return nil
+	return command.ErrInterrupted
 }
 
 // observer is a function that returns the current state of a service.

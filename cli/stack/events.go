@@ -28,7 +28,7 @@ type printer struct {
 	build   tail
 	// began is set once the stack has passed all checks, and the command changes the cluster.
 	began bool
-	err   error // the first error of the display
+	err   error // an error of the display, or the interruption of the wait
 }
 
 func newPrinter(cli *command.CLI, in command.Input) *printer {
@@ -42,6 +42,9 @@ func (p *printer) deployer() deploy.Deployer {
 }
 
 func (p *printer) show(event deploy.Event) {
+	if _, ok := event.(deploy.Detached); ok {
+		p.err = command.ErrInterrupted
+	}
 	switch e := event.(type) {
 	case deploy.Progress:
 		p.showProgress(e)

@@ -147,7 +147,7 @@ func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quie
 	if !quiet {
 		fmt.Fprintf(cli.Out, "Operation continuing in background.\nUse `shoal stack status %s` to check progress.\n", asked.Stack)
 	}
-	return nil
+	return command.ErrInterrupted
 }
 
 // outputSince returns the output that a git deployment has printed since the previous poll.

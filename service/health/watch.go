@@ -68,6 +68,9 @@ func (w *Watch) Observe(o Observation, now time.Time) (f Frame, done bool, err e
 	return f, done, err
 }
 
+// RunsAllTasks reports whether all tasks that a service should have are running, or have completed as they are meant to.
+func RunsAllTasks(o Observation) bool { return new(Watch).frame(o).met }
+
 // RolledBackError means that a service has converged, but with its previous spec.
 type RolledBackError struct {
 	Service string

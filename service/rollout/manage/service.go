@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/endpoint"
 	"shoal/service/compose"
 	"shoal/service/deploy"
+	"shoal/service/health"
 )
 
 // Change identifies a change of a service, so that a client can wait for its result.
@@ -140,17 +141,23 @@ func (c Client) Stop(ctx context.Context, name string) (made Change, nothing str
 	})
 }
 
-// IsStoppingOrStarting reports whether an earlier stop or start of a service has not finished yet.
-func (c Client) IsStoppingOrStarting(ctx context.Context, id string) (bool, error) {
-	s, err := c.Cluster.ServiceWithReason(ctx, id)
+// IsUnfinished reports whether a stopped service still has tasks, or a started service does not run all its tasks yet.
+func (c Client) IsUnfinished(ctx context.Context, id string) (bool, error) {
+	seen, err := deploy.Observe(ctx, c.Cluster, id)
 	if err != nil {
 		return false, err
 	}
-	rollout := s.RecentRollouts().Current()
-	if IsStopped(s.Spec) {
-		return !rollout.Is(api.RolloutStop, api.RolloutFinished), nil
+	switch rollout, spec := seen.Rollout(), seen.Service.Spec; {
+	case IsStopped(spec):
+		return !rollout.Is(api.RolloutStop, api.RolloutFinished) && rollout.Kind != api.RolloutCreate, nil
+	case rollout.Is(api.RolloutStart, api.RolloutRunning):
+		return true, nil
+	case api.Job(spec.Mode) || health.Scheduled(seen.Service):
+		return false, nil
 	}
-	return rollout.Is(api.RolloutStart, api.RolloutRunning), nil
+	// A caller who may not list the nodes gets the last known states of the tasks.
+	seen.Down, _ = deploy.DownNodes(ctx, c.Docker)
+	return !health.RunsAllTasks(seen), nil
 }
 
 // IsStopped reports whether a spec has the label of a stopped service.
