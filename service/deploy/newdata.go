@@ -58,14 +58,19 @@ func (t *failedFirstTask) startOver(service string) string {
 	return "to start over, " + strings.Join(steps, ", ") + ", and deploy again"
 }
 
-// mayBeHarmless reports whether the failure has an ordinary explanation: the Compose file expects restarts, the service
-// started before a dependency was ready, or another service may have written the files.
+// mayBeHarmless reports whether the failure has an ordinary explanation: the service started before another service was
+// ready, or another service may have written the files.
 func (t *failedFirstTask) mayBeHarmless(stack *compose.Stack, service *compose.Service) bool {
 	startsEarly := slices.ContainsFunc(service.After, func(d compose.Dependency) bool { return d.Condition == compose.Started })
 	hasOtherWriter := slices.ContainsFunc(stack.Services, func(other compose.Service) bool {
 		return other.Key != service.Key && t.isWrittenBy(other.Spec)
 	})
-	return !service.DefaultRestart || startsEarly || hasOtherWriter
+	// Many files have "restart" in place of depends_on. But a service that others depend on is not the one that waits.
+	isDependency := slices.ContainsFunc(stack.Services, func(other compose.Service) bool {
+		return slices.ContainsFunc(other.After, func(d compose.Dependency) bool { return d.Key == service.Key })
+	})
+	restartsUntilReady := !service.DefaultRestart && !isDependency && len(stack.Services) > 1
+	return startsEarly || restartsUntilReady || hasOtherWriter
 }
 
 func (t *failedFirstTask) isWrittenBy(spec swarm.ServiceSpec) bool {

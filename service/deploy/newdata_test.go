@@ -18,11 +18,19 @@ func TestFailedFirstTask(t *testing.T) {
 		wroteNothing, isEarlier bool
 		fails, warns            bool
 	}{
-		"a database":            {fails: true},
-		"nothing was written":   {wroteNothing: true},
-		"the next deployment":   {isEarlier: true, warns: true},
-		"a Swarm stack":         {edit: func(s *compose.Stack) { s.Semantics = compose.SwarmSemantics }},
-		"restarts are expected": {warns: true, edit: func(s *compose.Stack) { s.Services[0].DefaultRestart = false }},
+		"a database":          {fails: true},
+		"nothing was written": {wroteNothing: true},
+		"the next deployment": {isEarlier: true, warns: true},
+		"a Swarm stack":       {edit: func(s *compose.Stack) { s.Semantics = compose.SwarmSemantics }},
+		"a restart policy":    {fails: true, edit: func(s *compose.Stack) { s.Services[0].DefaultRestart = false }},
+		"a restart policy, and a client": {fails: true, edit: func(s *compose.Stack) {
+			s.Services[0].DefaultRestart = false
+			s.Services = append(s.Services, compose.Service{Key: "web", Spec: specWith("web:1"), After: []compose.Dependency{{Key: "db"}}})
+		}},
+		"restarts until another service runs": {warns: true, edit: func(s *compose.Stack) {
+			s.Services[0].DefaultRestart = false
+			s.Services = append(s.Services, compose.Service{Key: "other", Spec: specWith("other:1")})
+		}},
 		"a dependency is not ready": {warns: true, edit: func(s *compose.Stack) {
 			s.Services[0].After = []compose.Dependency{{Key: "other", Condition: compose.Started}}
 		}},
