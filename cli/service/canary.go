@@ -54,6 +54,7 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if !exists {
 		next = canarySpec(stable.Spec, clients.Share)
 	}
+	current := specs.ImageOf(&next)
 	if err := updateSpec(ctx, cli, in.Set, &next); err != nil {
 		return err
 	}
@@ -71,7 +72,7 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 	}
 	if in.Changed("image") && !in.Bool("no-resolve-image") {
-		cli.Warn(PinImage(ctx, cli, &next.TaskTemplate, auth))
+		cli.Warn(repinImage(ctx, cli, &next.TaskTemplate, current, auth))
 	}
 	id := present.ID
 	if err := deploy.CheckSecretVariables(ctx, cli.Cluster(), id, next); err != nil {

@@ -16,6 +16,7 @@ import (
 	"shoal/cli/spec"
 	"shoal/service/deploy"
 	"shoal/service/rollout/manage"
+	"shoal/service/rollout/specs"
 )
 
 func runCreate(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
@@ -79,6 +80,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	same := manage.Unchanged()
 	made, _, err := m.ChangeService(ctx, name, &options, func(now *swarm.Service) (_ string, err error) {
+		current := specs.ImageOf(&now.Spec)
 		if in.Bool("rollback") {
 			if err := errors.Join(onlyRollback(in.Set), same(now)); err != nil {
 				return "", err
@@ -111,7 +113,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 		case in.Bool("no-resolve-image"):
 			PinRebuilt(ctx, cli, task.ContainerSpec)
 		default:
-			unpinned = PinImage(ctx, cli, task, options.EncodedRegistryAuth)
+			unpinned = repinImage(ctx, cli, task, current, options.EncodedRegistryAuth)
 		}
 		return "", nil
 	})

@@ -65,6 +65,7 @@ func commitOptions(cli *command.CLI, job api.GitJob) (deploy.Options, error) {
 		Timeout:      job.ConvergeWithin(),
 		NoGitWarning: true,
 		Unattended:   true,
+		RetryImages:  job.RetryImages,
 		Decrypted:    cli.Decrypted,
 	}, nil
 }

@@ -40,7 +40,7 @@ func resolveMode(value string) (string, error) {
 }
 
 func retryImagesFlag() *flags.Flag {
-	return flags.Bool("retry-images", "", "Deploy an image even if an earlier update to that image was rolled back")
+	return flags.Bool("retry-images", "", "Ask the registry again about images whose update was rolled back, and deploy them")
 }
 
 func buildFlags() flags.Set { return append(rebuildFlags(), buildAllFlag()) }

@@ -159,6 +159,7 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 	switch in.Text("pull") {
 	case "always":
 		options.ResolveImage = deploy.ResolveAlways
+		options.RequireRegistry = true
 		options.Build.Pull = true
 	case "never":
 		options.ResolveImage = deploy.ResolveNever

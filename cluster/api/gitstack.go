@@ -220,6 +220,8 @@ type GitJob struct {
 	Keys secret.Value
 	// Unfetched lists the submodules and Git LFS files that the commit's directory does not have.
 	Unfetched []GitUnfetched `json:",omitempty"`
+	// RetryImages is set if a person or a webhook call has asked for this attempt, and not the polling.
+	RetryImages bool `json:",omitempty"`
 	// DryRun asks for a plan instead of a deployment.
 	DryRun bool `json:",omitempty"`
 }

@@ -99,13 +99,9 @@ func (edit specEdit) apply(ctx context.Context, c manage.Client, form url.Values
 		return spec, flags, nil
 	}
 	if !api.IsBuilt(wanted) {
-		for _, warning := range deploy.PinImage(ctx, c.Docker, c.Cluster, &spec.TaskTemplate, "") {
+		for _, warning := range deploy.RepinImage(ctx, c.Docker, c.Cluster, &spec.TaskTemplate, had, "") {
 			c.OnWarning(warning)
 		}
-	}
-	// A registry that does not respond must not remove the digest of the running image.
-	if spec.TaskTemplate.ContainerSpec.Image == withoutDigest(had) {
-		spec.TaskTemplate.ContainerSpec.Image = had
 	}
 	return spec, flags, nil
 }

@@ -25,6 +25,9 @@ type movingTag struct {
 // expiredLogin is a value of movingTag.pushed with which the registry refuses requests.
 const expiredLogin = -1
 
+// registryDown is a value of movingTag.pushed with which the registry is unavailable.
+const registryDown = -2
+
 func numberedDigest(n int32) string { return fmt.Sprintf("sha256:%064d", n) }
 
 // newMovingTag returns a cluster with the service shop_web, which runs image 1 of app:latest.
@@ -40,6 +43,9 @@ func newMovingTag(t *testing.T) *movingTag {
 		case m.pushed.Load() == expiredLogin:
 			w.WriteHeader(http.StatusForbidden)
 			fmt.Fprint(w, `{"message":"denied: Your authorization token has expired. Reauthenticate and try again."}`)
+		case m.pushed.Load() == registryDown:
+			w.WriteHeader(http.StatusInternalServerError)
+			fmt.Fprint(w, `{"message":"received unexpected HTTP status: 503 Service Unavailable"}`)
 		default:
 			fmt.Fprintf(w, `{"Descriptor":{"digest":%q}}`, numberedDigest(m.pushed.Load()))
 		}
@@ -110,14 +116,15 @@ func TestDeploymentOfARolledBackImage(t *testing.T) {
 		options      deploy.Options
 		want         string
 	}{
-		"same file":                   {same, same, byHand, "kept"},
+		"same file":                   {same, same, byHand, "retried"},
 		"same file, forced":           {same, same, forced, "retried"},
 		"forced, as by shoal up":      {same, same, deploy.Options{RetryImages: true, ResolveImage: deploy.ResolveChanged}, "retried"},
-		"more replicas":               {same, same + ", deploy: {replicas: 2}", byHand, "kept"},
+		"more replicas":               {same, same + ", deploy: {replicas: 2}", fromGit, "kept"},
 		"changed service":             {same, withA, byHand, "retried"},
 		"other tag":                   {otherTag, otherTag, byHand, "retried"},
 		"failed settings":             {withA, withA, byHand, "retried"},
 		"failed settings, forced":     {withA, withA, forced, "retried"},
+		"commit, on request":          {otherTag, otherTag, deploy.Options{Unattended: true, RetryImages: true}, "retried"},
 		"commit":                      {same, same, fromGit, "kept"},
 		"commit with changed service": {same, withA, fromGit, "kept"},
 		"commit with other tag":       {otherTag, otherTag, fromGit, "refused"},
@@ -166,4 +173,19 @@ func TestDeploymentWarnsOfAnExpiredLogin(t *testing.T) {
 		t.Errorf("warnings %q, error %v", warnings, err)
 	}
 	m.checkRuns(1)
+}
+
+func TestRegistryOutageKeepsTheImage(t *testing.T) {
+	m := newMovingTag(t)
+	m.pushed.Store(registryDown)
+	if warnings, err := m.deploy("image: app, environment: [A=1]", deploy.Options{}); err != nil || !strings.Contains(warnings, "503") {
+		t.Errorf("warnings %q, error %v", warnings, err)
+	}
+	m.checkRuns(1)
+	for _, fields := range []string{"image: app", "image: 'app:2'"} {
+		if _, err := m.deploy(fields, deploy.Options{RequireRegistry: true}); err == nil || !strings.Contains(err.Error(), "503") {
+			t.Errorf("%s, with a registry that is required: %v", fields, err)
+		}
+		m.checkRuns(1)
+	}
 }

@@ -50,10 +50,14 @@ type Options struct {
 	IgnoreOrphans bool
 	// ResolveImage says when the registry is asked for the digest of an image. The default is ResolveAlways.
 	ResolveImage ResolveMode
-	// RetryImages deploys images that services were rolled back from. By default, they stay rolled back.
+	// RequireRegistry refuses the deployment if a registry that is asked does not answer. By default, that is a warning,
+	// and a service keeps its digest.
+	RequireRegistry bool
+	// RetryImages deploys images that services were rolled back from even if the deployment is unattended, and asks
+	// the registry about them even with ResolveChanged.
 	RetryImages bool
-	// Unattended is set if no person has started the deployment, as for a commit in git. A changed service then does not
-	// count as a request to try a rolled-back image again.
+	// Unattended is set if no person has started the deployment, as for a commit in git. Such a deployment does not repeat
+	// an update that was rolled back.
 	Unattended bool
 	// RegistryAuth returns the X-Registry-Auth header for an image. The cluster stores these credentials with the service.
 	// If it is nil, services keep the credentials that they have.

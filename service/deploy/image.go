@@ -1,21 +1,15 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/swarm"
-	dockerclient "github.com/docker/docker/client"
 
 	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/imagerefs"
 	"shoal/cluster/lib/registryauth"
 	"shoal/service/compose"
@@ -70,25 +64,30 @@ func (p *planner) image(ctx context.Context, service *compose.Service, had swarm
 	}
 	isRetry := p.RetryImages && len(p.rolledBack[spec.Name]) > 0
 	if mode == ResolveAlways || mode == ResolveChanged && (!unchanged || isRetry) {
-		warnings = p.pinImage(ctx, &spec.TaskTemplate, auth)
-		if len(warnings) == 0 || !unchanged {
-			return warnings
+		current := ""
+		if unchanged {
+			current = had.TaskTemplate.ContainerSpec.Image
+		}
+		found := p.lookUp(ctx, spec, current, auth)
+		if found.failure == nil || !unchanged {
+			found.pin(&spec.TaskTemplate)
+			return found.warnings
+		}
+		// An image without a digest may be in no registry at all. But an expired login hides every new image until it is renewed.
+		if hasDigest(current) || registryauth.IsExpired(found.failure.Error()) {
+			p.result.warnings = append(p.result.warnings, fmt.Sprintf("service %s keeps its current image: cannot look up image %s in its registry: %s",
+				spec.Name, found.image, found.cause()))
 		}
 	}
 	if unchanged {
 		keepImage(spec, had)
 		// Docker Compose replaces a container whose image was built again under the same name, without asking a registry.
 		asCompose := mode == ResolveChanged && p.stack.Semantics == compose.ComposeSemantics
-		if mode == ResolveNever || asCompose && !strings.Contains(spec.TaskTemplate.ContainerSpec.Image, "@") {
+		if mode == ResolveNever || asCompose && !hasDigest(spec.TaskTemplate.ContainerSpec.Image) {
 			p.pinRebuilt(ctx, spec.TaskTemplate.ContainerSpec)
 		}
-		// An expired login does not end without the user's help, and hides every new image until then.
-		if slices.ContainsFunc(warnings, registryauth.IsExpired) {
-			p.result.warnings = append(p.result.warnings, fmt.Sprintf("service %s keeps its current image: %s", spec.Name, warnings[0]))
-		}
-		return nil
 	}
-	return warnings
+	return nil
 }
 
 // registryAuth returns the encoded credentials to send for an image. They are empty without Options.RegistryAuth.
@@ -105,28 +104,23 @@ type imageLookup struct {
 	auth  [sha256.Size]byte // a hash of the credentials
 }
 
-// resolvedImage is what PinImage makes of a task that has nothing but an image.
-type resolvedImage struct {
-	task     swarm.TaskSpec
-	warnings []string
-}
-
-// pinImage is like PinImage, but asks only once for each image. All services with the same tag therefore get the same
-// digest, even if the tag moves during the deployment.
-func (p *planner) pinImage(ctx context.Context, task *swarm.TaskSpec, auth string) (warnings []string) {
-	key := imageLookup{task.ContainerSpec.Image, sha256.Sum256([]byte(auth))}
+// lookUp asks the registry about the image of a service, but only once for each image. All services with the same tag
+// therefore get the same digest, even if the tag moves during the deployment. current is the image that the service has
+// under that tag, or "". With Options.RequireRegistry, a failure refuses the deployment.
+func (p *planner) lookUp(ctx context.Context, spec *swarm.ServiceSpec, current, auth string) resolvedImage {
+	key := imageLookup{spec.TaskTemplate.ContainerSpec.Image, sha256.Sum256([]byte(auth))}
 	found, ok := p.resolved[key]
 	if !ok {
-		found.task.ContainerSpec = &swarm.ContainerSpec{Image: key.image}
-		found.warnings = PinImage(ctx, p.docker, p.cluster, &found.task, auth)
+		found = resolveImage(ctx, p.docker, p.cluster, key.image, auth)
 		p.resolved[key] = found
 	}
-	task.ContainerSpec.Image = found.task.ContainerSpec.Image
-	if placement := found.task.Placement; placement != nil {
-		task.Placement = cmp.Or(task.Placement, &swarm.Placement{})
-		task.Placement.Platforms = slices.Clone(placement.Platforms)
+	needsNoRegistry := hasDigest(key.image) || found.isOnlyOnNodes() && !hasDigest(current)
+	if p.RequireRegistry && found.failure != nil && !needsNoRegistry {
+		const text = "service %s: cannot look up image %s in its registry: %s; try again, or deploy without --pull always"
+		p.result.refusals = append(p.result.refusals, p.stack.ErrorAt("service", spec.Name, text, spec.Name, key.image, found.cause()))
 	}
-	return slices.Clone(found.warnings)
+	found.warnings = slices.Clone(found.warnings)
+	return found
 }
 
 // pinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name. It asks the
@@ -179,94 +173,5 @@ func keepImage(spec *swarm.ServiceSpec, had swarm.ServiceSpec) {
 	spec.TaskTemplate.ContainerSpec.Image = had.TaskTemplate.ContainerSpec.Image
 	if had.TaskTemplate.Placement != nil {
 		spec.TaskTemplate.Placement.Platforms = had.TaskTemplate.Placement.Platforms
-	}
-}
-
-// resolveTimeout limits how long to wait for the registry to resolve an image tag. A service can be created
-// without the result, and a Docker Engine without internet access takes half a minute to fail.
-const resolveTimeout = 10 * time.Second
-
-// PinImage adds the digest that the image's tag has in the registry, so that all nodes run the same image. If the registry
-// does not answer, the image stays as it is, and PinImage returns a warning to print once the service exists.
-func PinImage(
-	ctx context.Context, docker *dockerclient.Client, cluster *client.Client, task *swarm.TaskSpec, auth string,
-) (warnings []string) {
-	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
-	defer cancel()
-	named, err := reference.ParseNormalizedNamed(task.ContainerSpec.Image)
-	if err != nil {
-		return nil // Let the server reject the invalid image name, because the server's error message is better.
-	}
-	named = reference.TagNameOnly(named)
-	image := reference.FamiliarString(named)
-	found, err := docker.DistributionInspect(ctx, image, auth)
-	if dockerclient.IsErrConnectionFailed(err) {
-		return nil // The next request will report the connection failure.
-	}
-	if err != nil {
-		switch names, known := imageNodes(ctx, cluster, image); {
-		case registryauth.IsExpired(err.Error()):
-			return []string{fmt.Sprintf("image %s could not be checked: %s", image, registryauth.ExpiredLogin)}
-		case len(names) > 0:
-			return nil // No warning is needed, because the other nodes get the image from a node that has it.
-		case known:
-			return []string{fmt.Sprintf("image %s was not found on any node and could not be verified in a registry: "+
-				"build or load it on one node, or check the name", image)}
-		}
-		return []string{
-			fmt.Sprintf(
-				"image %s could not be accessed on a registry to record\nits digest. Each node will access %s independently,\npossibly leading to different nodes running different\nversions of the image.\n",
-				image,
-				image,
-			),
-		}
-	}
-	if _, pinned := named.(reference.Canonical); !pinned {
-		if canonical, err := reference.WithDigest(named, found.Descriptor.Digest); err == nil {
-			task.ContainerSpec.Image = reference.FamiliarString(canonical)
-		}
-	}
-	var platforms []swarm.Platform
-	for _, p := range found.Platforms {
-		arch := p.Architecture
-		// Images report their architecture as "arm", while nodes report the exact ARM version, so the two
-		// values would never match.
-		if strings.EqualFold(arch, "arm") {
-			arch = ""
-		}
-		platforms = append(platforms, swarm.Platform{Architecture: arch, OS: p.OS})
-	}
-	if len(platforms) > 0 {
-		if task.Placement == nil {
-			task.Placement = &swarm.Placement{}
-		}
-		task.Placement.Platforms = platforms
-	}
-	return nil
-}
-
-// imageNodes returns the names of the nodes that have an image. known is false if the daemon cannot tell, for
-// example because an older daemon does not support this API endpoint or its nodes parameter.
-func imageNodes(ctx context.Context, cluster *client.Client, image string) (names []string, known bool) {
-	// Use a new timeout, because the registry query may have used up the previous timeout.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resolveTimeout)
-	defer cancel()
-	found, err := cluster.RebuiltImage(ctx, endpoint.RebuiltImageParams{Image: image, Nodes: true})
-	if err != nil || found.Known == nil {
-		return nil, false
-	}
-	if found.Nodes != nil {
-		names = *found.Nodes
-	}
-	return names, *found.Known
-}
-
-// PinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name, without querying
-// a registry. Older daemons do not have this API endpoint, in which case the image reference is left
-// unchanged.
-func PinRebuilt(ctx context.Context, cluster *client.Client, c *swarm.ContainerSpec) {
-	found, err := cluster.RebuiltImage(ctx, endpoint.RebuiltImageParams{Image: c.Image})
-	if err == nil && found.Descriptor != nil && found.Descriptor.Digest != "" {
-		c.Image += "@" + found.Descriptor.Digest
 	}
 }

@@ -395,7 +395,9 @@ func (p *planner) serviceOperation(ctx context.Context, service compose.Service)
 		op.Verb = VerbUpdate
 		op.warnings = p.image(ctx, &service, had.Spec, auth)
 	case p.resolveMode(service) != ResolveNever && !api.IsBuilt(image):
-		op.warnings = p.pinImage(ctx, &spec.TaskTemplate, auth)
+		found := p.lookUp(ctx, spec, "", auth)
+		found.pin(&spec.TaskTemplate)
+		op.warnings = found.warnings
 	}
 	return op, nil
 }

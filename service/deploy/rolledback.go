@@ -26,9 +26,8 @@ const (
 	refuseImage
 )
 
-// repeatedImage describes a deployment that would give a service an image that it was rolled back from.
+// repeatedImage describes an unattended deployment that would give a service an image that it was rolled back from.
 type repeatedImage struct {
-	unattended bool
 	// sameTag is set if the stack file names the tag that the service runs.
 	sameTag bool
 	// failedWithSettings is set if the update that was rolled back had changed more than the tasks' image.
@@ -40,9 +39,6 @@ type repeatedImage struct {
 func (r repeatedImage) action() rolledBackAction {
 	onlyDigestFailed := r.sameTag && !r.failedWithSettings
 	switch {
-	// A person whose files differ from what the service runs asks for a new attempt, for example after fixing the database.
-	case !r.unattended && (!onlyDigestFailed || r.newSettings):
-		return retryImage
 	// Commits change a service for many reasons, and must not fail because a broken image was pushed to its tag.
 	case onlyDigestFailed:
 		return keepCurrentImage
@@ -61,18 +57,16 @@ func rolledBackImages(s api.ServiceWithReason) []string {
 	return rolledback.AfterChange(nil, s.PreviousSpec, &s.Spec, true)
 }
 
-// avoidRolledBack prevents an operation from giving a service an image that the service was rolled back from. It
-// returns a note for the plan if the service keeps its current image instead.
+// avoidRolledBack prevents an unattended deployment from giving a service an image that the service was rolled back from.
+// It returns a note for the plan if the service keeps its current image instead. A person or a CI job that repeats a
+// deployment asks for a new attempt, for example after fixing the database.
 func (p *planner) avoidRolledBack(op Operation) (notes []string) {
 	spec := &op.service.Spec
 	image := rolledback.Image(spec)
-	if p.RetryImages || !slices.Contains(p.rolledBack[op.Name], image) {
+	if p.RetryImages || !p.Unattended || !slices.Contains(p.rolledBack[op.Name], image) {
 		return nil
 	}
-	howToRetry := "to try it again, deploy with --retry-images"
-	if p.Unattended {
-		howToRetry = fmt.Sprintf(`to try it again, run "shoal service update --image %s %s"`, image, op.Name)
-	}
+	howToRetry := fmt.Sprintf(`to try it again, run "shoal service update --image %s %s"`, image, op.Name)
 	switch p.describeRepeat(*spec, op.had).action() {
 	case keepCurrentImage:
 		keepImage(spec, op.had.Spec)
@@ -89,7 +83,7 @@ func (p *planner) avoidRolledBack(op Operation) (notes []string) {
 
 // describeRepeat compares the spec that would repeat a rolled-back image with the service's current and failed specs.
 func (p *planner) describeRepeat(spec swarm.ServiceSpec, had swarm.Service) repeatedImage {
-	repeat := repeatedImage{unattended: p.Unattended, sameTag: p.hasFileImage(spec, had.Spec)}
+	repeat := repeatedImage{sameTag: p.hasFileImage(spec, had.Spec)}
 	// The failed spec is known only until the service's next update. After that, the current spec stands for it.
 	failed := had.Spec
 	if had.PreviousSpec != nil && rolledback.Image(had.PreviousSpec) == rolledback.Image(&spec) {

@@ -183,10 +183,7 @@ func serviceFromCI(t *testing.T, bed *testbed.Bed, registry string) {
 	testbed.Must(t, m.EngineDocker("commit", "--change", `ENTRYPOINT ["/nothing"]`, container, "broken"))
 	push("broken")
 	contains(t, h.call("?wait"), "409 ", "service web: ", "roll")
-	contains(t, h.call("?wait"), "409 ", "is not tried again")
-	// A new webhook has not tried the image itself, but the service remembers the rollback.
-	testbed.Must(t, m.Shoal("hook", "rm", "web"))
-	contains(t, newHook(t, m, bed.Client(), m, "--service", "web").call("?wait"), "409 ", "is not tried again")
+	contains(t, h.call("?wait"), "409 ", "service web: ", "roll") // A repeated call tries the image again.
 }
 
 // gitStackFromCI deploys a repository with a submodule and a Git LFS file. CI pushes its images after the leader

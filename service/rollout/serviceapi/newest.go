@@ -9,7 +9,7 @@ import (
 )
 
 // Newest returns the image that a service's tag points to now, or "" if the service has that image. It changes nothing.
-// rolledBack is true if the service was rolled back from that image.
+// rolledBack is true if the service was rolled back from that image, and the Refresher does not try it again.
 func (r *Refresher) Newest(ctx context.Context, s *api.Service) (image string, rolledBack bool, err error) {
 	host := api.ImageHost(s.Spec.TaskTemplate.ContainerSpec.Image)
 	if r.byHost[host] == nil {
@@ -17,5 +17,5 @@ func (r *Refresher) Newest(ctx context.Context, s *api.Service) (image string, r
 	}
 	image, err = r.byHost[host].newest(ctx, s, nil, time.Time{})
 	isImage := func(other string) bool { return sameImage(other, image) }
-	return image, image != "" && slices.ContainsFunc(slices.Concat(skippedImages(s), s.RolledBackImages), isImage), err
+	return image, image != "" && !r.retries(s, image) && slices.ContainsFunc(slices.Concat(skippedImages(s), s.RolledBackImages), isImage), err
 }

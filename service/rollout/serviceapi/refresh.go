@@ -16,6 +16,10 @@ import (
 // Refresher updates services to their newest image immediately. It caches registry responses, so that each
 // registry query is sent only once.
 type Refresher struct {
+	// Retry allows another attempt with an image whose update has failed and was rolled back automatically. The cause
+	// may have been elsewhere, such as in a database that was down.
+	Retry bool
+
 	byHost map[string]*follower
 	by     *control.Control
 	from   Registries
@@ -64,6 +68,8 @@ func (r *Refresher) Refresh(ctx context.Context, s *api.Service, given string) (
 	switch {
 	case err != nil || next == "":
 		return "", err
+	case r.retries(s, next):
+		skipped = slices.DeleteFunc(slices.Clone(skipped), func(image string) bool { return sameImage(image, next) })
 	case next == given || slices.Contains(avoided, next):
 		return "", fmt.Errorf("image %s was rolled back or replaced, so it is not tried again: "+
 			"push a new image, or use \"shoal service update --image\"", next)
@@ -71,4 +77,12 @@ func (r *Refresher) Refresh(ctx context.Context, s *api.Service, given string) (
 		return "", errors.New("an update that changes more than the image is paused: roll that update back, or correct it")
 	}
 	return next, updateImage(ctx, r.by, s, next, skipped)
+}
+
+// retries reports whether the Refresher tries an image again. It never undoes a user's rollback.
+func (r *Refresher) retries(s *api.Service, image string) bool {
+	last := s.Rollout()
+	hasFailed := last.Reason.Code == api.ReasonTaskFailed || last.Reason.Code == api.ReasonBeforeFailed
+	isAutomatic := last.Is(api.RolloutRollback, api.RolloutFinished) && hasFailed
+	return r.Retry && isAutomatic && s.Previous != nil && sameImage(specs.ImageOf(s.Previous), image)
 }

@@ -249,6 +249,7 @@ func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string, agai
 	}
 	d.refused = found.Refused
 	d.job = api.GitJob{GitSpec: g.GitSpec, Commit: found.Hash, Keys: secret.New(string(given.ageKeys))}
+	d.job.RetryImages = g.Last == nil || g.Last.Given != g.Given || again != nil && again.retriesImages
 	d.record = api.GitDeployment{
 		Given: g.Given, Asked: g.Asked, Commit: found.Hash, Subject: found.Subject, State: api.GitDeploying, StartedAt: f.Control.Now().UTC(),
 	}

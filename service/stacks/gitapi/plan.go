@@ -67,7 +67,7 @@ func (l Leader) plan(ctx context.Context, c *control.Control, spec api.GitSpec) 
 	if err != nil {
 		return api.GitPlan{}, err
 	}
-	d.job = api.GitJob{GitSpec: spec, Commit: found.Hash, Keys: secret.New(string(given.ageKeys)), DryRun: true}
+	d.job = api.GitJob{GitSpec: spec, Commit: found.Hash, Keys: secret.New(string(given.ageKeys)), RetryImages: true, DryRun: true}
 	d.setUnfetched(found.Unfetched, live)
 	d.warnOfUnfetched()
 	result := l.Deploy(ctx, d.dir, d.job, by.Caller(), &d.out)

@@ -39,7 +39,7 @@ type recheckFacts struct {
 	// asked is the sequence number of the recheck.
 	asked uint64
 	// newImages lists the images that the services' tags point to and that the services do not have, except for those
-	// that were rolled back. rolledBack has a message for each of the latter.
+	// that a user has rolled back. rolledBack has a message for each of the latter.
 	newImages, rolledBack []string
 	// changed names the services that a user has changed since the last deployment finished.
 	changed []string
@@ -49,6 +49,8 @@ type recheckFacts struct {
 type repeat struct {
 	retries   int
 	newImages string
+	// retriesImages is set unless an attempt could undo a user's rollback.
+	retriesImages bool
 }
 
 // planRecheck decides whether to deploy the last commit again. If it returns nil, problem says what is left undone.
@@ -81,6 +83,9 @@ func (f *follower) recheck(ctx context.Context, g *api.GitStack, asked uint64) (
 	unknown := f.findNewImages(ctx, g, &facts)
 	facts.changed = changedByUsers(f.Control.View(), g)
 	again, problem = planRecheck(facts)
+	if again != nil {
+		again.retriesImages = len(facts.rolledBack) == 0
+	}
 	// A deployment that began after the call has asked the registries itself.
 	if again == nil && g.Last.Asked < asked {
 		problem = cmp.Or(problem, unknown)
@@ -117,6 +122,7 @@ func (f *follower) findNewImages(ctx context.Context, g *api.GitStack, facts *re
 		}
 		if registries == nil {
 			registries = serviceapi.NewRefresher(by, f.Registries())
+			registries.Retry = true
 		}
 		image, rolledBack := "", false
 		if notRange == nil {

@@ -250,6 +250,27 @@ func TestFollowedImageThatWasRolledBack(t *testing.T) {
 	})
 }
 
+func TestCallRepeatsAnUpdateThatHasFailed(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		id := w.create(w.Control, api.HookSpec{Service: "shop_web"})
+		w.push("b", nil)
+		w.ends(id, api.HookSucceeded, "")
+		s := w.named("shop_web")
+		if err := serviceapi.Update(t.Context(), w.Control, s.ID, serviceapi.UpdateRequest{Version: s.Version, Rollback: true}); err != nil {
+			t.Fatal(err)
+		}
+		s = api.Clone(w.named("shop_web"))
+		s.SetRollouts(api.Rollouts{{
+			ID: "automatic", Kind: api.RolloutRollback, Phase: api.RolloutFinished, Result: api.RolloutSucceeded,
+			Reason: api.Reason{Code: api.ReasonTaskFailed},
+		}})
+		w.Put(s)
+		w.runs("shop_web", "a")
+		w.ends(id, api.HookSucceeded, "")
+		w.runs("shop_web", "b")
+	})
+}
+
 func TestCallOutlivesTheLeader(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		id := w.create(w.Control, api.HookSpec{Service: "shop_web"})

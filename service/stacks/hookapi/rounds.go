@@ -173,6 +173,7 @@ func (l Leader) refresh(
 	}
 	given = map[string]string{}
 	refresher := serviceapi.NewRefresher(by, l.Registries)
+	refresher.Retry = h.Recheck > h.Done // A git server's push event is no request to try again.
 	for _, s := range services {
 		image, err := "", serviceapi.Refreshable(by.View(), s)
 		if err != nil && h.Service == "" {

@@ -88,7 +88,7 @@ func (a *area) deployAs(r *play.Run, f file, name string, args story.Args) bool 
 	if !ok {
 		return false
 	}
-	op := a.beginOperation(name, operation{ordered: true, retries: args.Get("flag") == "retry-images"})
+	op := a.beginOperation(name, operation{ordered: true, retries: true})
 	before, worked := a.takeSnapshot(r, name, op), a.works(f)
 	outcome := r.Manager().Run(world.Command{Args: command, Timeout: args.Duration("interrupt")})
 	a.endOperation(op)

@@ -127,7 +127,7 @@ func (a *area) follow(r *play.Run, args story.Args) {
 			command = append(command, "--"+flag)
 		}
 	}
-	op := a.beginOperation(gitStack, operation{})
+	op := a.beginOperation(gitStack, operation{retries: true})
 	worked := a.works(head.file)
 	outcome := r.Shoal(command...)
 	a.endOperation(op)

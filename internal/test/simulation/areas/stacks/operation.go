@@ -29,6 +29,8 @@ type stack struct {
 	pushedAt, calledAt time.Time
 	// rolledBackAt is when the operator last began a rollback of the stack.
 	rolledBackAt time.Time
+	// retriedAt is when an operation that may deploy a rolled-back image last ended. The cluster may continue with it.
+	retriedAt time.Time
 	// wasRemoved is set once the operator has begun to remove the stack.
 	wasRemoved bool
 	releases   releases
@@ -92,6 +94,9 @@ func (a *area) beginOperation(name string, op operation) *operation {
 func (a *area) endOperation(op *operation) {
 	a.edit(op.stack, func(s *stack) {
 		s.running = slices.DeleteFunc(slices.Clone(s.running), func(other *operation) bool { return other == op })
+		if op.retries {
+			s.retriedAt = time.Now()
+		}
 	})
 }
 

@@ -94,7 +94,7 @@ func (a *area) callWebhook(r *play.Run, args story.Args) {
 	if args.Bool("detach") {
 		params.Wait = ""
 	}
-	op := a.beginOperation(ownerOfWebhook(r.State(), args), operation{})
+	op := a.beginOperation(ownerOfWebhook(r.State(), args), operation{retries: true})
 	ctx, cancel := context.WithTimeout(context.Background(), webhookWait+10*time.Second)
 	defer cancel()
 	h := r.Manager()
