@@ -1,5 +1,6 @@
 #!/bin/sh
-# Installs or upgrades shoal from a release. It is safe to run again.
+# Installs or upgrades shoal from a release. It is safe to run again. The script fetches and verifies the release;
+# on a node, the release's binary then installs itself.
 # Nothing runs before the last line, so an incomplete download of this script does nothing.
 set -eu
 
@@ -176,9 +177,6 @@ verify_signature() {
 	say "The release's signature is valid."
 }
 
-# json_number prints a number or a version from a JSON file: json_number FIELD FILE.
-json_number() { sed -n 's/.*"'"$1"'": *"\{0,1\}\([0-9][0-9.]*\).*/\1/p' "$2"; }
-
 read_release() {
 	download SHA256SUMS || fail "cannot get SHA256SUMS from $from_without_password"
 	if [ -n "$key" ]; then
@@ -187,122 +185,89 @@ read_release() {
 		warn "without --key, only checksums are verified, not the publisher's signature"
 	fi
 	fetch release.json
-	version=$(json_number Version "$work/release.json")
-	data_format=$(json_number DataFormat "$work/release.json")
+	version=$(sed -n 's/.*"Version": *"\([0-9][0-9.]*\).*/\1/p' "$work/release.json")
 	[ -n "$version" ] || fail "release.json has no Version"
-	[ -n "$data_format" ] || fail "release.json has no DataFormat"
 }
 
-check_data_format() {
-	data_dir=$(sed -n 's/^[[:space:]]*SHOAL_DATA_DIR=//p' /etc/default/shoal 2>/dev/null | tail -n 1 | tr -d "\"'\r")
-	data_dir=${data_dir:-/var/lib/shoal}
-	[ -f "$data_dir/node.json" ] || return 0
-	stored=$(json_number Format "$data_dir/node.json")
-	[ "${stored:-1}" -le "$data_format" ] ||
-		fail "$data_dir has data format $stored, but shoal $version reads formats up to $data_format"
-}
+# is_older reports whether the first version is lower than the second.
+is_older() { [ "$(printf '%s\n' "$1" "$2" | sort -t . -k 1,1n -k 2,2n -k 3,3n | tail -n 1)" != "$1" ]; }
 
 # Versions before 0.4.0 print a commit, not a number, and are older than any release that this script installs.
 check_downgrade() {
 	installed=$("$target" --version 2>/dev/null | sed -n 's/^shoal version \([0-9]*\.[0-9]*\.[0-9]*\).*/\1/p')
-	newest=$(printf '%s\n' "$installed" "$version" | sort -t . -k 1,1n -k 2,2n -k 3,3n | tail -n 1)
-	[ "$newest" = "$version" ] || $allow_downgrade ||
+	! is_older "$version" "$installed" || $allow_downgrade ||
 		fail "shoal $installed is installed, which is newer than $version: use --allow-downgrade to replace it"
 }
 
 is_installed() { [ -x "$target" ] && [ "$(checksum "$1")" = "$(checksum "$target")" ]; }
 
-unpack_archive() {
-	archive=shoal-$version-$os-$arch.tar.gz
-	fetch "$archive"
-	mkdir "$work/tree"
-	tar -xzf "$work/$archive" -C "$work/tree"
-	binary=$work/tree/usr/bin/shoal
-	[ $os = linux ] || binary=$work/tree/shoal
+# unpack fetches a package or an archive, and unpacks it into the directory $tree.
+unpack() {
+	file=$1
+	fetch "$file"
+	mkdir -p "$tree"
+	case $file in
+	*.deb) dpkg-deb --extract "$work/$file" "$tree" ;;
+	*.rpm) if have rpm2archive; then rpm2archive - | tar -xzf - -C "$tree"; else rpm2cpio - | (cd "$tree" && cpio -id --quiet); fi ;;
+	*) tar -xzf - -C "$tree" ;;
+	esac <"$work/$file"
 }
 
-# stage_binary copies the binary beside the target and tries it there. Renaming it later is atomic, and does not disturb
-# running processes.
-stage_binary() {
+check_binary() { "$1" --version >/dev/null || fail "the binary in $file does not run on this machine"; }
+
+install_client() {
+	tree=$work/tree
+	unpack "shoal-$version-$os-$arch.tar.gz"
+	binary=$tree/usr/bin/shoal
+	[ $os = linux ] || binary=$tree/shoal
+	if is_installed "$binary"; then
+		say "shoal $version is already installed as $target."
+		return
+	fi
+	# The binary is tried beside the target. Renaming it is atomic, and does not disturb running processes.
 	mkdir -p "${target%/*}"
 	staged=$(mktemp "$target.XXXXXX") || fail "cannot write to ${target%/*}"
 	cp "$binary" "$staged"
 	chmod 755 "$staged"
-	"$staged" --version >/dev/null || fail "the binary in $archive does not run on this machine"
-}
-
-install_client() {
-	unpack_archive
-	! is_installed "$binary" || return 0
-	stage_binary
+	check_binary "$staged"
 	mv -f "$staged" "$target"
-	changed=true
+	say "Installed shoal $version as $target."
 }
 
-install_archive() {
-	unpack_archive
-	! is_installed "$binary" || return 0
-	action=start
-	[ ! -e "$target" ] || action=renew
-	stage_binary
-	# The binary comes last, so that the next run repeats an interrupted installation.
-	rm "$binary"
-	cp -R "$work/tree/usr/." /usr/
-	mv -f "$staged" "$target"
-	/usr/lib/shoal/service $action
-	changed=true
-}
-
-install_deb() {
-	# dpkg's architecture may differ from the kernel's, as on 32-bit Raspberry Pi OS.
-	package=shoal_${version}_$(dpkg --print-architecture).deb
-	fetch "$package"
-	dpkg-deb --extract "$work/$package" "$work/tree"
-	state=$(dpkg-query --show --showformat '${db:Status-Status} ${Version}' shoal 2>/dev/null || :)
-	if [ "$state" = "installed $version" ] && is_installed "$work/tree$target"; then
-		return
-	fi
-	dpkg --install "$work/$package"
-	changed=true
-}
-
-install_rpm() {
-	package=shoal-$version-1.$rpm_arch.rpm
-	fetch "$package"
-	digests='%{VERSION} [%{FILEDIGESTS}]'
-	wanted=$(rpm --query --queryformat "$digests" --package "$work/$package")
-	if [ "$(rpm --query --queryformat "$digests" shoal)" = "$wanted" ] && ! rpm --verify shoal | grep -q " $target\$"; then
-		return
-	fi
-	rpm --upgrade --replacepkgs --replacefiles --oldpackage "$work/$package"
-	changed=true
-	# Unlike dpkg, rpm may succeed although the package's script could not start the daemon.
-	if [ -d /run/systemd/system ] && systemctl is-enabled --quiet shoal; then
-		systemctl start shoal
-	fi
-}
-
-# install_node uses the package manager that manages this system. Another one may merely be installed.
+# install_node chooses the file for the package manager that manages this system. Another one may merely be installed.
 install_node() {
+	# The binary runs in this directory, and /tmp may forbid running programs.
+	staged=$(mktemp -d /usr/lib/shoal-install.XXXXXX) || fail "cannot write to /usr/lib"
+	tree=$staged
 	if rpm --query --quiet shoal 2>/dev/null || rpm --query --quiet rpm 2>/dev/null; then
-		install_rpm
+		unpack "shoal-$version-1.$rpm_arch.rpm"
+		source=$work/$file
 	elif dpkg-query --status dpkg >/dev/null 2>&1; then
-		install_deb
+		# dpkg's architecture may differ from the kernel's, as on 32-bit Raspberry Pi OS.
+		unpack "shoal_${version}_$(dpkg --print-architecture).deb"
+		source=$work/$file
 	else
-		install_archive
+		unpack "shoal-$version-$os-$arch.tar.gz"
+		source=$tree
 	fi
+	check_binary "$tree/usr/bin/shoal"
+	"$tree/usr/bin/shoal" system install "$source"
 	if [ -d /run/systemd/system ] && ! systemctl is-active --quiet shoal; then
 		warn "the daemon is not running. To start it: systemctl enable --now shoal"
 	fi
 	have dockerd || have docker || warn "a node needs Docker Engine, which is not installed. On Debian and Ubuntu: apt install docker.io"
 }
 
-report() {
-	if $changed; then
-		say "Installed shoal $version as $target."
-	else
-		say "shoal $version is already installed as $target."
-	fi
+# The binary of release 0.4.0 cannot install itself, so the script of that release installs it.
+install_old_node() {
+	fetch install.sh
+	set -- "$from"
+	[ -z "$key" ] || set -- --key "$work/key" "$@"
+	! $allow_downgrade || set -- --allow-downgrade "$@"
+	sh "$work/install.sh" "$@"
+}
+
+check_path() {
 	if ! have shoal; then
 		warn "${target%/*} is not in PATH"
 	elif ! is_installed "$(command -v shoal)"; then
@@ -318,15 +283,18 @@ main() {
 	choose_platform
 	if $client; then choose_client_target; else choose_node_target; fi
 
-	staged='' changed=false
+	staged=''
 	work=$(mktemp -d)
 	trap 'rm -rf "$work" ${staged:+"$staged"}' EXIT
 	trap 'exit 1' HUP INT TERM
 	read_release
-	$client || check_data_format
+	if ! $client && is_older "$version" 0.5.0; then
+		install_old_node
+		return
+	fi
 	check_downgrade
 	if $client; then install_client; else install_node; fi
-	report
+	check_path
 }
 
 { main "$@" </dev/null; }

@@ -43,6 +43,7 @@ func main() {
 		Sockets:     holdSockets,
 		Watchdog:    daemon.WatchLeases, // It releases no memory, because it must act in time when memory is short.
 		Upgrade:     daemon.InstallUpgrade,
+		Install:     daemon.InstallSelf,
 		FetchCommit: daemon.FetchCommit,
 		EnterCommit: daemon.EnterCommit,
 		Examine:     daemon.Examine,

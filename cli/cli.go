@@ -18,6 +18,7 @@ import (
 	"shoal/cli/swarmimport"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/build"
+	"shoal/cluster/lib/release"
 	"shoal/cluster/lib/visible"
 	"shoal/internal/doctor"
 )
@@ -38,6 +39,8 @@ type App struct {
 	Watchdog func(dir string) error
 	// Upgrade installs the release that a daemon has prepared in its data directory.
 	Upgrade func(ctx context.Context, dataDir string) error
+	// Install installs the running binary as this host's daemon.
+	Install func(ctx context.Context, request release.Installation, out io.Writer) error
 	// FetchCommit fetches a commit from a git repository. EnterCommit confines the process to the files of a
 	// commit, and returns the API address to use from inside that sandbox.
 	FetchCommit func(ctx context.Context, f api.GitFetch) (api.GitCommit, error)

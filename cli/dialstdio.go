@@ -68,7 +68,7 @@ func (s *invocation) systemCommands() []command.Spec {
 			}
 			return s.app.Watchdog(in.Args[0])
 		},
-	}, dockerSocketCommand()}, s.commitCommands()...)
+	}, s.installCommand(), dockerSocketCommand()}, s.commitCommands()...)
 }
 
 // dialStdio connects stdin and stdout to the daemon's socket. The two directions are closed independently.

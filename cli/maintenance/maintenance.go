@@ -79,5 +79,5 @@ func afterStart(ctx context.Context, cli *command.CLI, in command.Input, plan ap
 	if in.Bool("detach") {
 		return nil
 	}
-	return follow(ctx, cli, plan.RunID)
+	return Follow(ctx, cli, plan.RunID, cli.Cluster().Maintenance)
 }

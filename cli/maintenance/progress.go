@@ -59,7 +59,7 @@ func runStatus(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return explainOldManagers(err)
 	}
 	if in.Bool("wait") && status.Run != nil {
-		return follow(ctx, cli, status.Run.ID)
+		return Follow(ctx, cli, status.Run.ID, cli.Cluster().Maintenance)
 	}
 	if !in.Changed("format") {
 		printSummary(cli, status)
@@ -108,13 +108,13 @@ func titleOf(run *api.Maintenance) string {
 	return string(run.Kind)
 }
 
-// follow prints the progress of a run until it ends. It outlasts the restart of the manager that it asks.
-func follow(ctx context.Context, cli *command.CLI, runID string) error {
+// Follow prints the progress of a run until it ends. It outlasts the restart of the manager that getStatus asks.
+func Follow(ctx context.Context, cli *command.CLI, runID string, getStatus func(context.Context) (api.MaintenanceStatus, error)) error {
 	shown := map[string]api.MaintenanceStep{}
 	answered, timeout, hasWarned := time.Now(), managerTimeout, false
 	for ; ctx.Err() == nil; notify.Sleep(ctx, pollInterval) {
 		limited, cancel := context.WithTimeout(ctx, requestTimeout)
-		status, err := cli.Cluster().Maintenance(limited)
+		status, err := getStatus(limited)
 		cancel()
 		switch run := status.Run; {
 		case errdefs.IsPermissionDenied(err), errdefs.IsUnauthorized(err), err != nil && time.Since(answered) > timeout:

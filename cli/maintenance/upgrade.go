@@ -19,8 +19,8 @@ import (
 	"shoal/cluster/lib/release"
 )
 
-// nodesPerUpload keeps the URL of an upload short.
-const nodesPerUpload = 100
+// NodesPerUpload keeps the URL of an upload short.
+const NodesPerUpload = 100
 
 // UpgradeCommand returns "shoal swarm upgrade".
 func UpgradeCommand() command.Spec {
@@ -129,7 +129,7 @@ func sendFiles(ctx context.Context, cli *command.CLI, source *release.Release, p
 	}
 	for _, file := range files {
 		fmt.Fprintf(cli.Out, "Sending %s to the nodes\n", file.Name)
-		for nodes := range slices.Chunk(receivers[file.Name], nodesPerUpload) {
+		for nodes := range slices.Chunk(receivers[file.Name], NodesPerUpload) {
 			params := endpoint.StageParams{Version: source.Version, SHA256: file.SHA256, Nodes: nodes}
 			if err := upload(ctx, cli, filepath.Join(dir, file.Name), params); err != nil {
 				return err

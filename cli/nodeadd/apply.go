@@ -2,7 +2,6 @@ package nodeadd
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
@@ -81,8 +80,7 @@ func (o *operation) upload(h *host) (err error) {
 	o.report(h, "uploading shoal %s (%d MB)", o.source.Version, len(content)>>20)
 	// The binary is tried in this directory, and /tmp may forbid running programs.
 	if h.staged, err = h.shell.tempDir("/usr/lib"); err == nil {
-		checksum := fmt.Sprintf("%x", sha256.Sum256(content))
-		_, err = h.shell.runWithInput(content, stageScript, h.staged, string(h.plan.file.Kind), checksum)
+		_, err = h.shell.runWithInput(content, stageScript, h.staged, string(h.plan.file.Kind), checksum(content))
 	}
 	if err != nil {
 		return fmt.Errorf("upload %s: %w", h.plan.file.Name, err)
@@ -93,7 +91,11 @@ func (o *operation) upload(h *host) (err error) {
 func (o *operation) install(h *host) error {
 	o.report(h, "installing shoal %s", o.source.Version)
 	prefix, _ := h.facts.prefix()
-	if _, err := h.shell.run(dataScript+installScript, h.staged, string(h.plan.file.Kind), prefix); err != nil {
+	script := installScript
+	if isOlder(o.source.Version, firstSelfInstall) {
+		script = dataScript + install04Script
+	}
+	if _, err := h.shell.run(script, h.staged, string(h.plan.file.Kind), prefix); err != nil {
 		return fmt.Errorf("install shoal %s: %w", o.source.Version, err)
 	}
 	return nil

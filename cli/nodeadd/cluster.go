@@ -52,7 +52,7 @@ func (c *cluster) checkNoMaintenance(ctx context.Context) error {
 // Only if there is neither, the first host creates one.
 func (o *operation) findCluster(ctx context.Context) error {
 	hasCurrent := !o.newCluster && hasCurrentCluster(ctx, o.cli)
-	managers := filter(o.hosts, func(h *host) bool { return h.facts.swarm.ControlAvailable })
+	managers := o.managerHosts()
 	switch {
 	case len(managers) > 0:
 		if err := o.useClusterOf(ctx, managers[0]); err != nil {

@@ -47,6 +47,7 @@ type operation struct {
 	progress io.Writer
 
 	asManagers, newCluster, wireGuard bool
+	isDryRun                          bool
 	advertiseAddr, loginName          string
 	sudoPassword                      secret.Value
 
@@ -74,7 +75,7 @@ func run(ctx context.Context, cli *command.CLI, in command.Input, system SystemF
 		return failure(ctx, err, unchanged)
 	}
 	o.printPlan()
-	if in.Bool("dry-run") {
+	if o.isDryRun {
 		fmt.Fprintln(cli.Out, unchanged)
 		return nil
 	}
@@ -94,7 +95,7 @@ func newOperation(cli *command.CLI, in command.Input) (*operation, error) {
 	o := &operation{
 		cli: cli, progress: &lockedWriter{to: cli.Out}, files: map[string][]byte{},
 		asManagers: in.Bool("manager"), newCluster: in.Bool("new-cluster"), wireGuard: in.Bool("wireguard"),
-		advertiseAddr: in.Text("advertise-addr"), loginName: in.Text("name"),
+		advertiseAddr: in.Text("advertise-addr"), loginName: in.Text("name"), isDryRun: in.Bool("dry-run"),
 	}
 	for _, arg := range in.Args {
 		d, err := parseDestination(arg)

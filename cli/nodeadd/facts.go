@@ -32,11 +32,14 @@ type facts struct {
 
 	binary      string       // the path of shoal, or "" if it is missing
 	packageKind release.Kind // the kind of package that owns the binary, or ""
-	installed   string       // the binary's version
-	running     string       // the daemon's version, or "" if no daemon answers
-	unitActive  bool
-	dataFormat  int // 0 if the host has no data of a cluster
-	swarm       swarm.Info
+	isHeld      bool         // set after "apt-mark hold shoal"
+	// cannotUnpack is set if the daemon has no program to unpack its kind of package.
+	cannotUnpack bool
+	installed    string // the binary's version
+	running      string // the daemon's version, or "" if no daemon answers
+	unitActive   bool
+	dataFormat   int // 0 if the host has no data of a cluster
+	swarm        swarm.Info
 }
 
 // isMember reports whether the host is a node of any cluster.
@@ -79,6 +82,7 @@ func parseFacts(output string) facts {
 		dataDir: v["datadir"], freeDataMB: int(number("freedata") >> 10), freeProgramsMB: int(number("freeprograms") >> 10),
 		engine: v["engine"], engineSwarm: v["swarm"], engineIsSnap: v["snap"] != "",
 		binary: v["binary"], packageKind: release.Kind(v["package"]), installed: v["installed"],
+		isHeld: v["held"] != "", cannotUnpack: v["rpm2archive"] == "no",
 		unitActive: v["unit"] == "active", dataFormat: int(number("format")),
 	}
 }

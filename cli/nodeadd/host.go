@@ -31,6 +31,13 @@ type host struct {
 	nodeID  string // set once the host is a node
 }
 
+const (
+	// requestSeconds is the timeout of a small request.
+	requestSeconds = 120
+	// minUploadRate, in bytes per second, extends the timeout for the upload of a release.
+	minUploadRate = 10 << 10
+)
+
 // api returns a client of the host's own daemon.
 func (h *host) api() *client.Client { return client.New("http://shoal", h) }
 
@@ -42,7 +49,8 @@ func (h *host) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := r.Write(&request); err != nil {
 		return nil, err
 	}
-	response, err := h.shell.runWithInput(request.Bytes(), requestScript, h.facts.binaryPath())
+	seconds := requestSeconds + request.Len()/minUploadRate
+	response, err := h.shell.runWithInput(request.Bytes(), requestScript, h.facts.binaryPath(), strconv.Itoa(seconds))
 	if err != nil {
 		return nil, err
 	}

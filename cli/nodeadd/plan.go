@@ -33,6 +33,7 @@ type hostPlan struct {
 	action         action
 	installsDocker bool
 	file           release.File // what to install; empty if the host keeps its version
+	byCluster      bool         // set if the cluster's own upgrade installs the file
 	publicAddr     netip.Addr   // what to record as the public address; zero for no change
 	problems       []string
 	warnings       []string
@@ -80,6 +81,7 @@ func (pl planner) plan(f facts, isFirst bool) hostPlan {
 	switch {
 	case f.isMember() && p.installsShoal():
 		p.action = upgrade
+		p.byCluster = f.canUpgradeItself()
 	case f.isMember():
 		p.action = keep
 	case len(pl.nodes) == 0 && isFirst:
@@ -110,6 +112,19 @@ func (pl planner) plan(f facts, isFirst bool) hostPlan {
 		}
 	}
 	return p
+}
+
+const (
+	// firstClusterUpgrade is the first release whose nodes take part in "shoal swarm upgrade".
+	firstClusterUpgrade = "0.4.0"
+	// firstSelfInstall is the first release that has "shoal system install".
+	firstSelfInstall = "0.5.0"
+)
+
+// canUpgradeItself reports whether the daemon can take part in the cluster's upgrade. That upgrade goes back to the
+// binary on the disk after a failure, so the daemon must be running that binary.
+func (f facts) canUpgradeItself() bool {
+	return isSameVersion(f.running, f.installed) && !isOlder(f.running, firstClusterUpgrade) && !f.cannotUnpack
 }
 
 // oldestPeer returns the oldest release whose nodes work in one cluster with nodes of a given release.
@@ -146,7 +161,7 @@ func (f facts) binaryPath() string { return cmp.Or(f.binary, "/"+release.BinaryP
 // prefix returns the directory above bin/shoal. ok is false if systemd would not find a unit below it.
 func (f facts) prefix() (prefix string, ok bool) {
 	prefix = strings.TrimSuffix(f.binaryPath(), "/bin/shoal")
-	return prefix, prefix == "/usr" || prefix == "/usr/local"
+	return prefix, release.IsInstallPrefix(prefix)
 }
 
 func (pl planner) planVersion(p *hostPlan, f facts) {
@@ -166,6 +181,8 @@ func (pl planner) planVersion(p *hostPlan, f facts) {
 	case f.isMember() && len(pl.nodes) > 1 && isOlder(current, oldestPeer(wanted)):
 		p.refuse("nodes of %s and %s do not work in one cluster: upgrade all nodes to %s first, with --release and the files of that release",
 			current, wanted, oldestPeer(wanted))
+	case f.isHeld:
+		p.refuse(`the package shoal is held: run "apt-mark unhold shoal" there`)
 	case !hasUsualPrefix:
 		p.refuse("shoal is installed as %s: this command replaces it only in /usr/bin and /usr/local/bin", f.binary)
 	default:

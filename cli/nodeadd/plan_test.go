@@ -109,6 +109,7 @@ func TestPlanRefuses(t *testing.T) {
 		"is not supported":             {published, "", factsWith("machine=s390x")},
 		"needs a package":              {own, "L", nodeFacts("n0", "fffd74c", "package=deb")},
 		"has data format 4":            {published, "L", nodeFacts("n0", "0.5.0", "format=4")},
+		"apt-mark unhold":              {published, "L", nodeFacts("n0", "fffd74c", "package=deb held=yes")},
 		"does not downgrade":           {published, "L", nodeFacts("n0", "0.5.0", "")},
 		"to 0.3.0 first":               {own, "LMM", nodeFacts("n0", "51ccca4", "")},
 		"to 0.4.0 first":               {next, "LMM", nodeFacts("n0", "fffd74c", "")},
@@ -123,6 +124,34 @@ func TestPlanRefuses(t *testing.T) {
 		p := planner{source: c.source, nodes: nodesOf(c.nodes)}.plan(c.facts, true)
 		if len(p.problems) != 1 || !strings.Contains(p.problems[0], want) {
 			t.Errorf("got %q, want %q", p.problems, want)
+		}
+	}
+}
+
+func TestWhoUpgrades(t *testing.T) {
+	_, next := testSources()
+	next.Version, next.DataFormat = "0.5.0", 4
+	for name, c := range map[string]struct {
+		facts     facts
+		byCluster bool
+	}{
+		"last release":     {nodeFacts("n0", "0.4.0", "package=deb"), true},
+		"before 0.4.0":     {nodeFacts("n0", "fffd74c", ""), false},
+		"without a number": {nodeFacts("n0", "dev", ""), false},
+		"not restarted":    {nodeFacts("n0", "0.4.0", "installed=0.5.0"), false},
+		"no rpm2archive":   {nodeFacts("n0", "0.4.0", "package=rpm rpm2archive=no"), false},
+	} {
+		h := &host{facts: c.facts, nodeID: "n0"}
+		h.plan = planner{source: next, nodes: nodesOf("L")}.plan(c.facts, true)
+		if h.plan.action != upgrade || h.plan.byCluster != c.byCluster {
+			t.Errorf("%s: got %+v", name, h.plan)
+		}
+		o := &operation{hosts: []*host{h}, source: next, cluster: cluster{nodes: nodesOf("LW")}}
+		if warning := o.conversionWarning(); warning == "" || strings.Contains(warning, "has succeeded") != c.byCluster {
+			t.Errorf("%s: the warning is %q", name, warning)
+		}
+		if skipped := fmt.Sprint(o.upgradeRequest(o.hosts).Skip); skipped != "[n1]" {
+			t.Errorf("%s: the request skips %s", name, skipped)
 		}
 	}
 }

@@ -8,13 +8,18 @@ import (
 	"shoal/cluster/lib/release"
 )
 
-// prepare checks the hosts, the cluster and the release, and makes the plan. It changes nothing.
+// prepare checks the hosts, the cluster and the release, and makes the plan. It begins no change.
 func (o *operation) prepare(ctx context.Context) error {
 	if err := o.connectAll(ctx); err != nil {
 		return err
 	}
 	if err := o.findCluster(ctx); err != nil {
 		return err
+	}
+	if !o.isDryRun {
+		if err := o.awaitEarlierUpgrade(ctx); err != nil {
+			return err
+		}
 	}
 	if err := o.checkCluster(ctx); err != nil {
 		return err
@@ -40,7 +45,7 @@ func (o *operation) prepare(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
+	return o.planClusterUpgrade(ctx)
 }
 
 func (o *operation) checkCluster(ctx context.Context) error {
@@ -80,6 +85,10 @@ func (o *operation) checkAddresses(h *host) error {
 
 func (o *operation) newHosts() []*host {
 	return filter(o.hosts, func(h *host) bool { return h.plan.action.addsNode() })
+}
+
+func (o *operation) managerHosts() []*host {
+	return filter(o.hosts, func(h *host) bool { return h.facts.swarm.ControlAvailable })
 }
 
 func withAction(hosts []*host, a action) []*host {

@@ -18,7 +18,7 @@ func (o *operation) printPlan() {
 	} else {
 		fmt.Fprintf(o.cli.Out, "Plan for the cluster at %s:\n", o.cluster.name)
 	}
-	upgrades := inUpgradeOrder(withAction(o.hosts, upgrade), o.cluster.nodes)
+	upgrades := slices.Concat(inUpgradeOrder(o.sshUpgrades(), o.cluster.nodes), inUpgradeOrder(o.clusterUpgrades(), o.cluster.nodes))
 	for _, h := range slices.Concat(withAction(o.hosts, keep), upgrades, o.newHosts()) {
 		fmt.Fprintf(o.cli.Out, "  %s (%s, %s)\n", h, h.facts.hostname, h.facts.machine)
 		for _, step := range o.describe(h) {
@@ -69,6 +69,9 @@ func (o *operation) printWarnings() {
 			o.cli.Warnf("%s: %s", h, warning)
 		}
 	}
+	if warning := o.conversionWarning(); warning != "" {
+		o.cli.Warnf("%s", warning)
+	}
 	added := len(withAction(o.hosts, create)) + len(withAction(o.hosts, joinAsManager))
 	if added > 0 && countManagers(o.cluster.nodes)+added == 2 {
 		o.cli.Warnf("a cluster with two managers accepts no commands if either fails: use one or three")
@@ -78,6 +81,20 @@ func (o *operation) printWarnings() {
 		o.cli.Warnf("%s is a public address, and traffic between tasks is not encrypted: "+
 			"use --wireguard, or name a private interface with --advertise-addr", address)
 	}
+}
+
+// conversionWarning says that an upgrade lets the managers convert their data. It returns "" if the upgrade does not.
+func (o *operation) conversionWarning() string {
+	converts := func(h *host) bool { return release.KnownDataFormat(h.facts.running) < o.source.DataFormat }
+	if !slices.ContainsFunc(withAction(o.hosts, upgrade), converts) {
+		return ""
+	}
+	when := "when the upgrade has succeeded on all nodes"
+	if len(o.clusterUpgrades()) == 0 {
+		when = "as soon as the last node restarts, even if that node then fails"
+	}
+	return fmt.Sprintf(`the managers may convert their data to format %d %s, and cannot return to their old version afterwards: `+
+		`run "shoal backup save" first`, o.source.DataFormat, when)
 }
 
 // report prints one line of progress.

@@ -2,7 +2,7 @@ package nodeadd
 
 import _ "embed"
 
-// The scripts that run on hosts, as root. inspectScript and installScript need dataScript before them.
+// The scripts that run on hosts, as root. inspectScript and install04Script need dataScript before them.
 var (
 	//go:embed scripts/data.sh
 	dataScript string
@@ -14,6 +14,8 @@ var (
 	stageScript string
 	//go:embed scripts/install.sh
 	installScript string
+	//go:embed scripts/install04.sh
+	install04Script string
 )
 
 // startScript starts both daemons, now and at each boot. An engine that has no such unit is left alone.
@@ -23,6 +25,6 @@ if systemctl cat docker.service >/dev/null 2>&1; then systemctl enable --quiet -
 // connectScript fails if TCP port $2 of the address $1 is unreachable. Without bash, it cannot tell, and succeeds.
 const connectScript = `! command -v bash >/dev/null || timeout 10 bash -c ': <>"/dev/tcp/$0/$1"' "$1" "$2"`
 
-// requestScript passes an HTTP request to the daemon through the binary $1. The daemon cancels a request when its
-// input ends. Opening the input pipe for writing, too, keeps it from ending.
-const requestScript = `timeout 120 "$1" --host unix:///run/shoal.sock system dial-stdio 0<>/dev/stdin`
+// requestScript passes an HTTP request to the daemon through the binary $1, with a timeout of $2 seconds. The daemon
+// cancels a request when its input ends. Opening the input pipe for writing, too, keeps it from ending.
+const requestScript = `timeout "$2" "$1" --host unix:///run/shoal.sock system dial-stdio 0<>/dev/stdin`

@@ -5,8 +5,10 @@ package daemon
 import (
 	"context"
 	"errors"
+	"io"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/release"
 	"shoal/internal/doctor"
 )
 
@@ -53,5 +55,10 @@ func EnterCommit(string) (string, error) { return "", errors.New("this command r
 
 // InstallUpgrade returns an error, because a node requires Linux.
 func InstallUpgrade(context.Context, string) error {
+	return errors.New("this command runs on Linux only")
+}
+
+// InstallSelf returns an error, because a node requires Linux.
+func InstallSelf(context.Context, release.Installation, io.Writer) error {
 	return errors.New("this command runs on Linux only")
 }

@@ -2,12 +2,14 @@ package daemon
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
 	"shoal/cluster/client"
+	"shoal/cluster/lib/release"
 	"shoal/internal/membership"
 	hostagent "shoal/task/host"
 	"shoal/task/remote"
@@ -35,6 +37,11 @@ func exemptFromNeedrestart(ctx context.Context, log *zap.Logger) {
 // InstallUpgrade runs the helper process that replaces the daemon with the given data directory.
 func InstallUpgrade(ctx context.Context, dataDir string) error {
 	return hostagent.Install(ctx, dataDir, membership.StoredFormat, awaitsUnlockKey)
+}
+
+// InstallSelf installs the running binary as this host's daemon.
+func InstallSelf(ctx context.Context, request release.Installation, out io.Writer) error {
+	return hostagent.InstallSelf(ctx, request, membership.StoredFormat, out)
 }
 
 // awaitsUnlockKey reports whether the daemon on a socket is a locked manager.

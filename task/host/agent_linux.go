@@ -132,11 +132,7 @@ func (a *Agent) permit(ctx context.Context, kind api.MaintenanceKind, status api
 			return errors.New(reason)
 		}
 	}
-	state, err := a.run.property(ctx, installerUnit, "ActiveState")
-	if err == nil && state != "inactive" && state != "failed" {
-		return fmt.Errorf(`an earlier upgrade has not finished: see "journalctl -u %s"`, installerUnit)
-	}
-	return err
+	return a.run.checkNoUpgrade(ctx)
 }
 
 func (a *Agent) reboot(ctx context.Context, request api.HostRequest, status api.HostStatus) error {

@@ -85,3 +85,20 @@ func link(existing, name string) error {
 	}
 	return atomicfile.SyncDir(filepath.Dir(name))
 }
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+func isSameFile(a, b string) bool {
+	first, errA := os.Stat(a)
+	second, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(first, second)
+}
+
+func hasSameContent(a, b string) bool {
+	first, errA := release.Checksum(a)
+	second, errB := release.Checksum(b)
+	return errA == nil && errB == nil && first == second
+}

@@ -100,14 +100,9 @@ func (s *scenario) play(t *testing.T) {
 	if s.converted {
 		format++
 	}
-	i := &installer{
-		job:        job{RunID: "run", File: file, Kind: release.Deb, OldVersion: "1.0.0", Binary: binary},
-		dir:        dir,
-		run:        s.run,
-		dataFormat: func() (int, error) { return format, nil },
-		isLocked:   func(context.Context) bool { return s.locked },
-	}
-	must(t, i.finish(t.Context()))
+	j := job{RunID: "run", File: file, Kind: release.Deb, OldVersion: "1.0.0", Binary: binary}
+	r := newJobRunner(j, dir, s.run, func() (int, error) { return format, nil }, func(context.Context, string) bool { return s.locked })
+	must(t, r.finish(t.Context()))
 	result, err := load[job](dir.job())
 	must(t, err)
 	if !result.Finished || !strings.Contains(result.Failure, s.wantFailure) || s.wantFailure == "" && result.Failure != "" {

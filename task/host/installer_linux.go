@@ -21,118 +21,54 @@ const (
 	pollInterval = 500 * time.Millisecond
 )
 
-// installer replaces the daemon. It runs the old binary, which is known to work on this host.
+// installer replaces the daemon of a host, for the cluster's upgrade (Install) and for "shoal system install"
+// (InstallSelf). It tries the new binary before it tells the package manager, because the old package is not available
+// to go back.
 type installer struct {
-	job
-	dir        workDir
-	run        runner
+	run                 runner
+	binary              string // the path of the daemon's binary
+	version, oldVersion string
+	// isWorking reports whether the new daemon has done its part of the trial.
+	isWorking  func(context.Context) bool
 	dataFormat func() (int, error)
-	// isLocked reports whether the daemon waits for its unlock key.
-	isLocked func(context.Context) bool
+	// maxOldFormat is the highest data format that the old binary is known to read.
+	maxOldFormat int
+	// logHint returns what an error says about the daemon's log.
+	logHint func(context.Context) string
 }
 
-// Install carries out the upgrade that a daemon has prepared in its data directory, and records the result there. If it
-// is interrupted, it can run again.
-func Install(
-	ctx context.Context, dataDir string,
-	dataFormat func(dataDir string) (int, error), isLocked func(ctx context.Context, socket string) bool,
-) error {
-	dir := workDirOf(dataDir)
-	j, err := load[job](dir.job())
-	if err != nil {
-		return err
-	}
-	if j.RunID == "" {
-		return fmt.Errorf("%s has no upgrade to install", dataDir)
-	}
-	i := &installer{
-		job:        j,
-		dir:        dir,
-		run:        runProgram,
-		dataFormat: func() (int, error) { return dataFormat(dataDir) },
-		isLocked:   func(ctx context.Context) bool { return isLocked(ctx, j.Socket) },
-	}
-	if err := i.finish(ctx); err != nil {
-		return err
-	}
-	return i.run.removeInstaller(ctx, j.Binary)
-}
-
-func (i *installer) finish(ctx context.Context) error {
-	if !i.Finished {
-		err := i.upgrade(ctx)
-		if ctx.Err() != nil {
-			return ctx.Err() // The host is shutting down, and the unit starts again at boot.
-		}
-		if err != nil {
-			i.Failure = err.Error()
-		}
-		i.Finished = true
-	}
-	if save(i.dir.job(), i.job) == nil {
-		return i.dir.discardStaged()
-	}
-	// On a full disk, the result fits only after the release is gone.
-	return errors.Join(i.dir.discardStaged(), save(i.dir.job(), i.job))
-}
-
-// upgrade tries the new binary before it tells the package manager, because the old package is not available to go back.
-func (i *installer) upgrade(ctx context.Context) error {
-	if !i.Accepted {
-		if err := i.unpack(ctx); err != nil {
-			return i.rollBack(ctx, err)
-		}
-		if err := i.tryNewDaemon(ctx); err != nil {
-			return i.rollBack(ctx, fmt.Errorf(`%w (see "journalctl -u shoal" on the node)`, err))
-		}
-		i.Accepted = true
-		if err := save(i.dir.job(), i.job); err != nil {
-			return i.rollBack(ctx, err)
-		}
-	}
-	if i.Kind == release.Archive {
-		return nil
-	}
-	unitBefore, _ := i.run(ctx, "systemctl", "cat", daemonUnit)
-	if err := i.run.installPackage(ctx, i.Kind, i.dir.packed()); err != nil {
-		if isVersion(i.run.packageVersion(ctx, i.Kind), i.File.Version) {
-			return fmt.Errorf("version %s runs, but its package is not fully installed; install it by hand: %w", i.File.Version, err)
-		}
+// tryNextBinary puts the file at nextBinary in place, and restarts the daemon. After a failure, it goes back to the file
+// at previousBinary.
+func (i *installer) tryNextBinary(ctx context.Context) error {
+	if err := i.switchBinary(); err != nil {
 		return i.rollBack(ctx, err)
 	}
-	if unit, _ := i.run(ctx, "systemctl", "cat", daemonUnit); unit != unitBefore {
-		return i.run.systemctl(ctx, "restart", daemonUnit)
+	if err := i.tryNewDaemon(ctx); err != nil {
+		return i.rollBack(ctx, err)
 	}
 	return nil
 }
 
-func (i *installer) unpack(ctx context.Context) error {
-	checksum, err := release.Checksum(i.dir.packed())
-	if err != nil {
-		return err
-	}
-	if checksum != i.File.SHA256 {
-		return fmt.Errorf("%s has become corrupt on the node's disk", i.dir.packed())
-	}
-	if err := extractBinary(ctx, i.Kind, i.dir.packed(), nextBinary(i.Binary)); err != nil {
-		return err
-	}
-	return i.switchBinary()
-}
-
 func (i *installer) switchBinary() error {
-	if err := os.Rename(nextBinary(i.Binary), i.Binary); err != nil {
+	if err := os.Rename(nextBinary(i.binary), i.binary); err != nil {
 		return err
 	}
-	return atomicfile.SyncDir(filepath.Dir(i.Binary))
+	return atomicfile.SyncDir(filepath.Dir(i.binary))
 }
 
-// tryNewDaemon restarts the daemon, and waits until it has rejoined the cluster and has kept running. A locked manager
-// cannot rejoin without a user, so it only has to keep running.
+// tryNewDaemon restarts the daemon, and waits until it works and has kept running.
 func (i *installer) tryNewDaemon(ctx context.Context) error {
-	if i.run.systemctl(ctx, "restart", daemonUnit) != nil {
-		return errors.New("the new daemon did not start")
+	err := errors.New("the new daemon did not start")
+	if i.run.systemctl(ctx, "restart", daemonUnit) == nil {
+		err = i.watchDaemon(ctx)
 	}
+	if err != nil {
+		return fmt.Errorf("%w (%s)", err, i.logHint(ctx))
+	}
+	return nil
+}
+
+func (i *installer) watchDaemon(ctx context.Context) error {
 	started := time.Now()
 	var firstPID string
 	var upSince time.Time
@@ -144,7 +80,6 @@ func (i *installer) tryNewDaemon(ctx context.Context) error {
 		if firstPID == "" {
 			firstPID = pid
 		}
-		confirmed, _ := load[string](i.dir.confirmed()) // An unreadable file confirms nothing.
 		switch {
 		case pid == "0" || pid != firstPID:
 			return errors.New("the new daemon exited")
@@ -152,7 +87,7 @@ func (i *installer) tryNewDaemon(ctx context.Context) error {
 			if time.Since(upSince) >= trialTime {
 				return nil
 			}
-		case confirmed == i.RunID || i.isLocked(ctx):
+		case i.isWorking(ctx):
 			upSince = time.Now()
 		case time.Since(started) >= rejoinTimeout:
 			return fmt.Errorf("the new daemon did not rejoin the swarm within %s", rejoinTimeout)
@@ -163,9 +98,38 @@ func (i *installer) tryNewDaemon(ctx context.Context) error {
 	}
 }
 
-// rollBack returns to the old binary, if that can read the data. It returns the cause together with the outcome.
+// installPackage gives a package to the package manager, and returns that program's output.
+func (i *installer) installPackage(ctx context.Context, kind release.Kind, path string) (string, error) {
+	output, err := i.run.installPackage(ctx, kind, path)
+	switch {
+	case err == nil:
+		return output, nil
+	case isVersion(i.run.packageVersion(ctx, kind), i.version):
+		return output, fmt.Errorf("the binary has version %s, but its package is not fully installed; install it by hand: %w", i.version, err)
+	}
+	return output, i.rollBack(ctx, err)
+}
+
+// applyUnit calls a function that may replace the daemon's unit. If it does, and leaves the daemon running, applyUnit
+// restarts the daemon.
+func (i *installer) applyUnit(ctx context.Context, install func() error) error {
+	unitBefore, _ := i.run(ctx, "systemctl", "cat", daemonUnit) // Without a unit, the text is empty.
+	pidBefore := i.run.daemonPID(ctx)
+	if err := install(); err != nil {
+		return err
+	}
+	unit, _ := i.run(ctx, "systemctl", "cat", daemonUnit)
+	if unit == unitBefore || pidBefore == "" || i.run.daemonPID(ctx) != pidBefore {
+		return nil
+	}
+	return i.run.systemctl(ctx, "restart", daemonUnit)
+}
+
+// rollBack returns to the old binary, if there is one and it can read the data. It returns the cause together with the
+// outcome.
 func (i *installer) rollBack(ctx context.Context, cause error) error {
-	if ctx.Err() != nil || isSameFile(i.Binary, previousBinary(i.Binary)) {
+	previous := previousBinary(i.binary)
+	if ctx.Err() != nil || !exists(previous) || isSameFile(i.binary, previous) {
 		return cause
 	}
 	// The daemon stops first, so that it cannot convert the data after the check.
@@ -174,9 +138,9 @@ func (i *installer) rollBack(ctx context.Context, cause error) error {
 		err = i.restoreBinary()
 	}
 	if err := errors.Join(err, i.run.systemctl(ctx, "start", daemonUnit)); err != nil {
-		return fmt.Errorf("%w; the node could not return to version %s: %w", cause, i.OldVersion, err)
+		return fmt.Errorf("%w; the node could not return to version %s: %w", cause, i.oldVersion, err)
 	}
-	return fmt.Errorf("%w; the node has returned to version %s", cause, i.OldVersion)
+	return fmt.Errorf("%w; the node has returned to version %s", cause, i.oldVersion)
 }
 
 func (i *installer) restoreBinary() error {
@@ -184,17 +148,11 @@ func (i *installer) restoreBinary() error {
 	if err != nil {
 		return err
 	}
-	if format > release.DataFormat {
-		return fmt.Errorf("its data now has format %d, and that version reads only formats up to %d", format, release.DataFormat)
+	if format > i.maxOldFormat {
+		return fmt.Errorf("its data now has format %d, and that version is known to read only formats up to %d", format, i.maxOldFormat)
 	}
-	if err := link(previousBinary(i.Binary), nextBinary(i.Binary)); err != nil {
+	if err := link(previousBinary(i.binary), nextBinary(i.binary)); err != nil {
 		return err
 	}
 	return i.switchBinary()
-}
-
-func isSameFile(a, b string) bool {
-	first, errA := os.Stat(a)
-	second, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(first, second)
 }

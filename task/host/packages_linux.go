@@ -44,17 +44,27 @@ func (run runner) packageVersion(ctx context.Context, kind release.Kind) (versio
 	return version
 }
 
-func (run runner) installPackage(ctx context.Context, kind release.Kind, path string) error {
+// hasPackage reports whether the package of a version is completely installed.
+func (run runner) hasPackage(ctx context.Context, kind release.Kind, version string) bool {
+	if kind == release.Deb {
+		if status, _ := run(ctx, "dpkg-query", "--show", "--showformat", "${db:Status-Status}", "shoal"); status != "installed" {
+			return false
+		}
+	}
+	return isVersion(run.packageVersion(ctx, kind), version)
+}
+
+func (run runner) installPackage(ctx context.Context, kind release.Kind, path string) (string, error) {
 	command := []string{"dpkg", "--install", "--force-confold", path}
 	if kind == release.RPM {
-		command = []string{"rpm", "--upgrade", "--oldpackage", "--replacepkgs", path}
+		command = []string{"rpm", "--upgrade", "--oldpackage", "--replacepkgs", "--replacefiles", path}
 	}
 	for deadline := time.Now().Add(lockTimeout); ; {
 		// A package manager must not be killed halfway.
-		_, err := run(context.WithoutCancel(ctx), command[0], command[1:]...)
+		output, err := run(context.WithoutCancel(ctx), command[0], command[1:]...)
 		isLocked := err != nil && strings.Contains(err.Error(), " lock")
 		if !isLocked || time.Now().After(deadline) || !notify.Sleep(ctx, 2*time.Second) {
-			return err
+			return output, err
 		}
 	}
 }

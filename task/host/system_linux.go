@@ -15,6 +15,8 @@ import (
 const (
 	daemonUnit    = "shoal.service"
 	installerUnit = "shoal-upgrade.service"
+	// systemdDir exists if the host was booted with systemd.
+	systemdDir = "/run/systemd/system"
 	// maxOutput limits how much of a program's output an error quotes.
 	maxOutput = 400
 )
@@ -46,12 +48,30 @@ func (run runner) property(ctx context.Context, unit, name string) (string, erro
 	return run(ctx, "systemctl", "show", "--value", "--property", name, unit)
 }
 
+// daemonPID returns the ID of the daemon's process, or "" if systemd runs none.
+func (run runner) daemonPID(ctx context.Context) string {
+	pid, err := run.property(ctx, daemonUnit, "MainPID")
+	if err != nil || pid == "0" {
+		return ""
+	}
+	return pid
+}
+
+// daemonLog returns the end of the daemon's log, for an error.
+func (run runner) daemonLog(ctx context.Context) string {
+	lines, _ := run(ctx, "journalctl", "--quiet", "--no-pager", "--output", "cat", "--lines", "5", "_SYSTEMD_UNIT="+daemonUnit)
+	if lines == "" {
+		return `see "journalctl -u shoal"`
+	}
+	return "its log ends with:\n" + lines + "\n"
+}
+
 var errNoUnit = errors.New("its daemon does not run as the systemd unit " + daemonUnit)
 
 // checkUnit returns errNoUnit unless this process is the host's daemon. A daemon that was started by hand or in a
 // container would not come back after a restart, and the host may not be its own.
 func checkUnit(ctx context.Context, run runner) error {
-	if _, err := os.Stat("/run/systemd/system"); err != nil || os.Getppid() != 1 {
+	if !exists(systemdDir) || os.Getppid() != 1 {
 		return errNoUnit
 	}
 	pid, err := run.property(ctx, daemonUnit, "MainPID")

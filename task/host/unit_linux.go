@@ -82,6 +82,15 @@ func (a *Agent) startJob(ctx context.Context, j job) error {
 	return a.run.systemctl(ctx, "start", installerUnit)
 }
 
+// checkNoUpgrade returns an error while the installer's unit runs.
+func (run runner) checkNoUpgrade(ctx context.Context) error {
+	state, err := run.property(ctx, installerUnit, "ActiveState")
+	if err == nil && state != "inactive" && state != "failed" {
+		return fmt.Errorf(`an earlier upgrade has not finished: see "journalctl -u %s"`, installerUnit)
+	}
+	return err
+}
+
 func (run runner) removeInstaller(ctx context.Context, binary string) error {
 	return errors.Join(
 		run.systemctl(ctx, "disable", "--no-reload", installerUnit),

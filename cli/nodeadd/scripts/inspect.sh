@@ -49,8 +49,12 @@ if [ -n "$binary" ]; then
 	echo "installed=$("$binary" --version | awk '{ print $3 }')"
 	if dpkg-query --search "$binary" >/dev/null 2>&1; then
 		echo package=deb
+		if dpkg-query --show --showformat '${Status}' shoal 2>/dev/null | grep -q '^hold '; then
+			echo held=yes
+		fi
 	elif rpm --query --file "$binary" >/dev/null 2>&1; then
 		echo package=rpm
+		has rpm2archive || echo rpm2archive=no
 	fi
 fi
 echo "unit=$(systemctl is-active shoal)"

@@ -24,6 +24,19 @@ const Number = "0.5.0"
 // DataFormat is the highest format of a node's data directory that this version reads.
 const DataFormat = 4
 
+// KnownDataFormat returns the highest data format that a daemon is known to read, for the version that it reports.
+func KnownDataFormat(reported string) int {
+	version, _ := ParseVersion(reported) // A build without a number counts as the oldest.
+	own, _ := ParseVersion(Number)
+	switch {
+	case version.Compare(own) >= 0:
+		return DataFormat
+	case version.Compare(Version{Minor: 3}) >= 0:
+		return 3
+	}
+	return 1
+}
+
 // Version is a release number, such as 0.4.0.
 type Version struct {
 	Major, Minor, Patch int

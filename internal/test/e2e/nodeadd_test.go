@@ -127,20 +127,24 @@ func TestPackageNodeAddRefusals(t *testing.T) {
 }
 
 // TestPackageNodeAddUpgrades upgrades three locked managers and a worker of the last release under load. One manager
-// was installed as by "make install", and the other nodes from a package.
+// was installed as by "make install", and the other nodes from a package. Another manager has opted out of the cluster's
+// upgrades.
 func TestPackageNodeAddUpgrades(t *testing.T) {
 	b := newSSHBed(t, 4, testbed.MakeSystem)
-	h1, h2, h3, h4 := b.machines[0], b.machines[1], b.machines[2], b.machines[3]
+	h1, h2, h3 := b.machines[0], b.machines[1], b.machines[2]
 	old, _ := b.repack(t, shoalrelease.Manifest{Version: "0.4.0", DataFormat: 3}, "cp "+buildReleased(t)+" usr/bin/shoal")
-	for _, m := range []machine{h1, h2, h4} {
+	for _, m := range []machine{h1, h2} {
 		m.sh(t, "dpkg -i "+old+"/*.deb")
 	}
+	h2.sh(t, "echo SHOAL_MAINTENANCE=none >/etc/default/shoal; systemctl restart shoal")
 	h3.sh(t, "tar -C /usr/local --strip-components 1 -xf "+old+`/*.tar.gz
 		sed -i s,/usr/bin,/usr/local/bin, /usr/local/lib/systemd/system/shoal.service; systemctl enable --now shoal`)
 	h1.sh(t, "shoal swarm init --autolock")
-	for i, role := range []string{"manager", "manager", "worker"} {
-		b.machines[i+1].sh(t, "shoal swarm join --token "+h1.sh(t, "shoal swarm join-token -q "+role)+" "+h1.IP.String()+":2377")
+	for _, m := range []machine{h2, h3} {
+		m.sh(t, "shoal swarm join --token "+h1.sh(t, "shoal swarm join-token -q manager")+" "+h1.IP.String()+":2377")
 	}
+	// The binary of that release cannot install itself.
+	contains(t, testbed.Must(t, b.add(t, "--release "+old+" root@h1 root@h4")), "installing shoal 0.4.0", "3 managers and 1 worker")
 	for _, m := range b.machines {
 		testbed.AddImages(t, m.Host)
 	}
@@ -150,28 +154,36 @@ func TestPackageNodeAddUpgrades(t *testing.T) {
 	const hosts = " root@h4 root@h1 root@h2 root@h3"
 	b.unchangedBy(t, func() { refused(t, b.add(t, hosts), "h1: shoal was installed as a .deb package", "--release") })
 
-	// This binary answers --version, and fails as a daemon.
-	broken, _ := b.repack(t, manifestUnderTest, "cp /bin/cat usr/bin/shoal")
+	// The new version cannot start, first on the node that is upgraded over SSH, and then in the cluster's upgrade.
+	const broken = "/etc/systemd/system/shoal.service.d"
+	b.onAll(t, "mkdir "+broken+`; printf '[Service]\nExecStartPre=/bin/sh -c "shoal --version | grep -F 0.4.0"\n' >`+broken+`/broken.conf
+		systemctl daemon-reload; rm -f /usr/local/share/man/man1/shoal.1`)
+	const repair = "rm -rf " + broken + "; systemctl daemon-reload"
+	upgrade := func() testbed.Result {
+		testbed.Eventually(t, patience, func() error { return b.add(t, "--dry-run --release "+b.dist+hosts).Err() })
+		return b.add(t, "--release "+b.dist+hosts)
+	}
 	before := b.onAll(t, containers)
 	load := startLoad(t, b.Client(), url(h2.Host, "8080"))
-	refused(t, b.add(t, "--release "+broken+hosts), "the previous binary runs again", "stopped after 0 of 4 nodes")
+	refused(t, upgrade(), "h2: install shoal", "has returned to version 0.4.0", "shoal backup save")
 	b.onAll(t, `shoal --version | grep -F 0.4.0; systemctl is-active shoal; test -z "$(dpkg --audit)"`)
-	testbed.Eventually(t, patience, func() error { return b.add(t, "--dry-run --release "+b.dist+hosts).Err() })
+	h2.sh(t, repair)
+	refused(t, upgrade(), "the upgrade to "+shoalrelease.Number+" has failed", "has returned to version 0.4.0")
+	b.onAll(t, repair)
 
-	leader := h1.sh(t, "shoal node ls --format '{{.Hostname}} {{.ManagerStatus}}' | awk '/Leader/ { print $1 }'")
-	out := testbed.Must(t, b.add(t, "--release "+b.dist+hosts))
+	out := testbed.Must(t, upgrade())
 	load.unharmed(t)
-	steps := strings.Join(regexp.MustCompile(`h\d: (installing|upgraded)`).FindAllString(out, -1), " ")
-	order := fmt.Sprintf(`^(h.: installing h.: upgraded ){2}%s: installing %[1]s: upgraded h4: installing h4: upgraded$`, leader)
-	if !regexp.MustCompile(order).MatchString(steps) {
-		t.Errorf("with the leader %s, the order was %s", leader, steps)
+	steps := strings.Join(regexp.MustCompile(`h\d: done`).FindAllString(out, -1), " ")
+	if !regexp.MustCompile(`^(h[13]: done ){2}h4: done$`).MatchString(steps) {
+		t.Errorf("the order was %s", steps)
 	}
+	contains(t, h1.sh(t, "shoal swarm maintenance"), "upgrade to "+shoalrelease.Number, "State: completed")
 	if after := b.onAll(t, containers); after != before {
 		t.Errorf("the containers have changed from %q to %q", before, after)
 	}
 	b.onAll(t, `/proc/$(systemctl show -P MainPID shoal)/exe --version | grep -F `+shoalrelease.Number)
 	h2.sh(t, `test -z "$(dpkg --verify shoal)"; dpkg-query --show shoal | grep -F `+shoalrelease.Number)
-	h3.sh(t, "test ! -e /usr/bin/shoal")
+	h3.sh(t, "test ! -e /usr/bin/shoal; test -e /usr/local/share/man/man1/shoal.1")
 }
 
 // TestPackageNodeAddBehindNAT has a manager that does not know its public IP address, and a worker that can reach it only

@@ -32,7 +32,10 @@ chmod +x /usr/local/bin/rpm`
 		{"archive", withoutDpkg, "! grep -q 'Package: shoal' /var/lib/dpkg/status && shoal --version"},
 	} {
 		t.Run(system.name, func(t *testing.T) {
-			older := releasetest.Write(t, releasetest.Options{Version: "0.2.0", DataFormat: 1})
+			// A release whose binary cannot install itself is installed by its own script.
+			older := t.TempDir()
+			run(t, checkout(t), "sh", "-c", "git show "+released+":install.sh >"+older+"/install.sh")
+			releasetest.Write(t, releasetest.Options{Version: "0.2.0", DataFormat: 1, Dir: older})
 			m := newMachine(t, newDebian(t), dir, older)
 			m.sh(t, system.prepare)
 			install := "umask 077; PATH=/usr/local/bin:$PATH sh " + dir + "/install.sh "
@@ -56,8 +59,15 @@ chmod +x /usr/local/bin/rpm`
 				t.Error("the daemon was restarted without a change")
 			}
 
+			// A daemon that does not start gets its previous binary back.
+			const broken = "/etc/systemd/system/shoal.service.d"
+			m.sh(t, "cd /usr/bin; cp shoal other; echo other build >>other; mv other shoal; mkdir "+broken+`
+				printf '[Service]\nExecStartPre=/bin/sh -c "tail -c 12 /usr/bin/shoal | grep other"\n' >`+broken+"/broken.conf")
+			refused(t, m.try(install), "did not start", "has returned to version "+release.Number)
+			pid = m.daemon(t)
+			m.sh(t, "rm -r "+broken+"; test -z \"$(find /usr/bin /usr/lib -maxdepth 1 -name '.shoal-*' -o -name 'shoal-install.*')\"")
+
 			// Another build with the same number is replaced.
-			m.sh(t, "cd /usr/bin; cp shoal other; echo >>other; mv other shoal")
 			load := startLoad(t, m.client, url(m.Host, "8080"))
 			contains(t, m.sh(t, install), "Installed shoal")
 			if m.daemon(t) == pid {

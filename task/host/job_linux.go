@@ -1,0 +1,109 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"shoal/cluster/lib/release"
+)
+
+// jobRunner carries out a node's part of the cluster's upgrade. It runs the old binary, which is known to work on this host.
+type jobRunner struct {
+	job
+	dir       workDir
+	installer installer
+}
+
+// Install carries out the upgrade that a daemon has prepared in its data directory, and records the result there. If it
+// is interrupted, it can run again.
+func Install(
+	ctx context.Context, dataDir string,
+	dataFormat func(dataDir string) (int, error), isLocked func(ctx context.Context, socket string) bool,
+) error {
+	dir := workDirOf(dataDir)
+	j, err := load[job](dir.job())
+	if err != nil {
+		return err
+	}
+	if j.RunID == "" {
+		return fmt.Errorf("%s has no upgrade to install", dataDir)
+	}
+	r := newJobRunner(j, dir, runProgram, func() (int, error) { return dataFormat(dataDir) }, isLocked)
+	if err := r.finish(ctx); err != nil {
+		return err
+	}
+	return r.installer.run.removeInstaller(ctx, j.Binary)
+}
+
+func newJobRunner(
+	j job, dir workDir, run runner, dataFormat func() (int, error), isLocked func(ctx context.Context, socket string) bool,
+) *jobRunner {
+	// A locked manager cannot rejoin without a user, so it only has to keep running.
+	hasRejoined := func(ctx context.Context) bool {
+		confirmed, _ := load[string](dir.confirmed()) // An unreadable file confirms nothing.
+		return confirmed == j.RunID || isLocked(ctx, j.Socket)
+	}
+	return &jobRunner{job: j, dir: dir, installer: installer{
+		run:          run,
+		binary:       j.Binary,
+		version:      j.File.Version,
+		oldVersion:   j.OldVersion,
+		isWorking:    hasRejoined,
+		dataFormat:   dataFormat,
+		maxOldFormat: release.DataFormat,
+		logHint:      func(context.Context) string { return `see "journalctl -u shoal" on the node` },
+	}}
+}
+
+func (r *jobRunner) finish(ctx context.Context) error {
+	if !r.Finished {
+		err := r.upgrade(ctx)
+		if ctx.Err() != nil {
+			return ctx.Err() // The host is shutting down, and the unit starts again at boot.
+		}
+		if err != nil {
+			r.Failure = err.Error()
+		}
+		r.Finished = true
+	}
+	if save(r.dir.job(), r.job) == nil {
+		return r.dir.discardStaged()
+	}
+	// On a full disk, the result fits only after the release is gone.
+	return errors.Join(r.dir.discardStaged(), save(r.dir.job(), r.job))
+}
+
+func (r *jobRunner) upgrade(ctx context.Context) error {
+	i := &r.installer
+	if !r.Accepted {
+		if err := r.unpack(ctx); err != nil {
+			return i.rollBack(ctx, err)
+		}
+		if err := i.tryNextBinary(ctx); err != nil {
+			return err
+		}
+		r.Accepted = true
+		if err := save(r.dir.job(), r.job); err != nil {
+			return i.rollBack(ctx, err)
+		}
+	}
+	if r.Kind == release.Archive {
+		return nil
+	}
+	return i.applyUnit(ctx, func() error {
+		_, err := i.installPackage(ctx, r.Kind, r.dir.packed())
+		return err
+	})
+}
+
+func (r *jobRunner) unpack(ctx context.Context) error {
+	checksum, err := release.Checksum(r.dir.packed())
+	if err != nil {
+		return err
+	}
+	if checksum != r.File.SHA256 {
+		return fmt.Errorf("%s has become corrupt on the node's disk", r.dir.packed())
+	}
+	return extractBinary(ctx, r.Kind, r.dir.packed(), nextBinary(r.Binary))
+}
