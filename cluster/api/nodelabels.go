@@ -34,6 +34,8 @@ type nodeSetting struct {
 
 // nodeSettings lists all node labels that shoal interprets.
 var nodeSettings = []nodeSetting{
+	{BuildMemoryLabel, "a size of 64MiB or more, such as 2GiB, or 0 for no limit", func(v string) bool { return readBuildMemory(v).IsSet }},
+	{BuildNodeLabel, "true or false", trueOrFalse},
 	{MeteredLabel, "true or false", trueOrFalse},
 	{PublicAddrLabel, "an IP address, such as 203.0.113.7", func(v string) bool { return readPublicAddr(v).IsValid() }},
 	{RelayLabel, "true or false", trueOrFalse},

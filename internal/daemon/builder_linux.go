@@ -29,6 +29,12 @@ func (a *assembly) newBuilder() *builder.Builder {
 			s := a.state.Load()
 			return s != nil && s.Node.Metered()
 		},
+		Memory: func() api.BuildMemory {
+			if s := a.state.Load(); s != nil {
+				return s.Node.BuildMemory()
+			}
+			return api.BuildMemory{}
+		},
 		Log: a.log,
 	})
 }

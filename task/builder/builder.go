@@ -28,6 +28,8 @@ const maxConcurrentBuilds = 2
 type Job struct {
 	*api.BuildRequest
 	Files *Files
+	// Memory limits each step of the build.
+	Memory api.BuildMemory
 	// RepositoryImage implements the method of dockerfile.Node.
 	RepositoryImage func(context.Context, dockerfile.Repository) (string, error)
 }
@@ -61,7 +63,9 @@ type Config struct {
 	MissingStacks func(ctx context.Context, stacks []string) ([]string, error)
 	// Metered reports whether the node is on a metered connection.
 	Metered func() bool
-	Log     *zap.Logger
+	// Memory returns the node's memory limit for builds. It may be nil.
+	Memory func() api.BuildMemory
+	Log    *zap.Logger
 }
 
 // Builder runs the builds of a node.
@@ -70,6 +74,7 @@ type Builder struct {
 	copyImage func(ctx context.Context, image api.ImageCopy) error
 	keepImage func(name string) (release func())
 	git       Git
+	memory    func() api.BuildMemory
 	cache     *cache
 	history   *history
 	cleaner   *cleaner
@@ -88,6 +93,7 @@ func New(cfg Config) *Builder {
 		copyImage: cfg.CopyImage,
 		keepImage: cfg.KeepImage,
 		git:       cfg.Git,
+		memory:    cfg.Memory,
 		cache:     contexts,
 		history:   builds,
 		cleaner:   &cleaner{cfg: cfg, contexts: contexts, history: builds, log: log},
@@ -195,7 +201,11 @@ func (b *Builder) runEngine(ctx context.Context, r *api.BuildRequest, files *Fil
 		return "", err
 	}
 	repositories := &repositoryImages{builder: b, request: r, progress: progress}
-	return b.engine.Build(ctx, Job{BuildRequest: r, Files: files, RepositoryImage: repositories.store}, progress)
+	job := Job{BuildRequest: r, Files: files, RepositoryImage: repositories.store}
+	if b.memory != nil {
+		job.Memory = b.memory()
+	}
+	return b.engine.Build(ctx, job, progress)
 }
 
 // interrupted returns the error for a client upload that ended too early.

@@ -23,6 +23,7 @@ import (
 	"shoal/cluster/lib/secret"
 	"shoal/task/builder"
 	"shoal/task/builder/buildkit"
+	"shoal/task/builder/steplimit"
 )
 
 var _ builder.Engine = (*Executor)(nil)
@@ -53,9 +54,13 @@ func (e *Executor) Build(ctx context.Context, job builder.Job, progress io.Write
 	if job.Limit != nil {
 		run = e.buildLimited
 	}
+	if !isClassic {
+		stop := e.limitSteps(ctx, job.Memory)
+		defer stop()
+	}
 	id, err = run(ctx, c, job, isClassic, progress)
 	// A build that changes nothing in its base may result in a converted image.
-	return e.received.clusterID(id, job.Image(), nil), err
+	return e.received.clusterID(id, job.Image(), nil), explainKill(err, job.Memory)
 }
 
 // buildWith sends a build job to the engine without checking or rewriting its Dockerfile.
@@ -81,6 +86,11 @@ func buildWith(ctx context.Context, c *client.Client, job builder.Job, isClassic
 		defer archive.Close()
 		feeding.Go(func() { w.CloseWithError(classicContext(w, job)) })
 		options.Version, options.Dockerfile, options.AuthConfigs = build.BuilderV1, classicDockerfile, byServer(logins)
+		// Unlike BuildKit, the classic builder honors these options.
+		options.CPUShares, options.Memory = steplimit.CPUShares, thisHost.MemoryLimit(job.Memory, 0)
+		if options.Memory > 0 {
+			options.MemorySwap = -1
+		}
 		return runBuild(ctx, c, archive, options, progress)
 	}
 	session := newBuildSession(job, logins)

@@ -126,6 +126,14 @@ func buildWithoutEngine(t *testing.T, bed *testbed.Bed) {
 	refused(t, deploy("one", "shop"), "exit code: 9")
 	s.write(t, "Dockerfile", "FROM scratch AS run\nADD http://127.0.0.1:8080/page /got")
 	refused(t, deploy("one", "shop"), "ADD http://127.0.0.1:8080/page", "--allow host-network")
+
+	// The step waits until it has its limits, and prints one. It exits like a killed step, because a machine with swap kills none.
+	testbed.Must(t, m.Shoal("node", "update", "--label-add", "shoal.build-node=true", "--label-add", "shoal.build-memory=64MiB", m.Name))
+	const greedy = `for i in $(seq 300); do grep -q 1000 /proc/self/oom_score_adj && break; sleep 0.1; done; ` +
+		`cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes; exit 137`
+	s.write(t, "Dockerfile", "FROM "+base+" AS run\nRUN "+greedy)
+	refused(t, deploy("one", "shop"), "on node "+m.Name, "67108864", "shoal.build-memory permits (64 MiB)")
+	testbed.Must(t, m.Shoal("node", "update", "--label-rm", "shoal.build-node", "--label-rm", "shoal.build-memory", m.Name))
 }
 
 // TestBuildFaults makes the leader, the building node and that node's engine fail during builds. It also

@@ -117,6 +117,30 @@ func whichNodeBuilds(t *testing.T) {
 	controltest.WantError(t, err, errdefs.IsUnavailable, "linux/arm64 responds")
 }
 
+func TestBuildNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, fake := cluster(t)
+		builds := func(want string, r api.BuildRequest) {
+			t.Helper()
+			if node, _, err := buildapi.Start(t.Context(), w.Control, r); node != want {
+				t.Errorf("%q builds, not %s: %v", node, want, err)
+			}
+		}
+		n, _ := w.View().Nodes.Get("paused")
+		n = api.Clone(n)
+		n.Spec.Labels = map[string]string{api.BuildNodeLabel: "true"}
+		w.Put(n)
+		fake.uses["a"] = time.Unix(1, 0)
+		builds("paused", request("shop"))
+		builds("paused", request("shop", "node.role==manager"))
+		other := request("shop")
+		other.Platform = "linux/arm64"
+		builds("pi", other)
+		delete(fake.uses, "paused")
+		builds("manager", request("shop", "node.role==manager"))
+	})
+}
+
 func TestRefusedBuilds(t *testing.T) {
 	w, fake := cluster(t)
 	w.Upgraded("node1", true)

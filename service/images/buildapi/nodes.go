@@ -18,7 +18,7 @@ import (
 )
 
 // buildersOf returns the nodes that may build a service's image. These are the nodes that may run its tasks,
-// so that its source code and secrets reach no other node. The nodes need not be ready, because a new leader
+// so that its source code and secrets reach no other node, except for build nodes. The nodes need not be ready, because a new leader
 // does not know their state yet.
 func buildersOf(v *store.View, constraints []string) ([]*api.Node, error) {
 	parsed, err := scheduler.ParseConstraints(constraints)
@@ -93,24 +93,41 @@ func choose(ctx context.Context, c *control.Control, v *store.View, r *api.Build
 	if nodes = slices.DeleteFunc(nodes, func(n *api.Node) bool { return !runs(n, r.Platform) }); len(nodes) == 0 {
 		return "", control.Invalid("no node for this service has platform %q", r.Platform)
 	}
-	if nodes, err = keepTag(ctx, c, v, r, nodes); err != nil {
+	dedicated := buildNodes(v, r.Platform)
+	nodes = slices.DeleteFunc(nodes, func(n *api.Node) bool { return slices.Contains(dedicated, n) })
+	if nodes, err = keepTag(ctx, c, v, r, append(nodes, dedicated...)); err != nil {
 		return "", err
 	}
 	holders, err := resolveBases(ctx, c, v, r)
 	if err != nil {
 		return "", err
 	}
-	nodes = preferHolders(nodes, holders)
-	var ids []string
-	for _, n := range nodes {
-		if ready(n) {
-			ids = append(ids, n.ID)
+	// A deployment must still work while the build nodes are down, so the service's own nodes come next.
+	for _, isBuildNode := range []bool{true, false} {
+		group := slices.DeleteFunc(slices.Clone(nodes), func(n *api.Node) bool { return n.IsBuildNode() != isBuildNode })
+		group = preferHolders(group, holders)
+		var ids []string
+		for _, n := range group {
+			if ready(n) {
+				ids = append(ids, n.ID)
+			}
+		}
+		if n := best(group, contextUses(ctx, c, r, ids)); n != nil {
+			return n.ID, nil
 		}
 	}
-	if n := best(nodes, contextUses(ctx, c, r, ids)); n != nil {
-		return n.ID, nil
-	}
 	return "", errdefs.ErrUnavailable.WithMessage("no node for this service with platform " + r.Platform + " responds")
+}
+
+// buildNodes returns the nodes that an administrator has chosen for builds. Their availability does not matter, because
+// draining a build node is the way to keep tasks off it. A node that is about to reboot would interrupt the build.
+func buildNodes(v *store.View, platform string) (nodes []*api.Node) {
+	for n := range v.Nodes.All() {
+		if n.IsBuildNode() && !n.Rebooting && runs(n, platform) {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
 }
 
 // reconnectTime is how long nodes need to connect to a new leader.

@@ -27,6 +27,8 @@ try-cluster-settings http-private-source=true traefik-labels=true volume-homes=t
 try-node-label host=h1 label=relay=true
 try-node-label host=h2 label=metered=false
 try-node-label host=h2 label=stay=false
+try-node-label host=h2 label=build-node=true
+try-node-label host=h2 label=build-memory=1GiB
 try-node-label host=h2 label=remove-after=24h
 try-node-label host=h2 label=public-addr=203.0.113.7
 try-dns-provider
