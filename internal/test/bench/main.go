@@ -62,6 +62,8 @@ func experiments() []experiment {
 		{"startcosts", inStartLab(startCosts)},
 		{"images", images},
 		{"deploy", deploy},
+		{"edit", edit},
+		{"editlarge", editLarge},
 		{"idle", idle},
 		{"figures", figures},
 		{"command", commandStart},
