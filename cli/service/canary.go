@@ -74,22 +74,19 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.Changed("image") && !in.Bool("no-resolve-image") {
 		cli.Warn(repinImage(ctx, cli, &next.TaskTemplate, current, auth))
 	}
-	id := present.ID
-	if err := deploy.CheckSecretVariables(ctx, cli.Cluster(), id, next); err != nil {
+	made := manage.Change{Service: present.ID}
+	if err := deploy.CheckSecretVariables(ctx, cli.Cluster(), present.ID, next); err != nil {
 		return err
 	}
 	if exists {
-		answer, err := engine.ServiceUpdate(
-			ctx,
-			present.ID,
-			present.Version,
-			next,
-			swarm.ServiceUpdateOptions{EncodedRegistryAuth: auth, RegistryAuthFrom: swarm.RegistryAuthFromSpec},
-		)
+		present.Spec = next
+		options := swarm.ServiceUpdateOptions{EncodedRegistryAuth: auth, RegistryAuthFrom: swarm.RegistryAuthFromSpec}
+		answer, rollout, err := cli.Cluster().UpdateService(ctx, engine.ClientVersion(), present, options)
 		if err != nil {
 			return err
 		}
 		cli.Warn(answer.Warnings)
+		made.Rollout = rollout
 	} else {
 		now, _, err := engine.ServiceInspectWithRaw(ctx, stable.ID, swarm.ServiceInspectOptions{})
 		// Decode a separate copy of the stable service, because the canary's spec shares memory with the
@@ -108,13 +105,13 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 			return err
 		}
 		cli.Warn(answer.Warnings)
-		id = answer.ID
+		made.Service = answer.ID
 	}
 	fmt.Fprintln(cli.Out, next.Name)
 	if in.Bool("detach") {
 		return nil
 	}
-	if err := wait(ctx, cli, manage.Change{Service: id}, next.Name, in.Bool("quiet")); err != nil {
+	if err := wait(ctx, cli, made, next.Name, in.Bool("quiet")); err != nil {
 		return err
 	}
 	if in.Bool("quiet") {
@@ -162,6 +159,9 @@ func endCanary(ctx context.Context, cli *command.CLI, in command.Input, promote 
 	}
 	var name string
 	if promote {
+		if err := cli.AskOrWarn(ctx, in, m.PromotionQuestions(ctx, in.Args[0])); err != nil {
+			return err
+		}
 		name, err = m.PromoteCanary(ctx, in.Args[0], func(made manage.Change, name string) error {
 			return wait(ctx, cli, made, name, in.Bool("quiet"))
 		})

@@ -23,6 +23,10 @@ const (
 	CanaryForLabel     = CanaryLabel + ".for"
 )
 
+// CanaryCopyLabel marks a canary that was created as a copy of its service. Only such a canary has removed the networks
+// and labels that it does not have. Managers of release 0.4.0 keep this label like any other.
+const CanaryCopyLabel = "com.shoal.canary-copy"
+
 // Canary selects which clients of the original service are routed to a canary service.
 type Canary struct {
 	Of string // Of is the name of the original service.

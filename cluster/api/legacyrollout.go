@@ -75,6 +75,9 @@ func adoptedID(started time.Time) string {
 	return DerivedRolloutID(started.Unix(), started.Nanosecond())
 }
 
+// IsAdopted reports whether release 0.4.0 has written the rollout last. That release knows a rollout by its start time.
+func (r *Rollout) IsAdopted() bool { return r.ID == adoptedID(r.StartedAt) }
+
 // RolloutID returns the ID of the rollout whose tasks are to blame.
 func (b *RouteBlame) RolloutID() string {
 	if b.Rollout == "" {

@@ -2,7 +2,7 @@ package api
 
 import "encoding/json"
 
-// Question is a decision about data that the user should make before a change is applied. A client that cannot ask
+// Question is a decision that the user should make before a change is applied. A client that cannot ask
 // prints Text as a warning, and continues.
 type Question struct {
 	Kind QuestionKind
@@ -25,10 +25,11 @@ type QuestionKind string
 
 // These are the kinds of questions.
 const (
-	QuestionReplaceData  QuestionKind = "replace-data"  // A service would start without the data that it has had.
-	QuestionSecondWriter QuestionKind = "second-writer" // Several tasks would write to the same data.
-	QuestionLocalContent QuestionKind = "local-content" // Containers would not get the content of a mounted local directory.
-	QuestionOtherFolder  QuestionKind = "other-folder"  // A folder would take over the stack of another folder, with its data.
+	QuestionReplaceData   QuestionKind = "replace-data"   // A service would start without the data that it has had.
+	QuestionSecondWriter  QuestionKind = "second-writer"  // Several tasks would write to the same data.
+	QuestionLocalContent  QuestionKind = "local-content"  // Containers would not get the content of a mounted local directory.
+	QuestionOtherFolder   QuestionKind = "other-folder"   // A folder would take over the stack of another folder, with its data.
+	QuestionUntriedCanary QuestionKind = "untried-canary" // A service would get a version that no task of its canary runs.
 )
 
 // Choice is a possible answer to a Question, with its description.

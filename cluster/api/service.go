@@ -64,6 +64,11 @@ type Service struct {
 	// CanaryBaseLabels has the labels of PartTasks that the original service had at that time. It is nil if they
 	// are unknown, as after a manager of release 0.4.0 has written the canary.
 	CanaryBaseLabels map[string]string `json:",omitzero"`
+	// CanaryBaseRollout is the ID of the rollout that the original service had when the canary got its present revision.
+	// All later rollouts belong to the canary's trial. It is "" if there was none, or if release 0.4.0 wrote the canary.
+	CanaryBaseRollout string `json:",omitempty"`
+	// PromotedCanary is the ID of the canary's revision that was last promoted to this service.
+	PromotedCanary string `json:",omitempty"`
 	// Followed holds the state of automatic image updates. It is nil if the service does not use automatic
 	// image updates, or if there is no state to record.
 	Followed *Followed `json:",omitempty"`

@@ -230,8 +230,17 @@ func updateConditions(s *api.Service) []condition {
 	default:
 		return nil
 	}
-	c.Occasion = u.StartedAt.UTC().Format(time.RFC3339Nano)
+	c.Occasion = occasionOf(s.Rollout())
 	return []condition{c}
+}
+
+// occasionOf identifies a rollout in an alert. An alert that release 0.4.0 has sent names the start time instead of
+// the ID, and must not be sent again after the upgrade.
+func occasionOf(r *api.Rollout) string {
+	if r.IsAdopted() {
+		return r.StartedAt.UTC().Format(time.RFC3339Nano)
+	}
+	return r.ID
 }
 
 func repositoryConditions(g *api.GitStack) (all []condition) {

@@ -385,3 +385,15 @@ func TestCommits(t *testing.T) {
 		w.expect(15*time.Minute, "+repository shop")
 	})
 }
+
+func TestFailedRolloutsWithOneStartTimeHaveAlertsOfTheirOwn(t *testing.T) {
+	inWorld(t, func(w *world) {
+		s, began := w.Create(controltest.Spec("web")), time.Now()
+		for _, id := range []string{"first", "second"} {
+			s = api.Clone(s)
+			s.SetRollouts(api.Rollouts{{ID: id, Kind: api.RolloutUpdate, Phase: api.RolloutPaused, StartedAt: began}})
+			w.Put(s)
+			w.expect(time.Hour, "+update web")
+		}
+	})
+}

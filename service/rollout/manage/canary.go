@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
@@ -20,7 +22,39 @@ func (c Client) AbortCanary(ctx context.Context, ref string) (name string, err e
 	if err != nil {
 		return "", err
 	}
-	return stable.Spec.Name, c.Docker.ServiceRemove(ctx, canary.ID)
+	if err := c.Docker.ServiceRemove(ctx, canary.ID); err != nil {
+		return "", err
+	}
+	if status := stable.UpdateStatus; status != nil && status.State == swarm.UpdateStatePaused {
+		c.warn(fmt.Sprintf("the update of service %s is still paused. To return to the previous version, run: "+
+			"shoal service rollback %[1]s", stable.Spec.Name))
+	}
+	return stable.Spec.Name, nil
+}
+
+// PromotionQuestions returns what a user should confirm before a call of PromoteCanary. It leaves errors to that call.
+func (c Client) PromotionQuestions(ctx context.Context, ref string) []api.Question {
+	stable, canary, err := c.findCanary(ctx, ref)
+	if err != nil {
+		return nil
+	}
+	tasks, err := c.Docker.TaskList(ctx, swarm.TaskListOptions{Filters: filters.NewArgs(filters.Arg("service", canary.ID))})
+	if err != nil || slices.ContainsFunc(tasks, func(t swarm.Task) bool { return runsSpecOf(canary, t) }) {
+		return nil
+	}
+	text := fmt.Sprintf("no task of canary %s is running its present version, so service %s may get "+
+		"a version that does not start. To see why, run: shoal explain %[1]s", canary.Spec.Name, stable.Spec.Name)
+	return []api.Question{{Kind: api.QuestionUntriedCanary, Subject: canary.Spec.Name, Text: text}}
+}
+
+// runsSpecOf reports whether a task is running with the image and the settings that its service has now.
+func runsSpecOf(s swarm.Service, t swarm.Task) bool {
+	if t.Status.State != swarm.TaskStateRunning || t.Labels[api.OneOffLabel] != "" {
+		return false
+	}
+	ran := s.Spec
+	ran.TaskTemplate.ContainerSpec = t.Spec.ContainerSpec
+	return specs.SameButPlacement(&ran, &s.Spec)
 }
 
 // PromoteCanary gives a service the spec of its canary, and calls wait. If wait reports that the service has converged, it

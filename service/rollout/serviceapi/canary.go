@@ -70,29 +70,23 @@ func FollowCanary(ctx context.Context, c *control.Control, v *store.View, stable
 	}
 	began := trialBegan(v, r)
 	limits, age := api.CanaryLimitsOf(canary.Spec.Labels), c.Now().Sub(began)
-	rollout := stable.Rollout()
-	// A canary that was promoted and then rolled back must not be promoted over and over.
-	if limits.For > 0 && rollout.Kind == api.RolloutRollback && !rollout.StartedAt.Before(began.Add(limits.For)) {
-		if rollout.Unfinished() {
-			return nil
-		}
-		return abortCanary(ctx, c, stable, canary, "the canary was promoted, and then rolled back: "+rollout.Message)
-	}
 	next, conflict := promoted(v, stable, canary)
-	// The canary has already been promoted.
-	if limits.For > 0 && age >= limits.For && conflict == nil && specs.Same(next, stable.Spec) {
-		if !rollout.Busy() && rollout.Kind != api.RolloutRollback {
-			return Remove(ctx, c.OnBehalf(canary), canary.ID)
+	if limits.For > 0 && age >= limits.For {
+		hasChanges := conflict == nil && specs.Same(next, stable.Spec)
+		if hasChanges || stable.PromotedCanary == canary.Revision || wasPromotedByOldLeader(stable, began.Add(limits.For)) {
+			return endPromoted(ctx, c, stable, canary, hasChanges)
 		}
-		return nil // The update is still in progress, or it has failed and needs a user's attention.
 	}
 	answers := c.Canaries.CanaryFigures(ctx, api.CanaryQuestion{Service: stable.ID, Latency: limits.Latency})
 	switch what, why := evaluateCanary(limits, t.since(answers), age); what {
 	case endCanary:
 		return abortCanary(ctx, c, stable, canary, why)
 	case promoteCanary:
-		if promotionHasFailed(v, stable, canary, r.CreatedAt) {
-			return abortCanary(ctx, c, stable, canary, "the canary was promoted, and that update has failed")
+		if changesHaveFailed(v, stable, canary) {
+			return abortCanary(ctx, c, stable, canary, "an update with the canary's changes has failed")
+		}
+		if conflict == nil && !hasStarted(v, canary, r) {
+			return nil
 		}
 		c.Log.Info("promoting a canary", zap.String("service", stable.Spec.Name), zap.String("reason", why))
 		by, err := c.AsRequester(canary)
@@ -107,6 +101,42 @@ func FollowCanary(ctx context.Context, c *control.Control, v *store.View, stable
 	return nil
 }
 
+// endPromoted removes a canary that was promoted, as soon as its stable service no longer needs it. hasChanges says
+// whether the service still has the canary's changes. Otherwise, the canary must not be promoted over and over.
+func endPromoted(ctx context.Context, c *control.Control, stable, canary *api.Service, hasChanges bool) error {
+	rollout := stable.Rollout()
+	isRollback := rollout.Kind == api.RolloutRollback
+	switch {
+	case rollout.Unfinished() && (hasChanges || isRollback):
+		return nil // The rollout is still in progress, or it has failed and needs a user's attention.
+	case hasChanges:
+		return Remove(ctx, c.OnBehalf(canary), canary.ID)
+	case isRollback:
+		return abortCanary(ctx, c, stable, canary, "the canary was promoted, and then rolled back: "+rollout.Message)
+	}
+	return abortCanary(ctx, c, stable, canary, "the canary was promoted, and a later update has replaced its changes")
+}
+
+// wasPromotedByOldLeader adapts to release 0.4.0, which does not record a promotion. A rollback that such a leader has
+// written counts as that of the promotion if it began after the promotion was due.
+func wasPromotedByOldLeader(stable *api.Service, due time.Time) bool {
+	r := stable.Rollout()
+	return r.IsAdopted() && r.Kind == api.RolloutRollback && !r.StartedAt.Before(due)
+}
+
+// hasStarted reports whether a task of a canary's present revision is running, or the canary is meant to have none.
+func hasStarted(v *store.View, canary *api.Service, present *api.Revision) bool {
+	for t := range v.Tasks.By(store.ByService, canary.ID) {
+		if t.OneOff != nil || t.Status.State != swarm.TaskStateRunning {
+			continue
+		}
+		if r, ok := v.Revisions.Get(t.Revision); ok && r.SameExceptPlacement(present) {
+			return true
+		}
+	}
+	return canary.Spec.Mode.Replicated != nil && api.Replicas(canary.Spec.Mode) == 0
+}
+
 // trialBegan returns when a canary's trial period started. The time that its pre-deploy command took does not count.
 func trialBegan(v *store.View, r *api.Revision) time.Time {
 	began := r.CreatedAt
@@ -118,12 +148,21 @@ func trialBegan(v *store.View, r *api.Revision) time.Time {
 	return began
 }
 
-// promotionHasFailed reports whether an update of the stable service to the canary's changes has failed since a time. A user
-// who then returns to the earlier version with another update or deployment must not get the canary's version again.
-func promotionHasFailed(v *store.View, stable, canary *api.Service, since time.Time) bool {
-	return slices.ContainsFunc(stable.FailedRevisions, func(id string) bool {
-		r, ok := v.Revisions.Get(id)
-		if !ok || r.CreatedAt.Before(since) {
+// rolloutsOfTrial returns the rollouts of a stable service since its canary got its present revision.
+func rolloutsOfTrial(stable, canary *api.Service) api.Rollouts {
+	all := stable.RecentRollouts()
+	if from := all.From(canary.CanaryBaseRollout); from != nil {
+		return from[1:]
+	}
+	return all
+}
+
+// changesHaveFailed reports whether an update of the stable service to the canary's changes has failed during the trial. A
+// user who then returns to the earlier version with another update or deployment must not get the canary's version again.
+func changesHaveFailed(v *store.View, stable, canary *api.Service) bool {
+	return slices.ContainsFunc(rolloutsOfTrial(stable, canary), func(rollout api.Rollout) bool {
+		r, ok := v.Revisions.Get(rollout.Revision)
+		if !ok || !slices.Contains(stable.FailedRevisions, r.ID) {
 			return false
 		}
 		then := *stable
@@ -185,7 +224,7 @@ func abortCanary(ctx context.Context, c *control.Control, stable, canary *api.Se
 			return err
 		}
 		stable, ok := tx.Services.Get(stable.ID)
-		if !ok || isStatusNeeded(stable.Rollout(), canary.CreatedAt) {
+		if !ok || isStatusNeeded(stable.Rollout(), canary) {
 			return nil
 		}
 		n := api.Clone(stable)
@@ -196,10 +235,10 @@ func abortCanary(ctx context.Context, c *control.Control, stable, canary *api.Se
 
 // isStatusNeeded reports whether the end of a canary must leave the update status of its stable service alone. Without
 // its status, a paused update would resume, and a client that waits for an update that has failed would report success.
-func isStatusNeeded(r *api.Rollout, canaryCreated time.Time) bool {
+func isStatusNeeded(r *api.Rollout, canary *api.Service) bool {
 	if r.Busy() {
 		return true
 	}
 	hasFailed := r.Reason.Code == api.ReasonTaskFailed || r.Reason.Code == api.ReasonBeforeFailed
-	return hasFailed && r.StartedAt.After(canaryCreated)
+	return hasFailed && r.ID != canary.CanaryBaseRollout
 }

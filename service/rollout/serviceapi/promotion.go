@@ -111,3 +111,21 @@ func setCanaryBase(v *store.View, s, old *api.Service) {
 		s.CanaryBaseLabels = tasks.Labels
 	}
 }
+
+// recordTrial records the start of a canary's trial in the canary, and its promotion in the stable service. promotes
+// names the canary that the change promotes, if any.
+func recordTrial(v *store.View, s, old *api.Service, promotes string) {
+	if promotes != "" {
+		if canary, err := control.FindService(v, promotes); err == nil {
+			s.PromotedCanary = canary.Revision
+		}
+	}
+	of := s.Spec.Labels[api.CanaryOfLabel]
+	if old != nil && old.Revision == s.Revision && old.Spec.Labels[api.CanaryOfLabel] == of {
+		return
+	}
+	s.CanaryBaseRollout = ""
+	if stable, ok := v.Services.One(store.ByName, of); ok {
+		s.CanaryBaseRollout = stable.Rollout().ID
+	}
+}

@@ -33,9 +33,44 @@ func newVersion(w *controltest.World, of *api.Service, change func(*swarm.Servic
 	w.T.Helper()
 	next := specs.Copy(of.Spec)
 	next.Name, next.EndpointSpec = of.Spec.Name+"-canary", nil
-	next.Labels = map[string]string{api.CanaryOfLabel: of.Spec.Name, api.CanaryLabel: "10%"}
+	next.Labels = map[string]string{api.CanaryOfLabel: of.Spec.Name, api.CanaryLabel: "10%", api.CanaryCopyLabel: "true"}
 	change(&next)
 	return w.Create(next)
+}
+
+// newTrial starts a canary with the image app:2 and a running task. Its promotion is due when newTrial returns.
+func newTrial(w *controltest.World, of *api.Service) *api.Service {
+	w.T.Helper()
+	canary := newVersion(w, of, func(s *swarm.ServiceSpec) {
+		controltest.Image("app:2")(s)
+		s.Labels[api.CanaryForLabel] = "1m"
+	})
+	w.Put(taskOf(canary, swarm.TaskStateRunning))
+	w.Canaries = noFigures{}
+	w.Now = func() time.Time { return time.Now().Add(time.Hour) }
+	return canary
+}
+
+func taskOf(s *api.Service, state swarm.TaskState) *api.Task {
+	return &api.Task{
+		Meta:         api.Meta{ID: api.NewID()},
+		ServiceID:    s.ID,
+		Revision:     s.Revision,
+		Slot:         1,
+		DesiredState: swarm.TaskStateRunning,
+		Status:       swarm.TaskStatus{State: state},
+	}
+}
+
+// followCanary evaluates a canary once, and reports whether the canary still exists.
+func followCanary(w *controltest.World, stable, canary *api.Service) bool {
+	w.T.Helper()
+	err := serviceapi.FollowCanary(w.T.Context(), w.Control, w.View(), w.Service(stable.ID), w.Service(canary.ID), &serviceapi.Trial{})
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	_, exists := w.View().Services.Get(canary.ID)
+	return exists
 }
 
 // TestPromotionKeepsOtherChanges checks that promoting a canary applies the canary's changes to the main
@@ -167,14 +202,9 @@ func TestPromotionByItself(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := controltest.New(t)
-			w.Canaries = noFigures{}
 			web := w.Create(controltest.Spec("web", controltest.Image("app:1"), env("A=1")))
-			canary := newVersion(w, web, func(s *swarm.ServiceSpec) {
-				controltest.Image("app:2")(s)
-				s.Labels[api.CanaryForLabel] = "1m"
-			})
+			canary := newTrial(w, web)
 			w.Change(web.ID, test.meanwhile)
-			w.Now = func() time.Time { return time.Now().Add(time.Hour) }
 			if err := serviceapi.FollowCanary(t.Context(), w.Control, w.View(), w.Service(web.ID), canary, &serviceapi.Trial{}); err != nil {
 				t.Fatal(err)
 			}
@@ -192,16 +222,12 @@ func TestPromotionByItself(t *testing.T) {
 	}
 }
 
-// TestPromotionRolledBack checks that a canary whose promotion failed is aborted and is not promoted again.
+// TestPromotionRolledBack checks that a canary is not promoted again after a leader of release 0.4.0 has rolled its
+// promotion back.
 func TestPromotionRolledBack(t *testing.T) {
 	w := controltest.New(t)
-	w.Canaries = noFigures{}
 	web := w.Create(controltest.Spec("web", controltest.Image("app:1")))
-	canary := newVersion(w, web, func(s *swarm.ServiceSpec) {
-		controltest.Image("app:2")(s)
-		s.Labels[api.CanaryForLabel] = "1m"
-	})
-	w.Now = func() time.Time { return time.Now().Add(time.Hour) }
+	canary := newTrial(w, web)
 	follow := func(state swarm.UpdateState) {
 		t.Helper()
 		s, at := api.Clone(w.Service(web.ID)), w.Now()
@@ -230,19 +256,14 @@ func TestFailedUpdateBeforeAPromotion(t *testing.T) {
 	for failed, want := range map[string]string{"app:2": "app:1", "app:3": "app:2"} {
 		t.Run(failed, func(t *testing.T) {
 			w := controltest.New(t)
-			w.Canaries = noFigures{}
 			web := w.Create(controltest.Spec("web", controltest.Image("app:1")))
-			canary := newVersion(w, web, func(s *swarm.ServiceSpec) {
-				controltest.Image("app:2")(s)
-				s.Labels[api.CanaryForLabel] = "1m"
-			})
+			canary := newTrial(w, web)
 			w.Change(web.ID, controltest.Image(failed))
 			paused := api.Clone(w.Service(web.ID))
 			paused.FailedRevisions = []string{paused.Revision}
 			w.Put(paused)
 			w.Change(web.ID, controltest.Image("app:1"))
 
-			w.Now = func() time.Time { return time.Now().Add(time.Hour) }
 			if err := serviceapi.FollowCanary(t.Context(), w.Control, w.View(), w.Service(web.ID), canary, &serviceapi.Trial{}); err != nil {
 				t.Fatal(err)
 			}
@@ -258,34 +279,33 @@ func TestFailedUpdateBeforeAPromotion(t *testing.T) {
 
 func TestAbortKeepsTheStatusOfAFailedUpdate(t *testing.T) {
 	for name, test := range map[string]struct {
-		state swarm.UpdateState
-		began time.Duration // The start of the update, counted from that of the canary.
-		want  api.ReasonCode
+		state          swarm.UpdateState
+		isBeforeCanary bool
+		want           api.ReasonCode
 	}{
-		"paused":                        {swarm.UpdateStatePaused, -time.Hour, api.ReasonTaskFailed},
-		"rolled back beside the canary": {swarm.UpdateStateRollbackCompleted, time.Second, api.ReasonTaskFailed},
-		"rolled back before the canary": {swarm.UpdateStateRollbackCompleted, -time.Hour, api.ReasonCanaryEnded},
+		"paused":                        {swarm.UpdateStatePaused, true, api.ReasonTaskFailed},
+		"rolled back beside the canary": {swarm.UpdateStateRollbackCompleted, false, api.ReasonTaskFailed},
+		"rolled back before the canary": {swarm.UpdateStateRollbackCompleted, true, api.ReasonCanaryEnded},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := controltest.New(t)
-			w.Canaries = noFigures{}
 			web := w.Create(controltest.Spec("web", controltest.Image("app:1")))
-			canary := newVersion(w, web, func(s *swarm.ServiceSpec) {
-				controltest.Image("app:2")(s)
-				s.Labels[api.CanaryForLabel] = "1m"
-			})
-			w.Change(web.ID, controltest.Image("app:3")) // This conflict aborts the canary.
-			failed := api.Clone(w.Service(web.ID))
-			status := &swarm.UpdateStatus{State: test.state, StartedAt: new(canary.CreatedAt.Add(test.began)), Message: "it failed"}
-			failed.UpdateStatus, failed.UpdateReason = status, &api.Reason{Code: api.ReasonTaskFailed}
-			w.Put(failed)
-
-			w.Now = func() time.Time { return time.Now().Add(time.Hour) }
-			if err := serviceapi.FollowCanary(t.Context(), w.Control, w.View(), w.Service(web.ID), canary, &serviceapi.Trial{}); err != nil {
-				t.Fatal(err)
+			// The start time is the same in all cases, as after a clock was set back.
+			status := &swarm.UpdateStatus{State: test.state, StartedAt: new(time.Unix(1, 0)), Message: "it failed"}
+			fail := func() {
+				failed := api.Clone(w.Service(web.ID))
+				failed.UpdateStatus, failed.UpdateReason = status, &api.Reason{Code: api.ReasonTaskFailed}
+				w.Put(failed)
 			}
-			got := w.Service(web.ID)
-			if _, runs := w.View().Services.Get(canary.ID); runs || got.UpdateStatus.State != test.state || got.StatusReason().Code != test.want {
+			if test.isBeforeCanary {
+				fail()
+			}
+			canary := newTrial(w, web)
+			w.Change(web.ID, controltest.Image("app:3")) // This conflict aborts the canary.
+			fail()
+
+			runs := followCanary(w, web, canary)
+			if got := w.Service(web.ID); runs || got.UpdateStatus.State != test.state || got.StatusReason().Code != test.want {
 				t.Errorf("the canary runs: %v; %+v, %+v", runs, got.UpdateStatus, got.StatusReason())
 			}
 		})

@@ -351,6 +351,7 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 	if err := ch.updateRevision(tx, s); err != nil {
 		return err
 	}
+	recordTrial(&tx.View, s, old, ch.promotes)
 	if err := recordAdopted(tx, old, s); err != nil {
 		return err
 	}

@@ -162,6 +162,7 @@ func (w workloadTrial) promote(first, second swarm.ServiceSpec) (isDone bool) {
 	spec := withLabelsOf(second, swarm.ServiceSpec{}, staysAtPromotion)
 	spec.Name, spec.EndpointSpec = "web-canary", nil
 	spec.Labels[api.CanaryOfLabel], spec.Labels[api.CanaryLabel] = "web", "10%"
+	spec.Labels[api.CanaryCopyLabel] = "true"
 	canary, err := w.deploy(spec)
 	if errdefs.IsInvalidArgument(err) {
 		return false

@@ -14,11 +14,13 @@ import (
 func CanaryName(service string) string { return service + "-canary" }
 
 // ForCanary returns a copy of a spec without the parts of its workload that only one service can have: its exposure and
-// its network aliases.
+// its network aliases. The copy is marked as such.
 func ForCanary(stable swarm.ServiceSpec) swarm.ServiceSpec {
 	tasks := WorkloadOf(&stable).Tasks
 	tasks.Template = withoutAliases(tasks.Template)
-	return Workload{Tasks: tasks}.ApplyTo(stable)
+	canary := Workload{Tasks: tasks}.ApplyTo(stable)
+	canary.Labels[api.CanaryCopyLabel] = "true"
+	return canary
 }
 
 // Promote returns the spec of a stable service with the changes that its canary has made to base, the tasks that the
@@ -32,7 +34,7 @@ func Promote(base Tasks, stable, canary *swarm.ServiceSpec) (next swarm.ServiceS
 		versions[i].Template.ForceUpdate = stable.TaskTemplate.ForceUpdate
 	}
 	base, ours, theirs := versions[0], versions[1], versions[2]
-	if !isCopy(canary, stable) {
+	if canary.Labels[api.CanaryCopyLabel] == "" {
 		base = withoutOmitted(base, ours)
 	}
 	w.Tasks.Template, conflicts, err = Merge(&base.Template, &ours.Template, &theirs.Template)
@@ -48,12 +50,6 @@ func Promote(base Tasks, stable, canary *swarm.ServiceSpec) (next swarm.ServiceS
 	return w.ApplyTo(*stable), append(conflicts, labelConflicts...), nil
 }
 
-// isCopy reports whether a canary began as a copy of its stable service. Any other canary was written separately, for
-// example in a Compose file.
-func isCopy(canary, stable *swarm.ServiceSpec) bool {
-	return canary.Name == CanaryName(stable.Name) && canary.Labels[api.StackLabel] == ""
-}
-
 // withoutOmitted returns the base of a promotion without the networks and labels that a separately written canary does
 // not mention. The canary has not removed them, so the stable service keeps them.
 func withoutOmitted(base, canary Tasks) Tasks {
@@ -61,7 +57,12 @@ func withoutOmitted(base, canary Tasks) Tasks {
 		return !slices.ContainsFunc(canary.Template.Networks, func(b swarm.NetworkAttachmentConfig) bool { return a.Target == b.Target })
 	})
 	base.Labels = maps.Clone(base.Labels)
+	hasOwnCommand := canary.Labels[api.BeforeLabel] != ""
 	maps.DeleteFunc(base.Labels, func(label, _ string) bool {
+		// The canary's pre-deploy command has run without the options of the service's command.
+		if hasOwnCommand && (label == api.BeforeEntrypointLabel || label == api.BeforeTimeoutLabel) {
+			return false
+		}
 		_, isSet := canary.Labels[label]
 		return !isSet && !DependsOnTemplate(label)
 	})

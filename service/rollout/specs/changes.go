@@ -25,8 +25,8 @@ func Changes(old, now *swarm.ServiceSpec) []string {
 		out = append(out, "image "+x.Image+" -> "+y.Image)
 	}
 	out = append(out, EnvChanges(x.Env, y.Env)...)
-	out = append(out, FieldChanges(*x, *y, "Image", "Env")...)
-	out = append(out, FieldChanges(a, b, "ContainerSpec", "ForceUpdate")...)
+	out = append(out, differingFields(*x, *y, sameExceptEmpty, "Image", "Env")...)
+	out = append(out, differingFields(a, b, sameExceptEmpty, "ContainerSpec", "ForceUpdate")...)
 	out = append(out, NameChanges("label ", replacingLabels(old.Labels), replacingLabels(now.Labels))...)
 	if !Same(api.TaskPortsOf(old), api.TaskPortsOf(now)) {
 		out = append(out, "published ports")
@@ -76,10 +76,22 @@ func EnvChanges(old, now []string) (out []string) {
 // FieldChanges names the fields of a struct that differ. It uses reflection, so that
 // fields of newer Docker versions are included.
 func FieldChanges(old, now any, but ...string) (out []string) {
+	return differingFields(old, now, Same, but...)
+}
+
+// sameExceptEmpty is like Same, but ignores empty objects and lists. Some clients send them in a task template, while
+// other clients and promotions omit them.
+func sameExceptEmpty(a, b any) bool {
+	x, errX := treeOf(a)
+	y, errY := treeOf(b)
+	return errX == nil && errY == nil && reflect.DeepEqual(x, y)
+}
+
+func differingFields(old, now any, same func(a, b any) bool, but ...string) (out []string) {
 	a, b := reflect.ValueOf(old), reflect.ValueOf(now)
 	for i := range a.NumField() {
 		f := a.Type().Field(i)
-		if f.IsExported() && !slices.Contains(but, f.Name) && !Same(a.Field(i).Interface(), b.Field(i).Interface()) {
+		if f.IsExported() && !slices.Contains(but, f.Name) && !same(a.Field(i).Interface(), b.Field(i).Interface()) {
 			out = append(out, Words(f.Name))
 		}
 	}

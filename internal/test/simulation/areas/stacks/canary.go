@@ -51,11 +51,18 @@ func canariesSettled(r *play.Run) error {
 		if !ok || !isCanaryOfFile(s) || stable.UpdateStatus != nil && stable.UpdateStatus.State != swarm.UpdateStateCompleted {
 			continue
 		}
-		if len(containersOf(r, s.Spec.Name)) > 0 && len(containersOf(r, stable.Spec.Name)) > 0 {
+		if hasRunningTask(v, s) && len(containersOf(r, s.Spec.Name)) > 0 && len(containersOf(r, stable.Spec.Name)) > 0 {
 			return fmt.Errorf("the canary %s was neither promoted nor aborted", s.Spec.Name)
 		}
 	}
 	return nil
+}
+
+// hasRunningTask reports whether a task of a service's present revision has passed its start, which a promotion waits for.
+func hasRunningTask(v *store.View, s *api.Service) bool {
+	return slices.ContainsFunc(slices.Collect(v.Tasks.By(store.ByService, s.ID)), func(t *api.Task) bool {
+		return t.Revision == s.Revision && t.Status.State == swarm.TaskStateRunning
+	})
 }
 
 func (a *area) checkPromotions(r *play.Run) {
