@@ -19,26 +19,20 @@ import (
 // ownTextReaders lists the declarations that may search for a phrase that shoal also writes, and why.
 var ownTextReaders = map[string]string{
 	// These only arrange text for people.
-	"cli/stack.addProblems":          "it extends a cell of a table",
 	"cluster/api.Warning":            "it returns the part of a task's message with the warnings",
 	"cluster/api.WithImageVolumes":   "it does not append a warning twice",
 	"cluster/api.WithWarning":        "it does not append a warning twice",
 	"service/compose.positionPrefix": "it separates the position from the text of a problem in a Compose file",
 	"service/deploy.state":           "it shortens a line of the progress",
-	"service/gitcontext.Outcome":     "it rewords advice about flags",
 
 	// These compare a whole value with a constant, so the constant is the code.
-	"internal/doctor/collect.encryptedPeers":  "nodes of release 0.4.0 know api.SharedAddress by its text",
-	"service/rollout/serviceapi.recordUpdate": "its caller has just chosen the text",
-	"service/volumes.DescribeLoss":            "nodes of release 0.4.0 report the kind of a loss as this text",
-	"task/docker.explainPull":                 "whyNotPulled has just chosen the text",
+	"service/volumes.DescribeLoss": "nodes of release 0.4.0 report the kind of a loss as this text",
 
 	// These read the comment that marks shoal's iptables rules.
 	"network/overlay.isOwnRule":       "the comment is not a message",
 	"network/overlay.underlayChanges": "the comment is not a message",
 
 	// These read what releases before 0.4.0 wrote.
-	"cluster/api.PublicProblem":         "it removes the output of a command from a stored message",
 	"service/deploy.explainOlderLeader": "it rewords the refusals of such a leader",
 }
 

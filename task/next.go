@@ -202,7 +202,7 @@ func (s situation) observe(now time.Time) step {
 			return s.become(swarm.TaskStateRunning, "started", c.PortError, now)
 		case state == swarm.TaskStateRunning && s.otherProcess():
 			return s.become(state, s.status.Message, s.status.Err, now)
-		case api.WithImageVolumes(s.status.Message, c.ImageVolumes) != s.status.Message:
+		case s.hasUnreportedImageVolume():
 			// An earlier shoal release started the container and did not report the volumes that its image declares.
 			return s.become(state, s.status.Message, s.status.Err, s.status.Timestamp)
 		default:
@@ -391,6 +391,12 @@ func (s situation) warnings(state swarm.TaskState) (notes []api.Note) {
 		notes = append(notes, v.Note())
 	}
 	return notes
+}
+
+// hasUnreportedImageVolume reports whether the container has an image volume that the task's status does not warn about.
+func (s situation) hasUnreportedImageVolume() bool {
+	reported := api.ImageVolumesIn(api.TaskWarnings(s.status.TaskStatus, &api.Reason{Notes: s.status.Notes}))
+	return slices.ContainsFunc(s.container.ImageVolumes, func(v api.ImageVolume) bool { return !slices.Contains(reported, v) })
 }
 
 // maxError limits the length of a task's error, in bytes. Engines and container runtimes quote their input in

@@ -70,7 +70,15 @@ func gitColumns(g api.GitStatus) (commit string, deployed time.Time, status stri
 	if g.Live != nil {
 		commit, deployed = api.ShortCommit(g.Live.Commit), g.Live.EndedAt
 	}
-	var notes []string
+	notes := gitNotes(g)
+	if g.Last == nil && len(notes) == 0 {
+		return commit, deployed, "fetching"
+	}
+	return commit, deployed, cmp.Or(strings.Join(notes, "; "), inSync)
+}
+
+// gitNotes returns the ways in which a stack differs from its repository.
+func gitNotes(g api.GitStatus) (notes []string) {
 	if g.Problem != "" {
 		notes = append(notes, "cannot follow")
 	}
@@ -89,8 +97,5 @@ func gitColumns(g api.GitStatus) (commit string, deployed time.Time, status stri
 	if len(g.Drift) > 0 {
 		notes = append(notes, "drift: "+strings.Join(g.Drift, ", "))
 	}
-	if g.Last == nil && len(notes) == 0 {
-		return commit, deployed, "fetching"
-	}
-	return commit, deployed, cmp.Or(strings.Join(notes, "; "), inSync)
+	return notes
 }

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -13,11 +14,8 @@ import (
 	"shoal/service/health"
 )
 
-// These are texts in the status column of "stack ls".
-const (
-	inSync        = "in sync"
-	previewPrefix = "preview of "
-)
+// inSync is the status of a stack that runs the newest commit of its repository.
+const inSync = "in sync"
 
 // problemsByStack says which of the services do not run as they were deployed, keyed by stack. It returns nothing if the
 // leader does not show the health of services to this caller.
@@ -50,15 +48,20 @@ func problemsOf(overviews []api.ServiceOverview, services []swarm.Service) map[s
 
 // addProblems adds the problems of their services to the status of the stacks in "stack ls". The status of a stack that
 // is deployed from git has them already, unless the leader runs release 0.3.0.
-func addProblems(stacks format.Table, problems map[string][]api.ServiceProblem) {
+func addProblems(stacks format.Table, fromGit []api.GitStatus, previews []api.StackPreview, problems map[string][]api.ServiceProblem) {
 	for _, row := range stacks.Rows {
-		notes, status := problemNotes(problems[row["Name"].(string)]), row["Status"].(string)
+		name := row["Name"].(string)
+		notes := problemNotes(problems[name])
+		isPreview := slices.ContainsFunc(previews, func(p api.StackPreview) bool { return p.Stack == name })
+		isExplained := slices.ContainsFunc(fromGit, func(g api.GitStatus) bool {
+			return g.Stack == name && (g.Last == nil || len(gitNotes(g)) > 0)
+		})
 		switch {
 		case len(notes) == 0:
-		case status == "" || status == inSync:
+		case isPreview:
+			row["Status"] = row["Status"].(string) + "; " + strings.Join(notes, "; ")
+		case !isExplained:
 			row["Status"] = strings.Join(notes, "; ")
-		case strings.HasPrefix(status, previewPrefix):
-			row["Status"] = status + "; " + strings.Join(notes, "; ")
 		}
 	}
 }

@@ -15,8 +15,9 @@ func TestListShowsProblems(t *testing.T) {
 		return api.GitStatus{GitStack: api.GitStack{GitSpec: api.GitSpec{Stack: stack}, Last: deployed, Live: deployed}, Problems: problems}
 	}
 	plain := swarm.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: map[string]string{api.StackLabel: "plain"}}}}
-	stacks := table([]swarm.Service{plain}, []api.GitStatus{fromGit("good", nil), fromGit("git", down), fromGit("older", nil)}, nil)
-	addProblems(stacks, map[string][]api.ServiceProblem{"plain": down, "git": down, "older": down})
+	all := []api.GitStatus{fromGit("good", nil), fromGit("git", down), fromGit("older", nil)}
+	stacks := table([]swarm.Service{plain}, all, nil)
+	addProblems(stacks, all, nil, map[string][]api.ServiceProblem{"plain": down, "git": down, "older": down})
 	for _, row := range stacks.Rows {
 		want := "down: a, c; update paused: b"
 		if row["Name"] == "good" {

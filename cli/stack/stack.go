@@ -126,7 +126,7 @@ func runList(ctx context.Context, cli *command.CLI, conn command.API, in command
 	previews, _ := cli.Cluster().StackPreviews(ctx) // Older daemons do not support preview environments.
 	stacks := table(services, fromGit, previews)
 	if len(fromGit)+len(previews) > 0 || strings.Contains(in.Text("format"), "Status") || strings.Contains(in.Text("format"), "json") {
-		addProblems(stacks, problemsByStack(ctx, cli, services))
+		addProblems(stacks, fromGit, previews, problemsByStack(ctx, cli, services))
 	}
 	return cli.PrintTable(stacks, in.Text("format"))
 }
@@ -178,7 +178,7 @@ func table(services []swarm.Service, fromGit []api.GitStatus, previews []api.Sta
 // previewState describes which stack a preview environment is a copy of, and when the preview expires.
 func previewState(p api.StackPreview, now time.Time) string {
 	if p.Ending || !p.Until.After(now) {
-		return previewPrefix + p.Of + ", being removed"
+		return "preview of " + p.Of + ", being removed"
 	}
-	return previewPrefix + p.Of + ", expires in " + strings.ToLower(units.HumanDuration(p.Until.Sub(now)))
+	return "preview of " + p.Of + ", expires in " + strings.ToLower(units.HumanDuration(p.Until.Sub(now)))
 }

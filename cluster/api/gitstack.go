@@ -188,6 +188,8 @@ type GitFetch struct {
 	// the commit's hash equals the hash in the Have field.
 	Dir  string
 	Have string
+	// ForBuild is true if the repository is for a build. Errors then give advice for builds instead of naming flags.
+	ForBuild bool `json:",omitempty"`
 }
 
 // GitCommit describes the commit that a git ref points to. It is the response to a GitFetch request.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -27,6 +28,7 @@ func AdoptRollouts(known Rollouts, status *swarm.UpdateStatus, reason *Reason) R
 		r.EndedAt = *status.CompletedAt
 	}
 	r.ID = adoptedID(r.StartedAt)
+	r.Remark = legacyRemark(r.Message)
 	switch status.State {
 	case swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackPaused, swarm.UpdateStateRollbackCompleted:
 		r.Kind = RolloutRollback
@@ -52,6 +54,18 @@ func AdoptRollouts(known Rollouts, status *swarm.UpdateStatus, reason *Reason) R
 		return known // The API shows the schedule of a job in place of the status.
 	}
 	return Rollouts{r}
+}
+
+// legacyRemark returns the end of a status message that says that the update waits for a node, or for nodes to come back.
+func legacyRemark(message string) string {
+	if i := strings.Index(message, "; it waits for a node: "); i >= 0 {
+		return message[i:]
+	}
+	last := message[max(0, strings.LastIndex(message, "; ")):]
+	if last == "; 1 task is updated when its node is back" || strings.HasSuffix(last, " tasks are updated when their nodes are back") {
+		return last
+	}
+	return ""
 }
 
 // isDerived reports whether a status is that of the current rollout.

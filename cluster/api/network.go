@@ -273,8 +273,10 @@ type Peer struct {
 	WireGuard WireGuard `json:",omitzero"`
 	Down      bool      `json:",omitempty"` // Down is true if the managers consider the peer DOWN, and it has no Node.LiveTasks.
 	// Networkless is true if the peer has none of the cluster's networks.
-	Networkless bool         `json:",omitempty"`
-	Underlay    NodeUnderlay `json:",omitzero"`
+	Networkless bool `json:",omitempty"`
+	// SharesAddress is the peer's Conflicts.SharesAddress. Read it with HasSharedAddress.
+	SharesAddress bool         `json:",omitempty"`
+	Underlay      NodeUnderlay `json:",omitzero"`
 	// Relay is true if the peer is labeled as a relay that forwards packets for other nodes (RelayLabel).
 	// Metered is true if the peer is labeled as a node whose network traffic costs money (MeteredLabel).
 	Relay   bool `json:",omitempty"`

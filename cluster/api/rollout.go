@@ -29,6 +29,8 @@ type Rollout struct {
 	// Message describes the progress or the result to people, and Reason describes it to programs.
 	Message string `json:",omitempty"`
 	Reason  Reason `json:",omitzero"`
+	// Remark is the end of Message, if that describes something that will pass, such as the wait for a node.
+	Remark string `json:",omitempty"`
 }
 
 // RolloutKind says what a rollout does. Later releases may add values.
@@ -96,6 +98,13 @@ func (r *Rollout) Begun() bool {
 // Is reports whether the rollout has a kind and is in a phase.
 func (r *Rollout) Is(kind RolloutKind, phase RolloutPhase) bool {
 	return r.Kind == kind && r.Phase == phase
+}
+
+// WithRemark returns a copy of the rollout whose message ends with another remark, or with none.
+func (r Rollout) WithRemark(remark string) Rollout {
+	r.Message = strings.TrimSuffix(r.Message, r.Remark) + remark
+	r.Remark = remark
+	return r
 }
 
 // markLen is how many characters at the end of a task's ID are those of its rollout's ID. The others have 100 random

@@ -145,6 +145,7 @@ func peerItem(n *api.Node) *item {
 	p.DataPath, _ = netip.ParseAddr(n.DataPath) // A node that has not reported its data path address has no tunnel yet.
 	p.Second, p.WireGuard, p.Networkless = n.Second, n.WireGuard, n.NeverHasNetworks()
 	if n.Conflicts.SharesAddress {
+		p.SharesAddress = true
 		p.WireGuard = api.WireGuard{Error: api.SharedAddress}
 	}
 	p.Underlay, p.Relay, p.Metered = n.AdvertisedUnderlay(), parse.IsTrue(n.Spec.Labels[api.RelayLabel]), n.Metered()

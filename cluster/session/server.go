@@ -464,9 +464,11 @@ func (s *Server) call(ctx context.Context, nodeID, method string, args any, inpu
 	return s.calls.do(ctx, c, method, raw, input)
 }
 
+// NotConnected describes a node for which a request has failed with api.ReasonNodeNotConnected.
+const NotConnected = "not connected: try again; if the problem persists, run 'shoal doctor' on the node to find the cause"
+
 func notConnected(nodeID string) error {
-	err := errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("node %s is not connected: try again; "+
-		"if the problem persists, run 'shoal doctor' on the node to find the cause", nodeID))
+	err := errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("node %s is %s", nodeID, NotConnected))
 	return api.WithReason(err, api.Reason{Code: api.ReasonNodeNotConnected, Name: nodeID})
 }
 

@@ -43,6 +43,7 @@ func (a *assembly) gitForBuilds() builder.Git {
 	return builder.Git{
 		Dir: filepath.Join(a.cfg.DataDir, "build-checkouts"),
 		Fetch: func(ctx context.Context, request api.GitFetch) (string, error) {
+			request.ForBuild = true
 			commit, err := repositories{a.platform.RunSelf}.Fetch(ctx, request)
 			return commit.Hash, gitcontext.Outcome(commit, err)
 		},

@@ -2,7 +2,6 @@ package compose
 
 import (
 	"slices"
-	"strings"
 )
 
 // composeFields holds the rows that replace those of Fields under ComposeSemantics. Each path is also in Fields.
@@ -91,7 +90,8 @@ func fieldsFor(semantics Semantics) []Field {
 		switch f := &fields[i]; {
 		case semantics == ComposeSemantics:
 			*f = other
-		case f.Support != Honored && other.Support == Honored && !strings.HasPrefix(f.Note, "unnecessary"):
+		case f.Path == "services.*.expose": // The field is unnecessary, so it is no reason to use another command.
+		case f.Support != Honored && other.Support == Honored:
 			f.Note += "; " + upHint
 		}
 	}

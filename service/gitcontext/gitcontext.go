@@ -39,7 +39,8 @@ func Local(ctx context.Context, r Request) (dir string, remove func(), err error
 	dir = filepath.Join(parent, "files")
 	remove = func() { _ = os.RemoveAll(parent) } // The system cleans up temporary files that are left.
 	if strings.HasPrefix(r.URL, "https://") || strings.HasPrefix(r.URL, "http://") {
-		err = Outcome(git.Fetch(ctx, api.GitFetch{URL: r.URL, Ref: r.Ref, Credentials: secret.NewBytes([]byte(r.Token.Reveal())), Dir: dir}))
+		token := secret.NewBytes([]byte(r.Token.Reveal()))
+		err = Outcome(git.Fetch(ctx, api.GitFetch{URL: r.URL, Ref: r.Ref, Credentials: token, Dir: dir, ForBuild: true}))
 	} else {
 		err = fetchWithProgram(ctx, r, dir)
 	}
@@ -50,28 +51,18 @@ func Local(ctx context.Context, r Request) (dir string, remove func(), err error
 	return dir, remove, nil
 }
 
-// Outcome returns the error of a fetch. It replaces advice about the flags of "stack deploy --git", which do not apply
-// to a build context.
+// Outcome returns the error of a fetch with api.GitFetch.ForBuild. A build cannot use a commit that is incomplete.
 func Outcome(found api.GitCommit, err error) error {
-	if err == nil && len(found.Unfetched) > 0 {
+	switch {
+	case err != nil:
+		return err
+	case len(found.Unfetched) > 0:
 		first := found.Unfetched[0]
 		return fmt.Errorf("the %s %q could not be fetched: %s", first.Kind, first.Path, first.Reason)
+	case found.Refused != "":
+		return errors.New(found.Refused)
 	}
-	if err == nil && found.Refused == "" {
-		return nil
-	}
-	text := found.Refused
-	if err != nil {
-		text = err.Error()
-	}
-	cause := text[:max(0, strings.LastIndex(text, ": "))]
-	switch {
-	case strings.Contains(text, "--git-secret") && strings.Contains(text, "SSH"):
-		return errors.New(cause + ": use an HTTPS URL, with a token in the build secret GIT_AUTH_TOKEN")
-	case strings.Contains(text, "--git-secret"):
-		return errors.New(cause + ": put a token into the build secret GIT_AUTH_TOKEN")
-	}
-	return errors.New(strings.ReplaceAll(text, "with --ref", "with #REF after the URL"))
+	return nil
 }
 
 func fetchWithProgram(ctx context.Context, r Request, dir string) error {

@@ -22,6 +22,7 @@ import (
 	"shoal/cluster/lib/outbound"
 	"shoal/cluster/lib/registryauth"
 	"shoal/cluster/lib/secret"
+	"shoal/task"
 )
 
 // registryTimeout is how long a registry has to answer if there is a local image to
@@ -102,15 +103,14 @@ func (e *Executor) pull(ctx context.Context, c *client.Client, w wantedImage, lo
 
 // noImage returns the error of a task whose image this node cannot get.
 func noImage(ref, why string, kind error) error {
-	err := &engineError{text: "No such image: " + familiar(ref) + " (" + why + ")", kind: kind}
-	return api.WithReason(err, api.Reason{Code: api.ReasonNoImage})
+	return task.NoImage(familiar(ref), why, kind)
 }
 
 // explainPull returns the reason why an image pull failed. For a caller with limited permissions, it omits
 // details that the caller is not allowed to see.
 func (e *Executor) explainPull(limit *api.OutboundLimit, ref string, err error) string {
-	why := whyNotPulled(err)
-	if limit == nil || why == notInRegistry || why == registryauth.ExpiredLogin {
+	why, isFixedText := whyNotPulled(err)
+	if limit == nil || isFixedText {
 		return why
 	}
 	e.log.Warn("cannot pull the image", zap.String("image", ref), zap.String("error", why))
@@ -122,15 +122,15 @@ const notInRegistry = "its registry does not have it"
 // whyNotPulled returns the cause of a failed image pull on one line. It replaces the engine's "image not
 // found" errors and those for an expired login with fixed texts, because these errors are repetitive and differ
 // between engine versions.
-func whyNotPulled(err error) string {
-	why := oneLine(err.Error())
+func whyNotPulled(err error) (why string, isFixedText bool) {
+	why = oneLine(err.Error())
 	if strings.Contains(why, "manifest unknown") || strings.HasSuffix(why, ": not found") {
-		return notInRegistry
+		return notInRegistry, true
 	}
 	if registryauth.IsExpired(why) {
-		return registryauth.ExpiredLogin
+		return registryauth.ExpiredLogin, true
 	}
-	return why
+	return why, false
 }
 
 // fetch pulls an image. If patience is not zero, it is the timeout for the registry's first response.

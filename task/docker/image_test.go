@@ -141,7 +141,7 @@ func TestWhyNotPulled(t *testing.T) {
 		"dial tcp: lookup registry.example: no such host":                                                    "dial tcp: lookup registry.example: no such host",
 		"pull access denied for x, repository does not exist or may require 'docker login': denied: no such": "pull access denied for x, repository does not exist or may require 'docker login': denied: no such",
 	} {
-		if got := whyNotPulled(errors.New(text)); got != want {
+		if got, _ := whyNotPulled(errors.New(text)); got != want {
 			t.Errorf("%s: %s", text, got)
 		}
 	}

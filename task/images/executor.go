@@ -90,15 +90,17 @@ func (x Executor) Pull(ctx context.Context, a *api.Assignment, note func(string)
 }
 
 // missing builds the error for an image that cannot be found. It puts the remedy before the cause, because
-// the cause may be long and is truncated in task lists. The cause is taken from the parentheses in the pull
-// error.
+// the cause may be long and is truncated in task lists.
 func missing(pull error, remedy, nodes string) error {
-	text, why, _ := strings.Cut(pull.Error(), " (")
-	why = strings.TrimSuffix(why, ")")
+	failed, ok := errors.AsType[*task.NoImageError](pull)
+	if !ok {
+		return pull
+	}
+	why := failed.Why
 	if nodes != "" {
 		why = nodes + "; " + why
 	}
-	err := errdefs.ErrNotFound.WithMessage(fmt.Sprintf("%s: %s (%s)", text, remedy, why))
+	err := errdefs.ErrNotFound.WithMessage(fmt.Sprintf("No such image: %s: %s (%s)", failed.Image, remedy, why))
 	return api.WithReason(err, api.Reason{Code: api.ReasonNoImage})
 }
 
@@ -112,9 +114,7 @@ func (x Executor) pull(ctx context.Context, a *api.Assignment, w Wanted, note fu
 	if err != nil || has(here, w.IDs) || here.Registry && !a.Revision.Images.Built {
 		return err
 	}
-	err = errdefs.ErrNotFound.WithMessage("No such image: " + w.Name + " (this node has a different image of that name than the " +
-		"service was deployed with)")
-	return api.WithReason(err, api.Reason{Code: api.ReasonNoImage})
+	return task.NoImage(w.Name, "this node has a different image of that name than the service was deployed with", errdefs.ErrNotFound)
 }
 
 // wanted returns the image that a task needs. ok is false if no node had the image when the service was

@@ -31,7 +31,7 @@ func (r *registry) Pull(_ context.Context, a *api.Assignment, _ func(string)) er
 		return errors.Join(errdefs.ErrNotFound, errdefs.ErrUnauthenticated)
 	}
 	if r.has == nil && r.engine.names[name] == "" {
-		return errdefs.ErrNotFound.WithMessage("No such image: " + name + " (denied)")
+		return task.NoImage(name, "denied", errdefs.ErrNotFound)
 	}
 	if r.has != nil {
 		r.engine.images[r.has.id()], r.engine.names[name] = *r.has, r.has.id()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -72,7 +71,10 @@ func (n *Nodes) NodeUsage(ctx context.Context, nodeIDs []string) map[string]api.
 
 // withoutNodeID returns the text of an error for a caller that prints the node's name in front of it.
 func withoutNodeID(err error, nodeID string) string {
-	return strings.TrimPrefix(err.Error(), "node "+nodeID+" is ")
+	if reason := api.ReasonOf(err); reason.Code == api.ReasonNodeNotConnected && reason.Name == nodeID {
+		return session.NotConnected
+	}
+	return err.Error()
 }
 
 func whyNoUsage(ctx context.Context, nodeID string, err error) string {

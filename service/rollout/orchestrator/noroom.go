@@ -2,7 +2,6 @@ package orchestrator
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -41,13 +40,12 @@ func (p *rolloutPlanner) reportUnschedulable(filled []*slot) {
 	if p.settled.inFlight() > 0 {
 		why = ""
 	}
-	reason := p.rollout.Reason
-	if reason.NoNode == why {
+	if p.rollout.Reason.NoNode == why {
 		return
 	}
-	message := strings.TrimSuffix(p.rollout.Message, noNodeMessage(reason.NoNode)) + noNodeMessage(why)
-	reason.NoNode = why
-	p.describeRollout(message, reason)
+	r := p.rollout.WithRemark(noNodeMessage(why))
+	r.Reason.NoNode = why
+	p.setRollout(r)
 }
 
 // noNodeMessage returns the end of the message of an update that waits for a node; "" if it does not wait.

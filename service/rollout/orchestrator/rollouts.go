@@ -157,7 +157,7 @@ func (p *rolloutPlanner) restartRollout(kind api.RolloutKind, message string, wh
 // describeRollout changes the message and the reason of the current rollout, but not its phase.
 func (p *rolloutPlanner) describeRollout(message string, why api.Reason) {
 	r := *p.rollout
-	r.Message, r.Reason = message, why
+	r.Message, r.Reason, r.Remark = message, why, ""
 	p.setRollout(r)
 }
 
@@ -177,14 +177,14 @@ func (p *rolloutPlanner) releaseRollout() {
 func (p *rolloutPlanner) pauseRollout(message string, why api.Reason) {
 	r := *p.rollout
 	r.Phase, r.Result = api.RolloutPaused, api.RolloutFailed
-	r.Message, r.Reason = message, why
+	r.Message, r.Reason, r.Remark = message, why, ""
 	p.setRollout(r)
 }
 
 // completeRollout records that the current rollout has succeeded.
 func (p *rolloutPlanner) completeRollout(message string, why api.Reason) {
 	r := finished(*p.rollout, api.RolloutSucceeded, p.now)
-	r.Message, r.Reason = message, why
+	r.Message, r.Reason, r.Remark = message, why, ""
 	p.setRollout(r)
 }
 

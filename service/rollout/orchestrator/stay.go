@@ -3,7 +3,6 @@ package orchestrator
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"shoal/cluster/api"
 	"shoal/service/rollout/scheduler"
@@ -63,17 +62,4 @@ func postponedMessage(tasks int) string {
 		return "; 1 task is updated when its node is back"
 	}
 	return fmt.Sprintf("; %d tasks are updated when their nodes are back", tasks)
-}
-
-// withoutPostponedMessage removes the suffix of postponedMessage from a status message.
-func withoutPostponedMessage(message string) string {
-	i := strings.LastIndex(message, "; ")
-	if i < 0 {
-		return message
-	}
-	var tasks int
-	if _, err := fmt.Sscanf(message[i:], "; %d", &tasks); err != nil || message[i:] != postponedMessage(tasks) {
-		return message
-	}
-	return message[:i]
 }

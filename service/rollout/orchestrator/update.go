@@ -115,7 +115,7 @@ func (p *rolloutPlanner) begin(outdated bool) bool {
 	// A node that was down during an automatic rollback has returned with a task of the failed spec. Replacing that task
 	// is a rollback, too. An update would end as "completed", although the requested spec does not run.
 	case r.Is(api.RolloutRollback, api.RolloutFinished) && r.Reason.Code == api.ReasonTaskFailed:
-		p.beginRollout(api.RolloutRollback, withoutPostponedMessage(r.Message), r.Reason)
+		p.beginRollout(api.RolloutRollback, r.WithRemark("").Message, r.Reason)
 	case !r.InProgress():
 		p.beginRollout(api.RolloutUpdate, message, why)
 	// If a service that is being started has outdated tasks, its spec was changed while the service was stopped.
@@ -294,10 +294,12 @@ func (p *rolloutPlanner) finish(filled []*slot, c swarm.UpdateConfig) {
 			message, why = p.rollout.Message, cause
 		}
 	}
+	remark := ""
 	if !p.starting() {
-		message += postponedMessage(p.progress.postponed())
+		remark = postponedMessage(p.progress.postponed())
 	}
 	p.completeRollout(message, why)
+	p.setRollout(p.rollout.WithRemark(remark))
 }
 
 // withFailures adds the number of failed tasks to the status message of a finished update, rollback or start.

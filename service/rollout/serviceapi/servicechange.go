@@ -198,11 +198,12 @@ func (ch *change) checkPreconditions(c *control.Control, v *store.View, old *api
 // wanted holds the spec that a service will have after a change.
 type wanted struct {
 	spec     swarm.ServiceSpec
-	revision string // for a rollback: the revision to roll back to
-	message  string // for a rollback: the message for the service's update status
-	accepted bool   // admission policies already accepted this spec when it was first submitted
-	toAddon  bool   // the update comes from swarm-cronjob, which starts a run and remains in charge of the schedule
-	ignored  bool   // the request succeeds without changing anything
+	revision string         // for a rollback: the revision to roll back to
+	message  string         // for a rollback: the message for the service's update status
+	code     api.ReasonCode // for a rollback: the code of that message
+	accepted bool           // admission policies already accepted this spec when it was first submitted
+	toAddon  bool           // the update comes from swarm-cronjob, which starts a run and remains in charge of the schedule
+	ignored  bool           // the request succeeds without changing anything
 }
 
 // resultingSpec returns the spec, with defaults filled in, that results from a service change. It returns an error if
@@ -275,11 +276,12 @@ func specForRollback(c *control.Control, v *store.View, old *api.Service, ch *ch
 			spec:     specs.RolledBack(*old.Previous, &old.Spec, c.Now()),
 			revision: old.PreviousRevision,
 			message:  "manually requested rollback",
+			code:     api.ReasonRollbackRequested,
 			accepted: true,
 		}
 		// A deployment requests a rollback only for its own failed update. A rollback of a stack sends specs instead.
 		if ch.inDeployment {
-			w.message = rolledBackByDeployment
+			w.message, w.code = rolledBackByDeployment, api.ReasonTaskFailed
 		}
 		return w, nil
 	}
@@ -295,6 +297,7 @@ func specForRollback(c *control.Control, v *store.View, old *api.Service, ch *ch
 		return wanted{}, err
 	}
 	w := wanted{spec: spec, revision: r.ID, message: fmt.Sprintf("manually requested rollback to revision %d", r.Number)}
+	w.code = api.ReasonRollbackRequested
 	// different admission policies may apply if the service is now in another stack
 	w.accepted = r.Spec.Labels[api.StackLabel] == w.spec.Labels[api.StackLabel]
 	return w, nil
@@ -366,7 +369,7 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 	case ch.onlyBookkeeping(&tx.View, s, old):
 	case old != nil:
 		s.RolledBackImages = rolledback.AfterChange(old.RolledBackImages, &old.Spec, &s.Spec, ch.Rollback || ch.restored != nil)
-		starts = recordUpdate(s, old, ch.Rollback, w.message, now)
+		starts = recordUpdate(s, old, ch.Rollback, w, now)
 	default:
 		orchestrator.RecordCreation(s, now.UTC())
 		if api.Job(s.Spec.Mode) {
@@ -392,7 +395,7 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 
 // recordUpdate sets a service's previous spec, and requests its rollout. It reports whether the update starts a
 // run of a job that has a run history.
-func recordUpdate(s, old *api.Service, rollback bool, message string, now time.Time) (starts bool) {
+func recordUpdate(s, old *api.Service, rollback bool, w *wanted, now time.Time) (starts bool) {
 	orchestrator.MarkRouteChange(s, &old.Spec)
 	// Stopping or starting a service does not change the spec that a rollback restores. An update without
 	// changes does not change that spec either, unless the service has no previous spec yet.
@@ -406,11 +409,7 @@ func recordUpdate(s, old *api.Service, rollback bool, message string, now time.T
 		s.JobStatus = specs.NextRun(old, now)
 	}
 	if rollback {
-		why := api.Reason{Code: api.ReasonRollbackRequested}
-		if message == rolledBackByDeployment {
-			why.Code = api.ReasonTaskFailed
-		}
-		orchestrator.RequestRollback(s, old, message, why, now.UTC())
+		orchestrator.RequestRollback(s, old, w.message, api.Reason{Code: w.code}, now.UTC())
 	} else {
 		orchestrator.RequestRollout(s, old, now.UTC())
 	}

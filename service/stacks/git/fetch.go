@@ -24,6 +24,14 @@ const maxSubject = 200
 // limit or is malformed, Fetch returns no error but sets Refused in the result. Submodules and Git LFS files
 // that cannot be fetched are no error either: the caller must check Unfetched.
 func Fetch(ctx context.Context, f api.GitFetch) (api.GitCommit, error) {
+	found, err := fetchCommit(ctx, f)
+	if f.ForBuild {
+		err = withAdviceForBuild(err)
+	}
+	return found, err
+}
+
+func fetchCommit(ctx context.Context, f api.GitFetch) (api.GitCommit, error) {
 	s, err := connect(ctx, f)
 	if err != nil {
 		return api.GitCommit{}, err
@@ -68,7 +76,7 @@ func refuseOrFail(found api.GitCommit, err error) (api.GitCommit, error) {
 func resolve(refs *packp.AdvRefs, ref string) (named, commit plumbing.Hash, err error) {
 	if ref == "" || ref == "HEAD" {
 		if refs.Head == nil {
-			return named, commit, errors.New("the repository has no default branch: specify a branch with --ref")
+			return named, commit, refError("the repository has no default branch", "specify a branch")
 		}
 		return *refs.Head, *refs.Head, nil
 	}
@@ -91,13 +99,14 @@ func resolve(refs *packp.AdvRefs, ref string) (named, commit plumbing.Hash, err 
 			names = append(names, name.Short())
 		}
 	}
+	cause := "the repository has no branch or tag " + ref
 	hint := "to use a commit, give all 40 digits of its hash"
 	if similar := nearest.Word(ref, names); similar != "" {
 		hint = "did you mean " + similar + "?"
 	} else if strings.Trim(ref, "0123456789abcdef") != "" {
-		hint = "push the branch or tag, or specify another one with --ref"
+		return named, commit, refError(cause, "push the branch or tag, or specify another one")
 	}
-	return named, commit, fmt.Errorf("the repository has no branch or tag %s: %s", ref, hint)
+	return named, commit, fmt.Errorf("%s: %s", cause, hint)
 }
 
 // download fetches commits into a store. If shallow is set, it leaves out their history, provided that the server can do that.

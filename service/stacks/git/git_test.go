@@ -265,3 +265,12 @@ func TestStatus(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceForBuilds(t *testing.T) {
+	r, f := overHTTP(t)
+	r.Commit("first", "a", "1")
+	f.Ref = "nothing-like-it"
+	refused(t, f, "specify another one with --ref")
+	f.ForBuild = true
+	refused(t, f, "specify another one with #REF after the URL")
+}

@@ -27,12 +27,6 @@ import (
 
 const connectTimeout = 15 * time.Second
 
-var (
-	errCredentialsInURL = errors.New("must not contain a user or password that grants access, because it is shown to other users: " +
-		"put the credentials into a secret, and pass the secret's name with --git-secret")
-	errNeedsCredentials = errors.New("the git server asks for credentials: put a token into a secret, and pass the secret's name with --git-secret")
-)
-
 // CheckURL validates the URL of a git repository. The error does not quote the URL.
 func CheckURL(address string) error {
 	_, err := endpoint(address)
@@ -49,7 +43,7 @@ func endpoint(address string) (*transport.Endpoint, error) {
 	case e.Password != "" || e.Protocol != "ssh" && hasTokenAsUser(e):
 		return nil, errCredentialsInURL
 	case strings.ContainsAny(address, "?#"):
-		return nil, errors.New("must not contain ? or #: specify a branch with --ref, and a folder with --path")
+		return nil, errQueryInURL
 	}
 	return e, nil
 }
@@ -128,7 +122,7 @@ func basicAuth(urlUser string, credentials []byte) (*githttp.BasicAuth, error) {
 		return nil, err
 	}
 	if urlUser != "" && urlUser == token {
-		return nil, fmt.Errorf("the URL %w", errCredentialsInURL)
+		return nil, errTokenAsUser
 	}
 	return &githttp.BasicAuth{Username: cmp.Or(user, urlUser, "x-access-token"), Password: token}, nil
 }

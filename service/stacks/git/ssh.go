@@ -80,7 +80,7 @@ func withSSHConfig(e *transport.Endpoint, f api.GitFetch, dial func(*ssh.ClientC
 
 func sshKey(credentials []byte) (ssh.Signer, error) {
 	if len(credentials) == 0 {
-		return nil, errors.New("SSH needs a private key: put the key into a secret, and pass the secret's name with --git-secret")
+		return nil, errNeedsKey
 	}
 	text := plainText(credentials)
 	switch {

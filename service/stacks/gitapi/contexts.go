@@ -69,6 +69,7 @@ func (f *contextFetcher) fetchContext(ctx context.Context, r gitcontext.Request)
 	defer cancel()
 	name := fmt.Sprint("context-", f.count)
 	request.Dir = filepath.Join(f.dir, name)
+	request.ForBuild = true
 	if err := gitcontext.Outcome(f.Control.Repositories.Fetch(ctx, request)); err != nil {
 		_ = os.RemoveAll(request.Dir) // The end of the deployment removes what is left, and logs a failure.
 		return "", err

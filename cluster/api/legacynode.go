@@ -1,0 +1,21 @@
+package api
+
+import "strings"
+
+// HasSharedAddress reports whether another node has the peer's data path address. A leader of release 0.4.0 says so only
+// in the text of the WireGuard error.
+func (p Peer) HasSharedAddress() bool { return p.SharesAddress || p.WireGuard.Error == SharedAddress }
+
+// PublicProblem returns the problem message without the output of the --address-command. Nodes that run
+// earlier releases include that output, in the form "/PATH: exit status N: OUTPUT".
+func (h HeldAddr) PublicProblem() string {
+	if !strings.HasPrefix(h.Problem, "/") {
+		return h.Problem
+	}
+	_, rest, _ := strings.Cut(h.Problem, ": ")
+	failure, _, _ := strings.Cut(rest, ": ")
+	if !strings.HasPrefix(failure, "exit status ") {
+		failure = "no exit status"
+	}
+	return AddressCommandProblem(failure)
+}
