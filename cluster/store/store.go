@@ -145,7 +145,7 @@ func (s *Store) try(ctx context.Context, fn func(tx *Tx) error) error {
 	if !tx.writes() {
 		return nil
 	}
-	if err := tx.raiseDataVersion(); err != nil {
+	if err := tx.keepDataReadable(); err != nil {
 		return err
 	}
 	text := encodeChanges(tx.changes)

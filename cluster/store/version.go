@@ -51,6 +51,31 @@ func (v *View) DataVersion() api.ClusterVersion {
 	return api.OldestVersion
 }
 
+// keepDataReadable keeps the data from becoming newer than a manager. Every transaction passes through it before its commit.
+//
+// Storing the first object of a newer kind and adding an older manager are each allowed only while the other has not
+// happened. The two write different objects, so both could commit if they ran at the same time. Therefore both also write
+// the cluster object: the later transaction then conflicts, and runs again on the new state.
+func (tx *Tx) keepDataReadable() error {
+	before := tx.DataVersion()
+	if err := tx.raiseDataVersion(); err != nil {
+		return err
+	}
+	if tx.DataVersion() == before && !tx.addsOlderManager() {
+		return nil
+	}
+	for n := range tx.Nodes.All() {
+		if since := tx.DataVersion(); since > before && isManagerBefore(n, since) {
+			return tx.RequireVersion(since, "data in a newer format")
+		}
+	}
+	c := tx.Cluster()
+	if c == nil || c != tx.base.Cluster() {
+		return nil
+	}
+	return tx.Put(c.CloneForSystemUpdate())
+}
+
 // raiseDataVersion adds the new data version to a transaction that stores the first object of a newer kind.
 func (tx *Tx) raiseDataVersion() error {
 	for i := range kinds {
@@ -64,6 +89,32 @@ func (tx *Tx) raiseDataVersion() error {
 		}
 	}
 	return nil
+}
+
+// addsOlderManager reports whether the transaction admits or promotes a manager of an earlier release.
+func (tx *Tx) addsOlderManager() bool {
+	for _, c := range tx.changes {
+		if c.Kind != api.KindNode || c.Op != OpPut {
+			continue
+		}
+		n, ok := tx.Nodes.Get(c.ID)
+		if !ok || !isManagerBefore(n, api.CurrentVersion) {
+			continue
+		}
+		if old, existed := tx.base.Nodes.Get(c.ID); !existed || !isManager(old) {
+			return true
+		}
+	}
+	return false
+}
+
+func isManager(n *api.Node) bool {
+	return n.Role == swarm.NodeRoleManager || n.Spec.Role == swarm.NodeRoleManager
+}
+
+// isManagerBefore reports whether a node is a manager that does not support a cluster version.
+func isManagerBefore(n *api.Node, version api.ClusterVersion) bool {
+	return isManager(n) && limitsVersion(n) && !n.Supports(version)
 }
 
 // CanStore reports whether every manager can read objects of a kind. That stays true after the first such object, even if
@@ -98,6 +149,5 @@ func limitsVersion(n *api.Node) bool {
 	if n.HasLeft() || len(n.Features) == 0 {
 		return false
 	}
-	isManager := n.Role == swarm.NodeRoleManager || n.Spec.Role == swarm.NodeRoleManager
-	return isManager || n.Supports(api.OldestVersion)
+	return isManager(n) || n.Supports(api.OldestVersion)
 }

@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -62,6 +63,35 @@ func TestClusterVersion(t *testing.T) {
 		isRefused := errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), c.refusal)
 		if c.refusal == "" && (version != api.CurrentVersion || err != nil) || c.refusal != "" && (version != api.Version04 || !isRefused) {
 			t.Errorf("with %s: version %s, error %v", name, version, err)
+		}
+	}
+}
+
+// TestOlderManagerRacesWithNewerData commits one of two transactions while the other one is running.
+func TestOlderManagerRacesWithNewerData(t *testing.T) {
+	errRefused := errors.New("refused")
+	join := func(tx *Tx) error {
+		if tx.DataVersion() > api.Version04 {
+			return errRefused
+		}
+		return tx.Put(&api.Node{Meta: api.Meta{ID: "old"}, Role: swarm.NodeRoleManager, Features: api.FeaturesOf(api.Version04)})
+	}
+	convert := func(tx *Tx) error { return tx.Put(&api.StoredRelease{Meta: api.Meta{ID: "release"}}) }
+	for name, c := range map[string]struct {
+		first, second func(*Tx) error
+		isRefusal     func(error) bool
+	}{
+		"the join commits first":       {join, convert, errdefs.IsFailedPrecondition},
+		"the conversion commits first": {convert, join, func(err error) bool { return errors.Is(err, errRefused) }},
+	} {
+		s := New()
+		if err := s.Update(t.Context(), func(tx *Tx) error { return tx.Put(&api.Cluster{Meta: api.Meta{ID: "c"}}) }); err != nil {
+			t.Fatal(err)
+		}
+		commitFirst := sync.OnceValue(func() error { return s.Update(t.Context(), c.first) })
+		err := s.Update(t.Context(), func(tx *Tx) error { return errors.Join(c.second(tx), commitFirst()) })
+		if commitFirst() != nil || !c.isRefusal(err) {
+			t.Errorf("%s: the first transaction returned %v, and the second %v", name, commitFirst(), err)
 		}
 	}
 }

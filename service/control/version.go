@@ -46,6 +46,10 @@ func newerUse(v *store.View, version api.ClusterVersion) (use string, since api.
 		if s := api.NewestSetting(api.ClusterSettings, c.Spec.Labels); s.Since > version {
 			return "the swarm has " + s.Name(), s.Since
 		}
+		// The range is also the default after an upgrade from release 0.3.0, which always used private addresses.
+		if version == api.Version04 && c.HasPrivateSource() {
+			return "the swarm's reverse proxy connects from a private address (--http-private-source)", api.Version05
+		}
 	}
 	for service := range v.Services.All() {
 		if s := api.NewestSetting(api.KnownSettings, service.Spec.Labels); s.Since > version {

@@ -55,3 +55,14 @@ func TestOfflineSecretsSetting(t *testing.T) {
 	}
 	controltest.WantError(t, control.CheckManagerVersion(w.View(), api.Version04, "upgrade"), errdefs.IsFailedPrecondition, "--offline-secrets")
 }
+
+func TestOlderManagerWouldDropThePrivateSource(t *testing.T) {
+	w := controltest.New(t)
+	if err := control.CheckManagerVersion(w.View(), api.Version04, "upgrade"); err != nil {
+		t.Fatal(err)
+	}
+	upgraded := api.Clone(w.View().Cluster())
+	upgraded.PrivateSource = new(true)
+	w.Put(upgraded)
+	controltest.WantError(t, control.CheckManagerVersion(w.View(), api.Version04, "upgrade"), errdefs.IsFailedPrecondition, "--http-private-source")
+}
