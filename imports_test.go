@@ -4,6 +4,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -99,6 +100,19 @@ func TestImportsGoOneWay(t *testing.T) {
 	}
 	if checked == 0 {
 		t.Fatal("no imports found: this test looks in the wrong place")
+	}
+}
+
+// TestLimitsNameExistingFolders fails after a move, because a rule for a missing folder would check nothing.
+func TestLimitsNameExistingFolders(t *testing.T) {
+	folders := slices.Concat(layers, ground)
+	for _, limit := range limits {
+		folders = slices.Concat(folders, limit.folders, limit.may)
+	}
+	for _, folder := range folders {
+		if _, err := os.Stat(folder); err != nil {
+			t.Errorf("imports_test.go names a missing folder: %v", err)
+		}
 	}
 }
 

@@ -71,7 +71,10 @@ func TestWrongDocumentedCommandsAreFound(t *testing.T) {
 func documentationFiles(t *testing.T) []string {
 	files := []string{"../README.md", "../CHANGELOG.md", "../SECURITY.md"}
 	for _, pattern := range []string{"../docs/*", "../examples/*"} {
-		entries, _ := filepath.Glob(pattern) // Only a malformed pattern is an error.
+		entries, err := filepath.Glob(pattern)
+		if err != nil || len(entries) == 0 {
+			t.Fatalf("no file matches %s: %v", pattern, err)
+		}
 		for _, entry := range entries {
 			err := filepath.WalkDir(entry, func(path string, _ fs.DirEntry, err error) error {
 				if slices.Contains([]string{".md", ".yaml", ".yml", ".sh"}, filepath.Ext(path)) {

@@ -59,28 +59,31 @@ func TestFilesAreReadWithALimit(t *testing.T) {
 	}
 	// reviewed maps a file name and a function call to the reason why that call is safe.
 	reviewed := map[string]string{
-		"access/audit.go: bufio.NewReader":           "reads the daemon's response",
-		"access/role.go: yaml.NewDecoder":            "after compose.CheckAliases",
-		"buildcontext/context.go: os.Open":           "streamed, within the limits of a context",
-		"command/greeting.go: bufio.NewReader":       "stops at maxGreeting",
-		"compose/encrypted/encrypted.go: io.ReadAll": "decrypts what is in memory",
-		"compose/encrypted/yaml.go: yaml.NewDecoder": "refuses aliases",
-		"compose/portable.go: yaml.Unmarshal":        "reads its own output",
-		"compose/size.go: yaml.NewDecoder":           "measures aliases",
-		"compose/source.go: yaml.NewDecoder":         "measures aliases",
-		"compose/write.go: yaml.Unmarshal":           "reads its own output",
-		"console/deploy.go: io.ReadAll":              "a part of a limited request",
-		"dockersocket.go: os.ReadFile":               "a file that shoal wrote",
-		"login/dockerfiles.go: os.ReadFile":          "Docker's own configuration",
-		"login/login.go: os.ReadFile":                "files that shoal wrote",
-		"swarm/backupseal.go: os.Open":               "streamed",
-		"maintenance/upgrade.go: os.Open":            "streamed",
-		"swarmimport/journal.go: os.ReadFile":        "a file that shoal wrote",
-		"swarmimport/secrets.go: os.ReadFile":        "secrets that Docker has mounted",
-		"stack/build.go: os.Open":                    "read through io.LimitReader",
+		"cli/access/audit.go: bufio.NewReader":                "reads the daemon's response",
+		"cli/access/role.go: yaml.NewDecoder":                 "after compose.CheckAliases",
+		"service/images/buildcontext/context.go: os.Open":     "streamed, within the limits of a context",
+		"cli/command/greeting.go: bufio.NewReader":            "stops at maxGreeting",
+		"service/compose/encrypted/encrypted.go: io.ReadAll":  "decrypts what is in memory",
+		"service/compose/encrypted/yaml.go: yaml.NewDecoder":  "refuses aliases",
+		"service/compose/portable.go: yaml.Unmarshal":         "reads its own output",
+		"service/compose/size.go: yaml.NewDecoder":            "measures aliases",
+		"service/compose/source.go: yaml.NewDecoder":          "measures aliases",
+		"service/compose/write.go: yaml.Unmarshal":            "reads its own output",
+		"internal/console/deploy.go: io.ReadAll":              "a part of a limited request",
+		"cli/dockersocket.go: os.ReadFile":                    "a file that shoal wrote",
+		"cli/login/dockerfiles.go: os.ReadFile":               "Docker's own configuration",
+		"cli/login/login.go: os.ReadFile":                     "files that shoal wrote",
+		"cli/swarm/backupseal.go: os.Open":                    "streamed",
+		"cli/maintenance/upgrade.go: os.Open":                 "streamed",
+		"cli/swarmimport/journal.go: os.ReadFile":             "a file that shoal wrote",
+		"cli/swarmimport/secrets.go: os.ReadFile":             "secrets that Docker has mounted",
+		"service/deploy/buildread.go: os.Open":                "read through io.LimitReader",
+		"service/compose/projectdir/pack.go: os.Open":         "streamed",
+		"service/compose/projectdir/windowsmodes.go: os.Open": "reads only the first bytes",
 	}
-	found := 0
-	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+	t.Chdir("..")
+	found := map[string]bool{}
+	check := func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
@@ -93,18 +96,26 @@ func TestFilesAreReadWithALimit(t *testing.T) {
 			if !slices.Contains(unlimited, name) {
 				continue
 			}
-			found++
 			if inner, _ := calledFunction(args[0]); inner == "io.LimitReader" {
 				continue
 			}
-			if call := filepath.ToSlash(path) + ": " + name; reviewed[call] == "" {
+			call := filepath.ToSlash(path) + ": " + name
+			found[call] = true
+			if reviewed[call] == "" {
 				t.Errorf("%s has no size limit: use package bounded, or compose.CheckAliases for YAML, or list the call here with a reason", call)
 			}
 		}
 		return nil
-	})
-	if err != nil || found == 0 {
-		t.Fatalf("found %d calls: %v", found, err)
+	}
+	for _, folder := range []string{"cli", "service/compose", "service/deploy", "service/images/buildcontext", "internal/console"} {
+		if err := filepath.WalkDir(folder, check); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for call := range reviewed {
+		if !found[call] {
+			t.Errorf("%s has moved or is gone: update its entry", call)
+		}
 	}
 }
 

@@ -113,7 +113,10 @@ func isTypedClient(e ast.Expr) bool {
 func functionsByName(t *testing.T, dirs ...string) map[string][]*ast.BlockStmt {
 	bodies := map[string][]*ast.BlockStmt{}
 	for _, dir := range dirs {
-		paths, _ := filepath.Glob(filepath.Join(dir, "*.go"))
+		paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
+		if err != nil || len(paths) == 0 {
+			t.Fatalf("%s has no Go files, so its package has moved: %v", dir, err)
+		}
 		for _, path := range slices.DeleteFunc(paths, func(p string) bool { return strings.HasSuffix(p, "_test.go") }) {
 			file, err := parser.ParseFile(gotoken.NewFileSet(), path, nil, parser.SkipObjectResolution)
 			if err != nil {
