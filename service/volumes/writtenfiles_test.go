@@ -125,3 +125,21 @@ func TestFilesWrittenOnSeveralNodesStopNothing(t *testing.T) {
 		})
 	})
 }
+
+// TestTaskServesUntilItsReplacementHasTheFiles has a first write on the node of an earlier task, as after an outage.
+func TestTaskServesUntilItsReplacementHasTheFiles(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		w.deploy("app", "n2", mountsSite())
+		w.writeSite("n1")
+		w.await("the task on n2 is told to stop", func() bool {
+			tasks := w.tasks("app")
+			isStopped := slices.ContainsFunc(tasks, func(t *api.Task) bool { return t.NodeID == "n2" && t.DesiredState != swarm.TaskStateRunning })
+			isReplaced := slices.ContainsFunc(tasks, func(t *api.Task) bool { return t.NodeID == "n1" && t.Status.State == swarm.TaskStateRunning })
+			if isStopped && !isReplaced {
+				w.t.Error("the task is stopped before its replacement runs")
+			}
+			return isStopped
+		})
+		w.runs("app", "n1")
+	})
+}

@@ -130,6 +130,9 @@ func (p *startPlanner) otherWriter(s *slot, t *task) (*task, string) {
 // writes reports whether a task mounts data with write access. It must find all writers that the node finds, because the
 // node would otherwise wait for a task that is never stopped.
 func (p *startPlanner) writes(t *task, vol *api.Volume) bool {
+	if vol.Type == api.DataProjectFiles && vol.Home != t.NodeID && p.pin(t).awayFromFiles(t.Task) {
+		return false // The task has only its own node's copy of the files.
+	}
 	spec := &p.revision(t).Spec
 	overlaps := func(source string) bool {
 		return vol.Type == api.DataHostPath && path.IsAbs(source) && api.PathsOverlap(path.Clean(source), vol.HostPath)

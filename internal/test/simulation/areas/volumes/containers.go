@@ -68,6 +68,14 @@ func (a *area) opened(r *play.Run, h *world.Host, event engine.Event) {
 		r.Reach("event: a task started on a former home node that is cut off")
 		return
 	}
+	if failedOverInOldCluster(h, l.name) {
+		r.Reach("event: a former manager failed a volume over to itself")
+		if lost := missing(l.replicas[h], event.Records); len(lost) > 0 && !l.damage.happenedSince(time.Time{}) {
+			r.Violationf(dataChecker, "container %s started on %s without %s of its replica of volume %s", c.Name, h.Name, describe(lost), l.name)
+		}
+		l.abandoned[h] = true
+		return
+	}
 	if lost := missing(l.current, event.Records); len(lost) > 0 && !l.mayStartWithout(r, c) {
 		r.Violationf(dataChecker, "container %s started on %s without %s of volume %s, which were on %s",
 			c.Name, h.Name, describe(lost), l.name, l.host.Name)
@@ -88,6 +96,17 @@ func (l *ledger) mayStartWithout(r *play.Run, c engine.Container) bool {
 	// Removing a service and its Docker volume is a documented way to reset the service.
 	isReset := l.damage.removed && (restored || c.Labels[serviceIDLabel] != l.serviceID)
 	return isReset || restored && l.missedByRestore || l.lossAccepted(r)
+}
+
+// failedOverInOldCluster reports whether a former manager, which does not know of a restore yet, has promoted its own
+// replica of a volume as the volume's labels allow. The commit hooks do not see that failover.
+func failedOverInOldCluster(h *world.Host, volume string) bool {
+	own := h.OwnState()
+	if !h.IsOutsider() || own == nil {
+		return false
+	}
+	v, ok := own.Volumes.One(store.ByName, volume)
+	return ok && v.Home == h.NodeID() && !v.Settings().Manual && v.Outcome != nil && v.Outcome.Kind == api.OperationFailover
 }
 
 func (a *area) wrote(h *world.Host, event engine.Event) {
