@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/lib/link"
+	"shoal/cluster/link"
 	"shoal/internal/test/sim"
 )
 

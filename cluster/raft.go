@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/semaphore"
 
-	"shoal/cluster/lib/link"
 	"shoal/cluster/lib/notify"
+	"shoal/cluster/link"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
 	"shoal/cluster/wal"

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/lib/link"
+	"shoal/cluster/link"
 )
 
 // notMeasured is the value that the kernel reports as the minimum round-trip time before it has measured any

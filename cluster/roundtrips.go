@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/lib/link"
+	"shoal/cluster/link"
 )
 
 // roundTrips holds the round-trip time that the kernel measured on the last raft stream to or from each

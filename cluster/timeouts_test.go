@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/lib/link"
+	"shoal/cluster/link"
 )
 
 func TestPlanTimeouts(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"shoal/cluster/ca"
-	"shoal/cluster/lib/link"
+	"shoal/cluster/link"
 )
 
 // answerLate acts as a node that answers the first request after a stall, and answers no pings during the stall.

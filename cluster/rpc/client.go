@@ -20,7 +20,7 @@ import (
 	"shoal/cluster"
 	"shoal/cluster/api"
 	"shoal/cluster/ca"
-	"shoal/cluster/lib/link"
+	"shoal/cluster/link"
 	"shoal/cluster/session"
 )
 

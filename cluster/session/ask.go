@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/link"
+	"shoal/cluster/link"
 )
 
 // A question is a method call that the leader sends to all nodes at once, and that the nodes answer inside

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/link"
 	"shoal/cluster/lib/reconcile"
+	"shoal/cluster/link"
 )
 
 // These are the limits of the backoff between attempts to connect to the leader. The first delay is short,

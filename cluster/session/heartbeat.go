@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/link"
 	"shoal/cluster/lib/notify"
+	"shoal/cluster/link"
 	"shoal/cluster/store"
 )
 

@@ -20,8 +20,8 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/link"
 	"shoal/cluster/lib/secret"
+	"shoal/cluster/link"
 	"shoal/cluster/store"
 )
 

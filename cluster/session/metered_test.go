@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/link"
+	"shoal/cluster/link"
 )
 
 var meteredBeats = timing{period: defaultHeartbeat, longer: meteredInterval, metered: true}

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/link"
 	"shoal/cluster/lib/notify"
+	"shoal/cluster/link"
 	"shoal/cluster/store"
 )
 

@@ -25,8 +25,8 @@ import (
 	"pgregory.net/rapid"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/link"
 	"shoal/cluster/lib/secret"
+	"shoal/cluster/link"
 	"shoal/cluster/store"
 	"shoal/internal/test/race"
 )

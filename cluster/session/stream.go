@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/link"
+	"shoal/cluster/link"
 	"shoal/cluster/spool"
 )
 

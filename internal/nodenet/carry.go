@@ -15,8 +15,8 @@ import (
 	"shoal/cluster"
 	"shoal/cluster/api"
 	"shoal/cluster/ca"
-	"shoal/cluster/lib/link"
 	"shoal/cluster/lib/reconcile"
+	"shoal/cluster/link"
 )
 
 // The protocol cluster.ProtocolCarry tunnels WireGuard packets over TLS where UDP is blocked. Each end first

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/link"
+	"shoal/cluster/link"
 	"shoal/cluster/session"
 	"shoal/cluster/store"
 )
