@@ -36,9 +36,9 @@ func staysWithService(label string) bool {
 		"sidecars", "stay", "schedule")
 }
 
-// staysAtPromotion reports whether a canary uses a label of its service.
+// staysAtPromotion reports whether a promotion leaves a label of the service as it is.
 func staysAtPromotion(label string) bool {
-	return staysWithService(label) || isUnder(label, "http", "host-ip", "proxy-protocol")
+	return staysWithService(label) || label == api.CanaryCopyLabel || isUnder(label, "http", "host-ip", "proxy-protocol")
 }
 
 // withLabelsOf returns a copy of a spec that has the selected labels from another spec.
