@@ -58,6 +58,7 @@ func TestNewVersionWaitsForRegistry(t *testing.T) {
 	w, f := controltest.NewPolicyWorld(t)
 	web := w.Create(controltest.Spec("shop_web", controltest.InStack("shop"), controltest.Image("acme/web:1")))
 	id := controltest.MustCreate(t, root(w), controltest.Spec("shop_web-new", canaryOf("shop_web"), controltest.Image("acme/web:2")))
+	w.PutTask(id, swarm.TaskStateRunning)
 	w.Policy("signed", api.PolicySpec{Signers: api.Signers{Keys: []string{f.Public(t)}}})
 	f.Away = errors.New("registry away")
 	w.Canaries = silentNodes{}

@@ -249,6 +249,7 @@ func (r *requests) endCanary(*api.Service) {
 	if !ok {
 		return
 	}
+	r.PutTask(canary.ID, swarm.TaskStateRunning)
 	r.Now = func() time.Time { return time.Now().Add(time.Hour) } // safe because the leader's components are idle
 	err := serviceapi.FollowCanary(r.T.Context(), r.Control, r.View(), stable, canary, &serviceapi.Trial{})
 	synctest.Wait()

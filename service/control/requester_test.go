@@ -30,6 +30,7 @@ func (silentNodes) CanaryFigures(context.Context, api.CanaryQuestion) map[string
 // promote advances the clock past a canary's trial period, and returns the stable service.
 func promote(w *controltest.World, stable, canary string) *api.Service {
 	w.T.Helper()
+	w.PutTask(canary, swarm.TaskStateRunning)
 	w.Canaries = silentNodes{}
 	w.Now = func() time.Time { return time.Now().Add(time.Hour) }
 	defer func() { w.Now = time.Now }()

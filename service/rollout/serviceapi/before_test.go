@@ -177,7 +177,7 @@ func TestCanaryIsTriedAfterItsCommand(t *testing.T) {
 	command.Status = swarm.TaskStatus{State: swarm.TaskStateComplete, Timestamp: time.Now().Add(30 * time.Minute)}
 	w.Put(command)
 	canary = succeed(w, canary.ID)
-	w.Put(taskOf(canary, swarm.TaskStateRunning))
+	w.PutTask(canary.ID, swarm.TaskStateRunning)
 	for _, after := range []time.Duration{time.Minute, 11 * time.Minute} {
 		w.Now = func() time.Time { return command.Status.Timestamp.Add(after) }
 		if err := serviceapi.FollowCanary(t.Context(), w.Control, w.View(), stable, canary, &serviceapi.Trial{}); err != nil {

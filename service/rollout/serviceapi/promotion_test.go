@@ -45,21 +45,10 @@ func newTrial(w *controltest.World, of *api.Service) *api.Service {
 		controltest.Image("app:2")(s)
 		s.Labels[api.CanaryForLabel] = "1m"
 	})
-	w.Put(taskOf(canary, swarm.TaskStateRunning))
+	w.PutTask(canary.ID, swarm.TaskStateRunning)
 	w.Canaries = noFigures{}
 	w.Now = func() time.Time { return time.Now().Add(time.Hour) }
 	return canary
-}
-
-func taskOf(s *api.Service, state swarm.TaskState) *api.Task {
-	return &api.Task{
-		Meta:         api.Meta{ID: api.NewID()},
-		ServiceID:    s.ID,
-		Revision:     s.Revision,
-		Slot:         1,
-		DesiredState: swarm.TaskStateRunning,
-		Status:       swarm.TaskStatus{State: state},
-	}
 }
 
 // followCanary evaluates a canary once, and reports whether the canary still exists.

@@ -85,11 +85,11 @@ func TestCanaryIsPromotedOnlyWhileItRuns(t *testing.T) {
 	w := controltest.New(t)
 	web := w.Create(controltest.Spec("web", controltest.Image("app:1")))
 	canary := w.Change(newTrial(w, web).ID, controltest.Image("app:3")) // The running task still has app:2.
-	w.Put(taskOf(canary, swarm.TaskStateFailed))
+	w.PutTask(canary.ID, swarm.TaskStateFailed)
 	if !followCanary(w, web, canary) || imageOf(w, web.ID) != "app:1" {
 		t.Fatalf("a version that never ran was promoted or aborted: %+v", w.Service(web.ID).Rollout())
 	}
-	w.Put(taskOf(canary, swarm.TaskStateRunning))
+	w.PutTask(canary.ID, swarm.TaskStateRunning)
 	if followCanary(w, web, canary); imageOf(w, web.ID) != "app:3" {
 		t.Errorf("the service has the image %s", imageOf(w, web.ID))
 	}
