@@ -23,6 +23,8 @@ type File struct {
 	Retired bool `json:",omitempty"`
 	Size    int
 	Pieces  []string // IDs of the Chunks, in order
+	// Content is set instead of Pieces for project files, once the cluster has version 0.5.
+	Content *Content `json:",omitempty"`
 }
 
 // Chunk is a part of the data of a secret, config or release. The data is split because each stored object must fit

@@ -8,6 +8,8 @@ type ImageQuestion struct {
 	// Store asks the node to also report where its Docker engine keeps images (ImageInventory.Store). The
 	// engine takes longer to provide this information than the list of images.
 	Store bool `json:",omitempty"`
+	// Keep lists images that the node should also keep in its content store, where "docker image prune" cannot remove them.
+	Keep []string `json:",omitempty"`
 }
 
 // ImageInventory is a node's answer to the question which of the requested images its Docker engine has.
@@ -20,10 +22,12 @@ type ImageInventory struct {
 	Outdated bool `json:"-"`
 }
 
-// HeldImage is an image that an engine has.
+// HeldImage is an image that a node has, in its engine or in its content store.
 type HeldImage struct {
 	Platform string `json:",omitempty"` // os/architecture/variant
 	Size     uint64 `json:",omitempty"`
+	// Stored is true if the image is in the node's content store.
+	Stored bool `json:",omitempty"`
 }
 
 // ImageStore describes where an engine keeps its images.

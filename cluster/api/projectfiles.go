@@ -11,8 +11,9 @@ import (
 )
 
 // The files that a Compose project mounts by a relative path are stored as a gzip-compressed tar archive. The archive
-// is split into parts, and each part is a secret. A service refers to these secrets in the usual way, so versions,
-// rollbacks, access control and backups apply. The node unpacks the parts instead of mounting them.
+// is split into parts, which are blobs in the managers' content store. A secret lists the blobs (File.Content), and a
+// service refers to it in the usual way, so versions, rollbacks and access control apply. The node unpacks the archive
+// instead of mounting the secret. Release 0.4.0 makes one secret for each part, with the part as its data.
 const (
 	// ProjectFilesLabel is the service label that lists the service's ProjectMounts as JSON.
 	ProjectFilesLabel = SettingPrefix + "project-files"
@@ -28,9 +29,11 @@ const HiddenFilesNotice = "newer project files are not used: "
 
 // These are the limits of one archive.
 const (
-	MaxProjectPart    = 5 << 19  // MaxProjectPart is the size of one secret, which must fit into MaxBody as base64.
-	MaxProjectBytes   = 64 << 20 // MaxProjectBytes is the total size of the unpacked files.
-	MaxProjectEntries = 20_000   // MaxProjectEntries is the number of files, directories and symlinks.
+	MaxProjectPart    = 5 << 19 // MaxProjectPart is the size of one part, which must fit into MaxBody as base64.
+	MaxProjectBytes   = 1 << 30 // MaxProjectBytes is the total size of the unpacked files.
+	MaxProjectEntries = 20_000  // MaxProjectEntries is the number of files, directories and symlinks.
+	// MaxPackedProjectBytes is the size of the archive with its tar headers, before or after compression.
+	MaxPackedProjectBytes = MaxProjectBytes + MaxProjectEntries*(8<<10)
 )
 
 // ProjectMount mounts a file or directory of a Compose project into a container.

@@ -3,6 +3,7 @@ package seal
 import (
 	"crypto/aes"
 	"crypto/cipher"
+	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -38,6 +39,7 @@ const (
 	KindNodeKey      = "node key"
 	KindGossipKeys   = "gossip keys"
 	KindNodeState    = "node state"
+	KindContent      = "content"
 
 	kindDataKey = "data key"
 )
@@ -98,6 +100,15 @@ func keyOf(raw [KeySize]byte, owner Owner) *Key {
 
 // ID returns an identifier of the key that reveals nothing about it.
 func (k *Key) ID() string { return k.id }
+
+// Fingerprint returns a hash of a text that nobody can compute without the key.
+func (k *Key) Fingerprint(text string) string {
+	// The key for the hash is derived, so that the data key itself is used only for AES.
+	derived := sha256.Sum256(append([]byte("shoal fingerprint "), k.raw[:]...))
+	mac := hmac.New(sha256.New, derived[:])
+	mac.Write([]byte(text))
+	return hex.EncodeToString(mac.Sum(nil))
+}
 
 // Owner returns the node that owns the key.
 func (k *Key) Owner() Owner { return k.owner }

@@ -57,7 +57,7 @@ func (v *View) DataVersion() api.ClusterVersion {
 // happened. The two write different objects, so both could commit if they ran at the same time. Therefore both also write
 // the cluster object: the later transaction then conflicts, and runs again on the new state.
 func (tx *Tx) keepDataReadable() error {
-	before := tx.DataVersion()
+	before := tx.base.DataVersion()
 	if err := tx.raiseDataVersion(); err != nil {
 		return err
 	}
@@ -81,10 +81,10 @@ func (tx *Tx) raiseDataVersion() error {
 	for i := range kinds {
 		k := &kinds[i]
 		isWritten := tx.own&(1<<i) != 0
-		if !isWritten || k.Since <= tx.DataVersion() || k.Len(&tx.View) == 0 {
+		if !isWritten || k.Len(&tx.View) == 0 {
 			continue
 		}
-		if err := tx.Put(&api.DataVersion{Meta: api.Meta{ID: dataVersionID}, Since: k.Since}); err != nil {
+		if err := tx.RequireDataVersion(k.Since); err != nil {
 			return err
 		}
 	}
@@ -115,6 +115,14 @@ func isManager(n *api.Node) bool {
 // isManagerBefore reports whether a node is a manager that does not support a cluster version.
 func isManagerBefore(n *api.Node, version api.ClusterVersion) bool {
 	return isManager(n) && limitsVersion(n) && !n.Supports(version)
+}
+
+// RequireDataVersion raises the data version, for a transaction that stores a field which older managers must not drop.
+func (tx *Tx) RequireDataVersion(since api.ClusterVersion) error {
+	if since <= api.OldestVersion || since <= tx.DataVersion() {
+		return nil
+	}
+	return tx.Put(&api.DataVersion{Meta: api.Meta{ID: dataVersionID}, Since: since})
 }
 
 // CanStore reports whether every manager can read objects of a kind. That stays true after the first such object, even if
