@@ -24,6 +24,9 @@ func RaftDir(dataDir string) string { return filepath.Join(dataDir, "raft") }
 // KeyFile returns the path of a manager's data key file, see package seal.
 func KeyFile(dataDir string) string { return filepath.Join(RaftDir(dataDir), "key") }
 
+// ContentDir returns the directory of a manager's content store, which lives and ends with its Raft log and data key.
+func ContentDir(dataDir string) string { return filepath.Join(RaftDir(dataDir), "content") }
+
 // NodeConfig configures a Node.
 type NodeConfig struct {
 	DataDir     string

@@ -41,6 +41,8 @@ type Store struct {
 
 	// collecting keeps Collect from removing a blob between its check of the blob's age and another caller's Touch or Put.
 	collecting sync.RWMutex
+	// downloads has a channel for each scope with a running Fetch, which is closed at its end.
+	downloads sync.Map
 }
 
 // New returns a store in a directory, which is created when it is first needed.
