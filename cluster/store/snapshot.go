@@ -70,6 +70,10 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 	return c.n, nil
 }
 
+// SnapshotBuffer is the size of the buffer through which Restore reads. If Restore gets a bufio.Reader of this size, what
+// follows the snapshot stays in that reader.
+const SnapshotBuffer = 64 << 10
+
 // Restore replaces the whole state by a snapshot. If the snapshot is incomplete or
 // invalid, the state does not change.
 func (s *Store) Restore(r io.Reader) error {
@@ -101,7 +105,7 @@ const (
 const decodeAtOnce = 256
 
 func readSnapshot(r io.Reader) (*View, error) {
-	lines := bufio.NewReaderSize(r, 1<<16)
+	lines := bufio.NewReaderSize(r, SnapshotBuffer)
 	head, err := nextLine(lines, nil)
 	if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
@@ -17,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/cluster/content"
 	"shoal/task"
 	"shoal/task/projectfiles"
 )
@@ -59,11 +61,15 @@ func (e *Executor) mountProjectFiles(
 		request := projectRequest(a, m)
 		request.IDs = projectfiles.IDMap{UID: on.uid, GID: on.gid}
 		request.Nested = mountsInside(host.Mounts, m.Target)
-		if request.Parts, err = projectArchive(s, spec.TaskTemplate.ContainerSpec, m); err != nil {
+		if request.Archive, err = projectArchive(s, spec.TaskTemplate.ContainerSpec, m); err != nil {
 			return nil, release, err
 		}
 		made, done, err := e.projects.Prepare(request)
 		releases = append(releases, done)
+		if errors.Is(err, content.ErrDamaged) {
+			// The store has removed the blob, so the next attempt downloads it again.
+			return nil, release, errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("project files %s: %v", m.Source, err))
+		}
 		if errors.Is(err, projectfiles.ErrInvalid) {
 			return nil, release, refuse("project files %s: %v", m.Source, err)
 		}
@@ -118,14 +124,18 @@ func (e *Executor) prepareProjectsDir(ctx context.Context) (fileHost, error) {
 	return on, err
 }
 
-func projectArchive(s *api.NodeState, spec *swarm.ContainerSpec, m api.ProjectMount) (parts [][]byte, err error) {
+func projectArchive(s *api.NodeState, spec *swarm.ContainerSpec, m api.ProjectMount) (parts []projectfiles.Part, err error) {
 	source := fileSource{state: s}
 	for _, r := range api.ProjectParts(spec, m) {
+		if f := s.Files[r.SecretID]; f != nil && f.Content != nil {
+			parts = append(parts, projectfiles.Part{Content: f.Content})
+			continue
+		}
 		_, data, err := source.raw(api.KindSecret, r.SecretID, r.SecretName)
 		if err != nil {
 			return nil, err
 		}
-		parts = append(parts, data)
+		parts = append(parts, projectfiles.Part{Data: data})
 	}
 	if len(parts) == 0 {
 		return nil, refuse(`project files %s: the service has no secret with these files: deploy the project with "shoal up"`, m.Source)

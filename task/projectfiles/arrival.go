@@ -33,7 +33,7 @@ func (s *Store) prepareArrival(r Request) (Copy, error) {
 	}
 	link := filepath.Join(dir, arrivalLink)
 	err = errors.Join(atomicfile.Write(filepath.Join(dir, requestFile), encoded, 0o600), setSymlink(link, filepath.Join(dir, temporaryDir)))
-	return Copy{Path: filepath.Join(link, filesDir, r.version())}, err
+	return Copy{Path: filepath.Join(link, filesDir, r.version)}, err
 }
 
 // arrivalOf returns the name of the arrival that a mount source leads through, and the rest of the source.
@@ -56,6 +56,9 @@ func (s *Store) finishArrival(source string) error {
 	}
 	var r Request
 	if err := json.Unmarshal(encoded, &r); err != nil {
+		return err
+	}
+	if r, err = s.resolve(r); err != nil {
 		return err
 	}
 	if !hasEntries(s.dataOf(r.Volume)) {

@@ -124,13 +124,13 @@ func (f *folder) versions() []string { return slices.Sorted(maps.Keys(f.state.Co
 func (f *folder) provide(version string, r Request) error {
 	// An idle copy with written files is unpacked again, because the application may have deleted these files since.
 	if c := f.state.Copies[version]; c != nil && (!c.Idle || len(c.Exchanged) == 0 || f.hasMounts(version)) {
-		return f.restore(version, r.Parts, r.IDs)
+		return f.restore(version, r)
 	}
 	if err := f.files.RemoveAll(unpackingDir); err != nil {
 		return err
 	}
 	u := unpacker{root: f.files, to: unpackingDir, ids: r.IDs, wanted: func(string) bool { return true }}
-	if err := u.unpack(r.Parts); err != nil {
+	if err := u.unpack(r.writeArchive); err != nil {
 		return errors.Join(err, f.files.RemoveAll(unpackingDir))
 	}
 	if err := errors.Join(u.flush(), f.remove(version), f.write(version+".json", u.manifest)); err != nil {
@@ -145,7 +145,7 @@ func (f *folder) provide(version string, r Request) error {
 
 // restore unpacks the project's files that were hidden by a written file which has been deleted since. It unpacks
 // everything if the whole copy has been deleted.
-func (f *folder) restore(version string, parts [][]byte, ids IDMap) error {
+func (f *folder) restore(version string, r Request) error {
 	c := f.state.Copies[version]
 	isMissing := func(name string) bool {
 		_, err := f.files.Lstat(path.Join(version, name))
@@ -161,8 +161,8 @@ func (f *folder) restore(version string, parts [][]byte, ids IDMap) error {
 	if !everything && len(missing) == 0 {
 		return nil
 	}
-	u := unpacker{root: f.files, to: version, ids: ids, wanted: func(name string) bool { return everything || missing[name] }}
-	if err := u.unpack(parts); err != nil {
+	u := unpacker{root: f.files, to: version, ids: r.IDs, wanted: func(name string) bool { return everything || missing[name] }}
+	if err := u.unpack(r.writeArchive); err != nil {
 		return err
 	}
 	return f.save()

@@ -4,7 +4,6 @@ package projectfiles
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,6 +15,7 @@ import (
 	"sync"
 
 	"shoal/cluster/api"
+	"shoal/cluster/content"
 	"shoal/cluster/lib/notify"
 )
 
@@ -25,6 +25,9 @@ type Store struct {
 	dir, volumes, arrivals string
 	// changed tells Watch to search the folders again.
 	changed notify.Chan
+	// blobs has the archives that the node has downloaded. downloaded wakes CollectDownloads.
+	blobs      *content.Store
+	downloaded notify.Chan
 
 	// work serializes all changes on disk.
 	work sync.Mutex
@@ -39,12 +42,18 @@ type Store struct {
 	// written has the folders that have written files, and have not become volumes.
 	written map[string]bool
 	report  func(folders []string)
+	// versions remembers the results of resolve, which has to read a whole archive.
+	versions map[string]string
 }
 
 // New returns a store in a directory, which must be an absolute path. The directory is created when it is first needed.
 func New(dir string) *Store {
 	s := &Store{dir: dir, changed: notify.NewChan(), held: map[string]int{}, released: map[string]bool{}, written: map[string]bool{}}
+	s.versions = map[string]string{}
+	s.downloaded = notify.NewChan()
+	s.blobs = content.New("", content.Options{})
 	if dir != "" {
+		s.blobs = content.New(filepath.Join(filepath.Dir(dir), content.Dir, filepath.Base(dir)), content.Options{IsCache: true})
 		s.volumes = dir + "-volumes"
 		s.arrivals = dir + "-arrivals"
 	}
@@ -66,10 +75,16 @@ type Request struct {
 	// Barrier, unless it is "", keeps out the files that containers without the same barrier wrote; see api.FileBarrier.
 	Barrier string
 	Mount   api.ProjectMount
-	Parts   [][]byte
-	IDs     IDMap
+	Archive []Part
+	// Parts is the archive in a request that release 0.4.0 has saved for an arrival.
+	Parts [][]byte `json:",omitempty"`
+	IDs   IDMap
 	// Nested lists the container's other mounts that lie inside this one.
 	Nested []Mountpoint
+
+	// Store.resolve sets these fields. version is the name of the request's copy.
+	version string
+	blobs   *content.Store
 }
 
 // Mountpoint is a path below a mounted directory at which something else is mounted.
@@ -89,6 +104,9 @@ type Copy struct {
 // error, once the container exists or its creation has failed.
 func (s *Store) Prepare(r Request) (made Copy, release func(), err error) {
 	release = s.hold(r.Folder)
+	if r, err = s.resolve(r); err != nil {
+		return made, release, err
+	}
 	s.work.Lock()
 	defer s.work.Unlock()
 	if r.Arriving {
@@ -108,7 +126,7 @@ func (s *Store) prepare(r Request) (Copy, error) {
 }
 
 func prepareIn(dir string, r Request) (Copy, error) {
-	version := r.version()
+	version := r.version
 	made := Copy{Path: filepath.Join(dir, filesDir, version)}
 	if err := os.MkdirAll(filepath.Join(dir, filesDir), 0o700); err != nil {
 		return made, err
@@ -130,17 +148,6 @@ func prepareIn(dir string, r Request) (Copy, error) {
 		return err
 	})
 	return made, err
-}
-
-// version returns the name of the request's copy.
-func (r Request) version() string {
-	hash := sha256.New()
-	fmt.Fprint(hash, r.Barrier)
-	fmt.Fprintln(hash, r.IDs)
-	for _, part := range r.Parts {
-		hash.Write(part)
-	}
-	return fmt.Sprintf("%.12x", hash.Sum(nil))
 }
 
 // isHash reports whether a name has the form of a version or of a folder's ID.

@@ -2,7 +2,6 @@ package projectfiles
 
 import (
 	"archive/tar"
-	"bytes"
 	"compress/gzip"
 	"crypto/sha256"
 	"encoding/hex"
@@ -21,12 +20,8 @@ import (
 // ErrInvalid means that an archive is damaged, exceeds a limit, or has an entry that is not allowed.
 var ErrInvalid = untar.ErrInvalid
 
-const (
-	// maxName limits paths and symlink targets, because the manifest keeps all of them in memory.
-	maxName = 1024
-	// maxUnpacked limits the decompressed stream, including the tar headers.
-	maxUnpacked = api.MaxProjectBytes + api.MaxProjectEntries*(8<<10)
-)
+// maxName limits paths and symlink targets, because the manifest keeps all of them in memory.
+const maxName = 1024
 
 // manifest describes a version as it was unpacked. Its keys are paths below the mounted directory, and "." is the
 // mounted directory or file itself.
@@ -60,17 +55,30 @@ var archiveRules = untar.Rules{
 	MaxName:    maxName,
 }
 
-func (u *unpacker) unpack(parts [][]byte) error {
-	var readers []io.Reader
-	for _, part := range parts {
-		readers = append(readers, bytes.NewReader(part))
+// unpack reads the compressed archive that a function writes.
+func (u *unpacker) unpack(writeArchive func(io.Writer) error) error {
+	compressed, w := io.Pipe()
+	written := make(chan error, 1)
+	go func() {
+		err := writeArchive(w)
+		_ = w.CloseWithError(err) // It always returns nil.
+		written <- err
+	}()
+	err := errors.Join(u.unpackFrom(compressed), compressed.Close())
+	// A blob that cannot be read does not make the archive invalid.
+	if failed := <-written; failed != nil && !errors.Is(failed, io.ErrClosedPipe) {
+		return failed
 	}
-	plain, err := gzip.NewReader(io.MultiReader(readers...))
+	return err
+}
+
+func (u *unpacker) unpackFrom(compressed io.Reader) error {
+	plain, err := gzip.NewReader(compressed)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	u.manifest = manifest{}
-	in := untar.NewReader(decompressed{io.LimitReader(plain, maxUnpacked)}, archiveRules)
+	in := untar.NewReader(decompressed{io.LimitReader(plain, api.MaxPackedProjectBytes)}, archiveRules)
 	out := &untar.Writer{Root: u.root, KeepsOwner: true}
 	err = in.Each(func(h *tar.Header) error { return u.add(h, in, out) })
 	if err == nil && len(u.manifest) == 0 {
@@ -79,7 +87,7 @@ func (u *unpacker) unpack(parts [][]byte) error {
 	return errors.Join(err, out.Finish())
 }
 
-// decompressed reads from a gzip stream in memory, which fails only if the archive is damaged.
+// decompressed reads from a gzip stream, and reports its errors as damage of the archive.
 type decompressed struct{ io.Reader }
 
 func (d decompressed) Read(p []byte) (int, error) {
