@@ -10,6 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
 	"shoal/cluster/backup"
 	"shoal/cluster/endpoint"
@@ -158,6 +159,21 @@ func (c *Client) Paths(ctx context.Context, params endpoint.PathsParams) (api.Cl
 // FloatingIPs lists the floating IPs and the nodes that hold them.
 func (c *Client) FloatingIPs(ctx context.Context) ([]api.AddressStatus, error) {
 	return Call(ctx, c, endpoint.FloatingIPs, "", endpoint.None{}, endpoint.None{})
+}
+
+// ContentStatus reports whether the cluster keeps project files in its content store.
+func (c *Client) ContentStatus(ctx context.Context) (api.ContentStatus, error) {
+	return Call(ctx, c, endpoint.ContentStatus, "", endpoint.None{}, endpoint.None{})
+}
+
+// KeepContent returns the blobs of a stack that must be uploaded, or none once a majority of the managers has them all.
+func (c *Client) KeepContent(ctx context.Context, name string, request []api.Blob) ([]api.Blob, error) {
+	return Call(ctx, c, endpoint.KeepContent, name, endpoint.None{}, request)
+}
+
+// UploadContent stores a blob of a stack on the leader.
+func (c *Client) UploadContent(ctx context.Context, name string, params endpoint.UploadParams, body io.Reader) (endpoint.None, error) {
+	return decode[endpoint.None](Open(ctx, c, endpoint.UploadContent, name, params, body))
 }
 
 // DNSProviders lists the DNS providers for certificates, without their credentials.

@@ -84,6 +84,7 @@ type Config struct {
 	Volumes      VolumeNodes   // if nil, nodes cannot be queried about volumes
 	Repositories Repositories  // for stacks that deploy from git
 	Builders     Builders      // if nil, image builds are not available
+	Content      ContentStore  // if nil, project files are stored in the Raft state
 	// Transferred returns the number of bytes transferred in the current phase of a volume operation. If it
 	// is nil, the number is unknown.
 	Transferred func(*api.VolumeOperation) uint64
@@ -139,6 +140,7 @@ type core struct {
 	Volumes      VolumeNodes
 	Repositories Repositories
 	Builders     Builders
+	Content      ContentStore
 	Transferred  func(*api.VolumeOperation) uint64
 
 	// ImageProblems returns the images that are stored on too few nodes. It is nil if this information is not
@@ -167,7 +169,7 @@ func New(c Config) *Control {
 			c.Volumes,
 			noVolumeNodes{},
 		), Builders: c.Builders, Repositories: c.Repositories, Transferred: c.Transferred, Log: c.Log.Named("control"), Now: time.Now,
-		ImageProblems: c.ImageProblems, Traffic: c.Traffic, PortProber: c.PortProber, Hosts: c.Hosts,
+		ImageProblems: c.ImageProblems, Traffic: c.Traffic, PortProber: c.PortProber, Hosts: c.Hosts, Content: c.Content,
 	}}
 }
 

@@ -18,7 +18,10 @@ func Feature() feature.Feature {
 			replaceHandler(endpoint.ReplaceSecret, api.KindSecret),
 			replaceHandler(endpoint.ReplaceConfig, api.KindConfig),
 		},
-		Jobs: []feature.Job{{Name: "old secrets and configs", Run: CollectFiles}},
+		Jobs: []feature.Job{
+			{Name: "old secrets and configs", Run: CollectFiles},
+			{Name: "project files of 0.4.0", Run: MoveProjectFiles},
+		},
 	}
 }
 

@@ -2,7 +2,6 @@
 package secrets
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -60,6 +59,18 @@ func CreateFile(ctx context.Context, c *control.Control, kind api.Kind, spec swa
 // first. They have no effect until the final transaction, which writes the file, its last chunk and the
 // changes that the function last makes.
 func putFile(ctx context.Context, c *control.Control, f *api.File, data []byte, last func(tx *store.Tx) error) (err error) {
+	if usesContentStore(c, f, data) {
+		if err := storeContent(ctx, c, f, data); err != nil {
+			return err
+		}
+		return c.Update(ctx, func(tx *store.Tx) error {
+			if err := last(tx); err != nil {
+				return err
+			}
+			numberVersion(tx, f)
+			return putWithContent(tx, f)
+		})
+	}
 	pieces := f.Split(data)
 	defer func() {
 		if err != nil && len(pieces) > 1 && !errdefs.IsUnknown(err) {
@@ -81,14 +92,19 @@ func putFile(ctx context.Context, c *control.Control, f *api.File, data []byte, 
 				return errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("%s %s took too long to be written: try again", f.Of, f.Spec.Name))
 			}
 		}
-		for o := range tx.Files(f.Of).By(store.ByVersion, f.Spec.Name) {
-			f.Number = max(f.Number, o.Number+1)
-		}
+		numberVersion(tx, f)
 		if err := tx.Put(end); err != nil {
 			return err
 		}
 		return tx.Put(f)
 	})
+}
+
+// numberVersion gives a new version of a secret or config a number above those of all stored versions.
+func numberVersion(tx *store.Tx, f *api.File) {
+	for o := range tx.Files(f.Of).By(store.ByVersion, f.Spec.Name) {
+		f.Number = max(f.Number, o.Number+1)
+	}
 }
 
 // dropTime is the timeout for removing the chunks of a secret or config that could not be written.
@@ -132,13 +148,12 @@ func Update(ctx context.Context, c *control.Control, kind api.Kind, ref string, 
 	case spec.Name != old.Spec.Name && spec.Name != shownName(old):
 		return control.Invalid("only updates to Labels are allowed")
 	}
-	data := fileData(v, old)
-	other := spec.Data != nil && !bytes.Equal(spec.Data, data)
+	other := spec.Data != nil && !hasData(v, old, spec.Data)
 	switch {
 	case other && spec.Templating == nil:
 		spec.Templating = &swarm.Driver{} // The client sent a complete spec without a template driver, so remove the driver.
 	case !other && spec.Templating != nil && !specs.Same(spec.Templating, old.Spec.Templating):
-		spec.Data, other = data, true
+		spec.Data, other = fileData(v, old), true
 	}
 	if !other {
 		return relabelFile(ctx, c, old, spec.Labels)

@@ -1,7 +1,6 @@
 package secrets
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -101,7 +100,7 @@ func completeFile(old *api.File, spec *swarm.ConfigSpec) error {
 }
 
 func newData(v *store.View, old *api.File, spec *swarm.ConfigSpec) bool {
-	return !bytes.Equal(fileData(v, old), spec.Data) || !specs.Same(spec.Templating, old.Spec.Templating)
+	return !hasData(v, old, spec.Data) || !specs.Same(spec.Templating, old.Spec.Templating)
 }
 
 // replaceFile creates a new version of a secret or config, unless it has changed since it was read.

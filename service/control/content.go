@@ -1,0 +1,40 @@
+package control
+
+import (
+	"context"
+	"io"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+)
+
+// ContentStore is the managers' store for project files; see contentapi.Replica.
+type ContentStore interface {
+	// Put verifies a blob, and stores it on this manager.
+	Put(stack string, blob api.Blob, data io.Reader) error
+	// Missing returns the blobs that this manager does not have, and keeps the others for another hour.
+	Missing(api.Content) []api.Blob
+	// Replicate returns when this manager and a majority of all managers have the blobs on disk.
+	Replicate(context.Context, api.Content) error
+	// PrepareBackup gets the blobs of a state from the other managers, and names the project files that are not available.
+	PrepareBackup(context.Context, *store.View) (incomplete []string)
+	// WriteBackup writes the blobs of a state.
+	WriteBackup(io.Writer, *store.View) error
+}
+
+// RequireContentStore returns an error unless all nodes can read project files from the content store.
+func (c *Control) RequireContentStore() error {
+	if c.Content == nil {
+		return Unsupported("the content store is")
+	}
+	return c.View().RequireVersion(api.Version05, "the content store")
+}
+
+// MayStoreContent returns an error unless the caller may create or update the secrets of a stack.
+func (c *Control) MayStoreContent(stack string) error {
+	if c.rights.May(access.Update, access.Secrets, stack) {
+		return nil
+	}
+	return c.May(access.Create, access.Secrets, "with project files", stack)
+}

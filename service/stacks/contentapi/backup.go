@@ -1,0 +1,65 @@
+package contentapi
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"shoal/cluster/api"
+	"shoal/cluster/content"
+	"shoal/cluster/store"
+)
+
+// In a cluster backup, the state is followed by the blobs that it refers to, as content.Store.Send writes them.
+
+// backedUp returns the blobs of a state in the order of a backup, each once. The order must never change.
+func backedUp(v *store.View) (all []api.Content) {
+	type stackBlob struct {
+		stack string
+		blob  api.Blob
+	}
+	seen := map[stackBlob]bool{}
+	for _, c := range referenced(v) {
+		c.Blobs = slices.DeleteFunc(slices.Clone(c.Blobs), func(b api.Blob) bool {
+			wasSeen := seen[stackBlob{c.Stack, b}]
+			seen[stackBlob{c.Stack, b}] = true
+			return wasSeen
+		})
+		all = append(all, c)
+	}
+	return all
+}
+
+// PrepareBackup implements control.ContentStore.
+func (r *Replica) PrepareBackup(ctx context.Context, v *store.View) (incomplete []string) {
+	for f := range v.Secrets.All() {
+		// The fetch also protects the blobs from the collector while the backup is written.
+		if f.Content != nil && r.fetch(ctx, *f.Content) != nil {
+			incomplete = append(incomplete, fmt.Sprintf("%s of stack %s", f.Spec.Labels[api.ProjectPathLabel], f.Content.Stack))
+		}
+	}
+	slices.Sort(incomplete)
+	return slices.Compact(incomplete)
+}
+
+// WriteBackup implements control.ContentStore.
+func (r *Replica) WriteBackup(w io.Writer, v *store.View) error {
+	for _, c := range backedUp(v) {
+		if err := r.cfg.Blobs.Send(w, c); err != nil {
+			return fmt.Errorf("project files of stack %s: %w", c.Stack, err)
+		}
+	}
+	return nil
+}
+
+// RestoreBackup stores the blobs that follow the state in a backup. A state of an earlier release refers to none.
+func RestoreBackup(blobs *content.Store, r *bufio.Reader, v *store.View) error {
+	for _, c := range backedUp(v) {
+		if err := blobs.Receive(r, c); err != nil {
+			return fmt.Errorf("restore the project files of stack %s: %w", c.Stack, err)
+		}
+	}
+	return nil
+}
