@@ -92,6 +92,11 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 			"may have newer state. If the other managers are permanently lost, \"shoal swarm init --force-new-cluster\" recovers "+
 			"the cluster with all data on this manager's disk.", h.Manager.Hostname)
 	}
+	if len(h.Incomplete) > 0 {
+		// The file is kept, because an incomplete backup is better than none. It replaces no older backup.
+		return fmt.Errorf("the backup was saved without the project files %s, because no manager that answers has them: "+
+			"start the managers that are down, or deploy these projects again", strings.Join(h.Incomplete, ", "))
+	}
 	if path != "-" {
 		fmt.Fprintf(cli.Out, "Saved %s to %s.\n", contents(h), path)
 	}
@@ -172,10 +177,17 @@ func runBackupInspect(_ context.Context, cli *command.CLI, in command.Input) err
 	if h.Behind {
 		p.Line("Saved without a quorum: the last changes may be missing.")
 	}
+	describeIncomplete(&p, h)
 	if h.Locked {
 		p.Line("Managers are locked: after a restart they need the unlock key that was valid when the backup was saved.")
 	}
 	return p.Flush(cli.Out)
+}
+
+func describeIncomplete(p *format.Page, h backup.Header) {
+	if len(h.Incomplete) > 0 {
+		p.Line("The backup does not have the project files %s: deploy these projects again.", strings.Join(h.Incomplete, ", "))
+	}
 }
 
 // contents summarizes how many objects of each kind a backup contains.
@@ -247,6 +259,7 @@ func restoreFrom(ctx context.Context, cli *command.CLI, in command.Input, plain 
 func showRestored(ctx context.Context, cli *command.CLI, h backup.Restored) error {
 	var p format.Page
 	p.Line("Restored the cluster as it was %s ago: %s.", strings.ToLower(units.HumanDuration(time.Since(h.Saved))), contents(h.Header))
+	describeIncomplete(&p, h.Header)
 	p.Line("This node is now the cluster's only manager, and replaces %s.", h.Manager.Hostname)
 	p.Line("")
 	p.Line("If %s or another former manager is started again with its old data, the nodes will ignore it. To rejoin that manager,", h.Manager.Hostname)

@@ -1,6 +1,6 @@
 // Package backup defines the file format of a cluster backup. A backup is a gzip stream that contains a
-// header, which is one line of JSON, followed by the cluster state as cluster/store writes it. The CLI
-// encrypts the stream with age, so the file can be opened with the passphrase even without shoal:
+// header, which is one line of JSON, followed by the cluster state as cluster/store writes it, and then by the
+// project files that the state refers to (see contentapi). The CLI encrypts the stream with age, so the file can be opened with the passphrase even without shoal:
 //
 //	age --decrypt FILE | gunzip | head -1
 package backup
@@ -39,6 +39,8 @@ type Header struct {
 	Behind bool `json:",omitempty"`
 	// Locked is set if managers need the cluster's unlock key after a restart.
 	Locked bool `json:",omitempty"`
+	// Incomplete names the project files that are missing in the backup, because no manager could provide them.
+	Incomplete []string `json:",omitempty"`
 	// Objects has the number of objects of each kind.
 	Objects map[api.Kind]int
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"io"
 	"net/http"
 	"time"
 
@@ -24,14 +25,36 @@ func (s *server) saveBackup(w http.ResponseWriter, r *request) error {
 	}
 	h := backupHeader(v, self)
 	h.Saved, h.Version, h.Behind = time.Now().UTC(), s.build.Version, r.isStale
+	if store := r.control.Content; store != nil {
+		incomplete := store.PrepareBackup(r.Context(), v)
+		h.Incomplete = incomplete[:min(len(incomplete), maxIncomplete)]
+	}
 	s.note(r.Context(), "save", "backup", "") // Saving a backup is audited because the backup contains all secrets.
 	w.Header().Set("Content-Type", endpoint.SaveBackup.ResponseMedia)
-	if err := backup.Write(w, h, v); err != nil {
+	if err := backup.Write(w, h, backupBody{v, r.control.Content}); err != nil {
 		s.log.Warn("backup was not sent completely", zap.Error(err))
 		// Abort the connection, so that the client does not mistake the partial backup for a complete one.
 		panic(http.ErrAbortHandler)
 	}
 	return nil
+}
+
+// maxIncomplete limits the missing project files that the header of a backup names.
+const maxIncomplete = 20
+
+// backupBody writes a state, and then its project files.
+type backupBody struct {
+	view    *store.View
+	content control.ContentStore
+}
+
+// WriteTo implements io.WriterTo. It counts only the bytes of the state.
+func (b backupBody) WriteTo(w io.Writer) (int64, error) {
+	n, err := b.view.WriteTo(w)
+	if err != nil || b.content == nil {
+		return n, err
+	}
+	return n, b.content.WriteBackup(w, b.view)
 }
 
 func backupHeader(v *store.View, self *api.Node) backup.Header {

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
+	"shoal/cluster/content"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/rpc"
 	"shoal/internal/nodenet"
@@ -87,7 +88,8 @@ func (l *nodeLoop) wipe() error {
 
 // wipeExceptLogs keeps the stored logs of tasks. They are valid in a restored cluster, and no backup has them.
 func (l *nodeLoop) wipeExceptLogs() error {
-	return l.removeData(identityFile, refusalFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", nodenet.Dir, "router/access", "router/tickets")
+	return l.removeData(identityFile, refusalFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", nodenet.Dir,
+		"router/access", "router/tickets", content.Dir)
 }
 
 func (l *nodeLoop) removeData(names ...string) error {

@@ -108,7 +108,9 @@ type ManagerConfig struct {
 	// OnRecovery changes the state after a restore or a forced new cluster, before the leader acts on it. It is
 	// repeated until it has succeeded, also after a restart. It may be nil.
 	OnRecovery func(context.Context, *store.Store) error
-	Log        *zap.Logger
+	// IsBehind reports whether one manager has less of the cluster's content on its disk than another. It may be nil.
+	IsBehind func(ctx context.Context, nodeID, thanNodeID string) (bool, error)
+	Log      *zap.Logger
 }
 
 // Manager runs the membership logic of a manager node. It tracks leadership, keeps the raft configuration in

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -22,27 +23,34 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/nodes/clusterapi"
+	"shoal/service/stacks/contentapi"
 )
 
 // Restore makes this node replace the manager that saved a backup. The node takes over that manager's node
 // ID, which the other nodes of the cluster know, and continues from the backup's state as the only manager.
 // Unless force is set, Restore fails if the original cluster still has a leader.
 func (n *Node) Restore(ctx context.Context, at backup.Addresses, force bool, r io.Reader) (backup.Header, error) {
-	var (
-		from  backup.Header
-		state = store.New()
-	)
+	var from backup.Header
 	err := backup.Read(r, func(h backup.Header, r io.Reader) error {
 		from = h
-		return state.Restore(r)
+		state := store.New()
+		rest := bufio.NewReaderSize(r, store.SnapshotBuffer)
+		if err := state.Restore(rest); err != nil {
+			return err
+		}
+		err := n.do(ctx, func(l *nodeLoop) error { return l.restore(ctx, at, force, from, state, rest) })
+		if err != nil {
+			_, _ = io.Copy(io.Discard, rest) // A client that is still sending would not get the error.
+		}
+		return err
 	})
-	if err != nil {
-		return from, err
-	}
-	return from, n.do(ctx, func(l *nodeLoop) error { return l.restore(ctx, at, force, from, state) })
+	return from, err
 }
 
-func (l *nodeLoop) restore(ctx context.Context, at backup.Addresses, force bool, from backup.Header, state *store.Store) error {
+// restore starts a manager with a state. rest is what follows the state in the backup.
+func (l *nodeLoop) restore(
+	ctx context.Context, at backup.Addresses, force bool, from backup.Header, state *store.Store, rest *bufio.Reader,
+) error {
 	if r, _ := l.Current(); r != nil {
 		return errRestoreInto
 	}
@@ -76,7 +84,7 @@ func (l *nodeLoop) restore(ctx context.Context, at backup.Addresses, force bool,
 	if err := l.wipeExceptLogs(); err != nil {
 		return err
 	}
-	if err := l.unpack(id, bundle, from.Saved, state.View()); err != nil {
+	if err := l.unpack(id, bundle, from.Saved, state.View(), rest); err != nil {
 		return errors.Join(err, l.wipeExceptLogs())
 	}
 	r, err := l.startRestored(state.View().Cluster().Lock)
@@ -133,13 +141,20 @@ func (l *nodeLoop) certify(ctx context.Context, id *Identity, state *store.Store
 }
 
 // unpack creates the manager's files from the cluster state in a backup.
-func (l *nodeLoop) unpack(id Identity, bundle ca.Bundle, saved time.Time, v *store.View) error {
+func (l *nodeLoop) unpack(id Identity, bundle ca.Bundle, saved time.Time, v *store.View, rest *bufio.Reader) error {
 	dir := filepath.Join(l.dir, restoreDir)
 	plan, err := saveKeyMaterial(dir, id, bundle, v.Cluster().Lock)
 	if err != nil {
 		return err
 	}
 	if err := cluster.Restore(cluster.RaftDir(dir), plan.KeyStore.DataKey(), v.Index, saved, v); err != nil {
+		return err
+	}
+	if err := contentapi.RestoreBackup(contentapi.NewStore(cluster.ContentDir(dir), plan.KeyStore.DataKey()), rest, v); err != nil {
+		return err
+	}
+	// The checksum at the end of the backup must be verified before the restored files are used.
+	if _, err := io.Copy(io.Discard, rest); err != nil {
 		return err
 	}
 	if err := id.save(dir); err != nil {

@@ -1,8 +1,10 @@
 package membership
 
 import (
+	"bufio"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,7 +55,7 @@ func unpackNew(t *testing.T, l *nodeLoop, id Identity, state *store.Store) error
 	if err != nil {
 		t.Fatal(err)
 	}
-	return l.unpack(id, bundle, time.Now(), state.View())
+	return l.unpack(id, bundle, time.Now(), state.View(), bufio.NewReader(strings.NewReader("")))
 }
 
 // TestRestoredFiles simulates a crash at each step of a cluster restore, and checks which files the daemon

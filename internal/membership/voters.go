@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -55,13 +56,16 @@ func (m *Manager) step(ctx context.Context) (more bool, err error) {
 			if s.NodeID == n.ID && !s.Voter {
 				learning = true
 				applied, err := m.progress(ctx, n)
-				mem.CaughtUp = err == nil && applied+caughtUp >= stats.CommitIndex
+				mem.CaughtUp = err == nil && applied+caughtUp >= stats.CommitIndex && m.hasContent(ctx, n.ID)
 			}
 		}
 		members = append(members, mem)
 	}
 	switch s := cluster.NextStep(m.Self, stats.Servers, members); {
 	case s.Remove != "":
+		if m.needsContentOf(ctx, view, s.Remove) {
+			return false, fmt.Errorf("node %s has project files that this manager has not downloaded yet", s.Remove)
+		}
 		m.cfg.Log.Info("raft: removing a server", zap.String("node", s.Remove))
 		if err := raft.RemoveServer(ctx, s.Remove); err != nil {
 			return false, err
@@ -79,6 +83,29 @@ func (m *Manager) step(ctx context.Context) (more bool, err error) {
 	}
 	demoted, err := m.finishDemotions(ctx, stats.Servers)
 	return learning || demoted, err
+}
+
+// hasContent reports whether a new manager has downloaded the project files. They are not in the Raft log, and every
+// quorum must include a manager that has them.
+func (m *Manager) hasContent(ctx context.Context, nodeID string) bool {
+	if m.cfg.IsBehind == nil {
+		return true
+	}
+	isBehind, err := m.cfg.IsBehind(ctx, nodeID, m.Self)
+	return err == nil && !isBehind
+}
+
+// needsContentOf reports whether a manager that is to be removed still has project files that this manager does not have.
+// A manager that does not answer cannot send them either.
+func (m *Manager) needsContentOf(ctx context.Context, v *store.View, nodeID string) bool {
+	n, ok := v.Nodes.Get(nodeID)
+	if m.cfg.IsBehind == nil || !ok || n.Status.State == swarm.NodeStateDown {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout/2)
+	defer cancel()
+	isBehind, err := m.cfg.IsBehind(ctx, m.Self, nodeID)
+	return err == nil && isBehind
 }
 
 // finishDemotions changes the role of demoted managers to worker once they have been removed from raft.
