@@ -7,6 +7,7 @@ import (
 	"shoal/cluster/rpc/routes"
 	"shoal/service/control/feature"
 	"shoal/service/nodes/maintenance"
+	"shoal/service/stacks/contentapi"
 )
 
 // table returns the routes of all API endpoints that shoal handles. For shoal's own endpoints, the required
@@ -43,6 +44,7 @@ func (s *server) serverRoutes() routeTable {
 		bindRaw(endpoint.Exec.Spec, s.taskExec),
 		bindRaw(endpoint.RunCommand.Spec, s.runLike),
 		bindRaw(endpoint.Build.Spec, s.buildImage),
+		bindHandler(feature.Handler{Spec: endpoint.UploadContent.Spec, Serve: contentapi.HandleUpload}),
 		bindHandler(feature.Handler{Spec: endpoint.StageUpgrade.Spec, Serve: maintenance.HandleStage}),
 
 		bindTool(s, endpoint.PortForward.Spec, portForwardTool),

@@ -31,6 +31,9 @@ type Deployed struct {
 	Ask func(api.Question) (api.Answer, error)
 	// Interactive is true if Ask always returns an answer. Some errors then become questions.
 	Interactive bool
+	// HasContentStore is api.ContentStatus.Available. The secrets then get only digests, and the caller must send the
+	// stack's Uploads before it stores the secrets.
+	HasContentStore bool
 }
 
 // MountedPath says what has become of a relative path.
@@ -47,11 +50,13 @@ type MountedPath struct {
 	InitialData string
 }
 
-// maxStackFiles limits the compressed size of all project files of a stack.
-const maxStackFiles = 2 * projectdir.MaxPacked
+// maxStackFiles limits the compressed project files of a stack that are kept in memory. Without a content store, that is all
+// that a stack can have.
+const maxStackFiles = 2 * projectdir.MaxInlinePacked
 
 var errStackFilesTooLarge = fmt.Errorf(
-	"the project files of the stack take more than %d MiB after compression: copy the large ones into an image", maxStackFiles>>20)
+	"the project files of the stack take more than %d MiB after compression: "+
+		"upgrade all nodes to shoal 0.5.0, or copy the large ones into an image", maxStackFiles>>20)
 
 // MountsProjectPaths reports whether the stack needs a call of AttachFiles before it can be deployed.
 func (s *Stack) MountsProjectPaths() bool { return s.converter.Project != nil }
@@ -233,6 +238,7 @@ func (a *attacher) isCopied(p *projectPath) bool {
 
 // packOptions selects the project files of a path. without names the paths inside it that are mounted separately.
 func (a *attacher) packOptions(p *projectPath) (options projectdir.PackOptions, without []string) {
+	options.ForContentStore = a.deployed.HasContentStore
 	options.WithIgnored = p.chosen || a.answers[p.name] == api.AnswerFiles || p.content == projectdir.Ignored && !p.written
 	for _, name := range slices.Sorted(maps.Keys(a.paths)) {
 		other := a.paths[name]
@@ -257,7 +263,7 @@ func (a *attacher) pack(p *projectPath) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read %s: %w", p.name, err)
 	}
-	a.addSecrets(p, archive.Parts)
+	a.addSecrets(p, archive)
 	if p.name[0] == '~' {
 		a.warnAt(p, "%s is sent to the cluster from your home directory: write an absolute path to mount a directory of the nodes", p.name)
 	}
@@ -289,21 +295,4 @@ func somePaths(paths []string) string {
 		text += " and " + strconv.Itoa(more) + " more"
 	}
 	return text
-}
-
-// addSecrets adds the parts of a path's archive to the stack, and to the services that mount the path.
-func (a *attacher) addSecrets(p *projectPath, parts [][]byte) {
-	labels := withStackLabel(a.stack, map[string]string{api.ProjectPathLabel: p.name})
-	for i, part := range parts {
-		name := a.pathObjectName(p.name) + "." + strconv.Itoa(i)
-		a.packed += len(part)
-		a.out.Secrets = append(a.out.Secrets, swarm.SecretSpec{Annotations: swarm.Annotations{Name: name, Labels: labels}, Data: part})
-		for _, s := range a.out.Services {
-			if slices.Contains(a.users[p.name], s.Spec.Name) {
-				target := &swarm.SecretReferenceFileTarget{Name: api.ProjectMount{Source: p.name}.PartTarget(i), UID: "0", GID: "0", Mode: 0o400}
-				box := s.Spec.TaskTemplate.ContainerSpec
-				box.Secrets = append(box.Secrets, &swarm.SecretReference{SecretName: name, File: target})
-			}
-		}
-	}
 }

@@ -48,6 +48,8 @@ type Stack struct {
 	Origin api.Origin `json:",omitzero"`
 	// Copies is set by AttachFiles.
 	Copies []LocalCopy `json:"-"`
+	// Uploads is set by AttachFiles, for a cluster with a content store.
+	Uploads []Upload `json:"-"`
 	// places holds the position of each object in the Compose files, keyed by kind and name.
 	places  map[string]Pos
 	refused []error

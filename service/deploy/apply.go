@@ -95,6 +95,9 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 	}
 	warned := d.warnOfPlan(plan)
 	d.emit(Applying{Plan: plan})
+	if err := d.uploadFiles(ctx); err != nil {
+		return err
+	}
 	if err := d.prepareTakeovers(ctx, plan); err != nil {
 		return err
 	}

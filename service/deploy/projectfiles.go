@@ -39,6 +39,9 @@ func (d *deployment) attachFiles(ctx context.Context, deployed compose.Deployed)
 	if err := d.addVolumes(ctx, &deployed); err != nil {
 		return err
 	}
+	if deployed.HasContentStore, err = d.hasContentStore(ctx); err != nil {
+		return err
+	}
 	mounted, warnings, err := d.stack.AttachFiles(deployed)
 	d.mounted = mounted
 	d.warn(warnings...)

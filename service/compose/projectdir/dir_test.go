@@ -159,3 +159,32 @@ func TestTooLarge(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestPartsBeyondTheBudgetAreReadAgain(t *testing.T) {
+	dir := t.TempDir()
+	large := filepath.Join(dir, "large")
+	data := make([]byte, 3*partSize)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	if err := os.WriteFile(large, data, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	archive, err := Dir{Path: dir}.Pack(dir, PackOptions{ForContentStore: true, Budget: new(2 * partSize)})
+	if err != nil || len(archive.Parts) != 1 || len(archive.Blobs) != 4 {
+		t.Fatalf("%d of %d parts are in memory: %v", len(archive.Parts), len(archive.Blobs), err)
+	}
+	var got []api.Blob
+	collect := func(_ api.Blob, part []byte) error {
+		got = append(got, api.BlobOf(part))
+		return nil
+	}
+	wanted := []api.Blob{archive.Blobs[0], archive.Blobs[2]}
+	if err := archive.EachPart(wanted, collect); err != nil || !slices.Equal(got, wanted) {
+		t.Errorf("got %v, want %v: %v", got, wanted, err)
+	}
+	if err := os.WriteFile(large, make([]byte, len(data)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if err := archive.EachPart(wanted, collect); err == nil || !strings.Contains(err.Error(), "changed while it was sent") {
+		t.Errorf("after a change: %v", err)
+	}
+}

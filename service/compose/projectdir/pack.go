@@ -2,11 +2,8 @@ package projectdir
 
 import (
 	"archive/tar"
-	"bytes"
-	"compress/gzip"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	pathpkg "path"
@@ -18,8 +15,14 @@ import (
 	"shoal/service/stacks/git/placeholder"
 )
 
-// MaxPacked limits the compressed size of an archive. Managers keep the archives of all releases in memory.
-const MaxPacked = 32 << 20
+// These limits apply to an archive while the cluster has nodes of 0.4.0, because managers then keep the archives of all
+// releases in memory.
+const (
+	maxInlineBytes  = 64 << 20
+	MaxInlinePacked = 32 << 20 // MaxInlinePacked is the size after compression.
+
+	untilUpgraded = ", which is the limit until all nodes run shoal 0.5.0"
+)
 
 // ErrTooLarge means that a file or directory exceeds a limit of archives.
 var ErrTooLarge = errors.New("too large")
@@ -29,7 +32,10 @@ var ErrOverBudget = errors.New("over budget")
 
 // Archive is a packed file or directory. The same files always give the same archive, whatever their times are.
 type Archive struct {
-	// Parts are gzip streams of at most api.MaxProjectPart bytes. Their concatenation decompresses to a tar archive.
+	// Blobs identify the parts, which are gzip streams of at most api.MaxProjectPart bytes. Their concatenation
+	// decompresses to a tar archive.
+	Blobs []api.Blob
+	// Parts has the data of the first parts, as far as PackOptions.Budget allows.
 	Parts [][]byte
 	Files int
 	Bytes int64 // the size of the files
@@ -38,6 +44,8 @@ type Archive struct {
 	Ignored, Special []string
 	// Untracked lists the files in the archive that git does not track. Only List sets it.
 	Untracked []string
+
+	packer *packer
 }
 
 // PackOptions select the files of an archive.
@@ -46,8 +54,11 @@ type PackOptions struct {
 	WithIgnored bool
 	// Without lists directories whose content is left out.
 	Without []string
-	// Budget, if set, is the compressed size that is left of a limit which several archives share.
+	// Budget, if set, is the memory that is left for the compressed parts of several archives.
 	Budget *int
+	// ForContentStore allows an archive of up to api.MaxProjectBytes. Parts beyond the budget are then no error, and are
+	// read again if they are needed.
+	ForContentStore bool
 }
 
 // Pack packs a file or directory. It checks the limits before it reads any file.
@@ -56,7 +67,8 @@ func (d Dir) Pack(path string, options PackOptions) (*Archive, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &p.archive, p.write()
+	p.archive.packer = p
+	return &p.archive, p.pack()
 }
 
 // List is like Pack, but reads no file, and returns an archive without parts.
@@ -110,7 +122,9 @@ func (p *packer) list(path string, info fs.FileInfo, rules ignoreRules) error {
 	p.archive.Bytes += header.Size
 	switch {
 	case p.archive.Bytes > api.MaxProjectBytes:
-		return fmt.Errorf("%w: its size is more than %d MiB", ErrTooLarge, api.MaxProjectBytes>>20)
+		return fmt.Errorf("%w: its size is more than %d GiB", ErrTooLarge, api.MaxProjectBytes>>30)
+	case p.archive.Bytes > maxInlineBytes && !p.options.ForContentStore:
+		return fmt.Errorf("%w: its size is more than %d MiB%s", ErrTooLarge, maxInlineBytes>>20, untilUpgraded)
 	case len(p.entries) > api.MaxProjectEntries:
 		return fmt.Errorf("%w: it has more than %d files and directories", ErrTooLarge, api.MaxProjectEntries)
 	case !info.IsDir():
@@ -190,80 +204,4 @@ func (p *packer) header(path string, info fs.FileInfo) (*tar.Header, error) {
 		h.Typeflag, h.Linkname, h.Mode = tar.TypeSymlink, filepath.ToSlash(target), 0o777
 	}
 	return h, nil
-}
-
-// A part ends after the first file, or block of a large file, that brings it to partSize bytes before compression.
-// A small edit thus rarely moves the ends of the parts, and the cluster stores only the part that changed.
-const (
-	partSize  = 3 << 19
-	blockSize = 1 << 19
-)
-
-func (p *packer) write() error {
-	var plain bytes.Buffer
-	packed := 0
-	endPart := func() error {
-		var part bytes.Buffer
-		z := gzip.NewWriter(&part)
-		if _, err := plain.WriteTo(z); err != nil {
-			return err
-		}
-		if err := z.Close(); err != nil {
-			return err
-		}
-		if packed += part.Len(); packed > MaxPacked {
-			return fmt.Errorf("%w: its compressed size is more than %d MiB", ErrTooLarge, MaxPacked>>20)
-		}
-		if budget := p.options.Budget; budget != nil && packed > *budget {
-			return ErrOverBudget
-		}
-		p.archive.Parts = append(p.archive.Parts, bytes.Clone(part.Bytes())) // The buffer may be twice as large.
-		return nil
-	}
-	endPartIfFull := func() error {
-		if plain.Len() < partSize {
-			return nil
-		}
-		return endPart()
-	}
-	w := tar.NewWriter(&plain)
-	for _, e := range p.entries {
-		if err := w.WriteHeader(e.header); err != nil {
-			return fmt.Errorf("%s: %w", e.path, err)
-		}
-		if err := copyFile(w, e, endPartIfFull); err != nil {
-			return err
-		}
-		if err := endPartIfFull(); err != nil {
-			return err
-		}
-	}
-	if err := w.Close(); err != nil {
-		return err
-	}
-	return endPart()
-}
-
-func copyFile(w io.Writer, e entry, afterBlock func() error) error {
-	if e.header.Size == 0 {
-		return nil
-	}
-	f, err := os.Open(e.path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	for left := e.header.Size; left > 0; left -= blockSize {
-		_, err := io.CopyN(w, f, min(left, blockSize))
-		if errors.Is(err, io.EOF) {
-			return fmt.Errorf("%s changed while it was read: try again", e.path)
-		}
-		if err != nil {
-			return err
-		}
-		if err := afterBlock(); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -1,0 +1,150 @@
+package httpapi
+
+import (
+	"context"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"go.uber.org/zap"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/seal"
+	"shoal/cluster/store"
+	"shoal/service/secrets"
+	"shoal/service/stacks/contentapi"
+)
+
+// onlyManager is the contentapi.Peers of a cluster with one manager.
+type onlyManager struct{ contentapi.Peers }
+
+func (onlyManager) Voters() []string { return nil }
+
+// countingContent counts the blobs that the leader receives.
+type countingContent struct {
+	*contentapi.Replica
+	uploads atomic.Int32
+}
+
+func (c *countingContent) Put(stack string, blob api.Blob, data io.Reader) error {
+	c.uploads.Add(1)
+	return c.Replica.Put(stack, blob, data)
+}
+
+func (p *filesProject) addContentStore() *countingContent {
+	c := &countingContent{Replica: contentapi.New(contentapi.Config{
+		NodeID: p.node.Status().NodeID,
+		State:  p.node.store,
+		Blobs:  contentapi.NewStore(p.t.TempDir(), seal.NewKey(seal.Owner{})),
+		Peers:  onlyManager{},
+		Log:    zap.NewNop(),
+	})}
+	p.node.control.Content = c
+	return c
+}
+
+// writeLarge adds a file of three parts.
+func (p *filesProject) writeLarge() {
+	data := make([]byte, 4<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	p.write("conf/large", string(data))
+}
+
+func TestDeploymentUploadsOnlyChangedParts(t *testing.T) {
+	p, ctx := newFilesProject(t), t.Context()
+	blobs := p.addContentStore()
+	p.writeLarge()
+	plan := p.plan()
+	if n := blobs.uploads.Load(); n > 0 {
+		t.Errorf("the plan has uploaded %d parts", n)
+	}
+	p.must(p.deployer.Apply(ctx, plan))
+	first, _ := p.mounted("site_web")
+	if f, _ := p.node.store.View().Secrets.Get(first); f.Content == nil || len(f.Pieces) > 0 || blobs.uploads.Load() != 3 {
+		t.Fatalf("after %d uploads, the secret is %+v", blobs.uploads.Load(), f)
+	}
+	if plan := p.plan(); !plan.Empty() {
+		t.Errorf("the plan for the same files is %+v", plan.Changes)
+	}
+
+	p.write("conf/a", "two")
+	p.must(p.deployer.Deploy(ctx, p.load("site"), p.options))
+	if second, _ := p.mounted("site_web"); second == first || blobs.uploads.Load() != 4 {
+		t.Errorf("after a small change, there were %d uploads", blobs.uploads.Load())
+	}
+	p.must(p.deployer.Rollback(ctx, "site", 1, p.options))
+	if back, _ := p.mounted("site_web"); back != first {
+		t.Errorf("after the rollback, the service has the files %s, want %s", back, first)
+	}
+}
+
+func TestProjectWithASecretForEachPartStaysUnchanged(t *testing.T) {
+	p, ctx := newFilesProject(t), t.Context()
+	p.writeLarge()
+	p.must(p.deployer.Deploy(ctx, p.load("site"), p.options))
+	before, _ := p.node.store.View().Services.One(store.ByName, "site_web")
+	if n := len(before.Spec.TaskTemplate.ContainerSpec.Secrets); n != 3 {
+		t.Fatalf("without a content store, the service has %d secrets", n)
+	}
+	p.addContentStore()
+	if plan := p.plan(); !plan.Empty() {
+		t.Errorf("before the move to the content store, the plan is %+v", plan.Changes)
+	}
+
+	moving, stop := context.WithTimeout(ctx, 20*time.Second)
+	var job sync.WaitGroup
+	job.Go(func() { _ = secrets.MoveProjectFiles(moving, p.node.control) })
+	isMoved := func() bool {
+		isInline := func(f *api.File) bool { return f.Spec.Labels[api.ProjectPathLabel] != "" && f.Content == nil }
+		return !slices.ContainsFunc(slices.Collect(p.node.store.View().Secrets.All()), isInline)
+	}
+	notify.Until(moving, 5*time.Millisecond, isMoved)
+	stop()
+	job.Wait()
+	if !isMoved() {
+		t.Fatal("the files were not moved to the content store")
+	}
+	p.must(p.deployer.Deploy(ctx, p.load("site"), p.options))
+	if after, _ := p.node.store.View().Services.One(store.ByName, "site_web"); after.Revision != before.Revision {
+		t.Error("the same files have made a new revision")
+	}
+}
+
+func TestUploadIsCheckedBeforeItIsStored(t *testing.T) {
+	p, ctx := newFilesProject(t), t.Context()
+	p.addContentStore()
+	blob := api.BlobOf([]byte("data"))
+	upload := func(stack, digest string, size int, body string) error {
+		_, err := p.deployer.Cluster.UploadContent(ctx, stack, endpoint.UploadParams{Digest: digest, Size: strconv.Itoa(size)}, strings.NewReader(body))
+		return err
+	}
+	if err := upload("other", blob.Digest, 4, "data"); !errdefs.IsPermissionDenied(err) {
+		t.Errorf("another stack: %v", err)
+	}
+	if _, err := p.deployer.Cluster.KeepContent(ctx, "other", []api.Blob{blob}); !errdefs.IsPermissionDenied(err) {
+		t.Errorf("a question about another stack: %v", err)
+	}
+	for name, err := range map[string]error{
+		"other data":     upload("site", blob.Digest, 4, "DATA"),
+		"too little":     upload("site", blob.Digest, 4, "da"),
+		"too large":      upload("site", blob.Digest, api.MaxProjectPart+1, "data"),
+		"negative":       upload("site", blob.Digest, -1, "data"),
+		"invalid digest": upload("site", "sha256:../x", 4, "data"),
+	} {
+		if !errdefs.IsInvalidArgument(err) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if missing, err := p.deployer.Cluster.KeepContent(ctx, "site", []api.Blob{blob}); err != nil || len(missing) != 1 {
+		t.Errorf("missing %v: %v", missing, err)
+	}
+}

@@ -1,0 +1,70 @@
+package compose
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose/projectdir"
+)
+
+// Upload is the archive of a project path, which the stack's secrets refer to by the digests of its parts.
+type Upload struct {
+	// Path is the name in the project, such as ./conf.
+	Path    string
+	archive *projectdir.Archive
+}
+
+// Blobs returns the parts of the archive.
+func (u Upload) Blobs() []api.Blob { return u.archive.Blobs }
+
+// Read calls use with the data of the given parts. It may read the project's files again, and fails if they have changed.
+func (u Upload) Read(blobs []api.Blob, use func(blob api.Blob, data []byte) error) error {
+	return u.archive.EachPart(blobs, use)
+}
+
+// addSecrets adds a path's archive to the stack, and to the services that mount the path.
+func (a *attacher) addSecrets(p *projectPath, archive *projectdir.Archive) {
+	for _, part := range archive.Parts {
+		a.packed += len(part)
+	}
+	secrets := archive.Parts
+	if a.deployed.HasContentStore {
+		secrets = blobLists(archive.Blobs, a.deployedSecrets(p))
+		a.out.Uploads = append(a.out.Uploads, Upload{Path: p.name, archive: archive})
+	}
+	labels := withStackLabel(a.stack, map[string]string{api.ProjectPathLabel: p.name})
+	for i, data := range secrets {
+		name := a.pathObjectName(p.name) + "." + strconv.Itoa(i)
+		a.out.Secrets = append(a.out.Secrets, swarm.SecretSpec{Annotations: swarm.Annotations{Name: name, Labels: labels}, Data: data})
+		for _, s := range a.out.Services {
+			if slices.Contains(a.users[p.name], s.Spec.Name) {
+				target := &swarm.SecretReferenceFileTarget{Name: api.ProjectMount{Source: p.name}.PartTarget(i), UID: "0", GID: "0", Mode: 0o400}
+				box := s.Spec.TaskTemplate.ContainerSpec
+				box.Secrets = append(box.Secrets, &swarm.SecretReference{SecretName: name, File: target})
+			}
+		}
+	}
+}
+
+// deployedSecrets returns the number of secrets that a path has in the cluster.
+func (a *attacher) deployedSecrets(p *projectPath) (n int) {
+	for _, spec := range a.deployed.Services {
+		if box := spec.TaskTemplate.ContainerSpec; box != nil {
+			n = max(n, len(api.ProjectParts(box, api.ProjectMount{Source: p.name})))
+		}
+	}
+	return n
+}
+
+// blobLists returns the data of a path's secrets. A path has one secret, unless release 0.4.0 has deployed it with one for
+// each part. It then keeps those, because other secrets would replace its tasks although no file has changed.
+func blobLists(blobs []api.Blob, deployedSecrets int) (lists [][]byte) {
+	for len(lists) < deployedSecrets-1 && len(blobs) > 1 {
+		lists = append(lists, api.EncodeBlobList(blobs[:1]))
+		blobs = blobs[1:]
+	}
+	return append(lists, api.EncodeBlobList(blobs))
+}

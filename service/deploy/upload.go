@@ -1,0 +1,83 @@
+package deploy
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
+
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/reconcile"
+	"shoal/service/compose"
+)
+
+const (
+	// uploadsAtOnce is the number of parts that travel at the same time, which hides the round trips.
+	uploadsAtOnce = 4
+	// uploadRounds limits how often the leader is asked what it still needs. A new leader may not have all earlier uploads.
+	uploadRounds = 6
+)
+
+// hasContentStore reports whether the cluster takes project files as uploads.
+func (d *deployment) hasContentStore(ctx context.Context) (bool, error) {
+	status, err := d.cluster.ContentStatus(ctx)
+	if client.IsUnknownEndpoint(err) {
+		return false, nil
+	}
+	return status.Available, err
+}
+
+// uploadFiles sends the parts of the project files that the managers do not have, and returns when they are durable. It
+// changes nothing that a user can see: the managers remove parts that no secret refers to.
+func (d *deployment) uploadFiles(ctx context.Context) error {
+	for _, upload := range d.stack.Uploads {
+		if err := d.upload(ctx, upload); err != nil {
+			return fmt.Errorf("send the project files %s: %w", upload.Path, err)
+		}
+	}
+	return nil
+}
+
+func (d *deployment) upload(ctx context.Context, upload compose.Upload) error {
+	var err error
+	for round := range uploadRounds {
+		if err != nil && !notify.Sleep(ctx, reconcile.Delay(250*time.Millisecond, 4*time.Second, round)) {
+			break
+		}
+		var missing []api.Blob
+		if missing, err = d.Cluster.KeepContent(ctx, d.stack.Name, upload.Blobs()); err == nil && len(missing) == 0 {
+			return nil
+		}
+		if err == nil {
+			err = d.uploadParts(ctx, upload, missing)
+		}
+		// Both requests can be repeated, also if the leader was lost before it answered.
+		if err != nil && !errdefs.IsUnavailable(err) && !errdefs.IsUnknown(err) {
+			break
+		}
+	}
+	return cmp.Or(err, errors.New("the leader has changed too often: try again"))
+}
+
+func (d *deployment) uploadParts(ctx context.Context, upload compose.Upload, blobs []api.Blob) error {
+	sending, ctx := errgroup.WithContext(ctx)
+	sending.SetLimit(uploadsAtOnce)
+	readErr := upload.Read(blobs, func(blob api.Blob, data []byte) error {
+		sending.Go(func() error {
+			params := endpoint.UploadParams{Digest: blob.Digest, Size: strconv.FormatInt(blob.Size, 10)}
+			_, err := d.Cluster.UploadContent(ctx, d.stack.Name, params, bytes.NewReader(data))
+			return err
+		})
+		return ctx.Err()
+	})
+	return cmp.Or(sending.Wait(), readErr)
+}
