@@ -296,7 +296,7 @@ func (d *download) watch(s api.ImageSource) (*watched, error) {
 	w := &watched{}
 	w.ctx, w.cancel = context.WithCancelCause(d.ctx)
 	w.timer = time.AfterFunc(stalledAfter, func() { w.cancel(errStalled) })
-	body, err := d.f.cfg.Open(w.ctx, s, Request{ID: d.id, Want: d.parts, Skip: d.at, Converted: d.converted})
+	body, err := d.f.open(w.ctx, s, Request{ID: d.id, Want: d.parts, Skip: d.at, Converted: d.converted})
 	w.timer.Stop()
 	if err != nil {
 		if cause := context.Cause(w.ctx); cause != nil {

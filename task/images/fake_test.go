@@ -91,6 +91,25 @@ func (e *fakeEngine) loadLayout(files map[string]string) error {
 		return err
 	}
 	image, blobs := fakeImage{platform: e.platform}, map[string]string{}
+	if len(m.Manifests) > 0 { // An original has an index, whose last entry is the image.
+		blobs[id] = files[fileOf(id)]
+		for _, d := range m.Manifests {
+			blobs[d.Digest] = files[fileOf(d.Digest)]
+		}
+		if err := json.Unmarshal([]byte(blobs[m.Manifests[len(m.Manifests)-1].Digest]), &m); err != nil {
+			return err
+		}
+		for _, d := range append(m.Layers, m.Config) {
+			blobs[d.Digest] = files[fileOf(d.Digest)]
+			if layer, ok := strings.CutPrefix(blobs[d.Digest], compressed); ok {
+				image.layers = append(image.layers, layer)
+			}
+		}
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.images[id], e.content[id] = image, blobs
+		return nil
+	}
 	for _, d := range append(m.Layers, m.Config) {
 		blobs[d.Digest] = files[fileOf(d.Digest)]
 		if d.Size == 0 || int64(len(blobs[d.Digest])) != d.Size {
@@ -172,7 +191,7 @@ func (e *fakeEngine) Blobs(_ context.Context, id string, want []string) (out []B
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	i, ok := e.images[id]
-	if !ok || !e.files {
+	if !ok || !e.files || len(want) == 0 {
 		return nil, errors.ErrUnsupported
 	}
 	if e.containerd {
@@ -211,6 +230,12 @@ func (e *fakeEngine) SaveImage(_ context.Context, id string) (io.ReadCloser, err
 	add := func(name, data string) {
 		_ = w.WriteHeader(header(name, int64(len(data))))
 		_, _ = io.WriteString(w, data)
+	}
+	if blobs := e.content[id]; e.containerd && blobs[id] != "" {
+		for digest, data := range blobs {
+			add(fileOf(digest), data)
+		}
+		return io.NopCloser(&out), w.Close()
 	}
 	for n, l := range i.layers {
 		if e.old {

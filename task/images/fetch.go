@@ -19,6 +19,8 @@ import (
 // Config configures a Fetcher.
 type Config struct {
 	Engine Engine
+	// Store is this node's content store, which is tried before other nodes. It is optional.
+	Store *Store
 	// Find returns the other nodes that have one of the images with these IDs.
 	Find func(ctx context.Context, w Wanted) ([]api.ImageSource, error)
 	// Turn asks the leader whether this node should pull an image with a digest from the registry, wait, or
@@ -142,7 +144,35 @@ func (f *Fetcher) isBad(id, nodeID string) bool {
 }
 
 func (f *Fetcher) sources(ctx context.Context, w Wanted) ([]api.ImageSource, error) {
+	// A node that builds for other platforms may have stored only images that it cannot run itself.
+	if own := f.cfg.Store.sources(w); len(own) > 0 && f.canRunStored(ctx, own[0].IDs) {
+		return own, nil
+	}
 	return f.cfg.Find(ctx, w)
+}
+
+func (f *Fetcher) canRunStored(ctx context.Context, ids []string) bool {
+	platform, _, err := f.cfg.Engine.ImageHost(ctx)
+	for id, image := range f.cfg.Store.Held(ids) {
+		if err == nil && api.ImageRunsOn(image.Platform, platform) && !f.isBad(id, ownStore) {
+			return true
+		}
+	}
+	return false
+}
+
+func (f *Fetcher) describe(ctx context.Context, s api.ImageSource, r Request) (api.ImageInfo, error) {
+	if s.NodeID == ownStore {
+		return f.cfg.Store.describe(r)
+	}
+	return f.cfg.Describe(ctx, s, r)
+}
+
+func (f *Fetcher) open(ctx context.Context, s api.ImageSource, r Request) (io.ReadCloser, error) {
+	if s.NodeID == ownStore {
+		return f.cfg.Store.open(r)
+	}
+	return f.cfg.Open(ctx, s, r)
 }
 
 // badFor is how long a node is not asked again for an image after it has sent corrupted data for that image.
@@ -195,7 +225,7 @@ func (f *Fetcher) choose(ctx context.Context, w Wanted, platform string, tried *
 	why, others := []string{}, []string{}
 	for _, id := range w.IDs {
 		for _, s := range holders(sources, id, "") {
-			info, err := f.cfg.Describe(ctx, s, Request{ID: id})
+			info, err := f.describe(ctx, s, Request{ID: id})
 			if err != nil {
 				why = append(why, s.Name+": "+reason(err))
 				continue

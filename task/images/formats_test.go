@@ -10,5 +10,6 @@ import (
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
 		"wanted": new(Wanted), "permission": new(Permission), "request": new(Request), "contents": new(contents),
+		"stored-image": new(storedImage),
 	})
 }

@@ -1,6 +1,7 @@
 package images
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -35,6 +36,7 @@ const (
 // Source serves this node's images to other nodes.
 type Source struct {
 	engine        Engine
+	store         *Store
 	exports       *exports
 	transferSlots chan struct{}
 	caller        func(*http.Request) (string, error)
@@ -47,6 +49,7 @@ type Source struct {
 // SourceConfig configures a Source.
 type SourceConfig struct {
 	Engine Engine
+	Store  *Store // optional
 	Dir    string // directory for temporary files that hold image layers during transfers
 	// Caller returns the ID of the node that sent a request.
 	Caller func(r *http.Request) (string, error)
@@ -59,7 +62,7 @@ type SourceConfig struct {
 // NewSource returns a Source.
 func NewSource(cfg SourceConfig) *Source {
 	return &Source{
-		engine: cfg.Engine, exports: newExports(cfg.Dir, cfg.Engine.SaveImage), transferSlots: make(chan struct{}, transfersAtOnce),
+		engine: cfg.Engine, store: cfg.Store, exports: newExports(cfg.Dir, cfg.Engine.SaveImage), transferSlots: make(chan struct{}, transfersAtOnce),
 		caller: cfg.Caller, permits: permits{ask: cfg.Permit}, limit: newThrottle(), log: cfg.Log.Named("images"),
 	}
 }
@@ -71,6 +74,9 @@ func (s *Source) SetLimit(perSecond uint64) { s.limit.set(perSecond) }
 func (s *Source) Describe(r *http.Request, req Request) (api.ImageInfo, error) {
 	if err := s.accept(r, req); err != nil {
 		return api.ImageInfo{}, err
+	}
+	if image, ok := s.store.find(req.ID); ok {
+		return image.Info, nil
 	}
 	return s.engine.ImageInfo(r.Context(), req.ID)
 }
@@ -128,11 +134,23 @@ func (s *Source) Send(w http.ResponseWriter, r *http.Request, req Request) {
 	}
 }
 
-// blobs returns the requested blobs, which can be read until the caller calls done.
+// blobs returns the requested blobs, which can be read until the caller calls done. The content store comes first, because
+// the engine may have to export the whole image.
 func (s *Source) blobs(ctx context.Context, req Request) (blobs []Blob, done func(), err error) {
+	if image, ok := s.store.find(req.ID); ok {
+		blobs, err = s.store.requested(image, req)
+		return blobs, func() {}, err
+	}
+	return s.engineBlobs(ctx, req)
+}
+
+var errOtherForm = errdefs.ErrNotFound.WithMessage("the node has the image in the format of the other image store")
+
+// engineBlobs is like blobs, but asks only the engine.
+func (s *Source) engineBlobs(ctx context.Context, req Request) (blobs []Blob, done func(), err error) {
 	id, manifests := s.engine.ResolveImage(ctx, req.ID)
 	if converted := len(manifests) > 0; converted != req.Converted {
-		return nil, nil, errdefs.ErrNotFound.WithMessage("the node has the image in the format of the other image store")
+		return nil, nil, errOtherForm
 	}
 	for _, text := range manifests {
 		if digest := digestOf([]byte(text)); len(req.Want) == 1 && req.Want[0] == digest {
@@ -146,6 +164,18 @@ func (s *Source) blobs(ctx context.Context, req Request) (blobs []Blob, done fun
 	return blobs, func() {}, nil
 }
 
+// readEngineBlob returns an index, a manifest or the config of one of the engine's images.
+func (s *Source) readEngineBlob(ctx context.Context, info api.ImageInfo, digest string) ([]byte, error) {
+	blobs, done, err := s.engineBlobs(ctx, Request{ID: info.ID, Want: []string{digest}, Converted: info.Converted})
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	var data bytes.Buffer
+	err = blobs[0].Write(&data, 0)
+	return data.Bytes(), err
+}
+
 func textBlob(digest, text string) Blob {
 	return Blob{Digest: digest, Size: int64(len(text)), Write: func(w io.Writer, from int64) error {
 		_, err := io.WriteString(w, text[from:])
@@ -155,7 +185,17 @@ func textBlob(digest, text string) Blob {
 
 func (s *Source) send(w http.ResponseWriter, r *http.Request, req Request, blobs []Blob) error {
 	out := &limited{ctx: r.Context(), limit: s.limit, w: w, deadline: http.NewResponseController(w).SetWriteDeadline}
-	packed, err := zstd.NewWriter(out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
+	err := writeStream(out, blobs, req.Skip)
+	if err != nil && out.err == nil {
+		// from now on, serve this image from the engine's exported archive instead of the engine's files
+		s.damaged.Store(req.ID, true)
+	}
+	return err
+}
+
+// writeStream writes the response to a Request: the list of the blobs, and their data after the first skip bytes.
+func writeStream(w io.Writer, blobs []Blob, skip int64) error {
+	packed, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return err
 	}
@@ -165,15 +205,11 @@ func (s *Source) send(w http.ResponseWriter, r *http.Request, req Request, blobs
 	}
 	err = json.NewEncoder(packed).Encode(c)
 	for _, b := range blobs {
-		from := min(req.Skip, b.Size)
-		req.Skip -= from
+		from := min(skip, b.Size)
+		skip -= from
 		if err == nil && from < b.Size {
 			err = b.Write(packed, from)
 		}
-	}
-	if err != nil && out.err == nil {
-		// from now on, serve this image from the engine's exported archive instead of the engine's files
-		s.damaged.Store(req.ID, true)
 	}
 	return errors.Join(err, packed.Close())
 }

@@ -34,6 +34,9 @@ func (n *Node) disk(ctx context.Context, _ session.None) (api.NodeDisk, error) {
 	if err != nil {
 		return api.NodeDisk{}, err
 	}
+	if n.ContentSize != nil {
+		out.Content = n.ContentSize()
+	}
 	if out.FileSystem, err = n.FileSystem(ctx); err != nil {
 		n.Log.Warn("cannot measure the engine's disk", zap.Error(err)) // The other disk usage results are still useful.
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -30,11 +31,21 @@ type ImageCopier interface {
 	Copy(ctx context.Context, c api.ImageCopy) error
 }
 
-// imageInventory returns which of the requested images this node's Docker engine has.
+// ImageStore keeps images outside the engine; see images.Store.
+type ImageStore interface {
+	Held(ids []string) map[string]api.HeldImage
+	Keep(ids []string)
+}
+
+// imageInventory returns which of the requested images this node has, in its Docker engine or in its content store.
 func (n *Node) imageInventory(ctx context.Context, q api.ImageQuestion) (api.ImageInventory, error) {
 	held, err := n.Engine.HeldImages(ctx, q.IDs)
 	if err != nil {
 		return api.ImageInventory{}, err
+	}
+	if n.StoredImages != nil {
+		n.StoredImages.Keep(slices.DeleteFunc(q.Keep, func(id string) bool { return held[id] == api.HeldImage{} }))
+		maps.Copy(held, n.StoredImages.Held(q.IDs))
 	}
 	out := api.ImageInventory{Held: held}
 	if q.Store {

@@ -14,6 +14,7 @@ import (
 	"context"
 	"io"
 	"net/netip"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -54,6 +55,9 @@ type Node struct {
 	// which PortOwner finds a process.
 	Listeners func() (api.HeldPorts, error)
 	Usage     UsageSource
+	// StoredImages has the images in this node's content store. ContentSize measures all of that store. Both are optional.
+	StoredImages ImageStore
+	ContentSize  func() uint64
 	// FileSystem measures the file system that holds the engine's data.
 	FileSystem func(context.Context) (api.FileSystem, error)
 	AccessLog  AccessLog
@@ -148,7 +152,17 @@ type imageArgs struct {
 
 // image returns which image a name refers to on this node.
 func (n *Node) image(ctx context.Context, a imageArgs) (api.NodeImage, error) {
-	return n.Engine.Image(ctx, a.Name, a.IDs)
+	image, err := n.Engine.Image(ctx, a.Name, a.IDs)
+	if err != nil || n.StoredImages == nil {
+		return image, err
+	}
+	stored := n.StoredImages.Held(a.IDs)
+	for _, id := range a.IDs {
+		if stored[id].Stored && !slices.Contains(image.Held, id) {
+			image.Held = append(image.Held, id)
+		}
+	}
+	return image, nil
 }
 
 // Nodes sends requests to all connected nodes at once.

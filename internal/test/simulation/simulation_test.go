@@ -26,6 +26,7 @@ var notReached = map[string]string{
 	"job: unused image verdicts":     "The job acts after 30 days, and a story that long costs too much CPU time.",
 	"job: IPv6 subnets":              "The job repairs what the code of an earlier release has stored, and all simulated hosts run this code.",
 	"job: route domains":             "The job never commits. The action try-route checks the certificates for its domains.",
+	"job: unused project files":      "The job never commits. The tests of package contentapi check what it removes.",
 	"job: usage reports":             "The job never commits. The action service-load makes the autoscaler use its reports.",
 }
 

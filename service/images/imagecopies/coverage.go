@@ -49,6 +49,11 @@ func (n *nodeState) has(id string) bool {
 	return ok
 }
 
+// isKeeping reports whether the node has an image in its content store, or has been asked to put it there.
+func (n *nodeState) isKeeping(id string) bool {
+	return n.inventory.Held[id].Stored || slices.Contains(n.keeps, id)
+}
+
 // countingNodes returns the nodes whose image inventory is taken into account, sorted by ID.
 func (s *state) countingNodes(now time.Time) (nodes []*nodeState) {
 	for _, id := range slices.Sorted(maps.Keys(s.nodes)) {
@@ -80,6 +85,11 @@ func cover(wanted need, nodes []*nodeState) (c coverage) {
 	copies := map[string]int{} // number of copies per platform
 	var others []candidate
 	allowed, usable := false, false
+	// The nodes that already keep the image stay its keepers, so that no further node stores it.
+	nodes = slices.Clone(nodes)
+	slices.SortStableFunc(nodes, func(a, b *nodeState) int {
+		return trueFirst(slices.ContainsFunc(wanted.ids, a.isKeeping), slices.ContainsFunc(wanted.ids, b.isKeeping))
+	})
 	for _, n := range nodes {
 		if slices.ContainsFunc(wanted.ids, n.has) {
 			c.holders = append(c.holders, n)

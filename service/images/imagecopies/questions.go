@@ -42,6 +42,7 @@ func (s *state) planQueries(v *store.View, outcomes []outcome, now time.Time) ma
 			searchEvery = every
 		}
 	}
+	toKeep := imagesToKeep(outcomes)
 	questions := map[string]api.ImageQuestion{}
 	for id, n := range s.nodes {
 		age := now.Sub(n.askedAt)
@@ -50,7 +51,7 @@ func (s *state) planQueries(v *store.View, outcomes []outcome, now time.Time) ma
 		case !isReady(n.Node):
 		case !n.isAvailable():
 			due = age >= checkEvery || age >= askAgainAfter && n.counts(now) || n.askedAt.Before(n.UpdatedAt) && age >= askAgainAfter
-		case n.answered < lastSurvey, n.askedAt.IsZero():
+		case n.answered < lastSurvey, n.askedAt.IsZero(), n.isUntold(toKeep[id]):
 			due = true
 		case n.Metered():
 			mayHaveArrived := withTask[id] && !keepers[id] && age >= checkEvery
@@ -59,10 +60,33 @@ func (s *state) planQueries(v *store.View, outcomes []outcome, now time.Time) ma
 			due = (keepers[id] || withTask[id]) && age >= checkEvery || searchEvery > 0 && age >= searchEvery
 		}
 		if due {
-			questions[id] = s.queryFor(n, outcomes)
+			q := s.queryFor(n, outcomes)
+			q.Keep, n.keeps = toKeep[id], toKeep[id]
+			questions[id] = q
 		}
 	}
 	return questions
+}
+
+// imagesToKeep returns, by node ID, the images that keepers have in their engines, but not yet in their content stores.
+func imagesToKeep(outcomes []outcome) map[string][]string {
+	toKeep := map[string][]string{}
+	for _, o := range outcomes {
+		for _, n := range o.keepers {
+			for _, id := range o.ids {
+				isDue := o.surveyed && n.has(id) && !n.inventory.Held[id].Stored && n.Supports(api.Version05)
+				if isDue && !slices.Contains(toKeep[n.ID], id) {
+					toKeep[n.ID] = append(toKeep[n.ID], id)
+				}
+			}
+		}
+	}
+	return toKeep
+}
+
+// isUntold reports whether the node has yet to be asked to keep one of the images.
+func (n *nodeState) isUntold(toKeep []string) bool {
+	return n.isAvailable() && slices.ContainsFunc(toKeep, func(id string) bool { return !slices.Contains(n.keeps, id) })
 }
 
 // queryFor builds the query for one node. It covers the images that the node had, the images that all
@@ -84,6 +108,11 @@ func (s *state) queryFor(n *nodeState, outcomes []outcome) (q api.ImageQuestion)
 
 // nextPass returns the delay until the next pass is due, assuming that nothing changes in the store.
 func (s *state) nextPass(outcomes []outcome, now time.Time) time.Duration {
+	for id, toKeep := range imagesToKeep(outcomes) {
+		if s.nodes[id].isUntold(toKeep) {
+			return minPause
+		}
+	}
 	for _, n := range s.nodes {
 		if !n.isAvailable() && (n.counts(now) || isReady(n.Node) && n.askedAt.Before(n.UpdatedAt)) {
 			return askAgainAfter

@@ -35,6 +35,8 @@ type nodeState struct {
 	inventory api.ImageInventory
 	answered  uint64 // the round in which the inventory was received; 0 if there is no inventory
 	askedAt   time.Time
+	// keeps has the images that the last query has asked the node to keep in its content store.
+	keeps []string
 	// failingSince is when the node became not ready or stopped responding. It is reset by the node's next response.
 	failingSince time.Time
 }

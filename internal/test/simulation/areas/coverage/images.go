@@ -3,6 +3,8 @@ package coverage
 import (
 	"context"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -58,7 +60,8 @@ func tryImageVolumes(t *trial, _ story.Args) {
 	t.expect(holders.Nodes == nil || len(*holders.Nodes) == 0, "nodes claim to have %s, which no node has pulled", image)
 }
 
-// tryLostImage removes a built image from all nodes, and requires that a stack from git is built again.
+// tryLostImage removes a built image from all engines, and requires that it returns from a content store. Then it removes
+// the image there, too, and requires that the stack is built again from git.
 func tryLostImage(t *trial, _ story.Args) {
 	git, err := outside.NewGit(outside.IP + ":0")
 	world.Must(err)
@@ -84,14 +87,31 @@ func tryLostImage(t *trial, _ story.Args) {
 		return
 	}
 	defer t.Facts.Begin(play.Fact{Kind: play.StopAsked, Service: service})()
-	lost := running[0]
-	t.remove(lost.Host, "/containers/"+lost.ID)
-	for _, h := range t.Hosts() {
-		t.remove(h, "/images/"+lost.ImageID)
+	replace := func(lost play.Container, what string) {
+		t.remove(lost.Host, "/containers/"+lost.ID)
+		for _, h := range t.Hosts() {
+			t.remove(h, "/images/"+lost.ImageID)
+		}
+		t.expectSoon(2*time.Minute, "the start of "+service+" from "+what, func() bool {
+			return slices.ContainsFunc(t.Running(service), func(c play.Container) bool { return c.ID != lost.ID })
+		})
 	}
-	t.expectSoon(2*time.Minute, "the start of "+service+" from a new build", func() bool {
-		return slices.ContainsFunc(t.Running(service), func(c play.Container) bool { return c.ID != lost.ID })
+	storeOf := func(h *world.Host) string { return filepath.Join(h.DataDir, "content", "images") }
+	t.expectSoon(2*time.Minute, "a stored copy of the image of "+service, func() bool {
+		return slices.ContainsFunc(t.Hosts(), func(h *world.Host) bool {
+			index, _ := os.ReadFile(filepath.Join(storeOf(h), "images.json"))
+			return strings.Contains(string(index), running[0].ImageID)
+		})
 	})
+	replace(running[0], "a content store")
+	if running = t.Running(service); t.gaveUp || len(running) == 0 {
+		return
+	}
+	for _, h := range t.Hosts() {
+		// Only the config is removed, because other images may need the layers.
+		_ = os.Remove(filepath.Join(storeOf(h), "layers", strings.TrimPrefix(running[0].ImageID, "sha256:")))
+	}
+	replace(running[0], "a new build")
 }
 
 // remove removes a container or an image from a host's engine, as "docker rm --force" would. The host need not have it.

@@ -1,0 +1,216 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"shoal/cluster/api"
+)
+
+const (
+	// collectEvery is how often the leader is asked which of the stored images are still needed.
+	collectEvery = 10 * time.Minute
+	// meteredCollectEvery replaces collectEvery on a node with a metered connection.
+	meteredCollectEvery = 24 * time.Hour
+	// storeAgainAfter is the delay before an image that could not be stored is tried again.
+	storeAgainAfter = 10 * time.Minute
+)
+
+// StoreConfig configures a Store.
+type StoreConfig struct {
+	Engine Engine
+	Dir    string
+	// Needed asks the leader which of the given images a revision or a release refers to, and returns their IDs.
+	Needed  func(ctx context.Context, images []api.LocalImage) ([]string, error)
+	Metered func() bool
+	Log     *zap.Logger
+}
+
+// Run stores the images that the leader asks for, and removes those that nothing needs, until ctx is canceled. It reads the
+// engine's images through source. Without stored images, it sets no timer.
+func (s *Store) Run(ctx context.Context, source *Source) error {
+	failed := map[string]time.Time{}
+	var collect <-chan time.Time
+	var asked time.Time
+	for {
+		if collect == nil && (len(s.index()) > 0 || len(failed) > 0) {
+			collect = time.After(collectEvery)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.wanted.Ready:
+			for _, id := range s.wanted.Take() {
+				if _, isStored := s.find(id); isStored || time.Since(failed[id]) < storeAgainAfter {
+					continue
+				}
+				if err := s.store(ctx, source, id); err != nil && ctx.Err() == nil {
+					failed[id] = time.Now()
+					s.log.Warn("cannot keep an image in the content store; pruning the engine's images can remove it",
+						zap.String("image", id), zap.Error(err))
+				}
+			}
+		case <-collect:
+			collect = nil
+			maps.DeleteFunc(failed, func(_ string, at time.Time) bool { return time.Since(at) >= storeAgainAfter })
+			asksLeader := !s.cfg.Metered() || time.Since(asked) >= meteredCollectEvery
+			if asksLeader {
+				asked = time.Now()
+			}
+			if err := s.collect(ctx, asksLeader); err != nil {
+				s.log.Debug("cannot remove images from the content store", zap.Error(err))
+			}
+		}
+	}
+}
+
+// store copies the blobs of an image that the store does not have from the engine.
+func (s *Store) store(ctx context.Context, source *Source, id string) error {
+	info, err := s.cfg.Engine.ImageInfo(ctx, id)
+	if err != nil {
+		return err
+	}
+	// Without this check, an engine with containerd's image store would first write the whole image to the disk.
+	if err := s.blobs.CheckSpace(0); err != nil {
+		return err
+	}
+	digests, texts, err := s.partsOf(ctx, source, info)
+	if err != nil {
+		return err
+	}
+	image := storedImage{Info: info}
+	known := s.knownBlobs()
+	var unknown []string
+	for _, digest := range digests {
+		if b, ok := known[digest]; ok && s.blobs.Has(layerScope, b) {
+			image.Blobs = append(image.Blobs, b)
+		} else {
+			unknown = append(unknown, digest)
+		}
+	}
+	blobs := texts
+	if len(unknown) > 0 || len(digests) == 0 {
+		read, done, err := source.engineBlobs(ctx, Request{ID: id, Want: unknown, Converted: info.Converted})
+		if err != nil {
+			return err
+		}
+		defer done()
+		blobs = append(blobs, read...)
+	}
+	added, err := s.putAll(ctx, blobs)
+	if err != nil {
+		return err
+	}
+	image.Blobs = append(image.Blobs, added...)
+	slices.SortFunc(image.Blobs, func(a, b api.Blob) int { return strings.Compare(a.Digest, b.Digest) })
+	return s.updateIndex(func(images map[string]storedImage) { images[id] = image })
+}
+
+// partsOf returns the digests of the blobs that the engine has of an image, or none if only its export can list them. texts
+// are the original manifests of a converted image, which the engine does not have.
+func (s *Store) partsOf(ctx context.Context, source *Source, info api.ImageInfo) (digests []string, texts []Blob, err error) {
+	switch {
+	case !info.Manifest:
+		return unique(append([]string{info.ID}, info.Layers...)), nil, nil
+	case !info.Converted:
+		return nil, nil, nil
+	}
+	l, err := readLayout(info, func(digest string) ([]byte, error) { return source.readEngineBlob(ctx, info, digest) })
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, text := range l.manifests {
+		texts = append(texts, textBlob(digestOf([]byte(text)), text))
+	}
+	return unique(append([]string{l.config}, l.layers...)), texts, nil
+}
+
+// knownBlobs returns the blobs of all stored images by digest.
+func (s *Store) knownBlobs() map[string]api.Blob {
+	known := map[string]api.Blob{}
+	for _, image := range s.index() {
+		for _, b := range image.Blobs {
+			known[b.Digest] = b
+		}
+	}
+	return known
+}
+
+// putAll stores blobs, unless the disk is too full for all of them.
+func (s *Store) putAll(ctx context.Context, blobs []Blob) (stored []api.Blob, err error) {
+	for _, b := range blobs {
+		stored = append(stored, api.Blob{Digest: b.Digest, Size: b.Size})
+	}
+	missing := api.Content{Blobs: s.blobs.Touch(layerScope, stored)}
+	if err := s.blobs.CheckSpace(missing.Size()); err != nil {
+		return nil, err
+	}
+	for i, b := range blobs {
+		if !slices.Contains(missing.Blobs, stored[i]) {
+			continue
+		}
+		if err := s.put(ctx, b); err != nil {
+			return nil, err
+		}
+	}
+	return stored, nil
+}
+
+func (s *Store) put(ctx context.Context, b Blob) error {
+	r, w := io.Pipe()
+	defer context.AfterFunc(ctx, func() { _ = r.CloseWithError(ctx.Err()) })()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = w.CloseWithError(b.Write(w, 0)) // It always returns nil.
+	}()
+	err := errors.Join(s.blobs.Put(layerScope, api.Blob{Digest: b.Digest, Size: b.Size}, r), r.Close())
+	<-done
+	return err
+}
+
+// collect removes the images that no revision or release needs. If the disk is almost full, it also removes those that the
+// engine still has, because they are only a precaution.
+func (s *Store) collect(ctx context.Context, asksLeader bool) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	var all []api.LocalImage
+	for id := range s.index() {
+		all = append(all, api.LocalImage{ID: id})
+	}
+	remove := map[string]bool{}
+	if asksLeader && len(all) > 0 {
+		var needed []string
+		needed, err = s.cfg.Needed(ctx, all)
+		for _, image := range all {
+			remove[image.ID] = err == nil && !slices.Contains(needed, image.ID)
+		}
+	}
+	if s.blobs.IsDiskShort() {
+		for _, image := range all {
+			_, missing := s.cfg.Engine.ImageInfo(ctx, image.ID)
+			remove[image.ID] = remove[image.ID] || missing == nil
+		}
+	}
+	if slices.Contains(slices.Collect(maps.Values(remove)), true) {
+		drop := func(images map[string]storedImage) {
+			maps.DeleteFunc(images, func(id string, _ storedImage) bool { return remove[id] })
+		}
+		if err := s.updateIndex(drop); err != nil {
+			return fmt.Errorf("write the list of images: %w", err)
+		}
+	}
+	var keep []api.Content
+	for _, image := range s.index() {
+		keep = append(keep, image.content())
+	}
+	return errors.Join(err, s.blobs.Collect(keep, time.Now()))
+}
