@@ -66,15 +66,15 @@ func nodeDiskTable(nodes []api.NodeDiskUsage) format.Table {
 	t := format.Table{
 		Headers: map[string]string{
 			"ID": "ID", "Node": "NODE", "Size": "DISK", "Used": "USED", "Images": "IMAGES", "Reclaimable": "RECLAIMABLE", "Containers": "CONTAINERS",
-			"Volumes": "VOLUMES", "BuildCache": "BUILD CACHE", "Logs": "LOGS", "Note": "NOTE",
+			"Volumes": "VOLUMES", "BuildCache": "BUILD CACHE", "Logs": "LOGS", "Content": "CONTENT", "Note": "NOTE",
 		},
-		Default:  "{{.Node}}\t{{.Size}}\t{{.Used}}\t{{.Images}}\t{{.Reclaimable}}\t{{.Containers}}\t{{.Volumes}}\t{{.BuildCache}}\t{{.Logs}}\t{{.Note}}",
+		Default:  "{{.Node}}\t{{.Size}}\t{{.Used}}\t{{.Images}}\t{{.Reclaimable}}\t{{.Containers}}\t{{.Volumes}}\t{{.BuildCache}}\t{{.Logs}}\t{{.Note}}\t{{.Content}}",
 		Optional: []string{"Containers", "Reclaimable", "BuildCache", "Size"}, Wrapped: "Note",
 	}
 	for _, n := range nodes {
 		row := format.Row{
 			"ID": n.ID, "Node": n.Name, "Size": unknownSize, "Used": unknownSize, "Images": unknownSize, "Reclaimable": unknownSize, "Containers": unknownSize,
-			"Volumes": unknownSize, "BuildCache": unknownSize, "Logs": unknownSize, "Note": diskNote(n), "Raw": rawDisk(n.Disk),
+			"Volumes": unknownSize, "BuildCache": unknownSize, "Logs": unknownSize, "Content": unknownSize, "Note": diskNote(n), "Raw": rawDisk(n.Disk),
 		}
 		if d := n.Disk; d != nil {
 			if fs := d.FileSystem; fs.Size > 0 {
@@ -89,6 +89,7 @@ func nodeDiskTable(nodes []api.NodeDiskUsage) format.Table {
 			}
 			row["Images"], row["Containers"], row["Volumes"], row["BuildCache"] = partSize(d.Images), partSize(d.Containers), partSize(d.Volumes), partSize(d.BuildCache)
 			row["Logs"] = size(d.Logs)
+			row["Content"] = size(d.Content)
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -104,6 +105,7 @@ func rawDisk(disk *api.NodeDisk) format.Raw {
 		"SizeBytes": format.If(fs.Size > 0, fs.Size), "UsedBytes": format.If(fs.Size > 0, fs.Used), "UsedPercent": format.If(fs.Size > 0, fs.Full()),
 		"ImagesBytes": part(d.Images), "ContainersBytes": part(d.Containers), "VolumesBytes": part(d.Volumes), "BuildCacheBytes": part(d.BuildCache),
 		"ReclaimableBytes": format.If(d.Images != nil, images.Reclaimable), "LogsBytes": format.If(disk != nil, d.Logs),
+		"ContentBytes": format.If(disk != nil, d.Content),
 	}
 }
 

@@ -17,6 +17,7 @@ func (a *assembly) newBuilder() *builder.Builder {
 	return builder.New(builder.Config{
 		Engine:     a.engine,
 		Dir:        filepath.Join(a.cfg.DataDir, "builds"),
+		Contexts:   contentDir(a.cfg.DataDir, "builds"),
 		Disk:       usage.FileSystemOf,
 		EngineDisk: a.disk.measure,
 		CopyImage:  a.fetcher.Copy,
@@ -25,10 +26,7 @@ func (a *assembly) newBuilder() *builder.Builder {
 		MissingStacks: func(ctx context.Context, stacks []string) ([]string, error) {
 			return buildapi.MissingStacksCall.Ask(ctx, a.peers.client.ToLeader, stacks)
 		},
-		Metered: func() bool {
-			s := a.state.Load()
-			return s != nil && s.Node.Metered()
-		},
+		Metered: a.isMetered,
 		Memory: func() api.BuildMemory {
 			if s := a.state.Load(); s != nil {
 				return s.Node.BuildMemory()

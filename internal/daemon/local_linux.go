@@ -23,6 +23,7 @@ import (
 	"shoal/task/images"
 	"shoal/task/lease"
 	"shoal/task/logstore"
+	"shoal/task/projectfiles"
 	"shoal/task/usage"
 	"shoal/task/volume"
 )
@@ -51,10 +52,10 @@ type local struct {
 }
 
 // newLocal constructs the components that run this node's tasks and networks. The parameters for contacting
-// the leader (ask) and for downloading images from other nodes (fetcher) are nil on a manager that is locked
+// the leader (ask) and for downloading from other nodes (from) are nil on a manager that is locked
 // by autolock.
 func (h *host) newLocal(
-	id membership.Identity, state func() *api.NodeState, ask rpc.Target, fetcher *images.Fetcher, outbox *session.Outbox,
+	id membership.Identity, state func() *api.NodeState, ask rpc.Target, from *downloads, outbox *session.Outbox,
 ) *local {
 	l := &local{
 		mesh:       h.mesh,
@@ -69,7 +70,7 @@ func (h *host) newLocal(
 	}
 	l.session.starts = h.metrics.Sessions
 	h.addNetworks(l, id, ask)
-	h.addWorker(l, fetcher, outbox)
+	h.addWorker(l, state, from, outbox)
 	return l
 }
 
@@ -116,10 +117,11 @@ func (h *host) pathDisks() volume.PathDisks {
 }
 
 // addWorker constructs the worker, which runs the tasks. It needs the network driver.
-func (h *host) addWorker(l *local, fetcher *images.Fetcher, outbox *session.Outbox) {
+func (h *host) addWorker(l *local, state func() *api.NodeState, from *downloads, outbox *session.Outbox) {
 	executor := task.Executor(h.engine)
-	if fetcher != nil {
-		executor = images.Executor{Executor: h.engine, Fetcher: fetcher}
+	if from != nil {
+		executor = images.Executor{Executor: h.engine, Fetcher: from.images}
+		executor = projectfiles.Executor{Executor: executor, Store: h.engine.ProjectFiles(), State: state, Managers: from.managers}
 	}
 	l.logs = logstore.NewCollector(logstore.NewStore(filepath.Join(h.cfg.DataDir, "logs"), usage.FileSystemOf, h.log), h.engine)
 	guard := volume.NewExecutor(executor, docker.AllVolumes{Executor: h.engine})

@@ -101,6 +101,7 @@ func newManager(
 	registries := facts.New()
 	m.nodes = &remote.Nodes{Sessions: m.sessions, Store: p.store, Log: log, Manifests: registries}
 	m.parts = m.newFeatureParts(id.NodeID, platform, log)
+	m.parts.Content = newContentReplica(plan, p, log)
 	m.parts.Publisher = acme.NewPublisher(m.parts.Certificates, m.parts.Domains.Republish, m.sessions.AnnounceCertificates)
 	m.controlOf = func(state *store.Store) *control.Control {
 		return m.newControl(state, members, registries, repositories{platform.RunSelf}, log)
@@ -115,6 +116,7 @@ func newManager(
 		Client:        p.client,
 		Connected:     m.sessions.Connected,
 		OnRecovery:    afterRecovery,
+		IsBehind:      m.parts.Content.IsBehind,
 		Log:           log,
 	})
 	m.forward = rpc.NewForwarder(p.client)
@@ -168,6 +170,7 @@ func (m *manager) newControl(
 		PortProber:    m.nodes,
 		Volumes:       m.nodes,
 		Builders:      m.nodes,
+		Content:       m.parts.Content,
 		Hosts:         m.nodes,
 		Members:       members,
 		Autoscaling:   m.scaler.Autoscaling,
@@ -187,6 +190,7 @@ func (m *manager) run(ctx context.Context) error {
 		return m.raft.RunAsLeader(ctx, func(ctx context.Context) error { return m.LeadUnlessReplaced(ctx, m.lead) })
 	})
 	g.Go(func() error { return m.raft.FollowSpec(ctx, m.store) })
+	g.Go(func() error { return m.parts.Content.Run(ctx) })
 	g.Go(func() error { return m.KeepLocked(ctx) })
 	g.Go(func() error { return m.KeepDataFormat(ctx) })
 	g.Go(func() error { return m.AskWithoutLeader(ctx) })

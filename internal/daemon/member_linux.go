@@ -76,6 +76,8 @@ type assembly struct {
 	manager *manager // nil on a worker
 	fetcher *images.Fetcher
 	local   *local
+	// storedImages has the images in this node's content store.
+	storedImages *images.Store
 
 	followedEpoch membership.FollowedEpoch
 	outside       *nodenet.Outside
@@ -128,8 +130,9 @@ func (a *assembly) addCore() {
 		a.manager.parts.Git.Deploy = a.deployCommit
 		a.manager.parts.Git.Listen = listenIn
 	}
-	a.fetcher = newImageFetcher(a.engine, a.peers, a.log)
-	a.local = a.newLocal(a.id, a.state.Load, a.peers.client.ToLeader, a.fetcher, a.outbox)
+	a.storedImages = a.newImageStore()
+	a.fetcher = newImageFetcher(a.engine, a.storedImages, a.peers, a.log)
+	a.local = a.newLocal(a.id, a.state.Load, a.peers.client.ToLeader, &downloads{a.fetcher, a.peers.contentSources}, a.outbox)
 }
 
 // addIdentity constructs the components that renew this node's certificate, and that find the node's cluster
@@ -175,6 +178,8 @@ func (a *assembly) addRemote() {
 		Listeners:    listenersOutside(a.platform, a.mesh.ServesIPv6, a.mesh.user),
 		Usage:        a.local.usage,
 		FileSystem:   a.disk.measure,
+		StoredImages: a.storedImages,
+		ContentSize:  contentUsage(a.cfg.DataDir),
 		Canary:       canaryMetrics(a.mesh.http),
 		RouteTraffic: a.mesh.http.Traffic,
 		ProxyStatus:  a.mesh.http.Status,
@@ -190,7 +195,7 @@ func (a *assembly) addRemote() {
 		Log:          a.log,
 	}
 	a.remote.DNSChallenges = &dns01.Responder{Network: a.platform.Network}
-	a.source = newImageSource(a.engine, a.cfg.DataDir, a.peers, a.log)
+	a.source = newImageSource(a.engine, a.storedImages, a.cfg.DataDir, a.peers, a.log)
 }
 
 // addSession constructs the client for this node's session with the leader, and the component that applies
@@ -356,6 +361,12 @@ func (a *assembly) work() []func(context.Context) error {
 			return describe.run(ctx)
 		},
 		func(ctx context.Context) error { return a.engine.ProjectFiles().Watch(ctx, a.platform.PollsFiles) },
+		func(ctx context.Context) error {
+			return a.engine.ProjectFiles().CollectDownloads(ctx, a.state.Load, func(err error) {
+				a.log.Warn("cannot remove unused downloads of project files", zap.Error(err))
+			})
+		},
+		func(ctx context.Context) error { return a.storedImages.Run(ctx, a.source) },
 		func(ctx context.Context) error { return l.usage.Run(ctx, outbox.Usage) },
 		func(ctx context.Context) error { return a.remote.WatchPorts(ctx, outbox.HeldPorts) },
 		func(ctx context.Context) error { return a.mesh.forwardAsked(ctx, outbox.Wake) },

@@ -23,6 +23,8 @@ type peers struct {
 	store    *store.Store // state of the cluster; nil on a worker
 	node     *cluster.Node
 	client   *rpc.Client
+	self     swarm.Peer
+	dataDir  string
 }
 
 func newPeers(
@@ -31,6 +33,8 @@ func newPeers(
 ) *peers {
 	id := plan.Record.Get()
 	p := &peers{managers: rpc.NewManagers(id.Managers).WithFormer(id.FormerManagers).For(id.Addrs())}
+	p.self = swarm.Peer{NodeID: id.NodeID, Addr: id.AdvertiseAddr}
+	p.dataDir = dataDir
 	if plan.Role() == swarm.NodeRoleManager {
 		p.store = store.New()
 	}

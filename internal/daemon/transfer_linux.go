@@ -34,15 +34,10 @@ var imagePermitCall = rpc.Call[images.Permission, rpc.None]{
 func workerDir(dataDir string) string { return filepath.Join(dataDir, "worker") }
 
 // newImageFetcher returns the component that downloads images from other nodes.
-func newImageFetcher(engine *docker.Executor, p *peers, log *zap.Logger) *images.Fetcher {
-	addr := func(s api.ImageSource) string {
-		if now, ok := p.hosts.Addr(s.NodeID); ok {
-			return now
-		}
-		return s.Addr
-	}
+func newImageFetcher(engine *docker.Executor, stored *images.Store, p *peers, log *zap.Logger) *images.Fetcher {
+	addr := func(s api.ImageSource) string { return p.currentAddr(s.NodeID, s.Addr) }
 	return images.New(images.Config{
-		Engine: engine, Log: log,
+		Engine: engine, Store: stored, Log: log,
 		Find: func(ctx context.Context, w images.Wanted) ([]api.ImageSource, error) {
 			return imageSourcesCall.Ask(ctx, p.client.ToLeader, w)
 		},
@@ -59,9 +54,9 @@ func newImageFetcher(engine *docker.Executor, p *peers, log *zap.Logger) *images
 }
 
 // newImageSource returns the component that serves images to other nodes.
-func newImageSource(engine *docker.Executor, dir string, p *peers, log *zap.Logger) *images.Source {
+func newImageSource(engine *docker.Executor, stored *images.Store, dir string, p *peers, log *zap.Logger) *images.Source {
 	return images.NewSource(images.SourceConfig{
-		Engine: engine, Dir: dir, Log: log, Caller: rpc.Identify,
+		Engine: engine, Store: stored, Dir: dir, Log: log, Caller: rpc.Identify,
 		Permit: func(ctx context.Context, want images.Permission) error {
 			return imagePermitCall.Tell(ctx, p.client.ToLeader, want)
 		},

@@ -49,7 +49,8 @@ type Engine interface {
 // Config configures a Builder.
 type Config struct {
 	Engine Engine
-	Dir    string // the directory for build contexts; it is created when the first context arrives
+	// Dir has the history of builds, and Contexts is the content store for build contexts. Both are created when needed.
+	Dir, Contexts string
 	// Disk returns the size and usage of the file system that contains a directory.
 	Disk func(dir string) (api.FileSystem, error)
 	// CopyImage gets an image from other nodes.
@@ -86,7 +87,7 @@ type Builder struct {
 // New returns a Builder.
 func New(cfg Config) *Builder {
 	log := cfg.Log.Named("builder")
-	contexts := newCache(cfg.Dir, cfg.Disk, log)
+	contexts := newCache(cfg.Contexts, cfg.Disk, log)
 	builds := &history{path: filepath.Join(cfg.Dir, historyName), log: log}
 	return &Builder{
 		engine:    cfg.Engine,
@@ -104,6 +105,7 @@ func New(cfg Config) *Builder {
 
 // Run periodically removes the build contexts and the build cache that are no longer needed, until ctx is canceled.
 func (b *Builder) Run(ctx context.Context) error {
+	b.cache.adopt(filepath.Dir(b.history.path))
 	for range notify.NowAndEvery(ctx, cleanInterval) {
 		b.cleaner.clean(ctx, time.Now())
 	}

@@ -42,7 +42,7 @@ type rig struct {
 
 func newRig(t *testing.T, files map[string]string) *rig {
 	r := &rig{t: t, dir: t.TempDir(), free: 1 << 40, listed: func() {}, images: map[string]string{}}
-	r.Builder = New(Config{Engine: r, Dir: filepath.Join(t.TempDir(), "builds"), Log: zap.NewNop(), Disk: func(string) (api.FileSystem, error) {
+	r.Builder = New(Config{Engine: r, Dir: filepath.Join(t.TempDir(), "builds"), Contexts: t.TempDir(), Log: zap.NewNop(), Disk: func(string) (api.FileSystem, error) {
 		return api.FileSystem{Free: r.free}, nil
 	}})
 	for name, text := range files {

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/cluster/content"
 )
 
 const (
@@ -24,11 +25,12 @@ const (
 	blockSize = 4 << 10
 )
 
-// cache stores build contexts on disk. Each context has a directory that holds the contents of its latest
-// files, named by their hashes. No name chosen by a client is used as a path, and a stack cannot access the
+// cache keeps build contexts in a content store. Each context is a scope with the contents of its latest
+// files. No name chosen by a client is used as a path, and a stack cannot access the
 // cached files of another stack.
 type cache struct {
 	dir   string
+	blobs *content.Store
 	disk  func(dir string) (api.FileSystem, error)
 	limit int64
 	log   *zap.Logger
@@ -38,7 +40,8 @@ type cache struct {
 }
 
 func newCache(dir string, disk func(string) (api.FileSystem, error), log *zap.Logger) *cache {
-	return &cache{dir: dir, disk: disk, limit: maxCache, log: log, held: map[string]chan struct{}{}}
+	blobs := content.New(dir, content.Options{IsCache: true})
+	return &cache{dir: dir, blobs: blobs, disk: disk, limit: maxCache, log: log, held: map[string]chan struct{}{}}
 }
 
 func cacheKey(stack, context string) string {
@@ -148,4 +151,21 @@ func (c *cache) remove(key string) bool {
 		c.log.Warn("cannot remove the context of a build", zap.Error(err))
 	}
 	return true
+}
+
+// blobOf returns the blob with the content of a file.
+func blobOf(f api.BuildFile) api.Blob { return api.Blob{Digest: "sha256:" + f.Hash, Size: f.Size} }
+
+// adopt moves the contexts that release 0.4.0 has kept in another directory into the store.
+func (c *cache) adopt(dir string) {
+	entries, _ := os.ReadDir(dir) // The directory exists only after the first build.
+	for _, e := range entries {
+		from := filepath.Join(dir, e.Name())
+		if !e.IsDir() || from == c.dir {
+			continue
+		}
+		if os.MkdirAll(c.dir, 0o700) != nil || os.Rename(from, c.blobs.ScopeDir(e.Name())) != nil {
+			_ = os.RemoveAll(from) // The client sends the files again.
+		}
+	}
 }

@@ -3,12 +3,9 @@ package builder
 import (
 	"archive/tar"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"io/fs"
 	"os"
@@ -23,6 +20,7 @@ import (
 	"github.com/tonistiigi/fsutil/types"
 
 	"shoal/cluster/api"
+	"shoal/cluster/content"
 )
 
 // timesName is the name of the file in a build context's cache directory that stores the content hash and
@@ -46,16 +44,17 @@ type Files struct {
 	damaged atomic.Bool
 }
 
-// newFiles returns a build context whose file contents are cached in dir. A file's modification time is the
+// newFiles returns a build context whose file contents are in a store. A file's modification time is the
 // time at which its content last changed in this cache, as in a git working copy. This matters because
 // BuildKit, make and browser caches detect changes by comparing sizes and times.
-func newFiles(key, dir string, list []api.BuildFile, now time.Time) (*Files, error) {
+func newFiles(blobs *content.Store, key string, list []api.BuildFile, now time.Time) (*Files, error) {
+	dir := blobs.ScopeDir(key)
 	var before map[string]stamp
 	if raw, err := os.ReadFile(filepath.Join(dir, timesName)); err != nil || json.Unmarshal(raw, &before) != nil {
 		before = nil // without saved timestamps, all files count as new
 	}
 	f := &Files{Key: key, list: list, times: make(map[string]stamp, len(list))}
-	f.content = func(file api.BuildFile) (io.ReadCloser, error) { return f.open(dir, file) }
+	f.content = func(file api.BuildFile) (io.ReadCloser, error) { return f.open(blobs, file) }
 	for _, file := range list {
 		s, ok := before[file.Path]
 		if !ok || s.Hash != file.Hash {
@@ -132,35 +131,31 @@ func (f *Files) Open(name string) (io.ReadCloser, error) {
 	return f.content(f.list[i])
 }
 
-func (f *Files) open(dir string, file api.BuildFile) (io.ReadCloser, error) {
-	content, err := os.Open(filepath.Join(dir, file.Hash))
+func (f *Files) open(blobs *content.Store, file api.BuildFile) (io.ReadCloser, error) {
+	data, err := blobs.Open(f.Key, blobOf(file))
 	if err != nil {
 		f.damaged.Store(true)
 		return nil, err
 	}
-	return &verifyingReader{file: content, want: file, sum: sha256.New(), damaged: &f.damaged}, nil
+	return &cachedFile{ReadCloser: data, path: file.Path, damaged: &f.damaged}, nil
 }
 
-// verifyingReader reads a cached file and checks its hash at the end. If the hash does not match, for example after
-// a power failure, the read fails and the file is removed from the cache.
-type verifyingReader struct {
-	file    *os.File
-	want    api.BuildFile
-	sum     hash.Hash
+// cachedFile records that a file was found damaged, for example after a power failure. The build can then be repeated,
+// because the store has removed the file.
+type cachedFile struct {
+	io.ReadCloser
+	path    string
 	damaged *atomic.Bool
 }
 
-func (v *verifyingReader) Read(p []byte) (int, error) {
-	n, err := v.file.Read(p)
-	v.sum.Write(p[:n])
-	if err == io.EOF && hex.EncodeToString(v.sum.Sum(nil)) != v.want.Hash {
-		v.damaged.Store(true)
-		err = errors.Join(fmt.Errorf("%s is damaged", v.want.Path), os.Remove(v.file.Name()))
+func (c *cachedFile) Read(p []byte) (int, error) {
+	n, err := c.ReadCloser.Read(p)
+	if errors.Is(err, content.ErrDamaged) {
+		c.damaged.Store(true)
+		err = fmt.Errorf("%s is damaged", c.path)
 	}
 	return n, err
 }
-
-func (v *verifyingReader) Close() error { return v.file.Close() }
 
 // WriteArchive adds the files to a tar archive, skipping files that also exist in other. other may be nil.
 func (f *Files) WriteArchive(w *tar.Writer, other *Files) error {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// historyName is the name of the history's file, next to the directories of the build contexts.
+	// historyName is the name of the history's file.
 	historyName = "history.json"
 	// releaseDelay is how long after the end of a build the engine may still mark the build's cache records as used.
 	releaseDelay = 5 * time.Second

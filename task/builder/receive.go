@@ -2,7 +2,6 @@ package builder
 
 import (
 	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,11 +19,10 @@ import (
 	"github.com/tonistiigi/fsutil"
 
 	"shoal/cluster/api"
+	"shoal/cluster/content"
 )
 
 const (
-	// partName is the name of the temporary file that holds received content until its hash is verified.
-	partName = "part"
 	// maxListBytes limits the memory used for the file list of a build context, because file names may be long.
 	maxListBytes = 128 << 20
 	// spareBytes is the disk space that builds must leave free for the node's state and its tasks.
@@ -47,7 +45,7 @@ func (c *cache) receive(key string, compressed io.Reader, out *output) (*Files, 
 	if err != nil {
 		return nil, err
 	}
-	dir, has := filepath.Join(c.dir, key), c.contents(key)
+	dir, has := c.blobs.ScopeDir(key), c.contents(key)
 	wanted, bytes, stale := compare(list, has)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -70,11 +68,15 @@ func (c *cache) receive(key string, compressed io.Reader, out *output) (*Files, 
 	}
 	data := &frameData{from: in}
 	for _, i := range wanted {
-		if err := store(dir, list[i], data); err != nil {
+		err := c.blobs.Put(key, blobOf(list[i]), data)
+		if errors.Is(err, content.ErrDamaged) {
+			return nil, fmt.Errorf("%s changed while it was sent: deploy again", list[i].Path)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
-	return newFiles(key, dir, list, time.Now())
+	return newFiles(c.blobs, key, list, time.Now())
 }
 
 func readList(in io.Reader) (list []api.BuildFile, err error) {
@@ -170,25 +172,6 @@ func (c *cache) makeRoom(more int64) error {
 			units.BytesSize(float64(disk.Free)), units.BytesSize(float64(more)), units.BytesSize(float64(need)))
 	}
 	return nil
-}
-
-// store writes the content of one file to the cache. It does not sync the file to disk, because Files
-// verifies the hash again when the engine reads the file.
-func store(dir string, f api.BuildFile, data io.Reader) error {
-	part, err := os.OpenFile(filepath.Join(dir, partName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	sum := sha256.New()
-	_, err = io.CopyN(io.MultiWriter(part, sum), data, f.Size)
-	if err = errors.Join(err, part.Close()); err == nil && hex.EncodeToString(sum.Sum(nil)) != f.Hash {
-		err = fmt.Errorf("%s changed while it was sent: deploy again", f.Path)
-	}
-	if err != nil {
-		_ = os.Remove(part.Name()) // if this fails, the next build removes the file
-		return err
-	}
-	return os.Rename(part.Name(), filepath.Join(dir, f.Hash))
 }
 
 // frameData reads the payloads of frames as one stream.

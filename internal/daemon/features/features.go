@@ -24,6 +24,7 @@ import (
 	"shoal/service/policy/facts"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/secrets"
+	"shoal/service/stacks/contentapi"
 	"shoal/service/stacks/gitapi"
 	"shoal/service/stacks/hookapi"
 	"shoal/service/stacks/releaseapi"
@@ -38,6 +39,7 @@ type Parts struct {
 	NodeID       string
 	Volumes      *volumes.Controller
 	ImageCopies  *imagecopies.Controller
+	Content      *contentapi.Replica
 	Domains      *routeapi.Hosts
 	Certificates *acme.Manager
 	Publisher    *acme.Publisher
@@ -67,6 +69,7 @@ func All(p Parts) feature.List {
 		networkapi.Feature(),
 		routeapi.Feature(p.Domains, p.Certificates, p.Publisher),
 		secrets.Feature(),
+		contentapi.Feature(p.Content),
 		volumeapi.Feature(p.Volumes),
 		admission.Feature(),
 		buildapi.Feature(),
