@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/client"
+	"shoal/cluster/lib/inprocess"
 )
 
 // page defines a page of the web console.
@@ -90,7 +91,7 @@ func (s *console) page(p page) http.Handler {
 
 func (s *console) visit(r *http.Request) (*visit, error) {
 	const address = "http://shoal"
-	var transport http.RoundTripper = inProcess{s.api}
+	var transport http.RoundTripper = inprocess.Transport{Handler: s.api}
 	isStale := new(atomic.Bool)
 	if r.Method == http.MethodGet { // Actions and their plans are POST requests, and must not rely on old state.
 		transport = client.AllowStale(transport, func() { isStale.Store(true) })

@@ -16,6 +16,7 @@ import (
 	grants "shoal/cluster/access"
 	"shoal/cluster/lib/build"
 	"shoal/cluster/lib/connlimit"
+	"shoal/cluster/lib/inprocess"
 	"shoal/internal/idprovider"
 )
 
@@ -155,7 +156,7 @@ func (s *site) check(r *http.Request, token string) (status int, why string) {
 	// Every version serves this file. The query makes the audit log record a refusal as a login.
 	q.Method, q.URL = http.MethodGet, &url.URL{Path: Prefix + "assets/icon.svg", RawQuery: "login"}
 	q.Body, q.ContentLength = http.NoBody, 0
-	response, err := inProcess{s.api}.RoundTrip(q)
+	response, err := inprocess.Transport{Handler: s.api}.RoundTrip(q)
 	if err != nil {
 		return http.StatusTooManyRequests, tooMany
 	}

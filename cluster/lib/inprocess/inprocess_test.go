@@ -1,4 +1,4 @@
-package console
+package inprocess
 
 import (
 	"errors"
@@ -12,7 +12,7 @@ import (
 // Normally only http.Server recovers from that panic.
 func TestAbortedAnswer(t *testing.T) {
 	for _, begun := range []bool{false, true} {
-		client := http.Client{Transport: inProcess{http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		client := http.Client{Transport: Transport{http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			if begun {
 				_, _ = io.WriteString(w, "half")
 				w.(http.Flusher).Flush()
@@ -46,7 +46,7 @@ func TestAbortedAnswer(t *testing.T) {
 // stays connected.
 func TestAnswerNobodyReads(t *testing.T) {
 	left := make(chan struct{})
-	client := http.Client{Transport: inProcess{http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	client := http.Client{Transport: Transport{http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.(http.Flusher).Flush()
 		<-r.Context().Done()
 		close(left)

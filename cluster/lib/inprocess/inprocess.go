@@ -1,4 +1,5 @@
-package console
+// Package inprocess lets an HTTP client call a handler of the same process, without a connection.
+package inprocess
 
 import (
 	"bytes"
@@ -9,16 +10,16 @@ import (
 	"sync"
 )
 
-// inProcess is an HTTP transport that sends requests to a handler in the same process. The request's context
+// Transport is an HTTP transport that sends requests to a handler in the same process. The request's context
 // identifies the caller.
-type inProcess struct{ handler http.Handler }
+type Transport struct{ Handler http.Handler }
 
 // errCutOff is returned when the handler aborts a request before it starts the response.
 var errCutOff = errors.New("the request was aborted before a response was sent")
 
 // RoundTrip implements http.RoundTripper. It returns as soon as the response starts. As in a real server, the
 // handler's context is canceled when the client closes the response body.
-func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancel(r.Context())
 	r = r.Clone(ctx)
 	r.RequestURI = r.URL.RequestURI()
@@ -26,7 +27,7 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Body = http.NoBody
 	}
 	reader, writer := io.Pipe()
-	a := &inProcessResponseWriter{header: http.Header{}, body: writer, began: make(chan struct{})}
+	a := &responseWriter{header: http.Header{}, body: writer, began: make(chan struct{})}
 	go func() {
 		defer cancel()
 		defer r.Body.Close()
@@ -38,7 +39,7 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 				_ = writer.CloseWithError(io.ErrUnexpectedEOF)
 			}
 		}()
-		t.handler.ServeHTTP(a, r)
+		t.Handler.ServeHTTP(a, r)
 		a.WriteHeader(http.StatusOK)
 		_ = a.flush()
 		_ = writer.Close()
@@ -59,25 +60,25 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, a.err
 	}
 	return &http.Response{
-		Status: http.StatusText(a.status), StatusCode: a.status, Header: a.sent, Body: &inProcessResponseBody{reader, cancel},
+		Status: http.StatusText(a.status), StatusCode: a.status, Header: a.sent, Body: &responseBody{reader, cancel},
 		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, ContentLength: -1, Request: r,
 	}, nil
 }
 
-// inProcessResponseBody is the body of an in-process HTTP response.
-type inProcessResponseBody struct {
+// responseBody is the body of an in-process HTTP response.
+type responseBody struct {
 	*io.PipeReader
 	leave context.CancelFunc
 }
 
-func (r *inProcessResponseBody) Close() error {
+func (r *responseBody) Close() error {
 	r.leave()
 	return r.PipeReader.Close()
 }
 
-// inProcessResponseWriter is the http.ResponseWriter for an in-process request. Like a real server, it buffers data until a
+// responseWriter is the http.ResponseWriter for an in-process request. Like a real server, it buffers data until a
 // flush, because handlers make many small writes.
-type inProcessResponseWriter struct {
+type responseWriter struct {
 	header, sent http.Header
 	status       int
 	body         *io.PipeWriter
@@ -89,18 +90,18 @@ type inProcessResponseWriter struct {
 
 const answerBuffer = 64 << 10
 
-func (a *inProcessResponseWriter) Header() http.Header { return a.header }
+func (a *responseWriter) Header() http.Header { return a.header }
 
-func (a *inProcessResponseWriter) WriteHeader(status int) { a.begin(status, nil) }
+func (a *responseWriter) WriteHeader(status int) { a.begin(status, nil) }
 
-func (a *inProcessResponseWriter) begin(status int, err error) {
+func (a *responseWriter) begin(status int, err error) {
 	a.once.Do(func() {
 		a.status, a.sent, a.err = status, a.header.Clone(), err
 		close(a.began)
 	})
 }
 
-func (a *inProcessResponseWriter) Write(p []byte) (int, error) {
+func (a *responseWriter) Write(p []byte) (int, error) {
 	a.WriteHeader(http.StatusOK)
 	a.buffer.Write(p)
 	if a.buffer.Len() < answerBuffer {
@@ -109,21 +110,21 @@ func (a *inProcessResponseWriter) Write(p []byte) (int, error) {
 	return len(p), a.flush()
 }
 
-func (a *inProcessResponseWriter) flush() error {
+func (a *responseWriter) flush() error {
 	_, err := a.body.Write(a.buffer.Bytes())
 	a.buffer.Reset()
 	return err
 }
 
 // FlushError flushes the buffered response. http.ResponseController calls this method.
-func (a *inProcessResponseWriter) FlushError() error {
+func (a *responseWriter) FlushError() error {
 	a.WriteHeader(http.StatusOK)
 	return a.flush()
 }
 
 // Flush implements http.Flusher.
-func (a *inProcessResponseWriter) Flush() { _ = a.FlushError() }
+func (a *responseWriter) Flush() { _ = a.FlushError() }
 
 // EnableFullDuplex is called by http.ResponseController. It does nothing, because the request body and the
 // response are already independent.
-func (a *inProcessResponseWriter) EnableFullDuplex() error { return nil }
+func (a *responseWriter) EnableFullDuplex() error { return nil }
