@@ -164,6 +164,7 @@ func loadFolder(ctx context.Context, cli *command.CLI, in command.Input, name, d
 	// Return a new Stack without line positions, because they would refer to an implicit stack file that the
 	// user has never seen.
 	stack := &compose.Stack{Name: name, Networks: loaded.Networks, Services: loaded.Services, Origin: deploy.OriginOf(dir)}
+	stack.Checkout = deploy.CheckoutOf(ctx, dir)
 	return stack, applyFolderFlags(&web.Spec, in)
 }
 

@@ -25,6 +25,7 @@ func deployFlags() flags.Set {
 		flags.Var("resolve-image", "", "string", `Query the registry to resolve image digest and supported platforms ("always", "changed", "never")`, resolveMode).
 			WithDefault(`"always"`),
 		retryImagesFlag(),
+		flags.Bool("rollback-on-failure", "", "Return all changed services to the previous release if the deployment fails"),
 		flags.Duration("timeout", "Stop waiting after this time, with exit code 4").WithDefault("none"),
 		flags.Bool("with-registry-auth", "", "Send registry authentication details to Swarm agents"),
 		command.YesFlag(),
@@ -109,6 +110,8 @@ func optionsOf(cli *command.CLI, in command.Input) deploy.Options {
 		Detach:       in.Bool("detach"),
 		Timeout:      flags.Get[time.Duration](in.Set, "timeout"),
 		Decrypted:    cli.Decrypted,
+
+		RollBackOnFailure: in.Bool("rollback-on-failure"),
 	}
 	if in.Bool("with-registry-auth") {
 		options.RegistryAuth = registry.Auth

@@ -54,7 +54,7 @@ func (p *printer) show(event deploy.Event) {
 	case deploy.RemovalFailed:
 		command.PrintError(p.cli.Err, e.String())
 		p.display = nil
-	case deploy.Waiting, deploy.Detached, deploy.Released:
+	case deploy.Waiting, deploy.Detached, deploy.Released, deploy.Logged:
 		if !p.quiet {
 			p.printLine(p.cli.Out, e)
 		}

@@ -41,6 +41,15 @@ var (
 	historyExamples = []command.Example{
 		{Purpose: "Show who deployed what, and when", Command: "shoal stack history shop"},
 	}
+	deploymentsExamples = []command.Example{
+		{Purpose: "Show how the last deployments have ended", Command: "shoal stack deployments shop"},
+	}
+	watchExamples = []command.Example{
+		{Purpose: "Attach to the running deployment, or read the log of the last one", Command: "shoal stack watch shop"},
+	}
+	cancelExamples = []command.Example{
+		{Purpose: "Stop a deployment, and revert its changes", Command: "shoal stack cancel shop"},
+	}
 	rollbackExamples = []command.Example{
 		{Purpose: "Undo the last deployment", Command: "shoal stack rollback shop"},
 		{Purpose: `Return to a release from "shoal stack history"`, Command: "shoal stack rollback --to 3 shop"},

@@ -256,6 +256,9 @@ func (f *stackFiles) load(ctx context.Context, name string) (*compose.Stack, err
 		return nil, err
 	}
 	stack.Source = f.source
+	if f.source == "" && !slices.Contains(f.input.Files, "-") {
+		stack.Checkout = deploy.CheckoutOf(ctx, f.input.Discovery.Dir)
+	}
 	if f.input.Semantics == compose.ComposeSemantics && f.source == "" {
 		stack.Origin = deploy.OriginOf(f.input.Discovery.Dir)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -82,7 +83,7 @@ func historyTable(releases []api.Release, full bool) format.Table {
 	t := format.Table{
 		Headers: map[string]string{
 			"Release": "RELEASE", "Created": "CREATED", "Time": "TIME", "Who": "WHO", "Source": "SOURCE", "Result": "RESULT",
-			"Problem": "PROBLEM", "Changes": "CHANGES",
+			"Problem": "PROBLEM", "Changes": "CHANGES", "Commit": "COMMIT",
 		},
 		Default:  "{{.Release}}\t{{.Created}}\t{{.Who}}\t{{.Source}}\t{{.Result}}\t{{.Changes}}",
 		Optional: []string{"Who"}, Wrapped: "Changes",
@@ -90,13 +91,13 @@ func historyTable(releases []api.Release, full bool) format.Table {
 	if full {
 		t.Default += "\t{{.Problem}}"
 	}
+	if slices.ContainsFunc(releases, func(r api.Release) bool { return r.Checkout.Commit != "" }) && full {
+		t.Default += "\t{{.Commit}}"
+	}
 	for _, r := range releases {
-		changes, source := strings.Join(r.Changes, "; "), cmp.Or(r.Source, "files")
-		switch {
-		case r.Outside:
+		changes, source := strings.Join(r.Changes, "; "), describeSource(r.Source, r.RollbackTo)
+		if r.Outside && r.Source == "" && r.RollbackTo == 0 {
 			source = "outside stack deploy"
-		case r.RollbackTo != 0:
-			source = fmt.Sprintf("rollback to %d", r.RollbackTo)
 		}
 		if !full {
 			changes, source = format.Shorten(shortDigests(shortBuilds(changes)), 80), shortDigests(source)
@@ -104,10 +105,31 @@ func historyTable(releases []api.Release, full bool) format.Table {
 		t.Rows = append(t.Rows, format.Row{
 			"Release": r.Number, "Created": units.HumanDuration(time.Since(r.Time)) + " ago", "Time": r.Time.Format(time.RFC3339),
 			"Who": r.Who, "Source": source, "Result": string(r.Result), "Problem": r.Problem, "Changes": changes,
-			"Raw": format.Raw{"Release": r.Number, "CreatedAt": format.Timestamp(r.Time)},
+			"Commit": describeCheckout(r.Checkout, full),
+			"Raw":    format.Raw{"Release": r.Number, "CreatedAt": format.Timestamp(r.Time)},
 		})
 	}
 	return t
+}
+
+// describeSource says where a deployment has come from.
+func describeSource(source string, rollbackTo uint64) string {
+	if rollbackTo != 0 {
+		return fmt.Sprintf("rollback to %d", rollbackTo)
+	}
+	return cmp.Or(source, "files")
+}
+
+// describeCheckout returns the commit of a checkout, and whether there were uncommitted changes.
+func describeCheckout(c api.Checkout, full bool) string {
+	commit := c.Commit
+	if !full {
+		commit = commit[:min(len(commit), shortDigits)]
+	}
+	if c.State == "" {
+		return commit
+	}
+	return fmt.Sprintf("%s (%s)", commit, c.State)
 }
 
 // shortBuilds shortens the names of images built on cluster nodes to their tags, because the rest of these

@@ -44,6 +44,8 @@ type Caller struct {
 	// OnBehalf is true if the cluster performs an action automatically on behalf of the user who requested a
 	// service earlier. The function OnBehalfOf sets this field.
 	OnBehalf bool `json:"-"`
+	// IgnoresExpiry is set for the steps of a deployment that was accepted while the caller's token or login was valid.
+	IgnoresExpiry bool `json:"-"`
 }
 
 // Requester returns the caller in the form that is stored with a service, or nil if the caller is the cluster

@@ -32,7 +32,7 @@ type File struct {
 // that displaying a File cannot reveal the data by mistake.
 type Chunk struct {
 	Meta
-	FileID string // the ID of the File or StoredRelease
+	FileID string // the ID of the File, StoredRelease or StoredDeployment
 	Data   secret.Bytes
 }
 

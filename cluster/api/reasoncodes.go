@@ -67,6 +67,8 @@ const (
 const (
 	ReasonNotFound             ReasonCode = "NotFound"             // The object does not exist, or the caller may not see it. Fields: Kind, Name.
 	ReasonNoReleases           ReasonCode = "NoReleases"           // The stack has no releases, or does not exist. Fields: Name.
+	ReasonSuperseded           ReasonCode = "Superseded"           // A later deployment, rollback or removal has taken over the stack. Fields: Name.
+	ReasonCanceled             ReasonCode = "Canceled"             // A user has canceled the deployment of the stack. Fields: Name.
 	ReasonNotFromGit           ReasonCode = "NotFromGit"           // The stack is not deployed from git, or does not exist. Fields: Name.
 	ReasonOutOfSequence        ReasonCode = "OutOfSequence"        // The object has changed since the caller read it: read it again, and retry.
 	ReasonNetworkInUse         ReasonCode = "NetworkInUse"         // The network cannot be removed. Kind says what uses it. Fields: Kind.

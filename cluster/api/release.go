@@ -16,6 +16,8 @@ type Release struct {
 	// Source names the commit or artifact that the stack files came from. It is empty if the files came from
 	// a user's local disk.
 	Source string `json:",omitempty"`
+	// Checkout is the git checkout that the files came from, if there was one.
+	Checkout Checkout `json:",omitzero"`
 	// Outside is true if the cluster detected changes that were not made by "stack deploy" or "stack rollback".
 	Outside bool `json:",omitempty"`
 	// RollbackTo is the number of the release that a rollback returned to.

@@ -23,6 +23,8 @@ type Rollout struct {
 	Result RolloutResult `json:",omitempty"` // Result is empty until the rollout is paused or has finished.
 	// Revision is the ID of the revision that the rollout gives to the tasks, if that is known.
 	Revision string `json:",omitempty"`
+	// Release is the ID of the stack's release whose deployment has requested the rollout, if any.
+	Release string `json:",omitempty"`
 	// StartedAt is zero if an update has had no work to do so far. EndedAt is set when it finishes.
 	StartedAt time.Time `json:",omitzero"`
 	EndedAt   time.Time `json:",omitzero"`
@@ -148,6 +150,14 @@ func (l Rollouts) Current() *Rollout {
 // From returns the rollouts that began with the one that has the ID, or nil if the list does not have that ID.
 func (l Rollouts) From(id string) Rollouts {
 	if i := slices.IndexFunc(l, func(r Rollout) bool { return r.ID == id }); i >= 0 {
+		return l[i:]
+	}
+	return nil
+}
+
+// FromRelease returns the rollouts that began with the first one of a release, or nil if the list has none of that release.
+func (l Rollouts) FromRelease(id string) Rollouts {
+	if i := slices.IndexFunc(l, func(r Rollout) bool { return r.Release == id }); i >= 0 && id != "" {
 		return l[i:]
 	}
 	return nil

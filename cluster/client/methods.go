@@ -176,6 +176,26 @@ func (c *Client) UploadContent(ctx context.Context, name string, params endpoint
 	return decode[endpoint.None](Open(ctx, c, endpoint.UploadContent, name, params, body))
 }
 
+// SubmitDeployment stores a deployment or rollback of a stack, which the leader then runs with the caller's rights.
+func (c *Client) SubmitDeployment(ctx context.Context, name string, request api.DeploymentRequest) (api.DeploymentStatus, error) {
+	return Call(ctx, c, endpoint.SubmitDeployment, name, endpoint.None{}, request)
+}
+
+// Deployments lists the last deployments of a stack, the newest first.
+func (c *Client) Deployments(ctx context.Context, name string) ([]api.DeploymentStatus, error) {
+	return Call(ctx, c, endpoint.Deployments, name, endpoint.None{}, endpoint.None{})
+}
+
+// DeploymentEvents returns the status and the log of a deployment.
+func (c *Client) DeploymentEvents(ctx context.Context, id string, params endpoint.DeploymentEventsParams) (api.DeploymentUpdate, error) {
+	return Call(ctx, c, endpoint.DeploymentEvents, id, params, endpoint.None{})
+}
+
+// CancelDeployment cancels the deployment of a stack that is in progress, and returns the stack to the previous release.
+func (c *Client) CancelDeployment(ctx context.Context, name string) (api.DeploymentStatus, error) {
+	return Call(ctx, c, endpoint.CancelDeployment, name, endpoint.None{}, endpoint.None{})
+}
+
 // DNSProviders lists the DNS providers for certificates, without their credentials.
 func (c *Client) DNSProviders(ctx context.Context) ([]api.DNSProvider, error) {
 	return Call(ctx, c, endpoint.DNSProviders, "", endpoint.None{}, endpoint.None{})

@@ -98,6 +98,11 @@ var kinds = []Kind{
 	newKind(api.KindDeploymentOrder, func(v *View) *Table[*api.DeploymentOrder] { return &v.DeploymentOrders },
 		uniqueKey(ByName, func(o *api.DeploymentOrder) string { return o.Stack }),
 	).since(api.Version05),
+	newKind(api.KindDeployment, func(v *View) *Table[*api.StoredDeployment] { return &v.Deployments },
+		uniqueKey(ByName, func(d *api.StoredDeployment) string { return d.Status.ID }),
+		oneKey(ByStack, func(d *api.StoredDeployment) string { return d.Status.Stack }),
+	).since(api.Version05),
+	newKind(api.KindDeploymentLog, func(v *View) *Table[*api.DeploymentLog] { return &v.DeploymentLogs }).since(api.Version05),
 }
 
 // Kind describes a kind of stored object.

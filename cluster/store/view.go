@@ -75,6 +75,8 @@ type View struct {
 	Releases         Table[*api.StoredRelease]
 	StackOrigins     Table[*api.StackOrigin]
 	DeploymentOrders Table[*api.DeploymentOrder]
+	Deployments      Table[*api.StoredDeployment]
+	DeploymentLogs   Table[*api.DeploymentLog]
 
 	DataVersions Table[*api.DataVersion]
 

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -112,7 +113,7 @@ func (h *host) deployCommit(ctx context.Context, dir string, job api.GitJob, as 
 	// keep serving after cancellation, so that the process can make its final requests
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	served := make(chan error, 1)
-	go func() { served <- httpapi.Serve(serving, l, httpapi.OnBehalf(h.api, as), h.log) }()
+	go func() { served <- httpapi.Serve(serving, l, h.apiFor(as), h.log) }()
 	var result api.GitResult
 	if err := h.platform.RunSelf.ask(ctx, job, &result, out, "deploy", dir); err != nil {
 		result = api.GitResult{ExitCode: 1, Error: "the deployment process exited without a result: " + cmp.Or(ctx.Err(), err).Error(), Began: true}
@@ -123,6 +124,9 @@ func (h *host) deployCommit(ctx context.Context, dir string, job api.GitJob, as 
 	}
 	return result
 }
+
+// apiFor returns the API as it answers a caller.
+func (h *host) apiFor(caller access.Caller) http.Handler { return httpapi.OnBehalf(h.api, caller) }
 
 // listenIn listens on a socket in a directory, even if the directory's path is too long for a Unix
 // socket. Any user who can enter the directory can connect.

@@ -33,6 +33,7 @@ import (
 	"shoal/service/nodes/maintenance"
 	"shoal/service/policy/facts"
 	"shoal/service/rollout/orchestrator"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/git"
 	"shoal/service/stacks/gitapi"
 	"shoal/service/volumes"
@@ -171,6 +172,7 @@ func (m *manager) newControl(
 		Volumes:       m.nodes,
 		Builders:      m.nodes,
 		Content:       m.parts.Content,
+		Deployments:   &deployments.Logs{},
 		Hosts:         m.nodes,
 		Members:       members,
 		Autoscaling:   m.scaler.Autoscaling,

@@ -129,6 +129,7 @@ func (a *assembly) addCore() {
 		a.manager.parts.Git.Dir = filepath.Join(a.cfg.DataDir, "commits")
 		a.manager.parts.Git.Deploy = a.deployCommit
 		a.manager.parts.Git.Listen = listenIn
+		a.manager.parts.API = a.apiFor
 	}
 	a.storedImages = a.newImageStore()
 	a.fetcher = newImageFetcher(a.engine, a.storedImages, a.peers, a.log)

@@ -46,6 +46,8 @@ type Stack struct {
 	Inactive []Service `json:",omitempty"`
 	// Origin is the folder that the stack is deployed from. The caller sets it if the cluster is to record it.
 	Origin api.Origin `json:",omitzero"`
+	// Checkout is the git checkout that the Compose files are in. The caller sets it if the cluster is to record it.
+	Checkout api.Checkout `json:",omitzero"`
 	// Copies is set by AttachFiles.
 	Copies []LocalCopy `json:"-"`
 	// Uploads is set by AttachFiles, for a cluster with a content store.

@@ -22,6 +22,7 @@ import (
 	"shoal/cluster/lib/badinput"
 	"shoal/cluster/store"
 	"shoal/lb/route"
+	"shoal/service/stacks/deployments"
 )
 
 // PortChecker asks the nodes which of their ports are in use by processes that the cluster does not manage.
@@ -91,7 +92,9 @@ type Config struct {
 	// ImageProblems returns the images that are stored on too few nodes. If it is nil, this information is
 	// not available.
 	ImageProblems func() []api.ImageProblem
-	Log           *zap.Logger
+	// Deployments has the logs of the deployments that this manager runs. If it is nil, clients run their deployments.
+	Deployments *deployments.Logs
+	Log         *zap.Logger
 }
 
 // Control is the handle through which an API operation reads and changes the cluster state for one caller.
@@ -141,6 +144,7 @@ type core struct {
 	Repositories Repositories
 	Builders     Builders
 	Content      ContentStore
+	Deployments  *deployments.Logs
 	Transferred  func(*api.VolumeOperation) uint64
 
 	// ImageProblems returns the images that are stored on too few nodes. It is nil if this information is not
@@ -170,6 +174,7 @@ func New(c Config) *Control {
 			noVolumeNodes{},
 		), Builders: c.Builders, Repositories: c.Repositories, Transferred: c.Transferred, Log: c.Log.Named("control"), Now: time.Now,
 		ImageProblems: c.ImageProblems, Traffic: c.Traffic, PortProber: c.PortProber, Hosts: c.Hosts, Content: c.Content,
+		Deployments: c.Deployments,
 	}}
 }
 

@@ -2,13 +2,11 @@ package control
 
 import (
 	"context"
-	"fmt"
-
-	"github.com/containerd/errdefs"
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
 )
 
@@ -58,6 +56,33 @@ func (d Deployment) check(order *api.DeploymentOrder) error {
 	if d.Number >= order.Winner {
 		return nil
 	}
-	return errdefs.ErrConflict.WithMessage(fmt.Sprintf("a later deployment, rollback or removal of stack %s has replaced this one, "+
-		"which makes no further changes: see 'shoal stack history %[1]s'", d.Stack))
+	return deployments.Superseded(d.Stack)
+}
+
+// RunsDeployments reports whether deployments can be submitted to the leader.
+func (c *Control) RunsDeployments() bool {
+	return c.Deployments != nil && c.View().CanStore(api.KindDeployment)
+}
+
+// SubmitDeployment stores a deployment of a stack, which the leader then runs with the caller's rights.
+func (c *Control) SubmitDeployment(ctx context.Context, stack string, request api.DeploymentRequest) (api.DeploymentStatus, error) {
+	submission := deployments.Submission{Stack: stack, Request: request, Submitter: c.Submitter(), Who: c.CallerName(), Now: c.Now()}
+	return deployments.Submit(ctx, c.Store, submission)
+}
+
+// Submitter returns the caller in the form that is stored with a deployment.
+func (c *Control) Submitter() api.Submitter {
+	return api.Submitter{Requester: c.caller.Requester(), From: c.caller.From, Node: c.caller.Node, OnBehalf: c.caller.OnBehalf}
+}
+
+// CallerOf returns the caller for the steps of a deployment. Each step needs the rights that the submitter has at that
+// moment. A token or login that expires meanwhile stays valid, because the deployment could otherwise not even be reverted.
+func CallerOf(s api.Submitter) access.Caller {
+	if s.Requester == nil {
+		return access.Caller{}
+	}
+	caller := access.OnBehalfOf(s.Requester)
+	caller.From, caller.Node, caller.OnBehalf = s.From, s.Node, s.OnBehalf
+	caller.IgnoresExpiry = true
+	return caller
 }

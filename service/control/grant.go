@@ -29,6 +29,9 @@ func (c *Control) As(caller access.Caller) (*Control, error) {
 func (c *Control) Grant() *access.Grant { return c.rights }
 
 func grantOf(v *store.View, caller access.Caller, now time.Time) (*access.Grant, error) {
+	if caller.IgnoresExpiry {
+		now, caller.Expires = time.Time{}, now
+	}
 	g, err := grantByMeans(v, caller, now)
 	return withPreviews(v, g), err
 }

@@ -260,6 +260,16 @@ var kindRules = byType(
 		visible:   hidden[*api.DeploymentOrder],
 		notLogged: true,
 	}),
+	rulesFor(rules[*api.StoredDeployment]{
+		owner:     derived[*api.StoredDeployment],
+		visible:   hidden[*api.StoredDeployment],
+		notLogged: true,
+	}),
+	rulesFor(rules[*api.DeploymentLog]{
+		owner:     derived[*api.DeploymentLog],
+		visible:   hidden[*api.DeploymentLog],
+		notLogged: true,
+	}),
 )
 
 // derived is the access rule for objects that the cluster derives from other objects. API callers cannot

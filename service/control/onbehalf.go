@@ -31,8 +31,10 @@ func (c *Control) Requester() *api.Requester { return c.caller.Requester() }
 func (c *Control) Caller() access.Caller { return c.caller }
 
 // CallerName describes the caller without the network address, which only the audit log shows.
-func (c *Control) CallerName() string {
-	who := c.caller
+func (c *Control) CallerName() string { return NameOf(c.caller) }
+
+// NameOf is CallerName for any caller.
+func NameOf(who access.Caller) string {
 	who.From = ""
 	return who.String()
 }

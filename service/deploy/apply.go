@@ -18,8 +18,8 @@ import (
 	"shoal/service/rollout/autoscale"
 )
 
-// Apply runs the operations of a plan with the options that the plan was made with, waits until the services have
-// converged, and records the release. It changes nothing if the cluster has changed since the plan was made.
+// Apply has the leader run the operations of a plan with the options that the plan was made with, waits until the services
+// have converged, and records the release. It changes nothing if the cluster has changed since the plan was made.
 // It returns the same errors as Deploy.
 //
 // A plan cannot know the image that a build will produce, nor the quota of a new preview environment. For such a
@@ -43,15 +43,9 @@ func (d Deployer) Apply(ctx context.Context, plan *Plan) error {
 	if err := run.refusePreview(ctx); err != nil && plan.release == 0 {
 		return d.RecordRefusal(ctx, plan.Stack, err)
 	}
-	if plan.Refused() == nil { // A refused plan must not stop a deployment that is in progress.
-		if err := run.confirmPlan(ctx, plan); err != nil {
-			return d.RecordRefusal(ctx, plan.Stack, err)
-		}
-		run.takeNumber(ctx, api.ReleasePreparing)
-	}
-	release := run.beginRelease(ctx)
-	release.report.RollbackTo = plan.release
-	return release.end(ctx, run.apply(ctx, plan))
+	run.isRollback, run.rollbackTo = plan.release != 0, plan.release
+	run.takeNumber(ctx, api.ReleasePreparing)
+	return run.launch(ctx, func() (*Plan, error) { return plan, nil })
 }
 
 // applier runs the operations of a plan.
@@ -68,12 +62,7 @@ type applier struct {
 
 // apply runs the operations of a plan, and waits for the services.
 func (d *deployment) apply(ctx context.Context, plan *Plan) error {
-	if err := plan.Refused(); err != nil {
-		return err
-	}
-	if err := d.confirmPlan(ctx, plan); err != nil {
-		return err
-	}
+	d.restoreTakeovers(plan)
 	var removals, postponed []Object
 	var others, services []Operation
 	for _, op := range plan.operations {
@@ -93,21 +82,16 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 	if err != nil {
 		return err
 	}
-	warned := d.warnOfPlan(plan)
-	d.emit(Applying{Plan: plan})
-	if err := d.uploadFiles(ctx); err != nil {
+	if err := d.recordStart(ctx, plan); err != nil {
 		return err
 	}
 	if err := d.prepareTakeovers(ctx, plan); err != nil {
 		return err
 	}
-	if err := d.copyLocalContent(ctx, plan); err != nil {
-		return err
-	}
 	if err := d.removeAll(ctx, removals); err != nil {
 		return err
 	}
-	a := &applier{deployment: d, ids: plan.ids.clone(), release: plan.release, warned: warned}
+	a := &applier{deployment: d, ids: plan.ids.clone(), release: plan.release, warned: plan.warnedOf()}
 	for _, op := range others {
 		if err := a.applyObject(ctx, op); err != nil {
 			return err
@@ -119,6 +103,10 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 	defer w.warnNotRemoved()
 	w.takeovers = plan.takeovers()
 	err = w.run(ctx)
+	if d.isInterrupted(ctx, err) {
+		w.postponed = nil
+		return err // The next run continues the deployment.
+	}
 	return cmp.Or(err, w.finishTakeovers(ctx, err))
 }
 
@@ -131,7 +119,10 @@ func (d *deployment) endedTasks(ctx context.Context, services []Operation) (map[
 	tasks, err := d.docker.TaskList(ctx, swarm.TaskListOptions{Filters: StackFilter(d.stack.Name)})
 	ended := map[string]bool{}
 	for _, t := range tasks {
-		ended[t.ID] = api.Terminal(t.Status.State)
+		if !d.start.Recorded {
+			d.start.TaskVersion = max(d.start.TaskVersion, t.Version.Index)
+		}
+		ended[t.ID] = api.Terminal(t.Status.State) && t.Version.Index <= d.start.TaskVersion
 	}
 	return ended, err
 }
@@ -279,7 +270,14 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 	if u.IfIndex != nil && len(compose.Differences(planned, now.Spec)) > 0 {
 		return errors.New("the service was changed after the plan was made; run \"shoal stack plan\" again")
 	}
+	if u.op.newImage != "" {
+		u.spec = withImage(now.Spec, u.op.newImage)
+	}
 	next, note := compose.Keep(u.spec, now.Spec)
+	if rollout := u.earlierStep(now.RecentRollouts(), specsDiffer(now.Spec, next)); rollout != "" {
+		u.result = applied{id: now.ID, changed: true, rollout: rollout}
+		return nil
+	}
 	last := health.NewUpdate(now.UpdateStatus, now.Reason)
 	differs := last.BeforeStuck() || last.PreparationFailed() || specsDiffer(now.Spec, next)
 	// A job may have failed or completed since the plan was made. An update without changes starts a new run.

@@ -1,8 +1,8 @@
 // Package deploy deploys stacks to a cluster, rolls them back and removes them.
 //
 // Plan compares a stack with the cluster and returns the operations that make the two equal. It changes nothing. Apply
-// runs the operations of a plan and waits until the services have converged. Deploy does both in one call. The package
-// prints nothing: it reports its progress as events.
+// submits a plan to the leader, which runs it, and waits until the services have converged. Deploy does both in one call.
+// The package prints nothing: it reports its progress as events.
 //
 // A stack comes from package compose, which reads Compose files.
 package deploy
@@ -75,8 +75,12 @@ type Options struct {
 	// Detach returns as soon as all services are created or updated. Services still wait for their dependencies, and for
 	// the pre-update commands that they need.
 	Detach bool
-	// Timeout limits the wait for the services. 0 means no limit.
+	// Timeout limits the wait for the services. 0 means no limit. A deployment that rolls back on failure continues after
+	// the timeout, unless it is Unattended.
 	Timeout time.Duration
+	// RollBackOnFailure returns all changed services to the previous release if the deployment fails. A stack with
+	// compose.ComposeSemantics does that anyway, unless the failure action of a failed service is pause or continue.
+	RollBackOnFailure bool
 
 	// NoGitWarning omits the warning that the stack is deployed from git, and that the next commit overwrites it.
 	NoGitWarning bool
@@ -88,8 +92,8 @@ type Options struct {
 // Deploy builds the stack's images, plans the deployment and applies that plan. It records the result in the stack's
 // release history, also if the cluster refuses the stack. It does not modify stack.
 //
-// If services do not converge, the error is a *RolloutError. If ctx ends after all services were created or updated,
-// the cluster continues the deployment, and Deploy returns nil. Deploy fails with a conflict if a deployment of the
+// If services do not converge, the error is a *RolloutError. If ctx ends after the plan was submitted, the cluster
+// continues the deployment, and Deploy returns an error, because it has not seen the result. Deploy fails with a conflict if a deployment of the
 // stack that began later has taken over.
 func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Options) error {
 	run, err := d.newDeployment(stack, options)
@@ -114,15 +118,7 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 	if err := run.renewPreview(ctx); err != nil {
 		return d.RecordRefusal(ctx, stack.Name, err)
 	}
-	var release *openRelease
-	plan, err := run.planAndTakeOver(ctx, func() (*Plan, error) { return run.plan(ctx) }, func() { release = run.beginRelease(ctx) })
-	switch {
-	case release == nil:
-		return d.RecordRefusal(ctx, stack.Name, err)
-	case err != nil:
-		return release.end(ctx, err)
-	}
-	return release.end(ctx, run.apply(ctx, plan))
+	return run.launch(ctx, func() (*Plan, error) { return run.plan(ctx) })
 }
 
 // deployment holds the state of a single call to a Deployer method, such as one deployment or removal of a stack.
@@ -142,6 +138,16 @@ type deployment struct {
 	confirmed []string
 	// mounted says what has become of the relative paths.
 	mounted []compose.MountedPath
+
+	// id identifies the deployment and its release.
+	id string
+	// rollbackTo is the release that a rollback returns to. It is 0 until the target is known.
+	isRollback bool
+	rollbackTo uint64
+	policy     api.RollbackPolicy
+	// shown collects the events before the submission, for the deployment's log.
+	shown *transcript
+	runState
 }
 
 func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deployment, error) {
@@ -159,6 +165,14 @@ func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deploym
 		return nil, err
 	}
 	run := &deployment{Deployer: d, Options: options, docker: docker, cluster: client.New(placeholderURL, transport), condition: transport}
+	run.id, run.policy = api.NewID(), rollbackPolicy(stack, options)
+	run.checkpoint = &checkpoint{}
+	run.start = &run.checkpoint.Deployment
+	run.shown = &transcript{}
+	run.OnEvent = func(e Event) {
+		run.shown.add(e)
+		d.emit(e)
+	}
 	if p := options.Preview; p != nil {
 		if stack.Name != p.Stack() {
 			return nil, fmt.Errorf("a preview must be loaded under its own stack name %s, not as %s", p.Stack(), stack.Name)

@@ -54,12 +54,19 @@ type Waiting struct {
 	Condition           compose.Condition
 }
 
-// Progress is the state of the services that were created or updated so far. It is sent about ten times a second.
+// Progress is the state of the services that were created or updated so far. It is sent at least when the state changes.
 type Progress struct{ Frame health.Frame }
 
 // Detached is the event that reports that the client stopped waiting for the services because its context was
 // canceled. The cluster continues the deployment.
 type Detached struct{ Stack string }
+
+// Notice reports a step that has no event type of its own, such as the start of an automatic rollback.
+type Notice struct{ Text string }
+
+// Logged is an entry that only the log of a deployment has: output of the client, of a build or of a migration, or the
+// progress of tasks. Only Watch sends it.
+type Logged struct{ Text string }
 
 // Released means that the cluster has added a release to the stack's history.
 type Released struct {
@@ -92,6 +99,8 @@ type BuildEnded struct {
 }
 
 func (e Warning) String() string { return e.Text }
+func (e Notice) String() string  { return e.Text }
+func (e Logged) String() string  { return e.Text }
 
 func (e Applying) String() string {
 	if e.Plan.release == 0 {
@@ -102,6 +111,8 @@ func (e Applying) String() string {
 
 func (e Writing) String() string {
 	switch op := e.Operation; {
+	case op.text != "":
+		return op.text
 	case op.Verb == VerbRemove:
 		return fmt.Sprintf("Removing %s %s", op.Kind, visible.Text(op.Name))
 	case op.takeover != nil:
@@ -173,6 +184,8 @@ func (e BuildOutput) String() string { return strings.TrimSuffix(e.Text, "\n") }
 func (BuildEnded) String() string    { return "" }
 
 func (Warning) event()          {}
+func (Notice) event()           {}
+func (Logged) event()           {}
 func (Applying) event()         {}
 func (Writing) event()          {}
 func (ServiceUnchanged) event() {}

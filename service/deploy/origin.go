@@ -20,18 +20,13 @@ func OriginOf(dir string) api.Origin {
 	}
 	host, _ := os.Hostname() // Without a host name, the path still tells most folders apart.
 	origin := api.Origin{Host: host, Dir: dir}
-	for root := dir; ; root = filepath.Dir(root) {
-		if _, err := os.Stat(filepath.Join(root, ".git")); err == nil {
-			origin.Repository = repositoryName(remoteURL(readGitFile(gitDir(root), "config")))
-			if path, err := filepath.Rel(root, dir); err == nil && origin.Repository != "" {
-				origin.Path = filepath.ToSlash(path)
-			}
-			return origin
-		}
-		if root == filepath.Dir(root) {
-			return origin
+	if root := checkoutRoot(dir); root != "" {
+		origin.Repository = repositoryName(remoteURL(readGitFile(gitDir(root), "config")))
+		if path, err := filepath.Rel(root, dir); err == nil && origin.Repository != "" {
+			origin.Path = filepath.ToSlash(path)
 		}
 	}
+	return origin
 }
 
 // SameProject reports whether two origins are the same project: the same folder of the same git repository in any
@@ -69,21 +64,26 @@ func readGitFile(dir, name string) string {
 	return strings.TrimSpace(string(data))
 }
 
-// gitDir returns the directory with the configuration of a checkout. In a submodule or a worktree, .git is a file that
-// names another directory, and that of a worktree names the directory of the main checkout.
+// gitDir returns the directory with the configuration of a checkout. That of a worktree is in the main checkout.
 func gitDir(root string) string {
-	resolve := func(base, path string) string {
-		if filepath.IsAbs(path) {
-			return path
-		}
-		return filepath.Join(base, path)
+	dir := worktreeGitDir(root)
+	return resolvePath(dir, readGitFile(dir, "commondir"))
+}
+
+// worktreeGitDir returns the directory with the HEAD of a checkout. In a submodule or a worktree, .git is a file that
+// names that directory.
+func worktreeGitDir(root string) string {
+	if other, isLink := strings.CutPrefix(readGitFile(root, ".git"), "gitdir: "); isLink {
+		return resolvePath(root, other)
 	}
-	other, isLink := strings.CutPrefix(readGitFile(root, ".git"), "gitdir: ")
-	if !isLink {
-		return filepath.Join(root, ".git")
+	return filepath.Join(root, ".git")
+}
+
+func resolvePath(base, path string) string {
+	if filepath.IsAbs(path) {
+		return path
 	}
-	dir := resolve(root, other)
-	return resolve(dir, readGitFile(dir, "commondir"))
+	return filepath.Join(base, path)
 }
 
 // remoteURL returns the URL of the remote "origin" in a git configuration, or else the URL of the first remote.

@@ -42,14 +42,8 @@ func (d *deployment) planAndTakeOver(ctx context.Context, makePlan func() (*Plan
 	if err != nil {
 		return nil, err
 	}
-	plan, err := makePlan()
+	plan, err := d.acceptedPlan(ctx, makePlan)
 	if err != nil {
-		return nil, err
-	}
-	if err := plan.Refused(); err != nil {
-		return nil, err
-	}
-	if err := d.confirmPlan(ctx, plan); err != nil {
 		return nil, err
 	}
 	takeOver()
@@ -57,7 +51,7 @@ func (d *deployment) planAndTakeOver(ctx context.Context, makePlan func() (*Plan
 	if err != nil || after == before {
 		return plan, err
 	}
-	return makePlan()
+	return d.acceptedPlan(ctx, makePlan)
 }
 
 // indexIfOrdered returns the stack's index, or 0 if the leader does not order deployments.

@@ -112,6 +112,10 @@ type Operation struct {
 	auth     secret.Value  // the X-Registry-Auth header for the service
 	version  uint64        // the version of the secret or config that a rollback restores
 	warnings []string
+	// newImage is set if the step changes only the image of a service, whatever else has changed since the plan was made.
+	newImage string
+	// text describes a step that the leader has reported, and whose other unexported fields are therefore not set.
+	text string
 	// afterMigrations is set for a removal that waits until the plan's migrations have succeeded.
 	afterMigrations bool
 	// takeover is set for the stop and the removal of a service whose data another service takes over.

@@ -151,7 +151,9 @@ func (d *deployment) plan(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.askAboutAnonymousVolumes(ctx)
+	if !p.isPinned() {
+		p.askAboutAnonymousVolumes(ctx)
+	}
 	p.describeGroups()
 	p.describeLeftovers()
 	if checks, err = p.planTakeovers(ctx, p.had, append(checks, changed...)); err != nil {
@@ -341,13 +343,12 @@ func (p *planner) planServices(ctx context.Context) (checks []serviceCheck, err 
 		if err != nil {
 			return nil, err
 		}
-		keptImage := p.avoidRolledBack(op)
-		restarted, err := p.applyComposeRules(ctx, op)
+		notes, err := p.completeSpec(ctx, op)
 		if err != nil {
 			return nil, err
 		}
 		spec, missing := p.result.ids.insert(op.service.Spec)
-		c := Change{Kind: string(api.KindService), Name: spec.Name, Action: Create, Notes: slices.Concat(op.warnings, keptImage, restarted)}
+		c := Change{Kind: string(api.KindService), Name: spec.Name, Action: Create, Notes: slices.Concat(op.warnings, notes)}
 		var check serviceCheck
 		if op.ID != "" {
 			var kept string
@@ -379,6 +380,16 @@ func (p *planner) planServices(ctx context.Context) (checks []serviceCheck, err 
 	return checks, nil
 }
 
+// completeSpec makes the changes to a service's spec that depend on the state of the cluster, and returns notes for the plan.
+func (p *planner) completeSpec(ctx context.Context, op Operation) (notes []string, err error) {
+	if p.isPinned() {
+		return nil, nil
+	}
+	keptImage := p.avoidRolledBack(op)
+	restarted, err := p.applyComposeRules(ctx, op)
+	return slices.Concat(keptImage, restarted), err
+}
+
 // serviceOperation returns the operation that creates or updates a service, with its image pinned.
 func (p *planner) serviceOperation(ctx context.Context, service compose.Service) (Operation, error) {
 	service.Spec = copyOf(service.Spec)
@@ -390,9 +401,13 @@ func (p *planner) serviceOperation(ctx context.Context, service compose.Service)
 	}
 	had, exists := p.had[spec.Name]
 	op := Operation{Verb: VerbCreate, Object: Object{api.KindService, spec.Name, had.ID}, service: &service, had: had, auth: secret.New(auth)}
-	switch {
-	case exists:
+	if exists {
 		op.Verb = VerbUpdate
+	}
+	switch {
+	case p.isPinned():
+		op.warnings = p.request.Warnings[spec.Name]
+	case exists:
 		op.warnings = p.image(ctx, &service, had.Spec, auth)
 	case p.resolveMode(service) != ResolveNever && !api.IsBuilt(image):
 		found := p.lookUp(ctx, spec, "", auth)

@@ -23,20 +23,27 @@ type openRelease struct {
 	*deployment
 	report  api.Deployment
 	unknown bool // true if the managers do not support a release history
+	// err is the error of the report that the deployment begins, and number is that of the release once it has ended.
+	err    error
+	number uint64
 }
 
 // beginRelease tells the managers that a deployment of the stack is starting. A deployment that has a number thereby
 // takes over the stack from earlier deployments.
 func (d *deployment) beginRelease(ctx context.Context) *openRelease {
-	r := &openRelease{deployment: d, report: api.Deployment{ID: api.NewID(), Source: d.stack.Source, Result: api.ReleaseDeploying}}
-	r.report.Origin = d.stack.Origin
+	r := d.newRelease()
 	_, err := r.send(ctx)
 	if errdefs.IsNotImplemented(err) && r.report.Origin != (api.Origin{}) { // A leader of release 0.3.0 refuses the field.
 		r.report.Origin = api.Origin{}
 		_, err = r.send(ctx)
 	}
-	r.unknown = errdefs.IsNotFound(err)
+	r.unknown, r.err = errdefs.IsNotFound(err), err
 	return r
+}
+
+func (d *deployment) newRelease() *openRelease {
+	report := api.Deployment{ID: d.id, Source: d.stack.Source, RollbackTo: d.rollbackTo, Result: api.ReleaseDeploying, Origin: d.stack.Origin}
+	return &openRelease{deployment: d, report: report}
 }
 
 func (r *openRelease) send(ctx context.Context) (api.Release, error) {
@@ -48,20 +55,12 @@ func (r *openRelease) send(ctx context.Context) (api.Release, error) {
 // end reports the deployment's result to the managers, which record a release if the stack has changed. It
 // returns the result unchanged.
 func (r *openRelease) end(ctx context.Context, result error) error {
+	r.report.Result, r.report.Problem = r.resultOf(result, ctx.Err() != nil), r.problemOf(result)
+	if r.report.After == nil && !r.changesOnlyImages() {
+		r.report.After = dependencies(r.stack)
+	}
 	if r.unknown {
 		return result
-	}
-	r.report.Result, r.report.After = r.resultOf(result, ctx.Err() != nil), dependencies(r.stack)
-	if result != nil {
-		problem := result
-		rollout, isRollout := errors.AsType[*RolloutError](result)
-		if isRollout {
-			problem = errors.New(rollout.summary())
-		}
-		r.report.Problem, _, _ = strings.Cut(r.Decrypted.Error(problem).Error(), "\n")
-		if isRollout && len(rollout.Services) > 0 && len(rollout.Skipped) > 0 {
-			r.report.Problem += "; skipped: " + strings.Join(rollout.Skipped, ", ")
-		}
 	}
 	made, err := r.send(context.WithoutCancel(ctx)) // Report the result even after Ctrl-C.
 	switch {
@@ -71,19 +70,26 @@ func (r *openRelease) end(ctx context.Context, result error) error {
 	case err != nil && result == nil:
 		r.warn("this deployment could not be recorded in the stack's release history: " + r.explain(err))
 	case made.Number != 0:
+		r.number = made.Number
 		r.emit(Released{Stack: r.stack.Name, Release: made})
 	}
 	return result
 }
 
-// withdraw records a rollback as unfinished in the release history when no rollback plan could be obtained.
-// If the rollback were recorded as failed, it would prevent the next rollback from returning to an earlier
-// release.
-func (r *openRelease) withdraw(ctx context.Context) {
-	if !r.unknown {
-		r.report.Result = api.ReleaseUnfinished
-		_, _ = r.send(context.WithoutCancel(ctx)) // If this request fails, the leader closes the deployment record later.
+// problemOf describes the error of a deployment in one line.
+func (d *deployment) problemOf(err error) string {
+	if err == nil {
+		return ""
 	}
+	rollout, isRollout := errors.AsType[*RolloutError](err)
+	if isRollout {
+		err = errors.New(rollout.summary())
+	}
+	problem, _, _ := strings.Cut(d.Decrypted.Error(err).Error(), "\n")
+	if isRollout && len(rollout.Services) > 0 && len(rollout.Skipped) > 0 {
+		problem += "; skipped: " + strings.Join(rollout.Skipped, ", ")
+	}
+	return problem
 }
 
 // refusalWithin is the timeout for reporting a refused deployment, so that an unresponsive cluster does not
@@ -107,8 +113,13 @@ func (d Deployer) RecordRefusal(ctx context.Context, stack string, err error) er
 func (r *openRelease) resultOf(err error, interrupted bool) api.ReleaseResult {
 	rollout, isRollout := errors.AsType[*RolloutError](err)
 	switch {
-	case err == nil && (r.Detach || interrupted):
+	case err == nil && r.isRevert:
+		// The release must not count as one that has worked. "up || stack rollback" would otherwise go back too far.
+		return api.ReleaseRolledBack
+	case err == nil && r.Detach, errors.Is(err, errStoppedWaiting):
 		return api.ReleaseConverging
+	case api.ReasonOf(err).Code == api.ReasonCanceled:
+		return api.ReleaseCanceled
 	case err == nil:
 		return api.ReleaseSucceeded
 	case interrupted:

@@ -17,13 +17,15 @@ import (
 // RolloutError is the error of a deployment whose services have not converged.
 type RolloutError struct {
 	// Result is the most severe result among the services. From most to least severe, the results are:
-	// failed, rolled back, tasks cannot be scheduled, and timed out.
+	// rollback failed, failed, rolled back, tasks cannot be scheduled, and timed out.
 	Result   api.ReleaseResult
 	Services []ServiceFailure
 	// Skipped has the services that were not created or updated, because their dependencies were not ready.
 	Skipped []string
 	// Next is the step that the user should take.
 	Next string
+
+	rollback rollbackAdvice
 }
 
 // ServiceFailure says why one service has not converged.
@@ -76,7 +78,7 @@ func (w *waiter) report(ctx context.Context, timedOut bool) error {
 			continue
 		}
 		failure := ServiceFailure{Name: f.service.Spec.Name, Task: w.culprit(ctx, f)}
-		failure.Result, failure.Reason = f.failure(w.Timeout)
+		failure.Result, failure.Reason = f.failure(cmp.Or(w.Timeout, w.submitter.timeout))
 		if failure.Task != nil {
 			failure.Details, failure.outcome = Diagnose(ctx, w.docker, failure.Name, *failure.Task, f.update, failure.Reason)
 		}
@@ -93,7 +95,9 @@ func (w *waiter) report(ctx context.Context, timedOut bool) error {
 	for _, result := range []api.ReleaseResult{api.ReleaseFailed, api.ReleaseRolledBack, api.ReleaseUnplaceable, api.ReleaseTimedOut} {
 		if slices.Contains(results, result) {
 			report.Result = result
-			report.Next = w.aftermath(ctx).nextStep(report)
+			after := w.aftermath(ctx)
+			report.Next = after.nextStep(report)
+			report.rollback = w.adviseRollback(after, report)
 			return report
 		}
 	}

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -27,35 +28,19 @@ func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options
 	if err := run.begin(ctx); err != nil {
 		return err
 	}
-	// Begin the release first, because the default rollback target depends on what has happened since the
-	// last release.
-	release := run.beginRelease(ctx)
-	target, err := run.rollbackTarget(ctx, to)
-	if err != nil {
-		release.withdraw(ctx)
-		return err
-	}
-	release.report.RollbackTo = target.To.Number
+	run.isRollback = true
+	// The announcement also brings the history up to date, which decides the default target.
 	run.takeNumber(ctx, api.ReleasePreparing)
-	plan, err := run.planAndTakeOver(ctx, func() (*Plan, error) { return run.planRollbackTo(ctx, target) }, func() {
-		// This also records the rollback target in the stack's release history, in case this client exits before the
-		// rollback ends.
-		_, _ = release.send(ctx)
-	})
-	if err != nil {
-		return release.end(ctx, err)
-	}
-	return release.end(ctx, run.apply(ctx, plan))
+	return run.launch(ctx, func() (*Plan, error) { return run.planRollbackTo(ctx, cmp.Or(run.rollbackTo, to)) })
 }
 
-// planRollbackTo returns the plan for rolling back to a target. If other deployments may be in progress, it first asks the
-// leader again how the stack differs from the target.
-func (d *deployment) planRollbackTo(ctx context.Context, target api.Rollback) (plan *Plan, err error) {
-	if d.Number != 0 {
-		if target, err = d.rollbackTarget(ctx, target.To.Number); err != nil {
-			return nil, err
-		}
+// planRollbackTo returns the plan for rolling back to a release, or to the default target if to is 0.
+func (d *deployment) planRollbackTo(ctx context.Context, to uint64) (*Plan, error) {
+	target, err := d.rollbackTarget(ctx, to)
+	if err != nil {
+		return nil, err
 	}
+	d.rollbackTo = target.To.Number
 	return d.planRollback(ctx, target)
 }
 
@@ -69,11 +54,7 @@ func (d Deployer) PlanRollback(ctx context.Context, stack string, to uint64, opt
 	if err != nil {
 		return nil, err
 	}
-	target, err := run.rollbackTarget(ctx, to)
-	if err != nil {
-		return nil, err
-	}
-	plan, err := run.planRollback(ctx, target)
+	plan, err := run.planRollbackTo(ctx, to)
 	if err != nil {
 		return nil, err
 	}
@@ -221,6 +202,9 @@ func (p *planner) withNetworkIDs(spec swarm.ServiceSpec) swarm.ServiceSpec {
 // restoreService asks the cluster to restore a service to its state in the release that the stack is being
 // rolled back to.
 func (a *applier) restoreService(ctx context.Context, op Operation) (applied, error) {
+	if rollout := a.earlierRestore(ctx, op); rollout != "" {
+		return applied{id: op.ID, changed: true, rollout: rollout}, a.startIfReplaced(ctx, op)
+	}
 	if op.Verb == VerbKeep {
 		a.emit(ServiceUnchanged{Name: op.Name, ID: op.ID})
 		if u := op.had.UpdateStatus; u != nil && u.State == swarm.UpdateStateUpdating {

@@ -44,8 +44,11 @@ type waiter struct {
 	down     map[string]bool // down is the set of nodes that were down when the nodes were last polled (at downAt).
 	downAt   time.Time
 	answered time.Time // when the daemon last answered
-	// rechecked is set once the unchanged services have been checked again after the changed ones.
-	rechecked bool
+	// rechecked is nil until the unchanged services are checked again after the changed ones. It then has those that ran.
+	rechecked map[*follower]bool
+	stalls    stallClock
+	// logged has the IDs of the tasks whose output is in the deployment's log.
+	logged map[string]bool
 }
 
 func (w *waiter) run(ctx context.Context) error {
@@ -62,9 +65,11 @@ func (w *waiter) run(ctx context.Context) error {
 		if err := w.applyReady(ctx); err != nil {
 			return err
 		}
-		if w.Detach && len(w.pending) == 0 && len(w.postponed) == 0 {
+		isWritten := len(w.pending) == 0 && len(w.postponed) == 0
+		if w.Detach && isWritten {
 			return nil
 		}
+		w.releaseSubmitter(ctx, isWritten)
 		if err := w.look(ctx); err != nil && ctx.Err() == nil {
 			return err
 		}
@@ -165,6 +170,8 @@ func (w *waiter) look(ctx context.Context) error {
 		f.Observe(seen, w.answered)
 		w.checkServer(ctx, f, seen, w.answered)
 		w.warn(f.checkNewData(w.stack, seen, w.ended)...)
+		w.stalls.check(f, seen, w.answered)
+		w.logMigrations(ctx, f, seen)
 	}
 	return nil
 }
@@ -187,13 +194,14 @@ func (w *waiter) finished() bool {
 // recheck makes the deployment look at the unchanged services once more, because the update of another service may have
 // broken them. It reports whether there is such a service.
 func (w *waiter) recheck() (again bool) {
-	if w.rechecked || !slices.ContainsFunc(w.followers, (*follower).Changed) {
+	if w.rechecked != nil || !slices.ContainsFunc(w.followers, (*follower).Changed) {
 		return false
 	}
-	w.rechecked = true
+	w.rechecked = map[*follower]bool{}
 	for _, f := range w.followers {
 		if !f.Changed() && f.Result == health.Succeeded && !api.Job(f.service.Spec.Mode) {
 			f.Result, again = health.Pending, true
+			w.rechecked[f] = true
 		}
 	}
 	return again
@@ -207,7 +215,7 @@ func (w *waiter) interrupted() error {
 		return errors.New("interrupted: not all services that the files no longer contain were removed")
 	}
 	w.emit(Detached{Stack: w.stack.Name})
-	return nil
+	return errStoppedWaiting
 }
 
 func (w *waiter) waiting() []string {

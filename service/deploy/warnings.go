@@ -22,21 +22,27 @@ func (c Change) Warnings() []string {
 	return warnings
 }
 
-// warnOfPlan reports all warnings of a plan. It returns the warnings of each service, by the service's name.
-func (d *deployment) warnOfPlan(plan *Plan) map[string][]string {
+// warnOfPlan reports all warnings of a plan.
+func (d *deployment) warnOfPlan(plan *Plan) {
 	d.warn(plan.warnings...)
-	warned := map[string][]string{}
 	for _, c := range plan.Changes {
 		prefix := "service " + c.Name + ": "
-		for _, q := range plan.Questions { // The response to a write repeats a question as a warning.
-			warned[c.Name] = append(warned[c.Name], q.Text)
-		}
 		for _, text := range c.Warnings() {
 			if !d.wasWarnedAtLoad(text) {
 				d.warn(prefix + strings.TrimPrefix(text, prefix))
 			}
-			warned[c.Name] = append(warned[c.Name], text)
 		}
+	}
+}
+
+// warnedOf returns the warnings that the user has got for a plan, by the name of their service.
+func (p *Plan) warnedOf() map[string][]string {
+	warned := map[string][]string{}
+	for _, c := range p.Changes {
+		for _, q := range p.Questions { // The response to a write repeats a question as a warning.
+			warned[c.Name] = append(warned[c.Name], q.Text)
+		}
+		warned[c.Name] = append(warned[c.Name], c.Warnings()...)
 	}
 	return warned
 }

@@ -79,8 +79,9 @@ func unused(v *store.View, now time.Time) (files []*api.File, pieces []*api.Chun
 		_, secret := v.Secrets.Get(p.FileID)
 		_, config := v.Configs.Get(p.FileID)
 		_, release := v.Releases.Get(p.FileID)
+		_, deployment := v.Deployments.Get(p.FileID)
 		switch age := now.Sub(p.UpdatedAt); {
-		case secret || config || release:
+		case secret || config || release || deployment:
 		case age >= orphanAge:
 			pieces = append(pieces, p)
 		default:

@@ -25,6 +25,7 @@ import (
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/secrets"
 	"shoal/service/stacks/contentapi"
+	"shoal/service/stacks/deployapi"
 	"shoal/service/stacks/gitapi"
 	"shoal/service/stacks/hookapi"
 	"shoal/service/stacks/releaseapi"
@@ -46,6 +47,8 @@ type Parts struct {
 	AuditKeeper  *audit.Keeper
 	AuditSender  *audit.Sender
 	Git          gitapi.Leader
+	// API answers the requests of the deployments that the leader runs.
+	API deployapi.API
 	// Links asks nodes which IP addresses are already in use on their local networks.
 	Links floatingip.Links
 	// Disks returns the file systems of the nodes that answer, by node ID.
@@ -75,6 +78,7 @@ func All(p Parts) feature.List {
 		buildapi.Feature(),
 		imagecopies.Feature(p.ImageCopies),
 		releaseapi.Feature(),
+		deployapi.Feature(p.API),
 		gitapi.Feature(p.Git),
 		hookapi.Feature(newRegistries),
 		alert.Feature(p.Disks),

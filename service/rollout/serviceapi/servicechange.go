@@ -55,6 +55,8 @@ type change struct {
 	restored   *Restored       // set if the change is part of rolling a stack back to an earlier release
 	// inDeployment is set if the change is part of a stack deployment.
 	inDeployment bool
+	// release is the ID of the release that the deployment makes, if the deployment has reported it.
+	release string
 
 	answers externalChecks
 }
@@ -93,7 +95,7 @@ var errChecksPending = errors.New("checks outside the cluster state must run fir
 // changeService applies and commits a service change. It runs any required checks with nodes, registries and
 // image scanners, and then retries the transaction.
 func changeService(ctx context.Context, c *control.Control, ch *change) error {
-	_, ch.inDeployment = control.DeploymentOf(ctx)
+	ch.joinDeployment(ctx, c.View())
 	for {
 		made, err := commit(ctx, c, ch)
 		if errors.Is(err, errChecksPending) {
@@ -166,6 +168,7 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 	if err := setDerivedFields(c, tx, s, old, ch, &w); err != nil {
 		return outcome{}, err
 	}
+	ch.markRollout(s, old)
 	made := outcome{old: old, next: s, wanted: w, view: v}
 	if c.Ports != nil && ch.answers.rounds < maxPortAllocationRounds {
 		made.unasked = ch.answers.unasked(newIngress(s, old))

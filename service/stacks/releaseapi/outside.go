@@ -43,7 +43,7 @@ func (h history) catchUp(ctx context.Context, c *control.Control, counts changeK
 	now, changes := c.Now().UTC(), compare(h.stack, was, is)
 	if last := h.last(); last != nil && last.Result == api.ReleaseConverging {
 		ended := *last
-		if len(rolledBackChanges(h.view, h.stack, last.Time)) > 0 {
+		if len(rolledBackChanges(h.view, h.stack, last.Release, was)) > 0 {
 			ended.Result = api.ReleaseRolledBack
 			return h.write(ctx, c, ended.Release, is)
 		}
@@ -55,7 +55,7 @@ func (h history) catchUp(ctx context.Context, c *control.Control, counts changeK
 			return h.update(ctx, c, func(tx *store.Tx) error { return releases.Put(tx, &ended) })
 		}
 	}
-	if last := h.last(); last != nil && last.Worked() && undoneByCluster(h.view, h.stack, was, last.Time) {
+	if last := h.last(); last != nil && last.Worked() && undoneByCluster(h.view, h.stack, was, last.Release) {
 		// The update failed after its client had reported success. A rollback must not return to this version.
 		ended := last.Release
 		ended.Result, ended.Confirmed = api.ReleaseRolledBack, false
@@ -70,10 +70,10 @@ func (h history) catchUp(ctx context.Context, c *control.Control, counts changeK
 }
 
 // undoneByCluster reports whether the cluster has automatically rolled back a service from the spec that it has in a release.
-func undoneByCluster(v *store.View, stack string, release *releases.State, since time.Time) bool {
+func undoneByCluster(v *store.View, stack string, release *releases.State, since api.Release) bool {
 	for s := range v.Services.By(store.ByStack, stack) {
 		released := release.Service(s.Spec.Name)
-		if released == nil || s.Previous == nil || !rolledBack(s, since) {
+		if released == nil || s.Previous == nil || !rolledBack(s, since, release) {
 			continue
 		}
 		r := stateReader{view: v, stack: stack, seen: map[string]bool{}}

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
 )
 
@@ -28,8 +28,21 @@ func Record(ctx context.Context, c *control.Control, stack string, d api.Deploym
 		ID: d.ID, Time: c.Now().UTC(), Who: shorten(c.CallerName()), Source: shorten(d.Source), RollbackTo: d.RollbackTo,
 		Result: d.Result, Problem: shorten(d.Problem),
 	}
+	stored, isStored := storedDeployment(c.View(), stack, d.ID)
+	if isStored {
+		if d.ID == stored.Status.ID {
+			r.Checkout = stored.Status.Checkout
+		}
+		r.Outside = len(stored.Images) > 0 // An automatic image update does not deploy the stack's files.
+		if made, isRepeated, err := recordAgain(ctx, c, stack, r); isRepeated || err != nil {
+			return made, err
+		}
+	}
 	switch d.Result {
 	case api.ReleasePreparing:
+		// The default target of a rollback depends on what has happened since the last release. An error here shows again
+		// when the deployment begins.
+		_ = ifIdle(c, stack, func(h history) error { return h.catchUp(ctx, c, changed) })
 		made.Number, err = numberDeployment(ctx, c, stack, false)
 		return made, err
 	case api.ReleaseRemoving:
@@ -50,6 +63,33 @@ func Record(ctx context.Context, c *control.Control, stack string, d api.Deploym
 	return made, err
 }
 
+// storedDeployment returns the deployment that the leader runs for the release with an ID, if there is one.
+func storedDeployment(v *store.View, stack, id string) (*api.StoredDeployment, bool) {
+	d, ok := v.Deployments.One(store.ByName, strings.TrimSuffix(id, api.RevertSuffix))
+	return d, ok && d.Status.Stack == stack
+}
+
+// recordAgain handles a report about a release that the history already has. A new leader repeats the reports of a
+// deployment, and a release that has succeeded can still fail.
+func recordAgain(ctx context.Context, c *control.Control, stack string, r api.Release) (made api.Release, isRepeated bool, err error) {
+	err = edit(c, stack, func(h history) error {
+		i := slices.IndexFunc(h.all, func(had *api.StoredRelease) bool { return had.Release.ID == r.ID })
+		isRepeated = i >= 0 && (h.all[i] != h.open || r.Result == api.ReleaseDeploying)
+		if !isRepeated || r.Result == api.ReleaseDeploying {
+			return nil
+		}
+		next := *h.all[i]
+		made = next.Release
+		if next.Result != api.ReleaseSucceeded || r.Result == api.ReleaseSucceeded {
+			return nil
+		}
+		next.Result, next.Problem, next.Confirmed = r.Result, r.Problem, false
+		made = next.Release
+		return h.update(ctx, c, func(tx *store.Tx) error { return releases.Put(tx, &next) })
+	})
+	return made, isRepeated, err
+}
+
 func validStack(stack string) error {
 	if stack == "" || len(stack) > control.MaxNameLen {
 		return control.Invalid("stack %q: its name must have 1 to %d characters", shorten(stack), control.MaxNameLen)
@@ -63,7 +103,7 @@ func validDeployment(d api.Deployment) error {
 		return control.Invalid("ID %q of the deployment: must have 1 to %d characters", shorten(d.ID), control.MaxNameLen)
 	case !control.OneOf(d.Result, api.ReleaseDeploying, api.ReleaseSucceeded, api.ReleaseFailed, api.ReleaseRolledBack,
 		api.ReleaseUnplaceable, api.ReleaseTimedOut, api.ReleaseUnfinished, api.ReleaseConverging, api.ReleaseRefused,
-		api.ReleasePreparing, api.ReleaseRemoving):
+		api.ReleasePreparing, api.ReleaseRemoving, api.ReleaseCanceled):
 		return control.Invalid("unknown deployment result %q: this version of shoal does not support it", shorten(string(d.Result)))
 	}
 	return nil
@@ -87,18 +127,20 @@ func begin(ctx context.Context, c *control.Control, stack string, r api.Release)
 // refused records a deployment that failed before it changed anything, so that the next rollback leaves the
 // stack as it is. If another deployment is in progress, refused does nothing.
 func refused(ctx context.Context, c *control.Control, stack string, r api.Release) error {
-	ifIdle := func(change func(history) error) error {
-		return edit(c, stack, func(h history) error {
-			if h.open != nil {
-				return nil
-			}
-			return change(h)
-		})
-	}
-	if err := ifIdle(func(h history) error { return h.catchUp(ctx, c, scaled|followed|changed) }); err != nil {
+	if err := ifIdle(c, stack, func(h history) error { return h.catchUp(ctx, c, scaled|followed|changed) }); err != nil {
 		return err
 	}
-	return ifIdle(func(h history) error { return h.endUnchanged(ctx, c, r) })
+	return ifIdle(c, stack, func(h history) error { return h.endUnchanged(ctx, c, r) })
+}
+
+// ifIdle is like edit, but does nothing while a deployment of the stack is in progress.
+func ifIdle(c *control.Control, stack string, change func(history) error) error {
+	return edit(c, stack, func(h history) error {
+		if h.open != nil {
+			return nil
+		}
+		return change(h)
+	})
 }
 
 // end saves the current state of the stack as the release of a deployment. after holds the service
@@ -108,13 +150,13 @@ func (h history) end(ctx context.Context, c *control.Control, r api.Release, aft
 		if h.open.Release.ID != r.ID {
 			return api.Release{}, nil // a later deployment is in progress, and its release will include these changes
 		}
-		r.Time = h.open.Time
+		r.Time, r.Who = h.open.Time, h.open.Who
 	}
 	was, is, err := h.states()
 	if err != nil {
 		return api.Release{}, err
 	}
-	changes := slices.Concat(compare(h.stack, was, is), rolledBackChanges(h.view, h.stack, r.Time))
+	changes := slices.Concat(compare(h.stack, was, is), rolledBackChanges(h.view, h.stack, r, nil))
 	// a refused deployment has not changed the service dependencies either
 	if len(changes) > 0 || r.Result == api.ReleaseSucceeded {
 		for i := range is.Services {
@@ -122,7 +164,7 @@ func (h history) end(ctx context.Context, c *control.Control, r api.Release, aft
 				is.Services[i].After = list
 			}
 		}
-		changes = slices.Concat(compare(h.stack, was, is), rolledBackChanges(h.view, h.stack, r.Time))
+		changes = slices.Concat(compare(h.stack, was, is), rolledBackChanges(h.view, h.stack, r, nil))
 	}
 	if len(changes) == 0 || len(is.Services) == 0 {
 		return api.Release{}, h.endUnchanged(ctx, c, r)
@@ -154,11 +196,11 @@ func (h history) endUnchanged(ctx context.Context, c *control.Control, r api.Rel
 	})
 }
 
-// rolledBackChanges returns the changes to a stack's services that the cluster has rolled back automatically since
-// the given time.
-func rolledBackChanges(v *store.View, stack string, since time.Time) (out []change) {
+// rolledBackChanges returns the changes to a stack's services that the cluster has rolled back automatically since a
+// release began. saved is the release's state, or nil if it has none yet.
+func rolledBackChanges(v *store.View, stack string, since api.Release, saved *releases.State) (out []change) {
 	for s := range v.Services.By(store.ByStack, stack) {
-		if !rolledBack(s, since) || s.Previous == nil {
+		if !rolledBack(s, since, saved) || s.Previous == nil {
 			continue
 		}
 		r := stateReader{view: v, stack: stack, seen: map[string]bool{}}
@@ -172,10 +214,24 @@ func rolledBackChanges(v *store.View, stack string, since time.Time) (out []chan
 	return out
 }
 
-// rolledBack reports whether the cluster has started an automatic rollback of a service since the given time.
-func rolledBack(s *api.Service, since time.Time) bool {
-	r := s.Rollout()
-	return r.Kind == api.RolloutRollback && !r.StartedAt.Before(since) && r.Reason.Code != api.ReasonRollbackCompleted
+// rolledBack reports whether the cluster has started an automatic rollback of a service since a release began.
+func rolledBack(s *api.Service, since api.Release, saved *releases.State) bool {
+	rollouts := s.RecentRollouts()
+	r := rollouts.Current()
+	if r.Kind != api.RolloutRollback || r.Reason.Code == api.ReasonRollbackCompleted {
+		return false
+	}
+	if rollouts.FromRelease(since.ID) != nil {
+		return true
+	}
+	if saved != nil {
+		if was := saved.Service(s.Spec.Name); was != nil && was.Rollout != "" {
+			return r.ID != was.Rollout
+		}
+	}
+	// Only the time is known of an update that no deployment has marked, such as one under a leader of release 0.4.0.
+	isMarked := len(rollouts) > 1 && rollouts[len(rollouts)-2].Release != ""
+	return !isMarked && !r.StartedAt.Before(since.Time)
 }
 
 // Forget removes the release history of a stack whose services were removed. If the stack is a preview
@@ -191,5 +247,14 @@ func Forget(ctx context.Context, c *control.Control, stack string) (preview bool
 }
 
 func forget(ctx context.Context, c *control.Control, stack string) error {
-	return c.Store.Update(ctx, func(tx *store.Tx) error { return deleteAll(tx, releases.Of(&tx.View, stack)) })
+	return c.Store.Update(ctx, func(tx *store.Tx) error {
+		err := deleteAll(tx, releases.Of(&tx.View, stack))
+		for _, d := range deployments.Of(&tx.View, stack) {
+			// The removal has superseded all deployments, except one that was submitted afterwards.
+			if order, _ := releases.OrderOf(&tx.View, stack); d.Number < order.Winner || d.Status.HasEnded() {
+				err = errors.Join(err, deployments.Delete(tx, d))
+			}
+		}
+		return err
+	})
 }

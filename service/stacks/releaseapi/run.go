@@ -3,6 +3,7 @@ package releaseapi
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -12,6 +13,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/rollout/specs"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
 )
 
@@ -39,7 +41,7 @@ func Run(ctx context.Context, c *control.Control) error {
 // watchStacks watches for changes to stacks, and updates the release history of a stack once the stack has
 // stopped changing.
 func watchStacks(ctx context.Context, c *control.Control) error {
-	feed := c.Watch(releases.Kinds(api.KindService, api.KindNetwork, api.KindSecret, api.KindConfig)...)
+	feed := c.Watch(releases.Kinds(api.KindService, api.KindNetwork, api.KindSecret, api.KindConfig, api.KindDeployment)...)
 	defer feed.Close()
 	due := dueStacks{}
 	var wake <-chan time.Time
@@ -69,7 +71,7 @@ func (due dueStacks) note(v *store.View, dirty []store.Dirty, all bool, now time
 		for stack := range v.Services.Keys(store.ByStack) {
 			due[stack] = later
 		}
-		for _, stack := range releases.Stacks(v) {
+		for _, stack := range slices.AppendSeq(releases.Stacks(v), v.Deployments.Keys(store.ByStack)) {
 			due[stack] = later
 		}
 	}
@@ -103,6 +105,8 @@ func stackOf(o api.Object) string {
 	switch o := o.(type) {
 	case *api.Service:
 		return o.Spec.Labels[api.StackLabel]
+	case *api.StoredDeployment:
+		return o.Status.Stack
 	case *api.Network:
 		return o.Spec.Labels[api.StackLabel]
 	case *api.File:
@@ -144,6 +148,8 @@ func checkStack(ctx context.Context, c *control.Control, stack string) (again ti
 	}
 	err = edit(c, stack, func(h history) error {
 		switch {
+		case deployments.InProgress(h.view, stack) != nil:
+			return nil // The end of the deployment causes the next check.
 		case h.open != nil && c.Now().Sub(h.open.Time) < abandonedAfter:
 			again = abandonedAfter - c.Now().Sub(h.open.Time)
 			return nil
@@ -161,7 +167,29 @@ func checkStack(ctx context.Context, c *control.Control, stack string) (again ti
 		again = quietFor
 	}
 	if again == 0 && err == nil {
+		again, err = collectDeployments(ctx, c, stack)
+	}
+	if again == 0 && err == nil {
 		return collectOrder(ctx, c, stack)
 	}
 	return again, err
+}
+
+// collectDeployments deletes the deployments of a stack that no longer exists. If the last one has only just ended, its
+// client may still ask for the result, and collectDeployments returns the time to wait.
+func collectDeployments(ctx context.Context, c *control.Control, stack string) (wait time.Duration, err error) {
+	err = c.Store.Update(ctx, func(tx *store.Tx) (err error) {
+		last := deployments.Last(&tx.View, stack)
+		if last == nil || !last.Status.HasEnded() || exists(&tx.View, stack) {
+			return nil
+		}
+		if wait = max(0, quietFor-c.Now().Sub(last.Status.EndedAt).Abs()); wait > 0 {
+			return nil
+		}
+		for _, d := range deployments.Of(&tx.View, stack) {
+			err = errors.Join(err, deployments.Delete(tx, d))
+		}
+		return err
+	})
+	return wait, err
 }

@@ -28,6 +28,7 @@ func stateOf(v *store.View, stack string, earlier *releases.State) *releases.Sta
 	for s := range v.Services.By(store.ByStack, stack) {
 		one := r.service(s, s.Spec, s.Revision)
 		one.Requester, one.Completed = s.Requester, serviceapi.JobCompleted(v, s)
+		one.Rollout = s.Rollout().ID
 		if was := earlier.Service(one.Name); was != nil {
 			one.After = was.After
 		}

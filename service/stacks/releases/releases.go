@@ -20,6 +20,15 @@ func Of(v *store.View, stack string) []*api.StoredRelease {
 	return all
 }
 
+// Open returns the release that a deployment of the stack is making, or nil.
+func Open(v *store.View, stack string) *api.StoredRelease {
+	all := Of(v, stack)
+	if n := len(all); n > 0 && all[n-1].Result == api.ReleaseDeploying {
+		return all[n-1]
+	}
+	return nil
+}
+
 // All returns the releases of all stacks, in no particular order.
 func All(v *store.View) []*api.StoredRelease {
 	return slices.AppendSeq(slices.Collect(v.Releases.All()), legacyObjects[*api.StoredRelease](v, legacyPrefix))

@@ -46,6 +46,8 @@ type Service struct {
 	Completed bool `json:",omitempty"`
 	// Followed is set if the service got its image from an automatic image update.
 	Followed bool `json:",omitempty"`
+	// Rollout is the ID of the service's last rollout when the release was saved.
+	Rollout string `json:",omitempty"`
 	// Requester is the user who submitted the spec. A rollback keeps that user's restrictions. Releases
 	// recorded by shoal version 0.3.0 have no Requester.
 	Requester *api.Requester `json:",omitempty"`

@@ -77,6 +77,16 @@ func (r *Redactor) AddPublic(text string) {
 	r.matches = nil
 }
 
+// Contents returns what was passed to Add, AddParsed and AddPublic, so that another process can build the same Redactor.
+func (r *Redactor) Contents() (values, parsed []secret.Value, public string) {
+	if r == nil {
+		return nil, nil, ""
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.values), slices.Clone(r.parsed), r.public
+}
+
 // Text returns the text with all known secrets replaced by secret.Placeholder.
 func (r *Redactor) Text(text string) string {
 	if r == nil {

@@ -1,0 +1,61 @@
+package api
+
+import "shoal/cluster/lib/secret"
+
+// The kinds in which managers store deployments. Package service/stacks/deployments reads and writes them.
+const (
+	KindDeployment    Kind = "deployment"
+	KindDeploymentLog Kind = "deployment-log"
+)
+
+// StoredDeployment is a deployment that the leader runs. Clients get only the Status.
+type StoredDeployment struct {
+	Meta
+	Status DeploymentStatus
+	// Sequence orders the deployments of a stack. Number is as in DeploymentRequest, and several deployments can share it.
+	Sequence, Number uint64
+	// Submitter is the caller whose rights each step needs.
+	Submitter Submitter
+	// Rollback is as in the request. The stack's automatic image updates use the policy of its last deployment.
+	Rollback RollbackPolicy `json:",omitempty"`
+	// Images is as in the request. It is kept, so that an automatic update does not try a failed image again.
+	Images map[string]string `json:",omitempty"`
+	// RequestChunks lists the Chunks that hold the compressed request, and RequestSize is their total size. They are
+	// deleted when the deployment finishes.
+	RequestChunks []string `json:",omitempty"`
+	RequestSize   int      `json:",omitempty"`
+
+	// Runs counts how often a leader has begun or continued the deployment.
+	Runs uint64 `json:",omitempty"`
+	// Checkpoint is what package deploy needs to continue the deployment on another leader. It may contain specs.
+	Checkpoint secret.Bytes `json:",omitzero"`
+	// CanceledBy is the caller who has canceled the deployment. The rollback then needs that caller's rights.
+	CanceledBy *Submitter `json:",omitempty"`
+	// Watched has the revision that the deployment has given to each service, by the service's ID. It is set after a success.
+	Watched map[string]string `json:",omitempty"`
+	// Crash is set if a watched service has kept crashing.
+	Crash *DeploymentError `json:",omitempty"`
+}
+
+// Kind implements Object.
+func (*StoredDeployment) Kind() Kind { return KindDeployment }
+
+// Submitter is a caller for whom the leader acts during a deployment.
+type Submitter struct {
+	// Requester is nil for the cluster itself.
+	Requester *Requester `json:",omitempty"`
+	// From, Node and OnBehalf are as in AuditEntry.
+	From     string `json:",omitempty"`
+	Node     string `json:",omitempty"`
+	OnBehalf bool   `json:",omitempty"`
+}
+
+// DeploymentLog has the last events of the StoredDeployment with the same ID, and its error.
+type DeploymentLog struct {
+	Meta
+	Events []DeploymentEvent `json:",omitempty"`
+	Error  *DeploymentError  `json:",omitempty"`
+}
+
+// Kind implements Object.
+func (*DeploymentLog) Kind() Kind { return KindDeploymentLog }

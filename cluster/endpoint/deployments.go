@@ -1,0 +1,52 @@
+package endpoint
+
+import (
+	"net/http"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+)
+
+// The endpoints for the deployments that the leader runs. They need cluster version 0.5.
+var (
+	SubmitDeployment = declare[None, api.DeploymentRequest, api.DeploymentStatus](Spec{
+		Name:    "SubmitDeployment",
+		Summary: "stores a deployment or rollback of a stack, which the leader then runs with the caller's rights",
+		Method:  http.MethodPost,
+		Path:    "/shoal/stacks/{name}/deployments",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
+	Deployments = declare[None, None, []api.DeploymentStatus](Spec{
+		Name:    "Deployments",
+		Summary: "lists the last deployments of a stack, the newest first",
+		Method:  http.MethodGet,
+		Path:    "/shoal/stacks/{name}/deployments",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	DeploymentEvents = declare[DeploymentEventsParams, None, api.DeploymentUpdate](Spec{
+		Name:    "DeploymentEvents",
+		Summary: "returns the status and the log of a deployment",
+		Method:  http.MethodGet,
+		Path:    "/shoal/deployments/{id}",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	CancelDeployment = declare[None, None, api.DeploymentStatus](Spec{
+		Name:    "CancelDeployment",
+		Summary: "cancels the deployment of a stack that is in progress, and returns the stack to the previous release",
+		Method:  http.MethodPost,
+		Path:    "/shoal/stacks/{name}/cancel",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
+)
+
+// DeploymentEventsParams are the parameters of DeploymentEvents.
+type DeploymentEventsParams struct {
+	// After leaves out the events up to this position.
+	After string `query:"after"`
+	// Wait delays the response until there is an event or the deployment has ended, for ten seconds at most.
+	Wait bool `query:"wait"`
+}

@@ -1,0 +1,140 @@
+package deploy
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+)
+
+// A new leader continues a deployment by planning it again, which leaves only the remaining steps. Two things tell it what
+// the plan cannot: each rollout has the ID of the release that requested it, and a checkpoint has the rest.
+
+// checkpoint is what a deployment stores about itself.
+type checkpoint struct {
+	Deployment, Revert start
+	// Failure is set once the deployment has failed. It is stored before anything is reverted, because the services do
+	// not show the failure afterwards.
+	Failure *api.DeploymentError `json:",omitempty"`
+	Target  revertTarget         `json:",omitzero"`
+}
+
+// start describes the stack before the first write of a deployment.
+type start struct {
+	Recorded bool `json:",omitempty"`
+	// TaskVersion is the highest version of a task. A task with a higher version has changed during the deployment.
+	TaskVersion uint64 `json:",omitempty"`
+	// Changing has the objects that the deployment changes or removes; see objectKey.
+	Changing  []string        `json:",omitempty"`
+	Takeovers []savedTakeover `json:",omitempty"`
+	// isResumed is set if an earlier run has recorded the start.
+	isResumed bool
+}
+
+// savedTakeover is a takeover in a checkpoint. A later plan would not find it, because its old service is stopped.
+type savedTakeover struct {
+	Old    swarm.Service
+	Data   string
+	Remove bool
+	// By has the services that take over, as they were before. A new service has only its name.
+	By []swarm.Service
+}
+
+func objectKey(kind api.Kind, name string) string { return string(kind) + " " + name }
+
+// recordStart stores what a later run and a revert need to know about the first plan.
+func (d *deployment) recordStart(ctx context.Context, plan *Plan) error {
+	if d.start.Recorded {
+		d.start.isResumed = true
+		return nil
+	}
+	d.start.Recorded = true
+	for _, op := range plan.operations {
+		if op.Verb != VerbKeep && op.Verb != VerbResend {
+			d.start.Changing = append(d.start.Changing, objectKey(op.Kind, op.Name))
+		}
+	}
+	for _, t := range plan.takeovers() {
+		saved := savedTakeover{Old: swarm.Service{ID: t.old.ID, Spec: t.old.Spec}, Data: t.data, Remove: t.remove}
+		for _, op := range t.by {
+			was := swarm.Service{ID: op.ID, Spec: op.had.Spec}
+			was.Spec.Name = op.Name
+			saved.By = append(saved.By, was)
+		}
+		d.start.Takeovers = append(d.start.Takeovers, saved)
+	}
+	return d.save(ctx)
+}
+
+// save stores the checkpoint, if the leader runs the deployment.
+func (d *deployment) save(ctx context.Context) error {
+	if d.journal == nil {
+		return nil
+	}
+	phase := api.DeploymentRunning
+	if d.checkpoint.Target.Release != 0 {
+		phase = api.DeploymentRollingBack
+	}
+	raw, err := json.Marshal(d.checkpoint)
+	if err == nil {
+		err = d.journal.Save(ctx, phase, raw)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: store its state: %w", errRepeat, err)
+	}
+	return nil
+}
+
+// restoreTakeovers adds the takeovers of a deployment's first plan to a later plan.
+func (d *deployment) restoreTakeovers(plan *Plan) {
+	for _, saved := range d.start.Takeovers {
+		t := &takeover{old: saved.Old, data: saved.Data, remove: saved.Remove}
+		for _, was := range saved.By {
+			i := slices.IndexFunc(plan.operations, func(op Operation) bool { return op.service != nil && op.Name == was.Spec.Name })
+			if i >= 0 {
+				op := plan.operations[i]
+				op.ID, op.had = was.ID, was
+				t.by = append(t.by, op)
+			}
+		}
+		if len(t.by) > 0 {
+			plan.addTakeover(t)
+		}
+	}
+}
+
+// earlierStep returns the rollout with which an earlier run of the deployment has updated a service, or "". Sending the
+// update again would repeat a migration, or an update that the cluster has rolled back.
+func (d *deployment) earlierStep(rollouts api.Rollouts, specDiffers bool) string {
+	since := rollouts.FromRelease(d.id)
+	if !d.start.isResumed || len(since) == 0 {
+		return ""
+	}
+	for i, r := range slices.Backward(since) {
+		if r.Release != d.id || i > 0 && r.Kind == api.RolloutRollback {
+			continue
+		}
+		wasRolledBack := i+1 < len(since) && since[i+1].Kind == api.RolloutRollback
+		if specDiffers && !wasRolledBack {
+			return "" // The rollout belongs to another step, such as the new version of a secret.
+		}
+		return r.ID
+	}
+	return ""
+}
+
+// earlierRestore is earlierStep for the steps of a rollback.
+func (a *applier) earlierRestore(ctx context.Context, op Operation) string {
+	if !a.start.isResumed || op.ID == "" {
+		return ""
+	}
+	now, err := a.cluster.ServiceWithReason(ctx, op.ID)
+	if err != nil {
+		return "" // The step's own request reports the error.
+	}
+	return a.earlierStep(now.RecentRollouts(), op.Verb != VerbKeep)
+}

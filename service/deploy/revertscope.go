@@ -1,0 +1,106 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/volumes/writers"
+)
+
+// revertScope is the part of a rollback that reverts one deployment.
+type revertScope struct {
+	api.Rollback
+	// untouched names the existing services that the rollback leaves as they are, and does not wait for.
+	untouched []string
+	// after has the dependencies of the restored services, including those on untouched services.
+	after map[string][]api.Dependency
+	notes []string
+}
+
+func (s revertScope) isEmpty() bool { return len(s.Services)+len(s.Remove)+len(s.Files) == 0 }
+
+// scopeOfRevert reduces the rollback of a whole stack to what the failed deployment has changed.
+func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, target revertTarget) (revertScope, error) {
+	services, err := d.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
+	if err != nil {
+		return revertScope{}, err
+	}
+	isChanged := func(kind api.Kind, name string) bool {
+		return target.IsWholeStack || slices.Contains(d.checkpoint.Deployment.Changing, objectKey(kind, name))
+	}
+	scope := revertScope{Rollback: api.Rollback{To: whole.To, Networks: whole.Networks}, after: map[string][]api.Dependency{}}
+	kept, restored := slices.Clone(target.Keep), map[string]bool{}
+	for _, s := range services {
+		name := s.Spec.Name
+		restored[name] = s.RecentRollouts().FromRelease(d.id) != nil // An earlier run has restored the service.
+		older := earlierWriters(&s.Spec, whole)
+		if len(older) == 0 || !isChanged(api.KindService, name) {
+			continue
+		}
+		seen, err := Observe(ctx, d.cluster, s.ID)
+		if err != nil {
+			return revertScope{}, err
+		}
+		image := s.Spec.TaskTemplate.ContainerSpec.Image
+		if slices.ContainsFunc(seen.Tasks, func(t swarm.Task) bool { return mayHaveRun(t, image) }) {
+			kept = append(append(kept, name), older...)
+			scope.notes = append(scope.notes, fmt.Sprintf("service %s was not rolled back, because its new image has already run on its data: "+
+				"if the earlier image can read that data, run 'shoal stack rollback --to %d %s'", name, whole.To.Number, d.stack.Name))
+		}
+	}
+	isReverted := func(name string) bool { return isChanged(api.KindService, name) && !slices.Contains(kept, name) }
+	scope.Remove = slices.DeleteFunc(slices.Clone(whole.Remove), func(name string) bool { return !isReverted(name) })
+	scope.Files = slices.DeleteFunc(slices.Clone(whole.Files), func(f api.ReleasedFile) bool { return !isChanged(f.Kind, f.Name) })
+	for _, s := range whole.Services {
+		if name := s.Spec.Name; isReverted(name) {
+			scope.after[name] = s.After
+			if s.Changes || restored[name] {
+				scope.Services = append(scope.Services, s)
+			}
+		}
+	}
+	for _, s := range services {
+		isRestored := slices.ContainsFunc(scope.Services, func(r api.RollbackService) bool { return r.Spec.Name == s.Spec.Name })
+		if !isRestored && !slices.Contains(scope.Remove, s.Spec.Name) {
+			scope.untouched = append(scope.untouched, s.Spec.Name)
+		}
+	}
+	return scope, nil
+}
+
+// earlierWriters names the services of a rollback that would run another image on the data of a current service: the
+// service's own earlier version, or a service that it has replaced. A job is restored without a run, so it is never one.
+func earlierWriters(current *swarm.ServiceSpec, rollback api.Rollback) (names []string) {
+	if api.Job(current.Mode) || !writers.IsActive(current) {
+		return nil
+	}
+	isNew := slices.Contains(rollback.Remove, current.Name)
+	for _, s := range rollback.Services {
+		isOtherImage := s.Spec.TaskTemplate.ContainerSpec.Image != current.TaskTemplate.ContainerSpec.Image
+		takesItsPlace := s.Changes && !api.Job(s.Spec.Mode) && (isNew || s.Spec.Name == current.Name)
+		if takesItsPlace && isOtherImage && len(writers.SharedData(&s.Spec, current)) > 0 {
+			names = append(names, s.Spec.Name)
+		}
+	}
+	return names
+}
+
+// mayHaveRun reports whether a task has started an image, or is just starting it.
+func mayHaveRun(t swarm.Task, image string) bool {
+	if t.Spec.ContainerSpec == nil || t.Spec.ContainerSpec.Image != image {
+		return false
+	}
+	switch t.Status.State {
+	case swarm.TaskStateStarting, swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateOrphaned:
+		return true
+	case swarm.TaskStateReady:
+		return t.DesiredState == swarm.TaskStateRunning
+	case swarm.TaskStateShutdown:
+		return t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
+	}
+	return false
+}

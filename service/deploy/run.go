@@ -1,0 +1,249 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret/redact"
+	"shoal/service/compose"
+	"shoal/service/health"
+)
+
+// This file is the leader's part of a deployment.
+
+// Job is a stored deployment, as the leader passes it to Run.
+type Job struct {
+	Stack   string
+	Request api.DeploymentRequest
+	Journal Journal
+	// Checkpoint is the last value that was passed to Journal.Save, if any.
+	Checkpoint []byte
+	// Elapsed is the time since the deployment was submitted.
+	Elapsed time.Duration
+	// Abort, if set, fails the deployment without further steps, because it was canceled or its tasks have crashed.
+	Abort *api.DeploymentError
+	// IsLastAttempt makes a temporary error of the cluster fail the deployment.
+	IsLastAttempt bool
+}
+
+// Journal keeps what a deployment reports and decides.
+type Journal interface {
+	Log(api.DeploymentEvent)
+	// Save stores a checkpoint durably. It fails if the caller is no longer the one that runs the deployment.
+	Save(ctx context.Context, phase api.DeploymentPhase, checkpoint []byte) error
+}
+
+// Outcome is how a deployment has ended. The fields are those of api.DeploymentStatus and api.DeploymentLog.
+type Outcome struct {
+	Result              api.ReleaseResult
+	Problem             string
+	Release, ReturnedTo uint64
+	Error               *api.DeploymentError
+}
+
+// runState is the part of a deployment that is about running it.
+type runState struct {
+	// journal and request are nil in a client.
+	journal       Journal
+	request       *api.DeploymentRequest
+	isLastAttempt bool
+	submitter     submitterWait
+
+	checkpoint *checkpoint
+	// start is the part of the checkpoint that belongs to this deployment, which may be the revert of another one.
+	start    *start
+	isRevert bool
+	// status is what a watching client has last got.
+	status api.DeploymentStatus
+}
+
+// isPinned reports whether the client has already chosen the specs of the services.
+func (s *runState) isPinned() bool { return s.request != nil }
+
+func (s *runState) changesOnlyImages() bool { return s.request != nil && len(s.request.Images) > 0 }
+
+// errRepeat marks an error after which the leader must run the deployment again.
+var errRepeat = errors.New("the deployment was interrupted")
+
+// Run runs a stored deployment to its end, or continues it. It is meant for the leader: other programs call Deploy. An
+// error means that the deployment has no outcome yet, and that Run must be called again.
+func (d Deployer) Run(ctx context.Context, job Job) (Outcome, error) {
+	run, err := d.deploymentOf(job)
+	if err != nil {
+		return Outcome{Result: api.ReleaseFailed, Problem: err.Error(), Error: &api.DeploymentError{Message: err.Error()}}, nil
+	}
+	run.takeNumber(ctx, api.ReleasePreparing)
+	release := run.newRelease()
+	if run.checkpoint.Failure == nil { // After a failure, the open release may be that of the rollback.
+		release = run.beginRelease(ctx)
+	}
+	switch failure := cmp.Or(run.checkpoint.Failure, job.Abort); {
+	case run.isInterrupted(ctx, release.err):
+		err = release.err
+	case failure != nil:
+		err = run.withDiagnosis(ctx, run.errorOf(ctx, failure))
+	default:
+		err = run.planAndApply(ctx)
+	}
+	if run.checkpoint.Failure == nil && run.isInterrupted(ctx, err) {
+		return Outcome{}, cmp.Or(ctx.Err(), err)
+	}
+	outcome, err := run.conclude(ctx, release, err)
+	if ctx.Err() != nil || errors.Is(err, errRepeat) {
+		return Outcome{}, cmp.Or(ctx.Err(), err)
+	}
+	outcome.Error = run.storedError(err)
+	return outcome, nil
+}
+
+// withDiagnosis adds the last output of the failed tasks to an error that does not have it yet.
+func (d *deployment) withDiagnosis(ctx context.Context, err error) error {
+	if report, ok := errors.AsType[*RolloutError](err); ok {
+		for i := range report.Services {
+			if s := &report.Services[i]; s.Task != nil && len(s.Details) == 0 {
+				s.Details, s.outcome = Diagnose(ctx, d.docker, s.Name, *s.Task, health.Update{}, s.Reason)
+			}
+		}
+	}
+	return err
+}
+
+// isInterrupted reports whether an error on the leader says nothing about the deployment, as after the loss of leadership.
+func (s *runState) isInterrupted(ctx context.Context, err error) bool {
+	if s.journal == nil {
+		return false
+	}
+	return ctx.Err() != nil || errors.Is(err, errRepeat) || errdefs.IsUnavailable(err) && !s.isLastAttempt
+}
+
+func (d *deployment) planAndApply(ctx context.Context) (err error) {
+	if d.IfIndex != nil && !d.start.Recorded {
+		if err := d.begin(ctx); err != nil {
+			return err
+		}
+	}
+	var plan *Plan
+	switch {
+	case d.rollbackTo != 0:
+		plan, err = d.planRollbackTo(ctx, d.rollbackTo)
+	case d.changesOnlyImages():
+		plan, err = d.planImages(ctx)
+	default:
+		plan, err = d.plan(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if err := plan.Refused(); err != nil {
+		return err
+	}
+	return d.apply(ctx, plan)
+}
+
+// deploymentOf reverses requestFor.
+func (d Deployer) deploymentOf(job Job) (*deployment, error) {
+	request := &job.Request
+	stack, err := stackOf(job.Stack, request)
+	if err != nil {
+		return nil, err
+	}
+	options := optionsOf(request)
+	d.OnEvent = (&eventLogger{journal: job.Journal, secrets: options.Decrypted}).log
+	run, err := d.newDeployment(stack, options)
+	if err != nil {
+		return nil, err
+	}
+	run.id, run.policy = request.ID, request.Options.Rollback
+	run.isRollback, run.rollbackTo = request.RollbackTo != 0, request.RollbackTo
+	run.journal, run.request, run.isLastAttempt = job.Journal, request, job.IsLastAttempt
+	if run.outlastsSubmitter() {
+		run.submitter = submitterWait{detach: run.Detach, timeout: run.Timeout, began: time.Now().Add(-job.Elapsed)}
+		run.Detach, run.Timeout = false, 0
+	}
+	if len(job.Checkpoint) > 0 {
+		if err := json.Unmarshal(job.Checkpoint, run.checkpoint); err != nil {
+			return nil, fmt.Errorf("read the state of the deployment: %w", err)
+		}
+	}
+	return run, nil
+}
+
+// stackOf returns the stack of a request. The request comes from a client, so it checks what the planner relies on.
+func stackOf(name string, request *api.DeploymentRequest) (*compose.Stack, error) {
+	stack := &compose.Stack{}
+	if len(request.Stack) > 0 {
+		if err := json.Unmarshal(request.Stack, stack); err != nil {
+			return nil, fmt.Errorf("invalid stack in the deployment: %w", err)
+		}
+	}
+	stack.Name, stack.Source = name, request.Source
+	for _, s := range stack.Services {
+		if s.Spec.TaskTemplate.ContainerSpec == nil || s.Spec.Labels[api.StackLabel] != name {
+			return nil, fmt.Errorf("invalid service %q in the deployment: it needs a ContainerSpec and the label %s=%s", s.Spec.Name, api.StackLabel, name)
+		}
+	}
+	return stack, nil
+}
+
+func optionsOf(request *api.DeploymentRequest) Options {
+	o := request.Options
+	options := Options{
+		Number: request.Number, NoGitWarning: true,
+		Prune: o.Prune, IgnoreOrphans: o.IgnoreOrphans, Unattended: o.Unattended, Detach: o.Detach, Timeout: o.Timeout, IfIndex: o.IfIndex,
+	}
+	if request.RegistryAuth != nil {
+		options.RegistryAuth = func(_ context.Context, image string) (string, error) {
+			return request.RegistryAuth[image].Reveal(), nil
+		}
+	}
+	if r := request.Redaction; len(r.Values) > 0 {
+		options.Decrypted = &redact.Redactor{}
+		options.Decrypted.AddPublic(r.Public)
+		options.Decrypted.Add(r.Values...)
+		for _, value := range r.Parsed {
+			options.Decrypted.AddParsed(value)
+		}
+	}
+	return options
+}
+
+// outlastsSubmitter reports whether the leader continues the deployment after Options.Detach or Options.Timeout have ended
+// the submitter's wait. Stopping halfway would leave mixed versions.
+func (d *deployment) outlastsSubmitter() bool { return d.policy != api.RollbackNever && !d.Unattended }
+
+// submitterWait says when the submitter of a deployment that outlasts it stops waiting.
+type submitterWait struct {
+	detach  bool
+	timeout time.Duration
+	began   time.Time
+	ended   bool
+}
+
+// releaseSubmitter tells the submitter to stop waiting, if it is time. isWritten says whether all services were written.
+func (w *waiter) releaseSubmitter(ctx context.Context, isWritten bool) {
+	s := &w.submitter
+	event := api.DeploymentEvent{Type: api.EventStopWaiting}
+	switch {
+	case s.ended:
+		return
+	case s.detach && isWritten:
+	case s.timeout > 0 && time.Since(s.began) >= s.timeout:
+		report, ok := errors.AsType[*RolloutError](w.report(ctx, true))
+		if !ok {
+			return
+		}
+		report.Skipped, report.Next = nil, howToFollow(w.stack.Name)
+		event.Error = w.storedError(report)
+	default:
+		return
+	}
+	s.ended = true
+	w.journal.Log(event)
+}

@@ -1,0 +1,88 @@
+package deploy
+
+import (
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/health"
+)
+
+// progressDeadline is how long a service of a deployment may go without progress.
+const progressDeadline = 10 * time.Minute
+
+// stallClock remembers the last progress of each service of a deployment. The zero value is ready to use.
+type stallClock map[*follower]*serviceProgress
+
+type serviceProgress struct {
+	at time.Time
+	// most is the highest number of tasks that were running or complete at once. A task that restarts is no progress.
+	most    int
+	rollout string
+}
+
+// check fails a service that has made no progress for too long.
+func (c *stallClock) check(f *follower, o health.Observation, now time.Time) {
+	if *c == nil {
+		*c = stallClock{}
+	}
+	last := (*c)[f]
+	if last == nil {
+		last = &serviceProgress{at: now}
+		(*c)[f] = last
+	}
+	if id := o.Rollouts.Current().ID; id != last.rollout {
+		*last = serviceProgress{at: now, rollout: id}
+	}
+	if n := finishedTasks(o); n > last.most || isWorking(o) {
+		last.at, last.most = now, max(n, last.most)
+	}
+	if limit := progressDeadline + plannedWaits(&o.Service.Spec); !f.Done() && now.Sub(last.at) >= limit {
+		f.Result, f.Converged = health.Failed, false
+		f.Why = "no progress for " + limit.Round(time.Minute).String() + healthWait(f.Checking, now)
+	}
+}
+
+func finishedTasks(o health.Observation) (n int) {
+	for _, t := range o.Tasks {
+		isCompleteJob := api.Job(o.Service.Spec.Mode) && t.Status.State == swarm.TaskStateComplete
+		if t.Status.State == swarm.TaskStateRunning || isCompleteJob {
+			n++
+		}
+	}
+	return n
+}
+
+// isWorking reports whether a pull or a migration of the service is running. Neither has a known duration.
+func isWorking(o health.Observation) bool {
+	for _, t := range o.Tasks {
+		isMigration := api.Job(o.Service.Spec.Mode) || t.Labels[api.OneOffLabel] == string(api.OneOffBefore)
+		isPulling := t.Status.State == swarm.TaskStatePreparing && o.Task(t).Reason.Code == api.ReasonPulling
+		if isPulling || isMigration && t.Status.State == swarm.TaskStateRunning {
+			return true
+		}
+	}
+	return false
+}
+
+// plannedWaits returns the time for which a service's own settings let one step of an update take.
+func plannedWaits(spec *swarm.ServiceSpec) time.Duration {
+	settings, _ := api.ReadSettings(spec.Labels) // The managers have validated the labels.
+	total := settings.StartTimeout
+	var longest time.Duration
+	for _, config := range []*swarm.UpdateConfig{spec.UpdateConfig, spec.RollbackConfig} {
+		if config != nil {
+			longest = max(longest, config.Delay+config.Monitor)
+		}
+	}
+	if c := spec.TaskTemplate.ContainerSpec; c != nil {
+		if c.Healthcheck != nil {
+			total += c.Healthcheck.StartPeriod
+		}
+		if c.StopGracePeriod != nil {
+			total += *c.StopGracePeriod
+		}
+	}
+	return total + longest
+}

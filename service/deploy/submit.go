@@ -1,0 +1,195 @@
+package deploy
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/secret"
+	"shoal/service/compose"
+)
+
+// This file is the client's part of a deployment: it has a plan accepted, and hands the plan to the leader.
+
+// launch makes a plan, has the leader run it, and waits for the result.
+func (d *deployment) launch(ctx context.Context, makePlan func() (*Plan, error)) error {
+	leaderRuns, err := d.leaderRuns(ctx)
+	if err != nil {
+		return d.refuse(ctx, err)
+	}
+	if !leaderRuns {
+		return d.runInClient(ctx, makePlan)
+	}
+	plan, err := d.acceptedPlan(ctx, makePlan)
+	if err == nil {
+		err = d.prepare(ctx, plan)
+	}
+	if err == nil {
+		err = d.submit(ctx, plan)
+	}
+	if err != nil {
+		return d.refuse(ctx, err)
+	}
+	return d.awaitSubmitted(ctx)
+}
+
+// leaderRuns reports whether the deployment can be submitted, which needs cluster version 0.5.
+func (d *deployment) leaderRuns(ctx context.Context) (bool, error) {
+	if d.Number == 0 {
+		return false, nil // The leader is too old to number deployments, or the caller may only create services.
+	}
+	_, err := d.Cluster.Deployments(ctx, d.stack.Name)
+	// An older leader refuses an unknown path with status 403 if another manager has forwarded the request.
+	if errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// runInClient is the adapter for cluster version 0.4, which cannot store deployments. It runs the same steps as the leader,
+// but nothing continues them if the client is lost.
+func (d *deployment) runInClient(ctx context.Context, makePlan func() (*Plan, error)) error {
+	var release *openRelease
+	plan, err := d.planAndTakeOver(ctx, makePlan, func() { release = d.beginRelease(ctx) })
+	if release == nil {
+		return d.refuse(ctx, err)
+	}
+	if err == nil {
+		err = d.prepare(ctx, plan)
+	}
+	if err == nil {
+		err = d.apply(ctx, plan)
+	}
+	_, err = d.conclude(ctx, release, err)
+	return err
+}
+
+// refuse records a deployment that has failed before it changed a service, and returns its error. A rollback is not
+// recorded, because repeating it must lead to the same release.
+func (d *deployment) refuse(ctx context.Context, err error) error {
+	if d.isRollback {
+		return err
+	}
+	return d.RecordRefusal(ctx, d.stack.Name, err)
+}
+
+// acceptedPlan returns a plan that neither the cluster nor the user has refused.
+func (d *deployment) acceptedPlan(ctx context.Context, makePlan func() (*Plan, error)) (*Plan, error) {
+	plan, err := makePlan()
+	if err != nil {
+		return nil, err
+	}
+	if err := plan.Refused(); err != nil {
+		return nil, err
+	}
+	return plan, d.confirmPlan(ctx, plan)
+}
+
+// prepare reports the warnings of an accepted plan, and takes the steps that need the client's files.
+func (d *deployment) prepare(ctx context.Context, plan *Plan) error {
+	d.warnOfPlan(plan)
+	d.emit(Applying{Plan: plan})
+	if err := d.uploadFiles(ctx); err != nil {
+		return err
+	}
+	return d.copyLocalContent(ctx, plan)
+}
+
+// submit sends the deployment to the leader. It repeats a request whose outcome is unknown, which the ID makes safe.
+func (d *deployment) submit(ctx context.Context, plan *Plan) error {
+	request, err := d.requestFor(plan)
+	if err != nil {
+		return err
+	}
+	for began := time.Now(); ; {
+		_, err := d.Cluster.SubmitDeployment(ctx, d.stack.Name, request)
+		if !isLeaderLost(err) {
+			return err
+		}
+		if time.Since(began) >= leaderTimeout || !notify.Sleep(ctx, retryInterval) {
+			return fmt.Errorf("cannot tell whether the cluster has got the deployment: see 'shoal stack deployments %s': %w", d.stack.Name, err)
+		}
+	}
+}
+
+// requestFor returns the request with which the leader does what a plan says.
+func (d *deployment) requestFor(plan *Plan) (request api.DeploymentRequest, err error) {
+	request = api.DeploymentRequest{
+		ID: d.id, Number: d.Number, RollbackTo: plan.release, Source: d.stack.Source, Checkout: d.stack.Checkout,
+		Output: d.Decrypted.Text(d.shown.text),
+		Options: api.DeploymentOptions{
+			Prune: d.Prune, IgnoreOrphans: d.IgnoreOrphans, Unattended: d.Unattended, Detach: d.Detach, Timeout: d.Timeout,
+			IfIndex: d.IfIndex, Rollback: d.policy,
+		},
+	}
+	request.Redaction.Values, request.Redaction.Parsed, request.Redaction.Public = d.Decrypted.Contents()
+	if plan.release != 0 {
+		request.Options.Rollback = api.RollbackNever
+		return request, nil
+	}
+	request.Warnings = map[string][]string{}
+	if d.RegistryAuth != nil {
+		request.RegistryAuth = map[string]secret.Value{}
+	}
+	for _, op := range plan.operations {
+		if op.service == nil {
+			continue
+		}
+		if len(op.warnings) > 0 {
+			request.Warnings[op.Name] = op.warnings
+		}
+		if !op.auth.IsZero() {
+			request.RegistryAuth[op.service.Spec.TaskTemplate.ContainerSpec.Image] = op.auth
+		}
+	}
+	request.Stack, err = json.Marshal(plan.pinnedStack())
+	return request, err
+}
+
+// pinnedStack returns the stack with the specs that the plan has chosen. Planning it again needs neither the client's
+// files nor a registry, and gives the same specs.
+func (p *Plan) pinnedStack() *compose.Stack {
+	stack := *p.stack
+	stack.Services, stack.Inactive = nil, nil
+	for _, s := range p.stack.Services {
+		for _, op := range p.operations {
+			if op.service != nil && op.service.Key == s.Key {
+				s = *op.service
+			}
+		}
+		if s.Build != nil {
+			s.Build = &compose.Build{Context: s.Build.Context} // Only sameCode still needs it. The rest may be secret.
+		}
+		stack.Services = append(stack.Services, s)
+	}
+	return &stack
+}
+
+// maxTranscript limits the part of a deployment's log that the client sends, in bytes.
+const maxTranscript = 32 << 10
+
+// transcript keeps the end of the text that a client has shown.
+type transcript struct{ text string }
+
+func (t *transcript) add(event Event) {
+	switch e := event.(type) {
+	case BuildOutput:
+		t.text += e.Text
+	case Warning:
+		t.text += "WARNING: " + e.Text + "\n"
+	case Progress:
+	default:
+		if text := e.String(); text != "" {
+			t.text += text + "\n"
+		}
+	}
+	if over := len(t.text) - maxTranscript; over > 0 {
+		_, t.text, _ = strings.Cut(t.text[over:], "\n")
+	}
+}

@@ -1,0 +1,149 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/notify"
+	"shoal/service/compose"
+)
+
+const (
+	// leaderTimeout is how long a client that watches a deployment waits for a leader, for example during an election.
+	leaderTimeout = time.Minute
+	retryInterval = 250 * time.Millisecond
+	// reportWithin is how long after Options.Timeout a client still waits for the leader's report on the services.
+	reportWithin = 15 * time.Second
+)
+
+// errStoppedWaiting is the error of a call whose context has ended while the cluster continues the deployment.
+var errStoppedWaiting = errors.New("interrupted: the result of the deployment is not known yet")
+
+// Deployments returns the last deployments of a stack, the newest first.
+func (d Deployer) Deployments(ctx context.Context, stack string) ([]api.DeploymentStatus, error) {
+	all, err := d.Cluster.Deployments(ctx, stack)
+	return all, olderManagers(err, "stored deployments")
+}
+
+// Watch reports the log of a deployment as events, from its start. It returns when the deployment has ended, with the
+// same errors as Deploy.
+func (d Deployer) Watch(ctx context.Context, deployment api.DeploymentStatus) error {
+	run, err := d.newDeployment(&compose.Stack{Name: deployment.Stack}, Options{})
+	if err != nil {
+		return err
+	}
+	run.id = deployment.ID
+	return run.watch(ctx, func(e api.DeploymentEvent) (stop bool) {
+		if e.Type != api.EventProgress && e.Type != api.EventStopWaiting {
+			d.emit(eventOf(deployment.Stack, e))
+		}
+		return false
+	})
+}
+
+// Cancel cancels the deployment of a stack that is in progress. Unless options.Detach is set, it then waits until the
+// stack has returned to the previous release. It returns the deployment's status.
+func (d Deployer) Cancel(ctx context.Context, stack string, options Options) (api.DeploymentStatus, error) {
+	run, err := d.newDeployment(&compose.Stack{Name: stack}, options)
+	if err != nil {
+		return api.DeploymentStatus{}, err
+	}
+	status, err := d.Cluster.CancelDeployment(ctx, stack)
+	if err != nil || options.Detach {
+		return status, olderManagers(err, "stored deployments")
+	}
+	run.id = status.ID
+	isRollingBack := false
+	err = run.watch(ctx, func(e api.DeploymentEvent) (stop bool) {
+		isRollingBack = isRollingBack || e.Type == api.EventNotice
+		if isRollingBack {
+			run.emitUnlessLogged(e)
+		}
+		return false
+	})
+	if api.ReasonOf(err).Code == api.ReasonCanceled {
+		d.emit(Notice{Text: err.Error()})
+		return run.status, nil
+	}
+	return run.status, err
+}
+
+// awaitSubmitted reports the events of the deployment that this client has submitted, and returns its result.
+func (d *deployment) awaitSubmitted(ctx context.Context) error {
+	limited, cancel := context.WithCancel(ctx)
+	if d.Timeout > 0 && d.outlastsSubmitter() {
+		limited, cancel = context.WithTimeout(ctx, d.Timeout+reportWithin)
+	}
+	defer cancel()
+	var timedOut *api.DeploymentError
+	err := d.watch(limited, func(e api.DeploymentEvent) (stop bool) {
+		if e.Type == api.EventStopWaiting {
+			timedOut = e.Error
+			return true
+		}
+		d.emitUnlessLogged(e)
+		return false
+	})
+	switch {
+	case timedOut != nil:
+		return d.errorOf(ctx, timedOut)
+	case errors.Is(err, errStoppedWaiting) && ctx.Err() == nil:
+		return &RolloutError{Result: api.ReleaseTimedOut, Next: "not finished after " + d.Timeout.String() + "\n" + howToFollow(d.stack.Name)}
+	case errors.Is(err, errStoppedWaiting):
+		d.emit(Detached{Stack: d.stack.Name})
+	case api.ReasonOf(err).Code == api.ReasonSuperseded:
+		return d.refuse(ctx, err) // A script that now rolls back must not undo the later deployment.
+	}
+	return err
+}
+
+func howToFollow(stack string) string {
+	return fmt.Sprintf("the cluster continues the deployment: follow it with 'shoal stack watch %s', or revert it with 'shoal stack cancel %[1]s'", stack)
+}
+
+func (d *deployment) emitUnlessLogged(e api.DeploymentEvent) {
+	event := eventOf(d.stack.Name, e)
+	if _, isLogged := event.(Logged); !isLogged {
+		d.emit(event)
+	}
+}
+
+// watch passes each event of the deployment to handle, until that returns true or the deployment has ended.
+func (d *deployment) watch(ctx context.Context, handle func(api.DeploymentEvent) (stop bool)) error {
+	params := endpoint.DeploymentEventsParams{Wait: true}
+	answered := time.Now()
+	for {
+		update, err := d.Cluster.DeploymentEvents(ctx, d.id, params)
+		switch {
+		case ctx.Err() != nil:
+			return errStoppedWaiting
+		case isLeaderLost(err) && time.Since(answered) < leaderTimeout:
+			notify.Sleep(ctx, retryInterval)
+			continue
+		case errdefs.IsNotFound(err):
+			return errdefs.ErrConflict.WithMessage("the deployment no longer exists: stack " + d.stack.Name + " was removed, or the cluster was restored")
+		case err != nil:
+			return fmt.Errorf("%w\n%s", err, howToFollow(d.stack.Name))
+		}
+		answered, d.status = time.Now(), update.Status
+		for _, e := range update.Events {
+			params.After = strconv.FormatUint(e.Position, 10)
+			if handle(e) {
+				return nil
+			}
+		}
+		if update.Status.HasEnded() {
+			return d.errorOf(ctx, update.Error)
+		}
+	}
+}
+
+// isLeaderLost reports whether a request has failed because no leader could be reached.
+func isLeaderLost(err error) bool { return unreachable(err) || errdefs.IsUnavailable(err) }

@@ -1,0 +1,34 @@
+package serviceapi
+
+import (
+	"context"
+	"slices"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/control"
+	"shoal/service/stacks/releases"
+)
+
+// joinDeployment records which deployment of a stack a change belongs to, if any.
+func (ch *change) joinDeployment(ctx context.Context, v *store.View) {
+	d, ok := control.DeploymentOf(ctx)
+	if !ok {
+		return
+	}
+	ch.inDeployment = true
+	if open := releases.Open(v, d.Stack); open != nil {
+		ch.release = open.Release.ID
+	}
+}
+
+// markRollout puts the ID of the deployment's release into the rollout that a change starts. The mark is written together
+// with the spec, so a new leader knows exactly which steps of the deployment were taken.
+func (ch *change) markRollout(s, old *api.Service) {
+	if ch.release == "" || (outcome{old: old, next: s}).rollout() == "" {
+		return
+	}
+	rollouts := slices.Clone(s.RecentRollouts())
+	rollouts[len(rollouts)-1].Release = ch.release
+	s.SetRollouts(rollouts)
+}

@@ -1,0 +1,215 @@
+package deployapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/lib/inprocess"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/secret"
+	"shoal/cluster/store"
+	"shoal/service/control"
+	"shoal/service/deploy"
+	"shoal/service/stacks/deployments"
+	"shoal/service/stacks/releaseapi"
+	"shoal/service/stacks/releases"
+)
+
+const (
+	// storeLogEvery is how often the log of a running deployment is stored, if it has changed.
+	storeLogEvery = 2 * time.Second
+	// After maxRetries runs, a temporary error fails a deployment. After maxRuns runs, the deployment is not run again, in
+	// case it is what makes the leaders fail.
+	maxRetries = 10
+	maxRuns    = 30
+)
+
+// errOutdated is the error of a write by a run that a later run, a later deployment or a cancellation has replaced.
+var errOutdated = errors.New("the deployment was changed in the meantime")
+
+// execution is one run of a deployment. It implements deploy.Journal.
+type execution struct {
+	c *control.Control
+	// began is the deployment at the start of the run.
+	began *api.StoredDeployment
+	log   *deployments.Log
+	// logged is notified of each new event.
+	logged notify.Chan
+}
+
+// execute runs a deployment until it has a result, and stores the result.
+func execute(ctx context.Context, c *control.Control, handler API, d *api.StoredDeployment) error {
+	e := &execution{c: c, began: d, logged: notify.NewChan()}
+	if err := e.update(ctx, func(tx *store.Tx, d *api.StoredDeployment) error {
+		d.Runs++
+		return tx.Put(d)
+	}); err != nil {
+		return err
+	}
+	e.began = api.Clone(d)
+	e.began.Runs++
+	var earlier []api.DeploymentEvent
+	if stored, ok := c.View().DeploymentLogs.Get(d.ID); ok {
+		earlier = stored.Events
+	}
+	e.log = c.Deployments.Open(e.began, earlier)
+	defer e.log.Close()
+
+	outcome, err := e.runWhileStoringLog(ctx, handler)
+	if err != nil {
+		// The next run begins with the stored log. If the leader is lost, the last events are lost with it.
+		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		return errors.Join(err, e.storeLog(limited))
+	}
+	if err := e.closeRelease(ctx, outcome); err != nil {
+		return err
+	}
+	return e.storeOutcome(ctx, outcome)
+}
+
+func (e *execution) runWhileStoringLog(ctx context.Context, handler API) (deploy.Outcome, error) {
+	var storing sync.WaitGroup
+	defer storing.Wait()
+	meanwhile, stop := context.WithCancel(ctx)
+	defer stop()
+	storing.Go(func() {
+		for notify.Sleep(meanwhile, storeLogEvery) {
+			select {
+			case <-e.logged:
+				_ = e.storeLog(ctx) // The end of the run stores the log again.
+			default:
+			}
+		}
+	})
+	return e.run(ctx, handler)
+}
+
+func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcome, err error) {
+	d := e.began
+	defer func() {
+		// The stack comes from a client, and must not be able to stop the daemon.
+		if p := recover(); p != nil {
+			e.c.Log.Error("panic in a deployment", zap.String("stack", d.Status.Stack), zap.Any("panic", p), zap.ByteString("stack trace", debug.Stack()))
+			outcome, err = failed("internal error in the deployment: see the log of the leader's daemon"), nil
+		}
+	}()
+	if d.Runs > maxRuns {
+		return failed(fmt.Sprintf("the deployment was interrupted %d times: check the managers, and deploy again", maxRuns)), nil
+	}
+	request, err := deployments.RequestOf(e.c.View(), d)
+	if err != nil {
+		return failed(err.Error()), nil
+	}
+	if d.Runs == 1 && request.Output != "" {
+		e.Log(api.DeploymentEvent{Type: api.EventOutput, Text: request.Output})
+	}
+	job := deploy.Job{
+		Stack: d.Status.Stack, Request: request, Journal: e, Checkpoint: d.Checkpoint.Reveal(),
+		Elapsed: e.c.Now().Sub(d.Status.Time), IsLastAttempt: d.Runs >= maxRetries,
+	}
+	caller := control.CallerOf(*cmp.Or(d.CanceledBy, &d.Submitter))
+	switch {
+	case d.Crash != nil:
+		job.Abort, caller.OnBehalf = d.Crash, true
+		if !rollsBackAfterCrash(e.c.View(), d) {
+			job.Request.Options.Rollback = api.RollbackNever
+		}
+	case d.CanceledBy != nil:
+		job.Abort = &api.DeploymentError{
+			Message: "the deployment was canceled by " + control.NameOf(caller), Status: http.StatusConflict,
+			Reason: &api.Reason{Code: api.ReasonCanceled, Name: d.Status.Stack},
+		}
+	}
+	deployer := deploy.Deployer{Cluster: client.New("http://shoal", inprocess.Transport{Handler: handler(caller)})}
+	return deployer.Run(ctx, job)
+}
+
+func failed(why string) deploy.Outcome {
+	return deploy.Outcome{Result: api.ReleaseFailed, Problem: why, Error: &api.DeploymentError{Message: why}}
+}
+
+// Log implements deploy.Journal.
+func (e *execution) Log(event api.DeploymentEvent) {
+	e.log.Add(event)
+	e.logged.Notify()
+}
+
+// Save implements deploy.Journal.
+func (e *execution) Save(ctx context.Context, phase api.DeploymentPhase, checkpoint []byte) error {
+	return e.update(ctx, func(tx *store.Tx, d *api.StoredDeployment) error {
+		d.Status.Phase, d.Checkpoint = phase, secret.NewBytes(checkpoint)
+		return tx.Put(d)
+	})
+}
+
+// update passes a copy of the deployment to change, unless this run is outdated.
+func (e *execution) update(ctx context.Context, change func(*store.Tx, *api.StoredDeployment) error) error {
+	return e.c.Store.Update(ctx, func(tx *store.Tx) error {
+		w := worker{id: e.began.ID, isCanceled: e.began.CanceledBy != nil}
+		d, _ := tx.Deployments.Get(w.id)
+		if w.isOutdated(&tx.View) || d.Runs != e.began.Runs {
+			return errOutdated
+		}
+		return change(tx, api.Clone(d))
+	})
+}
+
+func (e *execution) storeLog(ctx context.Context) error {
+	return e.c.Store.Update(ctx, func(tx *store.Tx) error {
+		d, ok := tx.Deployments.Get(e.began.ID)
+		if !ok || d.Runs > e.began.Runs {
+			return nil
+		}
+		tx.Check(d)
+		return tx.Put(&api.DeploymentLog{Meta: api.Meta{ID: d.ID}, Events: e.log.Events()})
+	})
+}
+
+// closeRelease ends a release that the run has left open, for example because the submitter's token was removed.
+func (e *execution) closeRelease(ctx context.Context, outcome deploy.Outcome) error {
+	status := e.began.Status
+	open := releases.Open(e.c.View(), status.Stack)
+	if open == nil || open.Release.ID != status.ID && open.Release.ID != status.ID+api.RevertSuffix {
+		return nil
+	}
+	report := api.Deployment{ID: open.Release.ID, Source: open.Source, RollbackTo: open.RollbackTo, Result: outcome.Result, Problem: outcome.Problem}
+	if report.Result == api.ReleaseRollbackFailed {
+		report.Result = api.ReleaseFailed
+	}
+	_, err := releaseapi.Record(ctx, e.c, status.Stack, report)
+	if errors.Is(err, releases.ErrTooLarge) {
+		return nil // The release was closed all the same.
+	}
+	return err
+}
+
+// maxProblem limits the line that describes a failure in the list of deployments.
+const maxProblem = 500
+
+func (e *execution) storeOutcome(ctx context.Context, outcome deploy.Outcome) error {
+	return e.update(ctx, func(tx *store.Tx, d *api.StoredDeployment) error {
+		s := &d.Status
+		s.Result, s.Problem, s.EndedAt = outcome.Result, fmt.Sprintf("%.*s", maxProblem, outcome.Problem), e.c.Now().UTC()
+		s.Release, s.ReturnedTo = outcome.Release, outcome.ReturnedTo
+		if err := tx.Put(&api.DeploymentLog{Meta: api.Meta{ID: d.ID}, Events: e.log.Events(), Error: outcome.Error}); err != nil {
+			return err
+		}
+		d.Watched = newRevisions(&tx.View, d)
+		if s.Result != api.ReleaseSucceeded || s.RollbackTo != 0 || len(d.Watched) == 0 {
+			return deployments.Finish(tx, d, e.c.Now())
+		}
+		s.Phase = api.DeploymentWatching
+		return tx.Put(d)
+	})
+}

@@ -1,0 +1,29 @@
+// Package deployapi stores the deployments that clients submit, and runs them on the leader.
+package deployapi
+
+import (
+	"context"
+	"net/http"
+
+	"shoal/cluster/access"
+	"shoal/cluster/endpoint"
+	"shoal/service/control"
+	"shoal/service/control/feature"
+)
+
+// API returns a handler that answers the requests of the cluster's API as if a caller had sent them.
+type API func(access.Caller) http.Handler
+
+// Feature returns the endpoints for deployments, and the job that runs them.
+func Feature(api API) feature.Feature {
+	run := func(ctx context.Context, c *control.Control) error { return Run(ctx, c, api) }
+	return feature.Feature{
+		Endpoints: []feature.Handler{
+			{Spec: endpoint.SubmitDeployment.Spec, Serve: handleSubmit},
+			feature.Find(endpoint.Deployments, List),
+			feature.Handle(endpoint.DeploymentEvents, handleEvents),
+			feature.Handle(endpoint.CancelDeployment, handleCancel),
+		},
+		Jobs: []feature.Job{{Name: "deployments", Run: run}},
+	}
+}

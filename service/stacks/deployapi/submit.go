@@ -1,0 +1,111 @@
+package deployapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/audit"
+	"shoal/cluster/store"
+	"shoal/service/control"
+	"shoal/service/control/feature"
+	"shoal/service/stacks/deployments"
+)
+
+// handleSubmit reads the body itself, because a deployment may be larger than other requests.
+func handleSubmit(r feature.Request) (any, error) {
+	if err := maySubmit(r.Control, r.Ref); err != nil {
+		return nil, err
+	}
+	var request api.DeploymentRequest
+	body := json.NewDecoder(http.MaxBytesReader(nil, r.HTTP.Body, api.MaxDeploymentRequest))
+	body.DisallowUnknownFields()
+	err := body.Decode(&request)
+	if _, isTooLarge := errors.AsType[*http.MaxBytesError](err); isTooLarge {
+		return nil, control.Invalid("the specs, secrets and configs of the stack take more than %d MiB: split the stack", api.MaxDeploymentRequest>>20)
+	}
+	if err != nil {
+		return nil, control.Invalid("invalid JSON: %v", err)
+	}
+	if err := validate(&request); err != nil {
+		return nil, err
+	}
+	return r.Control.SubmitDeployment(r.HTTP.Context(), r.Ref, request)
+}
+
+func maySubmit(c *control.Control, stack string) error {
+	if err := c.May(access.Update, access.Services, "", stack); err != nil {
+		return err
+	}
+	if len(stack) > control.MaxNameLen {
+		return control.Invalid("the name of the stack has %d characters: it must have at most %d", len(stack), control.MaxNameLen)
+	}
+	return requireDeployments(c)
+}
+
+func requireDeployments(c *control.Control) error {
+	if c.RunsDeployments() {
+		return nil
+	}
+	return errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf(
+		"the cluster stores deployments only from cluster version %s on: upgrade all nodes first", api.Version05))
+}
+
+// maxSource limits the source of a deployment, which is stored with its status.
+const maxSource = 1000
+
+var (
+	validID     = regexp.MustCompile(`^[0-9a-zA-Z]{1,40}$`)
+	validCommit = regexp.MustCompile(`^[0-9a-f]{0,64}$`)
+)
+
+// validate checks what is stored outside the request. The stack itself is checked when the leader plans the deployment.
+func validate(r *api.DeploymentRequest) error {
+	switch {
+	case !validID.MatchString(r.ID):
+		return control.Invalid("ID %.50q of the deployment: must have 1 to 40 letters and digits", r.ID)
+	case len(r.Images) > 0 || len(r.After) > 0:
+		return control.Invalid("Images and After of a deployment are only for automatic image updates: send a Stack")
+	case len(r.Stack) > 0 == (r.RollbackTo != 0):
+		return control.Invalid("a deployment needs either Stack or RollbackTo")
+	case len(r.Source) > maxSource:
+		return control.Invalid("Source %.50q of the deployment: must have at most %d bytes", r.Source, maxSource)
+	case !validCommit.MatchString(r.Checkout.Commit):
+		return control.Invalid("Checkout.Commit %.70q of the deployment: must be the hash of a commit", r.Checkout.Commit)
+	case !control.OneOf(r.Checkout.State, "", api.CheckoutClean, api.CheckoutModified):
+		return control.Invalid("Checkout.State %.50q of the deployment: must be clean or modified", r.Checkout.State)
+	case !control.OneOf(r.Options.Rollback, api.RollbackNever, api.RollbackAlways, api.RollbackByService):
+		return control.Invalid("Options.Rollback %.50q of the deployment: must be always, by-service or empty", r.Options.Rollback)
+	}
+	return nil
+}
+
+func handleCancel(ctx context.Context, c *control.Control, in feature.Path) (status api.DeploymentStatus, err error) {
+	if err := maySubmit(c, in.Ref); err != nil {
+		return status, err
+	}
+	err = c.Store.Update(ctx, func(tx *store.Tx) error {
+		d := deployments.InProgress(&tx.View, in.Ref)
+		if d == nil {
+			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+				"no deployment of stack %s is in progress: to undo a finished deployment, run 'shoal stack rollback %[1]s'", in.Ref))
+		}
+		status = d.Status
+		if d.Status.Phase != api.DeploymentRunning || d.CanceledBy != nil {
+			return nil // The deployment is already being reverted.
+		}
+		d = api.Clone(d)
+		d.CanceledBy = new(c.Submitter())
+		entry := c.Caller().Entry("cancel", string(api.KindDeployment), in.Ref)
+		entry.ID, entry.Stack = d.Status.ID, in.Ref
+		return errors.Join(tx.Put(d), audit.Record(tx, []api.AuditEntry{entry}))
+	})
+	return status, err
+}

@@ -1,0 +1,138 @@
+package deployapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/control"
+	"shoal/service/deploy"
+	"shoal/service/health"
+	"shoal/service/stacks/releases"
+)
+
+// WatchFor is how long after its success a deployment still fails if its tasks keep crashing.
+const WatchFor = 5 * time.Minute
+
+// newRevisions returns the revisions with which a deployment has given new tasks to services, by the service's ID.
+func newRevisions(v *store.View, d *api.StoredDeployment) map[string]string {
+	revisions := map[string]string{}
+	for s := range v.Services.By(store.ByStack, d.Status.Stack) {
+		madeTasks := func(r api.Rollout) bool {
+			return r.Release == d.Status.ID && (r.Result != api.RolloutUnneeded || r.Kind == api.RolloutCreate)
+		}
+		if !api.Job(s.Spec.Mode) && slices.ContainsFunc(s.RecentRollouts(), madeTasks) {
+			revisions[s.ID] = s.Revision
+		}
+	}
+	return revisions
+}
+
+// watch finishes a successful deployment after WatchFor, or fails it if its tasks crash.
+func watch(ctx context.Context, c *control.Control, d *api.StoredDeployment) error {
+	feed := c.Watch(api.KindTask)
+	defer feed.Close()
+	// The limit matters if the clock was set back.
+	end := time.NewTimer(min(WatchFor, d.Status.EndedAt.Add(WatchFor).Sub(c.Now())))
+	defer end.Stop()
+	var recheck <-chan time.Time
+	for mayHaveCrashed := false; ; {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-end.C:
+			return finish(ctx, c, d.ID)
+		case <-recheck:
+			mayHaveCrashed = true
+		case <-feed.Ready():
+			dirty, all := feed.Take()
+			mayHaveCrashed = all || slices.ContainsFunc(dirty, func(change store.Dirty) bool {
+				t, ok := c.View().Tasks.Get(change.ID)
+				return ok && api.Terminal(t.Status.State) && d.Watched[t.ServiceID] != ""
+			})
+		}
+		// A leader that takes over after the end of the watch must not count later crashes.
+		if !mayHaveCrashed || c.Now().Sub(d.Status.EndedAt) >= WatchFor {
+			continue
+		}
+		crash, again := findCrash(c.View(), d, c.Now())
+		if crash != nil {
+			return failLater(ctx, c, d.ID, crash)
+		}
+		if !again.IsZero() {
+			recheck = time.After(again.Sub(c.Now()))
+		}
+	}
+}
+
+// findCrash returns the error for a watched service that keeps crashing, or nil. If again is not zero, the result may
+// change at that time although no task changes.
+func findCrash(v *store.View, d *api.StoredDeployment, now time.Time) (crash *api.DeploymentError, again time.Time) {
+	after := releases.Dependencies(v, d.Status.Stack)
+	for _, id := range slices.Sorted(maps.Keys(d.Watched)) {
+		s, ok := v.Services.Get(id)
+		if !ok || s.Revision != d.Watched[id] {
+			continue // A user has changed the service since.
+		}
+		query := health.CrashQuery{StoredService: withTasks(v, s), Revision: s.Revision, NodeDown: func(id string) bool {
+			n, ok := v.Nodes.Get(id)
+			return !ok || n.Status.State != swarm.NodeStateReady
+		}}
+		// The deployment has succeeded in spite of the crashes that it has seen.
+		query.Tasks = slices.DeleteFunc(query.Tasks, func(t *api.Task) bool { return t.Version <= d.Version })
+		for _, name := range releases.Needs(after, s.Spec.Name) {
+			if other, ok := v.Services.One(store.ByName, name); ok {
+				query.Dependencies = append(query.Dependencies, withTasks(v, other))
+			}
+		}
+		last, recheck := health.RepeatedCrash(query, now)
+		if last != nil {
+			return crashError(s, last), time.Time{}
+		}
+		if !recheck.IsZero() && (again.IsZero() || recheck.Before(again)) {
+			again = recheck
+		}
+	}
+	return nil, again
+}
+
+func withTasks(v *store.View, s *api.Service) health.StoredService {
+	return health.StoredService{Service: s, Tasks: slices.Collect(v.Tasks.By(store.ByService, s.ID))}
+}
+
+func crashError(s *api.Service, last *api.Task) *api.DeploymentError {
+	reason := fmt.Sprintf("its new tasks have crashed twice within %.0f minutes after the deployment: %s",
+		WatchFor.Minutes(), cmp.Or(last.Status.Err, "exited with code 0"))
+	return &api.DeploymentError{
+		Result:   api.ReleaseFailed,
+		Services: []api.FailedService{{Name: s.Spec.Name, Result: api.ReleaseFailed, Reason: reason, TaskID: last.ID}},
+		Next:     "fix the cause, and deploy again",
+	}
+}
+
+// failLater lets a watched deployment run again, to mark its release as failed and to revert it.
+func failLater(ctx context.Context, c *control.Control, id string, crash *api.DeploymentError) error {
+	return c.Store.Update(ctx, func(tx *store.Tx) error {
+		d, ok := tx.Deployments.Get(id)
+		if !ok || d.Status.Phase != api.DeploymentWatching {
+			return nil
+		}
+		d = api.Clone(d)
+		d.Crash = crash
+		d.Status.Phase, d.Status.Result, d.Status.FailedLater = api.DeploymentRollingBack, api.ReleaseDeploying, true
+		return tx.Put(d)
+	})
+}
+
+// rollsBackAfterCrash reports whether the policy of a deployment reverts it for the service that has crashed.
+func rollsBackAfterCrash(v *store.View, d *api.StoredDeployment) bool {
+	s, ok := v.Services.One(store.ByName, d.Crash.Services[0].Name)
+	return ok && deploy.RollsBack(d.Rollback, &s.Spec)
+}
