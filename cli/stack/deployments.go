@@ -89,7 +89,9 @@ func deploymentsTable(all []api.DeploymentStatus, full bool) format.Table {
 			"ID": id, "Created": units.HumanDuration(time.Since(d.Time)) + " ago", "Time": d.Time.Format(time.RFC3339),
 			"Who": d.Who, "Source": source, "Commit": describeCheckout(d.Checkout, full), "Phase": string(d.Phase),
 			"Result": string(d.Result), "Release": release, "Problem": problem,
-			"Raw": format.Raw{"Release": d.Release, "ReturnedTo": d.ReturnedTo, "CreatedAt": format.Timestamp(d.Time)},
+			"Raw": format.Raw{
+				"ID": d.ID, "Release": d.Release, "ReturnedTo": d.ReturnedTo, "CreatedAt": format.Timestamp(d.Time), "Checkout": d.Checkout,
+			},
 		})
 	}
 	return t

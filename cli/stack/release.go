@@ -91,7 +91,7 @@ func historyTable(releases []api.Release, full bool) format.Table {
 	if full {
 		t.Default += "\t{{.Problem}}"
 	}
-	if slices.ContainsFunc(releases, func(r api.Release) bool { return r.Checkout.Commit != "" }) && full {
+	if full && slices.ContainsFunc(releases, func(r api.Release) bool { return r.Checkout.Commit != "" }) {
 		t.Default += "\t{{.Commit}}"
 	}
 	for _, r := range releases {
@@ -106,7 +106,7 @@ func historyTable(releases []api.Release, full bool) format.Table {
 			"Release": r.Number, "Created": units.HumanDuration(time.Since(r.Time)) + " ago", "Time": r.Time.Format(time.RFC3339),
 			"Who": r.Who, "Source": source, "Result": string(r.Result), "Problem": r.Problem, "Changes": changes,
 			"Commit": describeCheckout(r.Checkout, full),
-			"Raw":    format.Raw{"Release": r.Number, "CreatedAt": format.Timestamp(r.Time)},
+			"Raw":    format.Raw{"Release": r.Number, "CreatedAt": format.Timestamp(r.Time), "Checkout": r.Checkout},
 		})
 	}
 	return t

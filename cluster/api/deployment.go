@@ -118,6 +118,11 @@ func (s DeploymentStatus) HasEnded() bool {
 	return s.Phase == DeploymentWatching || s.Phase == DeploymentFinished
 }
 
+// HasFailed reports whether the deployment has ended without success, other than by being superseded.
+func (s DeploymentStatus) HasFailed() bool {
+	return s.HasEnded() && s.Result != ReleaseSucceeded && s.Result != ReleaseConverging && s.Result != ReleaseSuperseded
+}
+
 // DeploymentPhase says how far a deployment has come. Later releases may add values.
 type DeploymentPhase string
 

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -147,25 +148,36 @@ func (d *deployment) storedError(err error) *api.DeploymentError {
 	return stored
 }
 
-// errorOf reverses storedError.
-func (d *deployment) errorOf(ctx context.Context, stored *api.DeploymentError) error {
+// ErrorOf returns the error that Deploy returns for the error of a stored deployment, but without ServiceFailure.Task.
+func ErrorOf(stored *api.DeploymentError) error {
 	switch {
 	case stored == nil:
 		return nil
 	case stored.Result == "":
-		cause := &client.Error{Status: max(stored.Status, http.StatusBadRequest), Message: stored.Message, Reason: stored.Reason}
+		cause := &client.Error{Status: cmp.Or(stored.Status, http.StatusInternalServerError), Message: stored.Message, Reason: stored.Reason}
 		return redact.WithMessage(cause, stored.Message)
 	}
 	report := &RolloutError{Result: stored.Result, Skipped: stored.Skipped, Next: stored.Next}
 	for _, s := range stored.Services {
-		failure := ServiceFailure{Name: s.Name, Result: s.Result, Reason: s.Reason, Details: s.Details, outcome: s.Outcome}
-		if s.TaskID != "" {
-			// The log has only the ID, because the spec of a task may be secret. A rollback may have removed the task.
-			if task, _, err := d.docker.TaskInspectWithRaw(ctx, s.TaskID); err == nil {
-				failure.Task = &task
-			}
+		report.Services = append(report.Services, ServiceFailure{Name: s.Name, Result: s.Result, Reason: s.Reason, Details: s.Details, outcome: s.Outcome})
+	}
+	return report
+}
+
+// errorOf reverses storedError. The log has only the IDs of the failed tasks, because the spec of a task may be secret.
+func (d *deployment) errorOf(ctx context.Context, stored *api.DeploymentError) error {
+	err := ErrorOf(stored)
+	report, ok := errors.AsType[*RolloutError](err)
+	if !ok {
+		return err
+	}
+	for i, s := range stored.Services {
+		if s.TaskID == "" {
+			continue
 		}
-		report.Services = append(report.Services, failure)
+		if task, _, err := d.docker.TaskInspectWithRaw(ctx, s.TaskID); err == nil { // A rollback may have removed the task.
+			report.Services[i].Task = &task
+		}
 	}
 	return report
 }

@@ -113,10 +113,10 @@ func (d Deployer) RecordRefusal(ctx context.Context, stack string, err error) er
 func (r *openRelease) resultOf(err error, interrupted bool) api.ReleaseResult {
 	rollout, isRollout := errors.AsType[*RolloutError](err)
 	switch {
-	case err == nil && r.isRevert:
+	case err == nil && r.isRevert && !interrupted:
 		// The release must not count as one that has worked. "up || stack rollback" would otherwise go back too far.
 		return api.ReleaseRolledBack
-	case err == nil && r.Detach, errors.Is(err, errStoppedWaiting):
+	case err == nil && (r.Detach || interrupted):
 		return api.ReleaseConverging
 	case api.ReasonOf(err).Code == api.ReasonCanceled:
 		return api.ReleaseCanceled

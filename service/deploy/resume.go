@@ -31,8 +31,6 @@ type start struct {
 	// Changing has the objects that the deployment changes or removes; see objectKey.
 	Changing  []string        `json:",omitempty"`
 	Takeovers []savedTakeover `json:",omitempty"`
-	// isResumed is set if an earlier run has recorded the start.
-	isResumed bool
 }
 
 // savedTakeover is a takeover in a checkpoint. A later plan would not find it, because its old service is stopped.
@@ -49,7 +47,7 @@ func objectKey(kind api.Kind, name string) string { return string(kind) + " " + 
 // recordStart stores what a later run and a revert need to know about the first plan.
 func (d *deployment) recordStart(ctx context.Context, plan *Plan) error {
 	if d.start.Recorded {
-		d.start.isResumed = true
+		d.isResumed = true
 		return nil
 	}
 	d.start.Recorded = true
@@ -111,7 +109,7 @@ func (d *deployment) restoreTakeovers(plan *Plan) {
 // update again would repeat a migration, or an update that the cluster has rolled back.
 func (d *deployment) earlierStep(rollouts api.Rollouts, specDiffers bool) string {
 	since := rollouts.FromRelease(d.id)
-	if !d.start.isResumed || len(since) == 0 {
+	if !d.isResumed || len(since) == 0 {
 		return ""
 	}
 	for i, r := range slices.Backward(since) {
@@ -129,7 +127,7 @@ func (d *deployment) earlierStep(rollouts api.Rollouts, specDiffers bool) string
 
 // earlierRestore is earlierStep for the steps of a rollback.
 func (a *applier) earlierRestore(ctx context.Context, op Operation) string {
-	if !a.start.isResumed || op.ID == "" {
+	if !a.isResumed || op.ID == "" {
 		return ""
 	}
 	now, err := a.cluster.ServiceWithReason(ctx, op.ID)

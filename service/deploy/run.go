@@ -60,6 +60,8 @@ type runState struct {
 	// start is the part of the checkpoint that belongs to this deployment, which may be the revert of another one.
 	start    *start
 	isRevert bool
+	// isResumed is set if an earlier run has recorded the start.
+	isResumed bool
 	// status is what a watching client has last got.
 	status api.DeploymentStatus
 }

@@ -36,7 +36,7 @@ func (d *deployment) launch(ctx context.Context, makePlan func() (*Plan, error))
 	if err != nil {
 		return d.refuse(ctx, err)
 	}
-	return d.awaitSubmitted(ctx)
+	return d.awaitSubmitted(ctx, plan)
 }
 
 // leaderRuns reports whether the deployment can be submitted, which needs cluster version 0.5.

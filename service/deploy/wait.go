@@ -215,7 +215,7 @@ func (w *waiter) interrupted() error {
 		return errors.New("interrupted: not all services that the files no longer contain were removed")
 	}
 	w.emit(Detached{Stack: w.stack.Name})
-	return errStoppedWaiting
+	return nil
 }
 
 func (w *waiter) waiting() []string {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -76,17 +77,21 @@ func (d Deployer) Cancel(ctx context.Context, stack string, options Options) (ap
 }
 
 // awaitSubmitted reports the events of the deployment that this client has submitted, and returns its result.
-func (d *deployment) awaitSubmitted(ctx context.Context) error {
+func (d *deployment) awaitSubmitted(ctx context.Context, plan *Plan) error {
 	limited, cancel := context.WithCancel(ctx)
 	if d.Timeout > 0 && d.outlastsSubmitter() {
 		limited, cancel = context.WithTimeout(ctx, d.Timeout+reportWithin)
 	}
 	defer cancel()
+	unwritten := slices.DeleteFunc(plan.Operations(), func(op Operation) bool { return op.service == nil })
 	var timedOut *api.DeploymentError
 	err := d.watch(limited, func(e api.DeploymentEvent) (stop bool) {
 		if e.Type == api.EventStopWaiting {
 			timedOut = e.Error
 			return true
+		}
+		if e.Type == api.EventUnchanged || e.Type == api.EventWriting && e.Kind == api.KindService {
+			unwritten = slices.DeleteFunc(unwritten, func(op Operation) bool { return op.Name == e.Name })
 		}
 		d.emitUnlessLogged(e)
 		return false
@@ -98,6 +103,9 @@ func (d *deployment) awaitSubmitted(ctx context.Context) error {
 		return &RolloutError{Result: api.ReleaseTimedOut, Next: "not finished after " + d.Timeout.String() + "\n" + howToFollow(d.stack.Name)}
 	case errors.Is(err, errStoppedWaiting):
 		d.emit(Detached{Stack: d.stack.Name})
+		if len(unwritten) == 0 {
+			return nil
+		}
 	case api.ReasonOf(err).Code == api.ReasonSuperseded:
 		return d.refuse(ctx, err) // A script that now rolls back must not undo the later deployment.
 	}

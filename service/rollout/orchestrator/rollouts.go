@@ -102,9 +102,10 @@ func resultBefore(r *api.Rollout, next api.RolloutKind) api.RolloutResult {
 	return api.RolloutSuperseded
 }
 
-// replaceRollout stores a changed copy of the service's current rollout.
+// replaceRollout stores a changed copy of the service's current rollout. The rollout stays part of its release.
 func replaceRollout(s *api.Service, r api.Rollout) {
 	all := slices.Clone(s.RecentRollouts())
+	r.Release = all.Current().Release
 	*all.Current() = r
 	s.SetRollouts(all)
 }

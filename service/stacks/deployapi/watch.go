@@ -15,6 +15,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/deploy"
 	"shoal/service/health"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
 )
 
@@ -23,10 +24,18 @@ const WatchFor = 5 * time.Minute
 
 // newRevisions returns the revisions with which a deployment has given new tasks to services, by the service's ID.
 func newRevisions(v *store.View, d *api.StoredDeployment) map[string]string {
+	// A deployment completes the updates of those that it has superseded.
+	var ids []string
+	for _, earlier := range slices.Backward(deployments.Of(v, d.Status.Stack)) {
+		if earlier.ID != d.ID && earlier.Status.Result != api.ReleaseSuperseded {
+			break
+		}
+		ids = append(ids, earlier.Status.ID)
+	}
 	revisions := map[string]string{}
 	for s := range v.Services.By(store.ByStack, d.Status.Stack) {
 		madeTasks := func(r api.Rollout) bool {
-			return r.Release == d.Status.ID && (r.Result != api.RolloutUnneeded || r.Kind == api.RolloutCreate)
+			return slices.Contains(ids, r.Release) && (r.Result != api.RolloutUnneeded || r.Kind == api.RolloutCreate)
 		}
 		if !api.Job(s.Spec.Mode) && slices.ContainsFunc(s.RecentRollouts(), madeTasks) {
 			revisions[s.ID] = s.Revision

@@ -1,0 +1,57 @@
+package deploy
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/health"
+)
+
+func TestDeploymentFailsWithoutProgress(t *testing.T) {
+	task := func(state swarm.TaskState, reason api.ReasonCode) api.TaskWithReason {
+		return api.TaskWithReason{Task: swarm.Task{ID: "t", Status: swarm.TaskStatus{State: state}}, Reason: &api.Reason{Code: reason}}
+	}
+	starting, running := task(swarm.TaskStateStarting, ""), task(swarm.TaskStateRunning, "")
+	always := func(t api.TaskWithReason) func(int) []api.TaskWithReason {
+		return func(int) []api.TaskWithReason { return []api.TaskWithReason{t} }
+	}
+	for name, c := range map[string]struct {
+		spec    swarm.ServiceSpec
+		tasks   func(minute int) []api.TaskWithReason
+		failsAt int // 0 for never
+	}{
+		"never healthy": {tasks: always(starting), failsAt: 10},
+		"long pull":     {tasks: always(task(swarm.TaskStatePreparing, api.ReasonPulling))},
+		"long job":      {spec: swarm.ServiceSpec{Mode: swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}}, tasks: always(running)},
+		"long delay":    {spec: swarm.ServiceSpec{UpdateConfig: &swarm.UpdateConfig{Delay: 20 * time.Minute}}, tasks: always(running), failsAt: 30},
+		"restarts": {failsAt: 10, tasks: func(minute int) []api.TaskWithReason {
+			return []api.TaskWithReason{[]api.TaskWithReason{running, starting}[minute%2]}
+		}},
+		"slow update": {tasks: func(minute int) (all []api.TaskWithReason) {
+			for range minute / 9 {
+				all = append(all, running)
+			}
+			return all
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var clock stallClock
+			f, failedAt := newFollower(&compose.Service{Spec: c.spec}, applied{changed: true}, nil), 0
+			for minute := 0; minute < 60 && failedAt == 0; minute++ {
+				seen := health.NewObservation(api.ServiceWithReason{Service: swarm.Service{Spec: c.spec}}, c.tasks(minute))
+				clock.check(f, seen, time.Unix(int64(minute)*60, 0))
+				if f.Done() {
+					failedAt = minute
+				}
+			}
+			if failedAt != c.failsAt || f.Done() && !strings.HasPrefix(f.Why, "no progress for") {
+				t.Errorf("failed after %d minutes with %q, want %d", failedAt, f.Why, c.failsAt)
+			}
+		})
+	}
+}

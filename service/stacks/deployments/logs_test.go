@@ -1,0 +1,38 @@
+package deployments
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+
+	"shoal/cluster/api"
+)
+
+func TestLogIsBounded(t *testing.T) {
+	var logs Logs
+	d := &api.StoredDeployment{Meta: api.Meta{ID: "d"}, Runs: 1}
+	log := logs.Open(d, nil)
+	log.Add(api.DeploymentEvent{Type: api.EventOutput, Text: "build"})
+	for range 2000 {
+		log.Add(api.DeploymentEvent{Type: api.EventTasks, Text: strings.Repeat("<", 100)}) // JSON takes six bytes for each.
+		log.Add(api.DeploymentEvent{Type: api.EventProgress})
+	}
+	events := log.Events()
+	raw, err := json.Marshal(events)
+	if err != nil || len(raw) > maxLog+len(events)+1 {
+		t.Errorf("the log has %d bytes: %v", len(raw), err)
+	}
+	progress := slices.IndexFunc(events, func(e api.DeploymentEvent) bool { return e.Type == api.EventProgress })
+	if events[0].Text != "build" || progress != len(events)-1 {
+		t.Errorf("the log begins with %+v, and its first progress event is number %d of %d", events[0], progress, len(events))
+	}
+
+	// The next leader has only the first event, and a client has seen them all.
+	log.Close()
+	d.Runs++
+	logs.Open(d, events[:1]).Add(api.DeploymentEvent{Type: api.EventNotice})
+	if next, _, _ := logs.Read("d"); len(next) != 2 || next[1].Position <= events[progress].Position {
+		t.Errorf("the next run has the events %+v", next)
+	}
+}
