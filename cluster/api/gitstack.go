@@ -115,6 +115,12 @@ type GitDeployment struct {
 	Rebuild bool `json:",omitempty"`
 	// Asked is the value of GitStack.Asked when the deployment began. It is 0 if release 0.3.0 began it.
 	Asked uint64 `json:",omitempty"`
+	// AskedAtEnd is its value when the deployment ended, and Release is the ID of the stack's last release then. Both are
+	// unset if release 0.4.0 ended it.
+	AskedAtEnd uint64 `json:",omitempty"`
+	Release    string `json:",omitempty"`
+	// Rollbacks lists the IDs of the services' rollbacks that a user had requested before the deployment began, separated by commas.
+	Rollbacks string `json:",omitempty"`
 	// Retries counts how often a webhook has had the commit tried again with the same images.
 	Retries int `json:",omitempty"`
 	// NewImages is set if the commit is deployed again because of new images. It lists them, separated by commas.

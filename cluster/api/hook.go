@@ -30,6 +30,16 @@ type Hook struct {
 	Given map[string]string `json:",omitempty"`
 	// Rollouts holds the IDs of the rollouts that the last round has started, by service ID.
 	Rollouts map[string]string `json:",omitempty"`
+	// Before tells what has happened since the last round began. It is nil if a leader of release 0.4.0 began that round.
+	Before *HookBaseline `json:",omitempty"`
+}
+
+// HookBaseline identifies the state of a webhook's services at the start of a round.
+type HookBaseline struct {
+	// Rollouts has the ID of each service's last rollout, by service ID.
+	Rollouts map[string]string `json:",omitempty"`
+	// Deployment is the Sequence of the stack's last deployment that had ended.
+	Deployment uint64 `json:",omitempty"`
 }
 
 // Kind implements Object.

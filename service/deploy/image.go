@@ -44,6 +44,10 @@ func (p *planner) image(ctx context.Context, service *compose.Service, had swarm
 		}
 		return nil
 	}
+	if p.migratesForFollower(*spec, had) {
+		keepImage(spec, had)
+		return nil
+	}
 	if followed, kept := api.KeepFollowed(*spec, had); kept {
 		keepImage(spec, had)
 		image, _, _ := strings.Cut(followed.TaskTemplate.ContainerSpec.Image, "@")

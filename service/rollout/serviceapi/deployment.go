@@ -7,6 +7,8 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/rollout/specs"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
 )
 
@@ -19,6 +21,17 @@ func (ch *change) joinDeployment(ctx context.Context, v *store.View) {
 	ch.inDeployment = true
 	if open := releases.Open(v, d.Stack); open != nil {
 		ch.release = open.Release.ID
+	}
+	running := deployments.InProgress(v, d.Stack)
+	old, exists := v.Services.Get(ch.ref)
+	if running == nil || !exists || ch.Rollback || ch.restored != nil {
+		return
+	}
+	if image := running.Images[old.Spec.Name]; image != "" && image == specs.ImageOf(&ch.Spec) {
+		// This step of an automatic image update is made like one outside a stack: only the image changes.
+		skipped := slices.DeleteFunc(slices.Clone(skippedImages(old)), func(other string) bool { return sameImage(other, image) })
+		update := imageChange(old, image, skipped)
+		ch.Spec, ch.followed = update.Spec, update.followed
 	}
 }
 

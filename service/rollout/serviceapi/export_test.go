@@ -1,10 +1,21 @@
 package serviceapi
 
+import (
+	"context"
+
+	"shoal/cluster/api"
+	"shoal/service/control"
+)
+
 // These variables export internal names to the tests in the external test package.
 var (
 	CheckTimeout  = checkTimeout
 	DockerService = dockerService
 	DockerTask    = dockerTask
 	Reask         = maxRechecks
-	UpdateImage   = updateImage
 )
+
+// UpdateImage gives a service an image as an automatic update does.
+func UpdateImage(ctx context.Context, by *control.Control, s *api.Service, image string, skipped []string) error {
+	return changeService(ctx, by, imageChange(s, image, skipped))
+}

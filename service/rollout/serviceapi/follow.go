@@ -20,6 +20,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/specs"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
 )
 
@@ -30,7 +31,7 @@ const (
 	followTick = 5 * time.Second
 	// registryTimeout is the total timeout for the registry requests for one service.
 	registryTimeout = 30 * time.Second
-	// deploymentWait limits how long automatic updates wait for a deployment, whose client may have been killed.
+	// deploymentWait limits how long automatic updates wait for a deployment that a client runs, which may have been killed.
 	deploymentWait = time.Hour
 	// After a registry responds with 429, it is not queried for as long as it asks, within these limits.
 	leastBusy, mostBusy = 15 * time.Minute, 24 * time.Hour
@@ -177,9 +178,9 @@ func mayFollow(v *store.View, s *api.Service) bool {
 // isBeingDeployed reports whether a deployment of the service's stack is in progress. An automatic update would overtake
 // the deployment's migrations, and the deployment would then apply a plan that is outdated.
 func isBeingDeployed(v *store.View, s *api.Service, now time.Time) bool {
-	return slices.ContainsFunc(releases.Of(v, s.Spec.Labels[api.StackLabel]), func(r *api.StoredRelease) bool {
-		return r.Result == api.ReleaseDeploying && now.Sub(r.Time).Abs() < deploymentWait
-	})
+	stack := s.Spec.Labels[api.StackLabel]
+	open := releases.Open(v, stack)
+	return deployments.InProgress(v, stack) != nil || open != nil && now.Sub(open.Time).Abs() < deploymentWait
 }
 
 func onlyImageDiffers(was swarm.ServiceSpec, is *swarm.ServiceSpec) bool {
@@ -210,7 +211,7 @@ func skippedImages(s *api.Service) []string {
 // the permissions of the user who enabled automatic updates.
 func (f *follower) follow(ctx context.Context, s *api.Service, fresh time.Time) error {
 	skipped := skippedImages(s)
-	next, err := f.newest(ctx, s, slices.Concat(skipped, s.RolledBackImages), fresh)
+	next, err := f.newest(ctx, s, avoidedImages(f.c.View(), s), fresh)
 	if err != nil || next == "" {
 		return err
 	}
@@ -218,8 +219,15 @@ func (f *follower) follow(ctx context.Context, s *api.Service, fresh time.Time) 
 		return control.ErrOutOfSequence // The deployment began while the registry was being asked.
 	}
 	by, err := f.c.AsRequester(s)
-	if err == nil {
-		err = updateImage(ctx, by, s, next, skipped)
+	switch {
+	case err != nil:
+	case s.Requester != nil && needsDeployment(f.c, s): // A deployment needs a submitter whose rights can be looked up.
+		err = submitImages(ctx, by, s.Spec.Labels[api.StackLabel], "automatic image update", fellowFollowers(f.c.View(), s, next))
+	default:
+		err = changeService(ctx, by, imageChange(s, next, skipped))
+	}
+	if errors.Is(err, deployments.ErrBusy) {
+		return control.ErrOutOfSequence
 	}
 	if err != nil {
 		return fmt.Errorf("update to %s: %w", next, err)
@@ -228,14 +236,11 @@ func (f *follower) follow(ctx context.Context, s *api.Service, fresh time.Time) 
 	return nil
 }
 
-func updateImage(ctx context.Context, by *control.Control, s *api.Service, image string, skipped []string) error {
+// imageChange returns the change with which an automatic update gives a service an image.
+func imageChange(s *api.Service, image string, skipped []string) *change {
 	spec := specs.Copy(s.Spec)
 	spec.TaskTemplate.ContainerSpec.Image = image
-	return changeService(
-		ctx,
-		by,
-		&change{ref: s.ID, UpdateRequest: UpdateRequest{Version: s.Version, Spec: spec}, followed: &api.Followed{Last: image, Skipped: skipped}},
-	)
+	return &change{ref: s.ID, UpdateRequest: UpdateRequest{Version: s.Version, Spec: spec}, followed: &api.Followed{Last: image, Skipped: skipped}}
 }
 
 // newest returns the image that a service should have, with its digest. It returns "" if the service already

@@ -23,6 +23,9 @@ type Refresher struct {
 	byHost map[string]*follower
 	by     *control.Control
 	from   Registries
+	// pending has the images for Submit, by the name of their service in the stack.
+	pending map[string]string
+	stack   string
 }
 
 // NewRefresher returns a Refresher that acts with the caller's permissions.
@@ -52,13 +55,15 @@ func Refreshable(v *store.View, s *api.Service) error {
 // automatic image updates allow. The update replaces any update in progress. Refresh returns the new image,
 // or "" if there is no newer image. If the newest image is the one that the service was given last, Refresh
 // does not apply it again, because the service has been rolled back from that image.
+//
+// The services of a stack are updated only by the following call of Submit. They must all belong to one stack.
 func (r *Refresher) Refresh(ctx context.Context, s *api.Service, given string) (string, error) {
 	host := api.ImageHost(s.Spec.TaskTemplate.ContainerSpec.Image)
 	if r.byHost[host] == nil {
 		r.byHost[host] = &follower{c: r.by, from: r.from}
 	}
 	skipped := skippedImages(s)
-	avoided := slices.Concat(skipped, s.RolledBackImages)
+	avoided := avoidedImages(r.by.View(), s)
 	next, err := r.byHost[host].newest(ctx, s, avoided, time.Time{})
 	// Query the registry again without skipping any images, so that the caller does not assume that a skipped
 	// newer image is running.
@@ -76,7 +81,23 @@ func (r *Refresher) Refresh(ctx context.Context, s *api.Service, given string) (
 	case s.Rollout().Is(api.RolloutUpdate, api.RolloutPaused) && !mayFollow(r.by.View(), s):
 		return "", errors.New("an update that changes more than the image is paused: roll that update back, or correct it")
 	}
-	return next, updateImage(ctx, r.by, s, next, skipped)
+	if !needsDeployment(r.by, s) {
+		return next, changeService(ctx, r.by, imageChange(s, next, skipped))
+	}
+	if r.pending == nil {
+		r.stack, r.pending = s.Spec.Labels[api.StackLabel], map[string]string{}
+	}
+	r.pending[s.Spec.Name] = next
+	return next, nil
+}
+
+// Submit submits one deployment with the images that Refresh has chosen for the services of a stack. It returns
+// deployments.ErrBusy while another deployment is in progress. source is shown in the stack's history.
+func (r *Refresher) Submit(ctx context.Context, source string) error {
+	if len(r.pending) == 0 {
+		return nil
+	}
+	return submitImages(ctx, r.by, r.stack, source, r.pending)
 }
 
 // retries reports whether the Refresher tries an image again. It never undoes a user's rollback.
@@ -84,5 +105,6 @@ func (r *Refresher) retries(s *api.Service, image string) bool {
 	last := s.Rollout()
 	hasFailed := last.Reason.Code == api.ReasonTaskFailed || last.Reason.Code == api.ReasonBeforeFailed
 	isAutomatic := last.Is(api.RolloutRollback, api.RolloutFinished) && hasFailed
-	return r.Retry && isAutomatic && s.Previous != nil && sameImage(specs.ImageOf(s.Previous), image)
+	wasRolledBack := isAutomatic && s.Previous != nil && sameImage(specs.ImageOf(s.Previous), image)
+	return r.Retry && (wasRolledBack || hasJustFailed(r.by.View(), s, image))
 }

@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/secret"
 	"shoal/service/stacks/git"
+	"shoal/service/stacks/releases"
 )
 
 const (
@@ -144,7 +145,11 @@ func (d *deployment) finish(ctx context.Context, result api.GitResult) {
 		_, _ = d.out.Write([]byte(result.Error + "\n"))
 	}
 	ended.Output, ended.Skipped = d.out.read()
+	if last := releases.Last(d.Control.View(), d.job.Stack); last != nil {
+		ended.Release = last.Release.ID
+	}
 	stored := d.change(ctx, func(g *api.GitStack) bool {
+		ended.AskedAtEnd = g.Asked
 		g.Last = &ended
 		if ended.State == api.GitDeployed {
 			g.Live = withoutOutput(&ended)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -253,6 +254,7 @@ func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string, agai
 	d.record = api.GitDeployment{
 		Given: g.Given, Asked: g.Asked, Commit: found.Hash, Subject: found.Subject, State: api.GitDeploying, StartedAt: f.Control.Now().UTC(),
 	}
+	d.record.Rollbacks = strings.Join(slices.Sorted(maps.Values(rollbacksByUsers(f.Control.View(), g.Stack))), ",")
 	d.setUnfetched(found.Unfetched, g.Live)
 	switch {
 	case found.Refused != "":

@@ -96,14 +96,31 @@ func (f *follower) recheck(ctx context.Context, g *api.GitStack, asked uint64) (
 // changedByUsers returns the services that have changed since the last deployment ended, or that a user has rolled back
 // while it ran. This differs from drift after a failed commit: a rollback to the last good commit is no drift.
 func changedByUsers(v *store.View, g *api.GitStack) []string {
-	names := releaseapi.Drift(v, g.Stack, g.Last.EndedAt)
-	for s := range v.Services.By(store.ByStack, g.Stack) {
-		if r := s.Rollout(); r.Reason.Code == api.ReasonRollbackCompleted && r.StartedAt.After(g.Last.StartedAt) {
+	names := releaseapi.Drift(v, g.Stack, g.Last.Release, g.Last.EndedAt)
+	for s, id := range rollbacksByUsers(v, g.Stack) {
+		isNew := !slices.Contains(strings.Split(g.Last.Rollbacks, ","), id)
+		if g.Last.AskedAtEnd == 0 { // Release 0.4.0 has recorded only the time.
+			isNew = s.Rollout().StartedAt.After(g.Last.StartedAt)
+		}
+		if isNew {
 			names = append(names, s.Spec.Name)
 		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// rollbacksByUsers returns the ID of the last rollout for each service of a stack that a user has last rolled back.
+func rollbacksByUsers(v *store.View, stack string) map[*api.Service]string {
+	ids := map[*api.Service]string{}
+	for s := range v.Services.By(store.ByStack, stack) {
+		r := s.Rollout()
+		isRequested := r.Reason.Code == api.ReasonRollbackCompleted || r.Reason.Code == api.ReasonRollbackRequested
+		if isRequested && !strings.HasSuffix(r.Release, api.RevertSuffix) {
+			ids[s] = r.ID
+		}
+	}
+	return ids
 }
 
 // findNewImages adds the stack's new images to the facts. It returns the first reason why an image could not be checked.
@@ -141,6 +158,11 @@ func (f *follower) findNewImages(ctx context.Context, g *api.GitStack, facts *re
 				"push a new image", s.Spec.Name, image))
 		case image != "":
 			facts.newImages = append(facts.newImages, image)
+		}
+	}
+	if registries != nil {
+		if err := registries.Submit(ctx, "webhook"); err != nil {
+			unknown = cmp.Or(unknown, err.Error())
 		}
 	}
 	slices.Sort(facts.rolledBack)

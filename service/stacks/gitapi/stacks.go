@@ -260,7 +260,7 @@ func Drift(v *store.View, g *api.GitStack) []string {
 	if g.Live == nil || g.Last.State == api.GitDeploying {
 		return nil
 	}
-	return releaseapi.Drift(v, g.Stack, g.Live.EndedAt)
+	return releaseapi.Drift(v, g.Stack, g.Live.Release, g.Live.EndedAt)
 }
 
 func names(variables []string) (out []string) {

@@ -1,6 +1,7 @@
 package hookapi
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -18,11 +19,14 @@ const recoveryTime = 8 * time.Second
 // ofHealth returns the result of a webhook call whose updates have all succeeded, or that had nothing to update. The call
 // succeeds only if the webhook's services run.
 func (w *waiter) ofHealth(c *control.Control, v *store.View, result api.HookResult) (_ api.HookResult, ended bool) {
+	if d := w.imageDeployment(v); d != nil && d.Status.Result != api.ReleaseSucceeded {
+		return finalResult(result, cmp.Or(d.Status.Problem, "the deployment was "+string(d.Status.Result)))
+	}
 	services := servicesOf(v, &w.hook.HookSpec)
 	var failures []string
 	// A recheck sets the newest version in a range directly. Such an update has no status until the orchestrator begins it.
 	changing := slices.ContainsFunc(services, func(s *api.Service) bool {
-		return !s.Rollout().Begun() && updatedTo(v, s.ID) != "" && s.UpdatedAt.After(w.hook.CalledAt) && outdated(v, s)
+		return !s.Rollout().Begun() && updatedTo(v, s.ID) != "" && w.hasChanged(s, s.UpdatedAt) && outdated(v, s)
 	})
 	for _, p := range serviceapi.Problems(c, v, services) {
 		switch {
@@ -42,7 +46,7 @@ func (w *waiter) ofHealth(c *control.Control, v *store.View, result api.HookResu
 		return result, false
 	}
 	for _, s := range services {
-		if u := health.StoredUpdate(s); u.RolledBackAutomatically() && u.StartedAt != nil && u.StartedAt.After(w.hook.CalledAt) {
+		if u := health.StoredUpdate(s); u.RolledBackAutomatically() && u.StartedAt != nil && w.hasChanged(s, *u.StartedAt) {
 			failures = append(failures, fmt.Sprintf("service %s: %s", s.Spec.Name, u.Message))
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/health"
 	"shoal/service/rollout/serviceapi"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/gitapi"
 )
 
@@ -90,6 +91,9 @@ func (w *waiter) result(c *control.Control) (result api.HookResult, ended bool) 
 			w.asked = g.Asked
 		}
 	}
+	if d := w.imageDeployment(v); d != nil && !d.Status.HasEnded() {
+		return result, false
+	}
 	switch {
 	case g == nil:
 		return w.ofServices(c, v, h)
@@ -112,7 +116,7 @@ func (w *waiter) result(c *control.Control) (result api.HookResult, ended bool) 
 		const text = "the image of %s is not available on any node or from a registry: see \"shoal explain %s\""
 		return finalResult(result, fmt.Sprintf(text, strings.Join(missing, ", "), missing[0]))
 	}
-	if drift := gitapi.Drift(v, g); len(drift) > 0 && g.Last.EndedAt.Before(w.hook.CalledAt) {
+	if drift := gitapi.Drift(v, g); len(drift) > 0 && w.hadEnded(g.Last) {
 		return finalResult(result, fmt.Sprintf("there is no new commit, and %s changed since the last commit was deployed: "+
 			"push a new commit, or run \"shoal stack deploy --git\" again", strings.Join(drift, ", ")))
 	}
@@ -120,6 +124,37 @@ func (w *waiter) result(c *control.Control) (result api.HookResult, ended bool) 
 		return finalResult(result, g.RecheckProblem)
 	}
 	return w.ofHealth(c, v, result)
+}
+
+// hadEnded reports whether the deployment of a commit had ended before the webhook was called.
+func (w *waiter) hadEnded(d *api.GitDeployment) bool {
+	if d.AskedAtEnd == 0 { // A leader of release 0.4.0 has ended it.
+		return d.EndedAt.Before(w.hook.CalledAt)
+	}
+	return d.AskedAtEnd < w.asked
+}
+
+// hasChanged reports whether a service has had a new rollout since the webhook was called. at is when that would have
+// happened, which decides only for a round that a leader of release 0.4.0 has begun.
+func (w *waiter) hasChanged(s *api.Service, at time.Time) bool {
+	if w.hook.Before == nil {
+		return at.After(w.hook.CalledAt)
+	}
+	return s.Rollout().ID != w.hook.Before.Rollouts[s.ID]
+}
+
+// imageDeployment returns the last deployment since the call that gives new images to the webhook's services, or nil.
+func (w *waiter) imageDeployment(v *store.View) *api.StoredDeployment {
+	if w.hook.Before == nil {
+		return nil
+	}
+	for _, d := range slices.Backward(deployments.Of(v, w.hook.Stack)) {
+		isOwn := len(d.Images) > 0 && (w.hook.Service == "" || d.Images[w.hook.Service] != "")
+		if isOwn && d.Sequence > w.hook.Before.Deployment {
+			return d
+		}
+	}
+	return nil
 }
 
 // ofServices returns the result of the service updates that a webhook has started. It ignores an update that
@@ -133,6 +168,9 @@ func (w *waiter) ofServices(c *control.Control, v *store.View, h *api.Hook) (res
 	for _, s := range servicesOf(v, &h.HookSpec) {
 		image := s.Spec.TaskTemplate.ContainerSpec.Image
 		result.Images[s.Spec.Name] = image
+		if d := w.imageDeployment(v); d != nil && d.Images[s.Spec.Name] != "" {
+			continue // ofHealth reports the result of the deployment.
+		}
 		if r := health.Outcome(s.RecentRollouts(), w.hook.Rollouts[s.ID]); r != nil {
 			if health.NewUpdate(r.UpdateStatus(), &r.Reason).Failed() {
 				problems = append(problems, fmt.Sprintf("service %s: %s", s.Spec.Name, r.Message))
@@ -146,7 +184,7 @@ func (w *waiter) ofServices(c *control.Control, v *store.View, h *api.Hook) (res
 			continue
 		case !s.Rollout().Begun() && outdated(v, s), u.InProgress():
 			return result, false
-		case given != image && !s.UpdatedAt.After(w.hook.CalledAt):
+		case given != image && !w.hasChanged(s, s.UpdatedAt):
 			continue
 		case u.CompletedWithFailures():
 			if ended, failed = w.checkTasks(c, v, s); !ended {

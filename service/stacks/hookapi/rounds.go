@@ -19,6 +19,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/rollout/serviceapi"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/gitapi"
 )
 
@@ -113,8 +114,8 @@ func (l Leader) pauseAfter(err error) time.Duration {
 }
 
 func (l Leader) round(ctx context.Context, id string) error {
-	h, err := l.change(ctx, id, func(_ *store.Tx, h *api.Hook) error {
-		h.Begun = h.Asked
+	h, err := l.change(ctx, id, func(tx *store.Tx, h *api.Hook) error {
+		h.Begun, h.Before = h.Asked, stateBefore(&tx.View, h)
 		return nil
 	})
 	if err != nil {
@@ -127,6 +128,10 @@ func (l Leader) round(ctx context.Context, id string) error {
 	given, rollouts := h.Given, map[string]string{}
 	if problem == nil && repositoryOf(l.Control.View(), h) == nil {
 		given, problem = l.refresh(ctx, by, h, rollouts)
+		// The deployment in progress may change the services' tags, so the registries are asked again after it.
+		for errors.Is(problem, deployments.ErrBusy) && l.awaitDeployment(ctx, h.Stack) {
+			given, problem = l.refresh(ctx, by, h, rollouts)
+		}
 	}
 	ask := gitapi.AskToPoll
 	if h.Recheck > h.Done {
@@ -144,6 +149,30 @@ func (l Leader) round(ctx context.Context, id string) error {
 		return nil
 	})
 	return errors.Join(problem, err)
+}
+
+// stateBefore returns what a webhook's services have been through when a round begins.
+func stateBefore(v *store.View, h *api.Hook) *api.HookBaseline {
+	before := &api.HookBaseline{Rollouts: map[string]string{}}
+	for _, s := range servicesOf(v, &h.HookSpec) {
+		before.Rollouts[s.ID] = s.Rollout().ID
+	}
+	for _, d := range deployments.Of(v, h.Stack) {
+		if d.Status.HasEnded() {
+			before.Deployment = d.Sequence
+		}
+	}
+	return before
+}
+
+// awaitDeployment waits until no deployment of a stack is in progress. It returns false if ctx has ended.
+func (l Leader) awaitDeployment(ctx context.Context, stack string) bool {
+	for notify.Sleep(ctx, l.Pause/10) {
+		if deployments.InProgress(l.Control.View(), stack) == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // repositoryOf returns the git stack that a webhook triggers, or nil if the webhook updates images instead.
@@ -196,6 +225,9 @@ func (l Leader) refresh(
 		if image != "" {
 			given[s.ID] = image
 		}
+	}
+	if err := refresher.Submit(ctx, "webhook "+h.Name); err != nil {
+		return h.Given, errors.Join(problems, err)
 	}
 	return given, problems
 }

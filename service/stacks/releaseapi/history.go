@@ -74,17 +74,18 @@ func History(c *control.Control, stack string) ([]api.Release, error) {
 	return out, nil
 }
 
-// Drift returns the names of the services in a stack that have changed since the given time, according to the
-// stack's release history. Services that were added, removed, stopped or started are included. Changes made
+// Drift returns the names of the services in a stack that have changed since the release with an ID. If the ID is
+// "", as in a record of release 0.4.0, the last release up to the given time is used. Services that were added, removed, stopped or started are included. Changes made
 // by autoscaling or by automatic image updates (shoal.follow) are ignored.
-func Drift(v *store.View, stack string, since time.Time) (names []string) {
+func Drift(v *store.View, stack, release string, since time.Time) (names []string) {
 	ended := historyOf(v, stack).ended
 	if len(ended) == 0 {
 		return nil
 	}
-	// Find the last release up to the given time. If there is no such release, use the oldest release that is
-	// still stored.
-	i := max(0, lastIndex(ended, func(r *api.StoredRelease) bool { return !r.Time.After(since) }))
+	// If the release is no longer stored, use the oldest release that is.
+	i := max(0, lastIndex(ended, func(r *api.StoredRelease) bool {
+		return r.Release.ID == release || release == "" && !r.Time.After(since)
+	}))
 	was, err := releases.StateOf(v, ended[i])
 	if err != nil {
 		// The release's saved state cannot be read. The error is ignored here, because a rollback to this

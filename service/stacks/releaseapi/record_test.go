@@ -187,7 +187,7 @@ func TestDrift(t *testing.T) {
 	})
 	since := w.now
 	w.now = w.now.Add(time.Second)
-	if got := releaseapi.Drift(w.View(), "shop", since); len(got) > 0 {
+	if got := releaseapi.Drift(w.View(), "shop", "", since); len(got) > 0 {
 		t.Errorf("drift at once: %v", got)
 	}
 	w.set("changed", label("a", "b"))
@@ -203,11 +203,11 @@ func TestDrift(t *testing.T) {
 	w.Put(followed)
 	w.check() // Recording the manual changes as a release does not clear the drift.
 	want := []string{"shop_added", "shop_changed", "shop_removed", "shop_scaled", "shop_stopped"}
-	if got := releaseapi.Drift(w.View(), "shop", since); !slices.Equal(got, want) || len(w.history()) != 2 {
+	if got := releaseapi.Drift(w.View(), "shop", "", since); !slices.Equal(got, want) || len(w.history()) != 2 {
 		t.Errorf("drift %v, want %v; history %q", got, want, w.history())
 	}
 	w.deploy(ok, func() { w.set("changed", label("a", "c")) }) // A deployment from another source does not clear the drift either.
-	if got := releaseapi.Drift(w.View(), "shop", since); !slices.Equal(got, want) {
+	if got := releaseapi.Drift(w.View(), "shop", "", since); !slices.Equal(got, want) {
 		t.Errorf("drift %v, want %v", got, want)
 	}
 }
