@@ -17,6 +17,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/health"
+	"shoal/service/stacks/deployments"
 	"shoal/service/volumes/volumeapi"
 )
 
@@ -25,6 +26,7 @@ const (
 	kindCrashLoop   = "crash-loop"
 	kindWaiting     = "waiting"
 	kindUpdate      = "update"
+	kindDeployment  = "deployment"
 	kindFollow      = "follow"
 	kindCommit      = "commit"
 	kindRepository  = "repository"
@@ -94,6 +96,9 @@ func conditions(f facts) (all []condition) {
 				},
 			)
 		}
+	}
+	for stack := range f.view.Deployments.Keys(store.ByStack) {
+		all = append(all, deploymentConditions(deployments.Last(f.view, stack))...)
 	}
 	for g := range f.view.GitStacks.All() {
 		all = append(all, repositoryConditions(g)...)
@@ -241,6 +246,31 @@ func occasionOf(r *api.Rollout) string {
 		return r.StartedAt.UTC().Format(time.RFC3339Nano)
 	}
 	return r.ID
+}
+
+// deploymentConditions returns a condition if a stack's last deployment was reverted, or has failed while no user was
+// waiting for it.
+func deploymentConditions(d *api.StoredDeployment) []condition {
+	s := d.Status
+	summary := "the deployment of stack " + s.Stack
+	switch {
+	case !s.HasEnded():
+		// Another deployment is in progress, so keep any existing alert open.
+		return []condition{{Alert: api.Alert{Kind: kindDeployment, Name: s.Stack}, lingers: true}}
+	case !s.HasFailed() || s.Result == api.ReleaseCanceled:
+		return nil
+	case s.Result == api.ReleaseRollbackFailed:
+		summary += " has failed, and so has its rollback"
+	case s.ReturnedTo != 0:
+		summary += fmt.Sprintf(" has failed, and was rolled back to release %d", s.ReturnedTo)
+	case s.FailedLater || len(d.Images) > 0 && s.Result != api.ReleaseRolledBack: // The service's alert reports its rollback.
+		summary += " has failed"
+	default:
+		return nil
+	}
+	c := condition{Alert: alert(kindDeployment, s.Stack, summary, s.Problem, "stack watch "+s.Stack), happened: s.EndedAt}
+	c.Occasion = s.ID
+	return []condition{c}
 }
 
 func repositoryConditions(g *api.GitStack) (all []condition) {
