@@ -18,8 +18,9 @@ import (
 func (s *console) stackArea() area {
 	return area{
 		pages: map[string]page{
-			"/stacks/{name}": {template: "stack", title: "Stack", section: "overview", load: s.stack},
-			"/deploy-git":    {template: "git form", title: "Deploy from git", section: "deploy", load: gitForm, static: true},
+			"/stacks/{name}":    {template: "stack", title: "Stack", section: "overview", load: s.stack},
+			"/deployments/{id}": {template: "deployment log", title: "Deployment", section: "overview", load: loadDeploymentLog},
+			"/deploy-git":       {template: "git form", title: "Deploy from git", section: "deploy", load: gitForm, static: true},
 		},
 		handlers: map[string]http.HandlerFunc{"POST /deploy-git": s.submitGitForm},
 		actions: map[string]action{
@@ -27,6 +28,11 @@ func (s *console) stackArea() area {
 				needs: "update service", label: "Roll back", command: "stack rollback --to {release} {stack}",
 				plan: planStackRollback, run: s.rollBackStack, next: "stacks/{stack}",
 				ask: "Services, secrets and configs return to that release. The data in volumes is not rolled back.",
+			},
+			"cancel-deployment": {
+				needs: "update service", label: "Cancel deployment", command: "stack cancel {stack}", style: danger,
+				run: cancelDeployment, title: "Cancel the deployment of {stack}?",
+				ask: "The services that it has changed return to the previous release.",
 			},
 			"remove-stack": {
 				needs: "remove service", label: "Remove", command: "stack rm {stack}", style: danger,
@@ -50,6 +56,7 @@ type stackPage struct {
 	Problems     serviceProblems
 	Diagram      diagram
 	Releases     []releaseRow
+	Deployments  []deploymentRow
 	Git          *api.GitStatus
 	Preview      *api.StackPreview // Preview is set if this stack is a preview environment.
 	Previews     []api.StackPreview
@@ -78,6 +85,7 @@ func (s *console) stack(v *visit) (any, error) {
 	if p.Run, err = s.runStatus(v, p.Name); err != nil {
 		return nil, err
 	}
+	p.Deployments = v.storedDeployments(p.Name)
 	for _, r := range releases {
 		p.Releases = append(p.Releases, releaseRow{r})
 	}
@@ -133,7 +141,7 @@ func (r releaseRow) Color() api.Condition {
 		return api.Healthy
 	case api.ReleaseDeploying, api.ReleaseConverging:
 		return api.Updating
-	case api.ReleaseFailed, api.ReleaseRolledBack:
+	case api.ReleaseFailed, api.ReleaseRolledBack, api.ReleaseRollbackFailed:
 		return api.Failing
 	}
 	return api.Warned
@@ -143,12 +151,16 @@ func (r releaseRow) Color() api.Condition {
 func (r releaseRow) Origin() string {
 	_, commit, fromGit := strings.Cut(r.Source, "#")
 	switch {
-	case r.Outside:
+	case r.Outside && r.Source == "" && r.RollbackTo == 0:
 		return "manual change"
 	case r.RollbackTo != 0:
 		return "rollback to " + strconv.FormatUint(r.RollbackTo, 10)
 	case fromGit:
 		return "commit " + commit
+	case r.Checkout.State == api.CheckoutModified:
+		return "commit " + api.ShortCommit(r.Checkout.Commit) + " with uncommitted changes"
+	case r.Checkout.Commit != "":
+		return "commit " + api.ShortCommit(r.Checkout.Commit)
 	case r.Source == "":
 		return "stack file"
 	}

@@ -75,3 +75,20 @@ func TestStackPage(t *testing.T) {
 	}
 	f.open("stacks/none", "", "stack none not found")
 }
+
+func TestDeploymentLog(t *testing.T) {
+	const text = "<script>x</script>"
+	f := newShopFixture(t)
+	status := api.DeploymentStatus{ID: "d1", Stack: "shop", Phase: api.DeploymentRunning, Checkout: api.Checkout{Commit: "abc1234def"}}
+	f.answers["/shoal/stacks/shop/releases"] = []api.Release{{Number: 1, Result: api.ReleaseSucceeded}}
+	f.answers["/shoal/stacks/shop/deployments"] = []api.DeploymentStatus{status}
+	f.open("stacks/shop", "", `href="deployments/d1"`, "commit abc1234", "do/cancel-deployment")
+
+	status.Phase, status.Result = api.DeploymentFinished, api.ReleaseFailed
+	f.answers["/shoal/deployments/d1"] = api.DeploymentUpdate{
+		Status: status, Events: []api.DeploymentEvent{{Text: "Step 1" + text}}, Error: &api.DeploymentError{Message: "no space left"},
+	}
+	if page := f.open("deployments/d1", "", "Step 1", "no space left"); strings.Contains(page, text) || strings.Contains(page, "do/cancel-deployment") {
+		t.Errorf("the page has a user's markup, or can cancel a finished deployment:\n%s", page)
+	}
+}

@@ -1,0 +1,64 @@
+package console
+
+import (
+	"context"
+	"strings"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/deploy"
+)
+
+// deploymentRow is a deployment that the leader runs or has run.
+type deploymentRow struct{ api.DeploymentStatus }
+
+// Color returns the condition whose color represents the deployment's result.
+func (d deploymentRow) Color() api.Condition {
+	return releaseRow{api.Release{Result: d.Result}}.Color()
+}
+
+// Origin says what was deployed.
+func (d deploymentRow) Origin() string {
+	return releaseRow{api.Release{Source: d.Source, RollbackTo: d.RollbackTo, Checkout: d.Checkout}}.Origin()
+}
+
+// MayCancel reports whether canceling the deployment would have an effect.
+func (d deploymentRow) MayCancel() bool { return d.Phase == api.DeploymentRunning }
+
+// storedDeployments returns the deployments of a stack, or none if the cluster does not store them yet.
+func (v *visit) storedDeployments(stack string) (rows []deploymentRow) {
+	// The page is useful without them, so an error is not shown.
+	all, _ := v.cluster.Deployments(v.Context(), stack)
+	for _, d := range all {
+		rows = append(rows, deploymentRow{d})
+	}
+	return rows
+}
+
+// deploymentLog is the data for the page with the log of a stored deployment.
+type deploymentLog struct {
+	deploymentRow
+	Output string
+}
+
+func loadDeploymentLog(v *visit) (any, error) {
+	update, err := v.cluster.DeploymentEvents(v.Context(), v.PathValue("id"), endpoint.DeploymentEventsParams{})
+	if err != nil {
+		return nil, err
+	}
+	var output capturedOutput
+	for _, e := range update.Events {
+		if text := strings.TrimSuffix(e.Text, "\n"); text != "" {
+			output.addLine(text)
+		}
+	}
+	if err := deploy.ErrorOf(update.Error); err != nil {
+		output.addLine(err.Error())
+	}
+	return deploymentLog{deploymentRow{update.Status}, output.String()}, nil
+}
+
+func cancelDeployment(ctx context.Context, o *operation) error {
+	_, err := o.Cluster.CancelDeployment(ctx, o.form.Get("stack"))
+	return o.report("The deployment is being canceled.", err)
+}
