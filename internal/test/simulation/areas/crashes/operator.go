@@ -34,8 +34,9 @@ func (a *area) noteCommand(_ *world.Host, c world.Command, outcome world.Outcome
 }
 
 // completeCommand follows "If the leader fails during a command" in docs/reference/failures.md if the command of the previous step
-// has failed. The operator repeats the command at most once, and that must succeed.
-func (a *area) completeCommand(r *play.Run, _ story.Args) {
+// has failed. The operator repeats the command at most once, and that must succeed. With "fails", the command
+// is a deployment that fails without a crash, too.
+func (a *area) completeCommand(r *play.Run, args story.Args) {
 	a.mu.Lock()
 	failed, before, hasCrashed := a.failed, a.before, a.hasCrashed
 	a.mu.Unlock()
@@ -43,6 +44,9 @@ func (a *area) completeCommand(r *play.Run, _ story.Args) {
 		return
 	}
 	line := strings.Join(failed.Args, " ")
+	if args.Bool("fails") && !hasCrashed {
+		return
+	}
 	if !hasCrashed || failed.outcome.Interrupted {
 		r.Violationf(checker, "%q has failed without a crash, or has not ended: %s", line, failed.outcome)
 		return
@@ -59,7 +63,7 @@ func (a *area) completeCommand(r *play.Run, _ story.Args) {
 		a.hasRepeatedMove = true
 		a.mu.Unlock()
 	}
-	if outcome := r.Manager().Run(failed.Command); !outcome.OK() {
+	if outcome := r.Manager().Run(failed.Command); !outcome.OK() && !args.Bool("fails") {
 		r.Violationf(checker, "%q has failed again after the leader's crash: %s", line, outcome)
 	}
 }
@@ -76,6 +80,8 @@ func hasRecovered(r *play.Run) bool {
 // to check before repeating them.
 func continuesWithoutClient(args []string, before, now *store.View) bool {
 	switch command := strings.Join(args[:2], " "); {
+	case args[0] == "up" || args[0] == "stack":
+		return now.Deployments.Len() > before.Deployments.Len()
 	case args[0] == "volume":
 		id := lastOperation(now, args[2])
 		return id != "" && id != lastOperation(before, args[2])

@@ -48,8 +48,8 @@ func (a *area) drawDeployment(d *play.Draft) (story.Args, bool) {
 	switch d.IntN(14) {
 	case 0:
 		args = withIf(args, name != projectStack, "detach", true)
-	case 1:
-		args = args.With("interrupt", d.Between(100*time.Millisecond, 6*time.Second))
+	case 1, 5, 6:
+		args = withIf(args.With("interrupt", d.Between(100*time.Millisecond, 12*time.Second)), d.Chance(0.6), "await", true)
 	case 2:
 		args = withIf(args, isStackFile(name) && !f.has(withBuild) && !f.has(withSecret), "via", "oci")
 	case 3:
@@ -90,7 +90,11 @@ func (a *area) deployAs(r *play.Run, f file, name string, args story.Args) bool 
 	}
 	op := a.beginOperation(name, operation{ordered: true, retries: true})
 	before, worked := a.takeSnapshot(r, name, op), a.works(f)
+	earlier := a.known(name).releases
 	outcome := r.Manager().Run(world.Command{Args: command, Timeout: args.Duration("interrupt")})
+	if outcome.Interrupted && args.Bool("await") {
+		a.checkWithoutClient(r, op, f, worked, earlier)
+	}
 	a.endOperation(op)
 
 	claim := fmt.Sprintf("the deployment of %s to %s has exited with %d", f.version, name, outcome.Code)
@@ -104,6 +108,8 @@ func (a *area) deployAs(r *play.Run, f file, name string, args story.Args) bool 
 		a.checkDeployed(r, claim, op, f)
 	case outcome.Code != 0 && !outcome.Interrupted && worked && !excused && a.mustSucceed(r, op, args, outcome):
 		r.Violationf(deploymentChecker, "%s, although the file is good and nothing has interfered: %s", claim, outcome)
+	case !outcome.OK() && !outcome.Interrupted && name == projectStack:
+		a.checkReverted(r, claim, op, earlier)
 	}
 	if waited && args.Bool("prune") && !excused {
 		checkPruned(r, claim, f, name)

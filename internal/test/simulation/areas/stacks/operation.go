@@ -116,12 +116,12 @@ func (a *area) isCalm(r *play.Run, name string) bool {
 	return !a.isDisturbed(r, name, time.Unix(0, 0))
 }
 
-// updatesAutomatically reports whether the cluster may have updated a stack since a time because of an earlier webhook call
-// or a new image.
+// updatesAutomatically reports whether the cluster may have updated a stack since a time because of an earlier webhook call,
+// a new image, or crashes after a deployment.
 func (a *area) updatesAutomatically(v *store.View, name string, since time.Time) bool {
 	s := a.known(name)
 	follows := anyService(v, name, func(s *api.Service) bool { return s.Spec.Labels[api.FollowLabel] != "" })
-	return s.calledAt.After(since.Add(-faultsLastFor)) || follows && s.pushedAt.After(since.Add(-3*followEvery))
+	return deploysInBackground(v, name, since, true) || s.calledAt.After(since.Add(-faultsLastFor)) || follows && s.pushedAt.After(since.Add(-3*followEvery))
 }
 
 // deploysFromGit reports whether the leader has been deploying a commit to a stack since a time.
@@ -134,7 +134,7 @@ func deploysFromGit(v *store.View, name string, since time.Time) bool {
 func (a *area) isExcused(r *play.Run, op *operation) bool {
 	v := r.State()
 	return a.status(op).overtaken || a.isDisturbed(r, op.stack, op.began) || a.updatesAutomatically(v, op.stack, op.began) ||
-		op.ordered && deploysFromGit(v, op.stack, op.began)
+		op.ordered && deploysFromGit(v, op.stack, op.began) || !op.ordered && deploysInBackground(v, op.stack, op.began, false)
 }
 
 func anyService(v *store.View, stack string, accept func(*api.Service) bool) bool {

@@ -60,7 +60,7 @@ func New() play.Area {
 		Name: areaName,
 		Actions: slices.Concat(
 			a.deployActions(), a.rollbackActions(), a.removeActions(), a.statusActions(), a.gitActions(), a.webhookActions(), a.imageActions(),
-			a.canaryActions(), a.spareCopyActions(),
+			a.canaryActions(), a.cancelActions(), a.spareCopyActions(),
 		),
 		Begin: a.begin,
 		Watch: func(r *play.Run) {

@@ -12,6 +12,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/world"
+	"shoal/service/stacks/deployments"
 )
 
 // snapshot is the desired state of a stack at one moment.
@@ -30,6 +31,7 @@ func (a *area) takeSnapshot(r *play.Run, stack string, own *operation) snapshot 
 	v, known := r.State(), a.known(stack)
 	taken := snapshot{stack: stack, at: time.Now(), last: known.last, objects: map[string]string{}}
 	taken.isChanging = slices.ContainsFunc(known.running, func(op *operation) bool { return op != own })
+	taken.isChanging = taken.isChanging || deployments.InProgress(v, stack) != nil
 	for s := range v.Services.By(store.ByStack, stack) {
 		taken.objects["service "+s.Spec.Name] = s.ID + encode(s.Spec)
 		isUpdating := s.UpdateStatus != nil && s.UpdateStatus.State == swarm.UpdateStateUpdating || s.Hold != nil
