@@ -72,7 +72,8 @@ func (sealed) mayHold(fileSize, blobSize int64) bool {
 }
 
 func (e sealed) newWriter(file io.Writer, name string) (io.WriteCloser, error) {
-	return &sealer{key: e.key, file: file, place: seal.Place{Kind: seal.KindContent, Name: name}}, nil
+	place := seal.Place{Kind: seal.KindContent, Name: name}
+	return &sealer{key: e.key, file: file, place: place, chunk: make([]byte, 0, chunkSize)}, nil
 }
 
 func (e sealed) newReader(file io.Reader, name string) (io.ReadCloser, error) {
@@ -115,10 +116,11 @@ func (s *sealer) Close() error {
 
 // unsealer does not notice a missing last chunk. The check of the digest does.
 type unsealer struct {
-	key           *seal.Key
-	file          io.Reader
-	place         seal.Place
-	sealed, chunk []byte
+	key   *seal.Key
+	file  io.Reader
+	place seal.Place
+	// sealed and plain are reused for each chunk. chunk is the unread end of plain.
+	sealed, plain, chunk []byte
 }
 
 func (u *unsealer) Read(p []byte) (int, error) {
@@ -130,9 +132,10 @@ func (u *unsealer) Read(p []byte) (int, error) {
 		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 			return 0, err
 		}
-		if u.chunk, err = u.key.Open(u.place, u.sealed[:n]); err != nil {
+		if u.plain, err = u.key.AppendOpen(u.plain[:0], u.place, u.sealed[:n]); err != nil {
 			return 0, err
 		}
+		u.chunk = u.plain
 		u.place.Index++
 	}
 	n := copy(p, u.chunk)

@@ -127,11 +127,14 @@ func (k *Key) AppendSeal(out []byte, at Place, plain []byte) []byte {
 }
 
 // Open decrypts data that was encrypted for the given Place. It returns ErrSealed if decryption fails.
-func (k *Key) Open(at Place, sealed []byte) ([]byte, error) {
+func (k *Key) Open(at Place, sealed []byte) ([]byte, error) { return k.AppendOpen(nil, at, sealed) }
+
+// AppendOpen is like Open, but appends the decrypted data to out, which must not overlap sealed.
+func (k *Key) AppendOpen(out []byte, at Place, sealed []byte) ([]byte, error) {
 	if len(sealed) < Overhead {
 		return nil, ErrSealed
 	}
-	plain, err := k.derive(sealed).Open(nil, sealed[gcmNonce:nonceSize], sealed[nonceSize:], k.bind(at))
+	plain, err := k.derive(sealed).Open(out, sealed[gcmNonce:nonceSize], sealed[nonceSize:], k.bind(at))
 	if err != nil {
 		return nil, ErrSealed
 	}
