@@ -16,6 +16,8 @@ type ImageQuestion struct {
 type ImageInventory struct {
 	Held  map[string]HeldImage `json:",omitempty"` // by ID
 	Store *ImageStore          `json:",omitempty"`
+	// Storing is true while the node copies images into its content store.
+	Storing bool `json:",omitempty"`
 	// Outdated was set for a node of a release before 0.4.0.
 	//
 	// Deprecated: It is always false.

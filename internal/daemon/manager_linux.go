@@ -182,6 +182,7 @@ func (m *manager) newControl(
 		Repositories:  repos,
 		Transferred:   m.parts.Volumes.Progress,
 		ImageProblems: m.parts.ImageCopies.Problems,
+		AwaitImages:   m.parts.ImageCopies.AwaitCopies,
 		Log:           log,
 	})
 }

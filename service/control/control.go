@@ -92,6 +92,8 @@ type Config struct {
 	// ImageProblems returns the images that are stored on too few nodes. If it is nil, this information is
 	// not available.
 	ImageProblems func() []api.ImageProblem
+	// AwaitImages waits for the spare copies of a stack's built images; see imagecopies.Controller. It may be nil.
+	AwaitImages func(ctx context.Context, stack string) (copying []string)
 	// Deployments has the logs of the deployments that this manager runs. If it is nil, clients run their deployments.
 	Deployments *deployments.Logs
 	Log         *zap.Logger
@@ -150,6 +152,7 @@ type core struct {
 	// ImageProblems returns the images that are stored on too few nodes. It is nil if this information is not
 	// available.
 	ImageProblems func() []api.ImageProblem
+	AwaitImages   func(ctx context.Context, stack string) (copying []string)
 
 	// Followers has a channel for each stack that this manager deploys from git, keyed by ID. The channel is
 	// closed when the manager has stopped watching the stack's repository and no deployment of a commit is
@@ -174,6 +177,7 @@ func New(c Config) *Control {
 			noVolumeNodes{},
 		), Builders: c.Builders, Repositories: c.Repositories, Transferred: c.Transferred, Log: c.Log.Named("control"), Now: time.Now,
 		ImageProblems: c.ImageProblems, Traffic: c.Traffic, PortProber: c.PortProber, Hosts: c.Hosts, Content: c.Content,
+		AwaitImages: c.AwaitImages,
 		Deployments: c.Deployments,
 	}}
 }

@@ -31,6 +31,9 @@ type Job struct {
 	Abort *api.DeploymentError
 	// IsLastAttempt makes a temporary error of the cluster fail the deployment.
 	IsLastAttempt bool
+	// AwaitImages, if set, waits until the stack's built images have their spare copies, so that the loss of a node right
+	// after the deployment does not take the only copy. It returns the services for which that takes too long.
+	AwaitImages func(context.Context) (copying []string)
 }
 
 // Journal keeps what a deployment reports and decides.
@@ -92,7 +95,11 @@ func (d Deployer) Run(ctx context.Context, job Job) (Outcome, error) {
 	case failure != nil:
 		err = run.withDiagnosis(ctx, run.errorOf(ctx, failure))
 	default:
-		err = run.planAndApply(ctx)
+		if err = run.planAndApply(ctx); err == nil && job.AwaitImages != nil {
+			for _, service := range job.AwaitImages(ctx) {
+				run.warn("the image of service " + service + " is still being copied to a second node: until then, it is lost with its node")
+			}
+		}
 	}
 	if run.checkpoint.Failure == nil && run.isInterrupted(ctx, err) {
 		return Outcome{}, cmp.Or(ctx.Err(), err)

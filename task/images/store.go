@@ -44,6 +44,8 @@ type Store struct {
 	log   *zap.Logger
 	// wanted has the IDs of the images that Run is to store.
 	wanted *notify.Set
+	// failed has the IDs of the images that could not be stored since the last collection.
+	failed sync.Map
 
 	mu     sync.Mutex
 	images map[string]storedImage // by ID; nil until the index has been read
@@ -106,13 +108,22 @@ func (s *Store) Held(ids []string) map[string]api.HeldImage {
 	return held
 }
 
-// Keep asks for images to be copied from the engine into the store. It returns at once.
-func (s *Store) Keep(ids []string) {
+// Keep asks for images to be copied from the engine into the store. It returns at once, and reports whether any of them is
+// still to be stored. An image that could not be stored is skipped for a while.
+func (s *Store) Keep(ids []string) (isStoring bool) {
 	for _, id := range ids {
-		if _, ok := s.find(id); !ok {
+		if s.isDue(id) {
 			s.wanted.Add(id)
+			isStoring = true
 		}
 	}
+	return isStoring
+}
+
+func (s *Store) isDue(id string) bool {
+	_, isStored := s.find(id)
+	_, hasFailed := s.failed.Load(id)
+	return !isStored && !hasFailed
 }
 
 // requested returns the blobs of a stored image that another node asks for.

@@ -20,8 +20,6 @@ const (
 	collectEvery = 10 * time.Minute
 	// meteredCollectEvery replaces collectEvery on a node with a metered connection.
 	meteredCollectEvery = 24 * time.Hour
-	// storeAgainAfter is the delay before an image that could not be stored is tried again.
-	storeAgainAfter = 10 * time.Minute
 )
 
 // StoreConfig configures a Store.
@@ -37,11 +35,11 @@ type StoreConfig struct {
 // Run stores the images that the leader asks for, and removes those that nothing needs, until ctx is canceled. It reads the
 // engine's images through source. Without stored images, it sets no timer.
 func (s *Store) Run(ctx context.Context, source *Source) error {
-	failed := map[string]time.Time{}
+	hasFailed := false
 	var collect <-chan time.Time
 	var asked time.Time
 	for {
-		if collect == nil && (len(s.index()) > 0 || len(failed) > 0) {
+		if collect == nil && (len(s.index()) > 0 || hasFailed) {
 			collect = time.After(collectEvery)
 		}
 		select {
@@ -49,18 +47,20 @@ func (s *Store) Run(ctx context.Context, source *Source) error {
 			return nil
 		case <-s.wanted.Ready:
 			for _, id := range s.wanted.Take() {
-				if _, isStored := s.find(id); isStored || time.Since(failed[id]) < storeAgainAfter {
+				if !s.isDue(id) {
 					continue
 				}
 				if err := s.store(ctx, source, id); err != nil && ctx.Err() == nil {
-					failed[id] = time.Now()
+					s.failed.Store(id, true)
+					hasFailed = true
 					s.log.Warn("cannot keep an image in the content store; pruning the engine's images can remove it",
 						zap.String("image", id), zap.Error(err))
 				}
 			}
 		case <-collect:
 			collect = nil
-			maps.DeleteFunc(failed, func(_ string, at time.Time) bool { return time.Since(at) >= storeAgainAfter })
+			s.failed.Clear()
+			hasFailed = false
 			asksLeader := !s.cfg.Metered() || time.Since(asked) >= meteredCollectEvery
 			if asksLeader {
 				asked = time.Now()

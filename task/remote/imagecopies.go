@@ -34,7 +34,8 @@ type ImageCopier interface {
 // ImageStore keeps images outside the engine; see images.Store.
 type ImageStore interface {
 	Held(ids []string) map[string]api.HeldImage
-	Keep(ids []string)
+	// Keep begins to store images, and reports whether any of them is still being stored.
+	Keep(ids []string) (isStoring bool)
 }
 
 // imageInventory returns which of the requested images this node has, in its Docker engine or in its content store.
@@ -43,11 +44,12 @@ func (n *Node) imageInventory(ctx context.Context, q api.ImageQuestion) (api.Ima
 	if err != nil {
 		return api.ImageInventory{}, err
 	}
+	out := api.ImageInventory{Held: held}
 	if n.StoredImages != nil {
-		n.StoredImages.Keep(slices.DeleteFunc(q.Keep, func(id string) bool { return held[id] == api.HeldImage{} }))
+		inEngine := slices.DeleteFunc(q.Keep, func(id string) bool { return held[id] == api.HeldImage{} })
+		out.Storing = n.StoredImages.Keep(inEngine)
 		maps.Copy(held, n.StoredImages.Held(q.IDs))
 	}
-	out := api.ImageInventory{Held: held}
 	if q.Store {
 		_, manifests, err := n.Engine.ImageHost(ctx)
 		if err != nil {

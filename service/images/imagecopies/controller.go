@@ -46,6 +46,8 @@ type Controller struct {
 	nodes    Nodes
 	log      *zap.Logger
 	problems atomic.Pointer[[]api.ImageProblem]
+	// copied is the last result of copiedRevisions.
+	copied atomic.Pointer[map[string]bool]
 }
 
 // New returns a Controller. It does nothing until Run is called.
@@ -82,6 +84,7 @@ type run struct {
 func (c *Controller) Run(ctx context.Context) error {
 	r := &run{Controller: c, state: newState(), results: make(chan copyResult, copiesAtOnce)}
 	defer c.problems.Store(nil)
+	defer c.copied.Store(nil)
 	defer r.copies.Wait()
 	feed := c.store.Watch(releases.Kinds(api.KindService, api.KindNode, api.KindGitStack)...)
 	defer feed.Close()
@@ -140,6 +143,7 @@ func (r *run) pass(ctx context.Context, v *store.View) (next, planned time.Durat
 	}
 	problems := s.problems(outcomes, now)
 	r.problems.Store(&problems)
+	r.copied.Store(new(s.copiedRevisions(outcomes)))
 	for id, lost := range s.lostImages(v, outcomes) {
 		r.storeLostImages(ctx, v, id, lost)
 	}

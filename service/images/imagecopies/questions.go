@@ -51,7 +51,7 @@ func (s *state) planQueries(v *store.View, outcomes []outcome, now time.Time) ma
 		case !isReady(n.Node):
 		case !n.isAvailable():
 			due = age >= checkEvery || age >= askAgainAfter && n.counts(now) || n.askedAt.Before(n.UpdatedAt) && age >= askAgainAfter
-		case n.answered < lastSurvey, n.askedAt.IsZero(), n.isUntold(toKeep[id]):
+		case n.answered < lastSurvey, n.askedAt.IsZero(), n.isUntold(toKeep[id]), n.isStoring():
 			due = true
 		case n.Metered():
 			mayHaveArrived := withTask[id] && !keepers[id] && age >= checkEvery
@@ -89,6 +89,9 @@ func (n *nodeState) isUntold(toKeep []string) bool {
 	return n.isAvailable() && slices.ContainsFunc(toKeep, func(id string) bool { return !slices.Contains(n.keeps, id) })
 }
 
+// isStoring reports whether the node is still copying images into its content store. A deployment waits for that.
+func (n *nodeState) isStoring() bool { return n.inventory.Storing && n.isAvailable() && !n.Metered() }
+
 // queryFor builds the query for one node. It covers the images that the node had, the images that all
 // nodes are being queried for, and the images with too few copies.
 func (s *state) queryFor(n *nodeState, outcomes []outcome) (q api.ImageQuestion) {
@@ -109,7 +112,7 @@ func (s *state) queryFor(n *nodeState, outcomes []outcome) (q api.ImageQuestion)
 // nextPass returns the delay until the next pass is due, assuming that nothing changes in the store.
 func (s *state) nextPass(outcomes []outcome, now time.Time) time.Duration {
 	for id, toKeep := range imagesToKeep(outcomes) {
-		if s.nodes[id].isUntold(toKeep) {
+		if n := s.nodes[id]; n.isUntold(toKeep) || n.isStoring() {
 			return minPause
 		}
 	}

@@ -31,6 +31,8 @@ type engine struct {
 	store     api.ImageStore
 	copyError error
 	asked     int
+	// stored has the time at which each image is complete in the content store.
+	stored map[string]time.Time
 }
 
 // world is a leader with simulated nodes that runs on the synctest clock. Images whose ID contains "arm" are
@@ -103,7 +105,7 @@ func (w *world) join(id string) {
 		n.Description.Platform.Architecture = "aarch64"
 	}
 	w.mu.Lock()
-	w.engines[id] = &engine{images: map[string]string{}, store: api.ImageStore{Disk: api.FileSystem{Size: 20 << 30, Used: 10 << 30, Free: 10 << 30}}}
+	w.engines[id] = &engine{images: map[string]string{}, stored: map[string]time.Time{}, store: api.ImageStore{Disk: api.FileSystem{Size: 20 << 30, Used: 10 << 30, Free: 10 << 30}}}
 	w.mu.Unlock()
 	w.put(n)
 }
@@ -180,6 +182,17 @@ func (w *world) ImageInventory(_ context.Context, nodeID string, q api.ImageQues
 	for _, id := range q.IDs {
 		if platform, ok := e.images[id]; ok {
 			out.Held[id] = api.HeldImage{Platform: platform, Size: imageSize}
+		}
+	}
+	for _, id := range q.Keep {
+		if e.stored[id].IsZero() {
+			e.stored[id] = time.Now().Add(copyTime)
+		}
+		out.Storing = out.Storing || time.Now().Before(e.stored[id])
+	}
+	for _, id := range q.IDs {
+		if at, ok := e.stored[id]; ok && !time.Now().Before(at) {
+			out.Held[id] = api.HeldImage{Platform: platformOf(id), Size: imageSize, Stored: true}
 		}
 	}
 	if q.Store {

@@ -118,6 +118,9 @@ func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcom
 		Stack: d.Status.Stack, Request: request, Journal: e, Checkpoint: d.Checkpoint.Reveal(),
 		Elapsed: e.c.Now().Sub(d.Status.Time), IsLastAttempt: d.Runs >= maxRetries,
 	}
+	if await := e.c.AwaitImages; await != nil {
+		job.AwaitImages = func(ctx context.Context) []string { return await(ctx, job.Stack) }
+	}
 	caller := control.CallerOf(*cmp.Or(d.CanceledBy, &d.Submitter))
 	switch {
 	case d.Crash != nil:
