@@ -9,6 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster"
 	"shoal/internal/test/testbed"
 )
 
@@ -105,6 +106,11 @@ func (p *upgradedProject) isUnchanged(t *testing.T, leader *testbed.Host, client
 // finishesAndRollsBack completes the update that the last release began, and returns to the project's first release with
 // that release's client. The folder must still count as the project's origin.
 func (p *upgradedProject) finishesAndRollsBack(t *testing.T, olderClient string) {
+	testbed.Eventually(t, patience, func() error {
+		// The leader moves the project files to the content store.
+		r := p.manager.Run(t.Context(), "sh", "-c", "test -n \"$(ls "+cluster.ContentDir("/var/lib/shoal")+")\"")
+		return r.Err()
+	})
 	p.Write("compose.yaml", fmt.Sprintf(upgradedCompose, "three", "0s"))
 	elsewhere := testbed.NewProject(t, p.manager, "other/shop")
 	elsewhere.Write("compose.yaml", "services: {app: {image: '"+testbed.WebV1+"'}}")
