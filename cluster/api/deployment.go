@@ -9,7 +9,7 @@ import (
 
 // MaxDeploymentRequest is the maximum size of a DeploymentRequest in bytes. It is larger than MaxBody, because the
 // request has all secrets and configs of a stack.
-const MaxDeploymentRequest = 128 << 20
+const MaxDeploymentRequest = 64 << 20
 
 // RevertSuffix turns the ID of a deployment into the ID of the release that reverts the deployment.
 const RevertSuffix = "-revert"

@@ -332,6 +332,7 @@ func TestInvalidDeployments(t *testing.T) {
 		`{"ID": "a", "Images": {"shop_web": "app:2"}}`:           "only for automatic image updates",
 		`{"ID": "a", "Stack": {}, "Number": 99}`:                 "number 99",
 		`{"ID": "a", "Stack": {}, "Checkout": {"Commit": "xy"}}`: "Checkout.Commit",
+		`{"ID": "a", "Stack": {}, "Options": {"IfIndex": 1}}`:    "since the plan was made",
 		`{"ID": "a", "Stack": {}, "Color": "red"}`:               "Color",
 	} {
 		if status, _, got := s.call("POST", "/shoal/stacks/shop/deployments", body); status != http.StatusBadRequest || !strings.Contains(got, want) {

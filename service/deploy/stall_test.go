@@ -14,7 +14,7 @@ import (
 
 func TestDeploymentFailsWithoutProgress(t *testing.T) {
 	task := func(state swarm.TaskState, reason api.ReasonCode) api.TaskWithReason {
-		return api.TaskWithReason{Task: swarm.Task{ID: "t", Status: swarm.TaskStatus{State: state}}, Reason: &api.Reason{Code: reason}}
+		return api.TaskWithReason{Task: swarm.Task{ID: "t", Status: swarm.TaskStatus{State: state, Err: string(reason)}}, Reason: &api.Reason{Code: reason}}
 	}
 	starting, running := task(swarm.TaskStateStarting, ""), task(swarm.TaskStateRunning, "")
 	always := func(t api.TaskWithReason) func(int) []api.TaskWithReason {

@@ -105,13 +105,14 @@ func rerunsAndVolumes(t *testing.T, m *testbed.Host) {
 		t.Errorf("an unchanged project replaced tasks: %v, then %v", db, after)
 	}
 
-	// A changed job runs again, and so does a job that has failed.
+	// A changed job runs again.
 	if r := up(2, completed); r.Code != 1 {
 		t.Fatalf("a failed job gave exit code %d:\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
-	expect("db", "echo $RELEASE; cat /data/f /state/f /host/f; rm /runs/fail", "2 a b c")
+	// The failure has reverted the update of db, without running the job's earlier version again.
+	expect("db", "echo $RELEASE; cat /data/f /state/f /host/f; rm /runs/fail", "1 a b c")
 	testbed.Must(t, up(2, completed))
-	expect("db", "cat /runs/seed /runs/step", "1 2 2 ran")
+	expect("db", "echo $RELEASE; cat /runs/seed /runs/step", "2 1 2 2 ran")
 
 	// The job becomes an ordinary service once nothing waits for it to complete.
 	testbed.Must(t, up(2, "service_started"))

@@ -37,7 +37,19 @@ func handleSubmit(r feature.Request) (any, error) {
 	if err := validate(&request); err != nil {
 		return nil, err
 	}
+	if err := checkIndex(r.Control, r.Ref, &request); err != nil {
+		return nil, err
+	}
 	return r.Control.SubmitDeployment(r.HTTP.Context(), r.Ref, request)
+}
+
+// checkIndex refuses a request whose plan is outdated, before it can supersede the deployment that has outdated it.
+func checkIndex(c *control.Control, stack string, request *api.DeploymentRequest) error {
+	_, isRepeated := c.View().Deployments.One(store.ByName, request.ID)
+	if request.Options.IfIndex == nil || isRepeated {
+		return nil
+	}
+	return c.Holds(control.Precondition{Stack: stack, Index: *request.Options.IfIndex})
 }
 
 func maySubmit(c *control.Control, stack string) error {
