@@ -111,6 +111,9 @@ func (p *printer) showProgress(e deploy.Progress) {
 // result returns the error of a deployment or rollback, with the exit code.
 func (p *printer) result(err error) error {
 	rollout, ok := errors.AsType[*deploy.RolloutError](err)
+	if errors.Is(p.err, command.ErrInterrupted) {
+		return p.err
+	}
 	if !ok {
 		return cmp.Or(err, p.err)
 	}

@@ -42,7 +42,7 @@ func (s *console) stackArea() area {
 			"unfollow": {
 				needs: "remove service", label: "Disconnect", command: "stack unfollow {stack}", style: danger,
 				run: unfollowStack, title: "Stop deploying {stack} from git?",
-				ask: "The services keep running. A build in progress is canceled, and the git settings and variables are deleted.",
+				ask: "The services keep running. A deployment in progress is canceled, and the git settings and variables are deleted.",
 			},
 		},
 	}

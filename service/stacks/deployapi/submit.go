@@ -110,14 +110,12 @@ func handleCancel(ctx context.Context, c *control.Control, in feature.Path) (sta
 				"no deployment of stack %s is in progress: to undo a finished deployment, run 'shoal stack rollback %[1]s'", in.Ref))
 		}
 		status = d.Status
-		if d.Status.Phase != api.DeploymentRunning || d.CanceledBy != nil {
-			return nil // The deployment is already being reverted.
+		if isCanceled, err := deployments.Cancel(tx, d, c.Submitter()); !isCanceled || err != nil {
+			return err
 		}
-		d = api.Clone(d)
-		d.CanceledBy = new(c.Submitter())
 		entry := c.Caller().Entry("cancel", string(api.KindDeployment), in.Ref)
 		entry.ID, entry.Stack = d.Status.ID, in.Ref
-		return errors.Join(tx.Put(d), audit.Record(tx, []api.AuditEntry{entry}))
+		return audit.Record(tx, []api.AuditEntry{entry})
 	})
 	return status, err
 }

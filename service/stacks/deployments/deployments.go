@@ -57,6 +57,17 @@ func ErrorOf(v *store.View, d *api.StoredDeployment) *api.DeploymentError {
 	return nil
 }
 
+// Cancel has the leader stop a deployment in progress, and revert it with the rights of a caller. It reports false if the
+// deployment is already being reverted.
+func Cancel(tx *store.Tx, d *api.StoredDeployment, by api.Submitter) (bool, error) {
+	if d.Status.Phase != api.DeploymentRunning || d.CanceledBy != nil {
+		return false, nil
+	}
+	d = api.Clone(d)
+	d.CanceledBy = &by
+	return true, tx.Put(d)
+}
+
 // Finish stores a deployment as finished, and deletes what only its execution has needed. It modifies d, which must be a
 // copy. A deployment without a result counts as superseded.
 func Finish(tx *store.Tx, d *api.StoredDeployment, now time.Time) error {

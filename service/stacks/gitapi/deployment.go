@@ -15,6 +15,8 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/secret"
+	"shoal/cluster/store"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/git"
 	"shoal/service/stacks/releases"
 )
@@ -99,9 +101,27 @@ func (d *deployment) begin(ctx context.Context) {
 			d.finish(ctx, result)
 		// No leader will finish this commit, and GitLab would keep its pipeline running forever.
 		case d.isUnfollowed():
+			d.cancelSubmitted(context.WithoutCancel(ctx))
 			d.report(context.WithoutCancel(ctx), git.Canceled, "the stack no longer deploys from this repository")
 		}
 	}()
+}
+
+// cancelSubmitted cancels the deployment that the commit's process has submitted, which would continue without that process.
+func (d *deployment) cancelSubmitted(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	err := d.Control.Store.Update(ctx, func(tx *store.Tx) error {
+		running := deployments.InProgress(&tx.View, d.job.Stack)
+		if running == nil || running.Status.Source != d.job.Source(d.job.Commit) {
+			return nil
+		}
+		_, err := deployments.Cancel(tx, running, running.Submitter)
+		return err
+	})
+	if err != nil {
+		d.log.Warn("cannot cancel the deployment of a commit", zap.Error(err))
+	}
 }
 
 func (d *deployment) isUnfollowed() bool {
