@@ -37,7 +37,7 @@ var connectingFiles = map[string]string{
 	"cluster/client/client.go":            clusterAddress,
 	"cluster/client/roundtrip.go":         clusterAddress,
 	"service/deploy/deploy.go":            clusterAddress,
-	"service/deploy/image.go":             clusterAddress, // This file calls the /distribution API endpoint.
+	"service/deploy/pinimage.go":          clusterAddress, // This file calls the /distribution API endpoint.
 	"internal/doctor/collect/selftest.go": clusterAddress,
 	"cluster/dial.go":                     clusterAddress,
 	"cluster/lib/hostnet/system.go":       "its callers are listed",

@@ -28,6 +28,10 @@ var ownTextReaders = map[string]string{
 	// These compare a whole value with a constant, so the constant is the code.
 	"service/volumes.DescribeLoss": "nodes of release 0.4.0 report the kind of a loss as this text",
 
+	// These read a format that never changes.
+	"cluster/api.DecodeBlobList": "the text is the header of a stored list",
+	"task/host.trySelf":          "it reads the output of --version, also of earlier releases",
+
 	// These read the comment that marks shoal's iptables rules.
 	"network/overlay.isOwnRule":       "the comment is not a message",
 	"network/overlay.underlayChanges": "the comment is not a message",

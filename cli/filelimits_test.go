@@ -78,7 +78,7 @@ func TestFilesAreReadWithALimit(t *testing.T) {
 		"cli/swarmimport/journal.go: os.ReadFile":             "a file that shoal wrote",
 		"cli/swarmimport/secrets.go: os.ReadFile":             "secrets that Docker has mounted",
 		"service/deploy/buildread.go: os.Open":                "read through io.LimitReader",
-		"service/compose/projectdir/pack.go: os.Open":         "streamed",
+		"service/compose/projectdir/parts.go: os.Open":        "streamed",
 		"service/compose/projectdir/windowsmodes.go: os.Open": "reads only the first bytes",
 	}
 	t.Chdir("..")
