@@ -16,6 +16,7 @@ func TestRequestsAreGuarded(t *testing.T) {
 		"service/networks/networkapi/guests.go":      "a container that could not be attached",
 		"service/networks/networkapi/restoreipv6.go": "what a leader with an earlier release has dropped",
 		"service/policy/admission/verdicts.go":       "facts that nothing needs any more",
+		"service/secrets/content.go":                 "project files of 0.4.0, whose data stays the same",
 		"service/secrets/filegc.go":                  "data that nothing needs any more",
 		"service/secrets/files.go":                   "chunks, which nobody sees before their secret exists",
 		"service/networks/routeapi/health.go":        "the errors of routes that the nodes have counted",
