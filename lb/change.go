@@ -1,6 +1,7 @@
 package lb
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -90,7 +91,8 @@ func same[T comparable](a, b T) bool { return a == b }
 
 func samePort(a, b Port) bool {
 	return a.Protocol == b.Protocol && a.Published == b.Published && a.HostIP == b.HostIP && a.Target == b.Target && a.Held == b.Held &&
-		a.ProxyProtocol == b.ProxyProtocol && a.ToIPv4 == b.ToIPv4 && slices.Equal(a.Backends, b.Backends) && a.Sleeper.equal(b.Sleeper)
+		a.ProxyProtocol == b.ProxyProtocol && a.ToIPv4 == b.ToIPv4 && slices.Equal(a.Backends, b.Backends) && a.Sleeper.equal(b.Sleeper) &&
+		maps.Equal(a.FormerTargets, b.FormerTargets)
 }
 
 func sameVIP(a, b VIP) bool {

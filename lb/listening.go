@@ -20,12 +20,17 @@ func listensOn(p api.Port) test {
 	if p.Protocol != "tcp" {
 		return anyTask // Only TCP ports are checked for a listener, so for other protocols any task is accepted.
 	}
-	return func(b *api.Backend) bool { return b.Listening == nil || !slices.Contains(b.Listening.Closed, p.Target) }
+	return func(b *api.Backend) bool {
+		return b.Listening == nil || !slices.Contains(b.Listening.Closed, b.TargetOf(p))
+	}
 }
 
 // listens is the task predicate for connections whose target port is not known here. It accepts a task that
 // listens on any port or has not been checked.
-func listens(b *api.Backend) bool { return b.Listening == nil || len(b.Listening.Open) > 0 }
+func listens(b *api.Backend) bool {
+	l := b.Listening
+	return l == nil || len(l.Open) > 0 || l.Route != nil && len(l.Route.Open) > 0
+}
 
 // selectBackendFilter returns the predicate that a task must satisfy to get connections. This is the given predicate if
 // at least one task of the service or of its canary satisfies it. The canary argument is nil if the service

@@ -82,3 +82,22 @@ func TestListening(t *testing.T) {
 		}
 	}
 }
+
+// TestFormerTarget checks that an old task keeps its port during an update that changes the target.
+func TestFormerTarget(t *testing.T) {
+	former := []api.Port{{Protocol: "tcp", Published: 8080, Target: 80}}
+	old := api.Backend{TaskID: "1", Networks: []api.Attachment{attach("ing", "10.0.0.1/24")}, FormerPorts: former}
+	old.Listening = &api.Listening{Open: []uint16{80}, Closed: []uint16{81}}
+	s := small()
+	s.Endpoints = map[string]*api.Endpoint{"front": {
+		ServiceID: "front", ServiceName: "front", Ports: []api.Port{{Protocol: "tcp", Published: 8080, Target: 81}}, FormerPorts: former,
+		Backends: []api.Backend{old, {TaskID: "2", Networks: []api.Attachment{attach("ing", "10.0.0.2/24")}}},
+	}}
+	port, got := Compile(s, nil).Ports[0], ""
+	for _, b := range port.Backends {
+		got += fmt.Sprintf("%s:%d ", b, port.TargetOf(b))
+	}
+	if want := "10.0.0.1:80 10.0.0.2:81 "; got != want {
+		t.Errorf("the port routes to %q, want %q", got, want)
+	}
+}

@@ -55,6 +55,9 @@ type Port struct {
 	HostIP   netip.Addr
 	Target   uint16
 	Backends []netip.Addr // sorted; if the list is empty, connections are refused
+	// FormerTargets has the backends that get connections on another port than Target, during an update that changes the
+	// target. Read it with TargetOf.
+	FormerTargets map[netip.Addr]uint16 `json:",omitempty"`
 	// ProxyProtocol starts each TCP connection to a task with a PROXY protocol header that contains the
 	// client's address. This requires a userspace data plane.
 	ProxyProtocol bool
@@ -66,6 +69,9 @@ type Port struct {
 	Recovery api.Recovery
 	Held     bool
 }
+
+// TargetOf returns the port on which a backend gets its connections.
+func (p Port) TargetOf(backend netip.Addr) uint16 { return cmp.Or(p.FormerTargets[backend], p.Target) }
 
 // on returns one copy of the port for each host IP address. If hostIPs is empty, it returns the port unchanged.
 func (p Port) on(hostIPs []netip.Addr) []Port {

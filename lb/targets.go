@@ -24,7 +24,7 @@ func (v version) translates(p api.Port) bool {
 // acceptsIPv6 reports whether a task may be listening on IPv6 at the target port of p. This is assumed until
 // the task's node reports otherwise.
 func acceptsIPv6(b *api.Backend, p api.Port) bool {
-	return !slices.Contains(b.IPv4Only, api.SocketPort{Protocol: p.Protocol, Number: p.Target})
+	return !slices.Contains(b.IPv4Only, api.SocketPort{Protocol: p.Protocol, Number: b.TargetOf(p)})
 }
 
 // byIPv4 returns a copy of this backend selector that picks the tasks' IPv4 addresses instead of their IPv6
@@ -59,6 +59,7 @@ func (n entry) port(e, canary *api.Endpoint, ingress string, p api.Port) (_ Port
 	port := Port{
 		Protocol: p.Protocol, Published: p.Published, Target: p.Target,
 		ProxyProtocol: e.ProxyProtocol && p.Protocol == "tcp", Sleeper: sleeper(e), Recovery: portRecovery(e, p),
+		FormerTargets: n.formerTargets(e, ingress, p),
 	}
 	fit := selectBackendFilter(listensOn(p), e, canary)
 	ipv4 := n.byIPv4().targets(e, canary, ingress, fit, fit)
@@ -77,6 +78,23 @@ func (n entry) port(e, canary *api.Endpoint, ingress string, p api.Port) (_ Port
 	}
 	port.Backends = ipv6.backends()
 	return port, len(port.Backends) > 0 || !lacksStable && !lacksCanary
+}
+
+// formerTargets returns Port.FormerTargets. The IPv6 table has both addresses of a task, because it may forward to either.
+func (n entry) formerTargets(e *api.Endpoint, ingress string, p api.Port) map[netip.Addr]uint16 {
+	if len(e.FormerPorts) == 0 {
+		return nil
+	}
+	former := map[netip.Addr]uint16{}
+	for i := range e.Backends {
+		b := &e.Backends[i]
+		for _, a := range []netip.Addr{n.addr(b, ingress), n.byIPv4().addr(b, ingress)} {
+			if target := b.TargetOf(p); target != p.Target && a.IsValid() {
+				former[a] = target
+			}
+		}
+	}
+	return former
 }
 
 // vip returns the backends for a service's virtual IP on a network.

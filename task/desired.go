@@ -74,7 +74,7 @@ func (l *loop) applyDesiredState(s *api.NodeState) {
 			e.drainDeadline = time.Now().Add(drainTimeout)
 		}
 		e.status = later(e.status, statusOf(a.Task))
-		if !e.reported && shouldReportStatus(e.status, a.Task.Status) || lacksRouteProbe(a.Task, e.status) {
+		if !e.reported && shouldReportStatus(e.status, a.Task.Status) || lacksPortReport(a.Task, e.status) {
 			l.report(e)
 		} else {
 			l.statusStore.recordReported(id, e.status)

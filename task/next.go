@@ -91,6 +91,10 @@ type situation struct {
 	lease             lease.State
 	lostOwner         bool // the container whose namespaces the task shares has exited, or is about to be stopped
 
+	// healthyWithin is how long the task may run before its health check passes for the first time. If it is 0, the
+	// check's own retries decide.
+	healthyWithin time.Duration
+
 	hooks        hookState
 	postStartDue bool // the post_start hooks have yet to run
 
@@ -181,7 +185,7 @@ func (s situation) observe(now time.Time) step {
 		switch {
 		case s.status.Unhealthy:
 			return step{do: stop}
-		case c.Health == Unhealthy, s.hooks.postStartError != "":
+		case c.Health == Unhealthy && !s.mayBecomeHealthy(now), s.hooks.postStartError != "":
 			// Keep the task's state until the container has stopped, because a replacement that started
 			// earlier would find the ports and volumes still in use. Until then, the managers only stop
 			// routing traffic to the task.
@@ -190,14 +194,8 @@ func (s situation) observe(now time.Time) step {
 			return st
 		case s.postStartDue:
 			return s.awaitHooks(api.PostStart, step{do: postStart}, now)
-		case c.Health == Starting && api.Before(state, swarm.TaskStateRunning):
-			if state != swarm.TaskStateStarting {
-				return s.become(swarm.TaskStateStarting, "starting", c.PortError, now)
-			}
-			if s.status.AwaitsHooks {
-				return s.become(state, "starting", c.PortError, s.status.Timestamp)
-			}
-			return s.observePorts()
+		case (c.Health == Starting || c.Health == Unhealthy) && api.Before(state, swarm.TaskStateRunning):
+			return s.observeStart(now)
 		case api.Before(state, swarm.TaskStateRunning):
 			return s.become(swarm.TaskStateRunning, "started", c.PortError, now)
 		case state == swarm.TaskStateRunning && s.otherProcess():

@@ -163,6 +163,7 @@ func (l *loop) situation(e *entry) situation {
 		}
 		if r := e.assignment.Revision; r != nil {
 			s.policy = r.Spec.TaskTemplate.RestartPolicy
+			s.healthyWithin = healthyWithin(r)
 		}
 	}
 	s.lostOwner = e.group.lostOwner

@@ -2,13 +2,14 @@ package task
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
 )
 
-// routesChanged reports whether a service has other routes in a new state. The executor must then check the
+// routesChanged reports whether a service has other routes or published ports in a new state. The executor must then check the
 // ports of the service's tasks again. old may be nil.
 func routesChanged(old, now *api.NodeState, serviceID string) bool {
 	if old == nil {
@@ -19,19 +20,20 @@ func routesChanged(old, now *api.NodeState, serviceID string) bool {
 		return false
 	}
 	if was == nil {
-		return len(is.HTTP) > 0
+		return len(is.HTTP)+len(is.Ports) > 0
 	}
-	return !maps.Equal(was.HTTP, is.HTTP)
+	sameTarget := func(a, b api.Port) bool { return a.Protocol == b.Protocol && a.Target == b.Target }
+	samePorts := slices.EqualFunc(was.Ports, is.Ports, sameTarget) && slices.EqualFunc(was.FormerPorts, is.FormerPorts, sameTarget)
+	return !samePorts || !maps.Equal(was.HTTP, is.HTTP)
 }
 
-// lacksRouteProbe reports whether the managers do not have the latest result for the routes of a running task.
+// lacksPortReport reports whether the managers do not have the latest result for the ports of a running task.
 // A report can be lost when the daemon restarts.
-func lacksRouteProbe(known *api.Task, local status) bool {
+func lacksPortReport(known *api.Task, local status) bool {
 	if local.State != swarm.TaskStateRunning || known.Status.State != swarm.TaskStateRunning || local.Listening == nil {
 		return false
 	}
-	route := local.Listening.Route
-	return route != nil && (known.Listening == nil || !route.Equal(known.Listening.Route))
+	return !local.Listening.Equal(known.Listening)
 }
 
 // listening returns the result of the port checks to report for a task that has a container. It keeps the

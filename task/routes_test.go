@@ -19,7 +19,7 @@ func TestRouteProbeIsReportedAgain(t *testing.T) {
 		"the report was lost":        {&api.Listening{Route: &api.RouteProbe{Digest: "old"}}, true},
 		"an older leader dropped it": {&api.Listening{}, true},
 	} {
-		if got := lacksRouteProbe(&api.Task{Status: running, Listening: c.known}, local); got != c.want {
+		if got := lacksPortReport(&api.Task{Status: running, Listening: c.known}, local); got != c.want {
 			t.Errorf("%s: reported again: %v", name, got)
 		}
 	}

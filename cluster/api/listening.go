@@ -21,6 +21,10 @@ type Listening struct {
 	// Route is the result for the ports of the service's routes. Unlike Open and Closed, it follows changes of
 	// the service's labels, and also exists for a task with a health check.
 	Route *RouteProbe `json:",omitempty"`
+	// Overdue is set when the task has had enough time to open a closed port that was served before. NoPorts is set
+	// while the task listens on no port at all. Nodes report both only for services with ComposeLabel.
+	Overdue bool `json:",omitempty"`
+	NoPorts bool `json:",omitempty"`
 }
 
 // SocketPort is a port inside a container.
@@ -37,7 +41,8 @@ func (l *Listening) Equal(o *Listening) bool {
 	if l == nil || o == nil {
 		return l == o
 	}
-	return slices.Equal(l.Open, o.Open) && slices.Equal(l.Closed, o.Closed) && slices.Equal(l.IPv4Only, o.IPv4Only) && l.Route.Equal(o.Route)
+	ports := slices.Equal(l.Open, o.Open) && slices.Equal(l.Closed, o.Closed) && slices.Equal(l.IPv4Only, o.IPv4Only)
+	return ports && l.Route.Equal(o.Route) && l.Overdue == o.Overdue && l.NoPorts == o.NoPorts
 }
 
 // MissingPorts returns the ports on which a task must accept connections and does not.

@@ -176,6 +176,8 @@ type Endpoint struct {
 	HTTP map[string]string `json:",omitempty"`
 	// FormerHTTPPort is RouteChange.FormerPort of the service.
 	FormerHTTPPort *uint16 `json:",omitempty"`
+	// FormerPorts is PortChange.Former of the service.
+	FormerPorts []Port `json:",omitempty"`
 	// Prefer is the node label that is used to route clients to nearby tasks, or "" if there is none. See
 	// PreferLabel.
 	Prefer string `json:",omitempty"`
@@ -256,6 +258,8 @@ type Backend struct {
 	// IPv4Only lists the target ports of published ports on which the task listens with IPv4 only, although
 	// it has an IPv6 address. It is copied from the task's Listening field.
 	IPv4Only []SocketPort `json:",omitempty"`
+	// FormerPorts lists the published ports that reach the task on their former targets. Read it with TargetOf.
+	FormerPorts []Port `json:",omitempty"`
 	// Zone is the value that the task's node has for the node label named in Endpoint.Prefer.
 	Zone string `json:",omitempty"`
 	Stay bool   `json:",omitempty"` // Stay is true if the task is not rescheduled while its node is unreachable; see Stays.

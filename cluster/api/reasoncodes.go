@@ -21,6 +21,7 @@ const (
 	ReasonPortInUse      ReasonCode = "PortInUse"      // A port in host mode is in use on the node. Fields: Owner.
 	ReasonVolumeMissing  ReasonCode = "VolumeMissing"  // The volume's home node has lost the data.
 	ReasonStartFailed    ReasonCode = "StartFailed"    // The engine could not start the container.
+	ReasonNotHealthyYet  ReasonCode = "NotHealthyYet"  // The health check fails, but the task has never been healthy and still has time to start.
 	ReasonOOMKilled      ReasonCode = "OOMKilled"      // The kernel has killed the task for lack of memory.
 	ReasonStoppedOutside ReasonCode = "StoppedOutside" // Something other than shoal has stopped the container.
 	ReasonInterrupted    ReasonCode = "Interrupted"    // The container has ended with its engine or host, or was killed or removed outside of shoal.

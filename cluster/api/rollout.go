@@ -33,6 +33,8 @@ type Rollout struct {
 	Reason  Reason `json:",omitzero"`
 	// Remark is the end of Message, if that describes something that will pass, such as the wait for a node.
 	Remark string `json:",omitempty"`
+	// OldTasks is set if an update of a service with ComposeLabel has found running tasks.
+	OldTasks *OldTasks `json:",omitempty"`
 }
 
 // RolloutKind says what a rollout does. Later releases may add values.

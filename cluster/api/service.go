@@ -87,6 +87,8 @@ type Service struct {
 	FailedRevisions []string `json:",omitempty"`
 	// RouteChange is set until an update has verified the new ports of the service's routes.
 	RouteChange *RouteChange `json:",omitempty"`
+	// PortChange is set until an update has verified the new targets of the service's published ports.
+	PortChange *PortChange `json:",omitempty"`
 	// RouteErrors is set while routes of the service answer most requests with a 5xx status.
 	RouteErrors *RouteErrors `json:",omitempty"`
 }

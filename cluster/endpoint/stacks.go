@@ -194,6 +194,8 @@ const MediaBuild = "application/vnd.shoal.build"
 // Index is the response body of the StackIndex API endpoint.
 type Index struct {
 	Index uint64
+	// ClusterVersion is the highest version that all nodes support. Leaders of 0.4.0 do not send it.
+	ClusterVersion api.ClusterVersion `json:",omitzero"`
 }
 
 // Forgotten is the response body of the ForgetStack API endpoint.

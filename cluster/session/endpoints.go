@@ -176,6 +176,12 @@ func (e endpoints) touched(v *store.View, dirty []store.Dirty, all bool) (servic
 		switch d.Kind {
 		case api.KindService:
 			services[d.ID] = true
+			old, had := d.Old.(*api.Service)
+			if s, ok := v.Services.Get(d.ID); ok && (s.PortChange != nil || had && old.PortChange != nil) {
+				for t := range v.Tasks.By(store.ByService, d.ID) {
+					touch(t)
+				}
+			}
 		case api.KindTask:
 			t, ok := v.Tasks.Get(d.ID)
 			if ok {
@@ -359,6 +365,9 @@ func headOf(s *api.Service, v *store.View, hasBackends bool) (head []byte, to au
 	if s.RouteChange != nil {
 		e.FormerHTTPPort = s.RouteChange.FormerPort
 	}
+	if s.PortChange != nil {
+		e.FormerPorts = s.PortChange.Former
+	}
 	bound := api.HostIPsOf(s.Spec.Labels)
 	for _, p := range s.Endpoint.Ports {
 		if p.PublishMode == swarm.PortConfigPublishModeHost {
@@ -388,6 +397,9 @@ func headOf(s *api.Service, v *store.View, hasBackends bool) (head []byte, to au
 func backendItem(t *api.Task, v *store.View, prefer string) *item {
 	b := api.Backend{TaskID: t.ID, NodeID: t.NodeID, Slot: t.Slot, Networks: t.Networks, Hosts: hosts(t, v), Exposed: t.Exposed, Stay: v.Stays(t)}
 	b.Ports, b.BoundPorts = ownPorts(t, v)
+	if s, ok := v.Services.Get(t.ServiceID); ok {
+		b.FormerPorts = s.FormerPortsOf(t)
+	}
 	if l := t.Listening; l != nil && len(l.Closed) > 0 {
 		b.Listening = l
 	}

@@ -57,5 +57,6 @@ func (s *server) stackIndex(r *request, in feature.Path) (endpoint.Index, error)
 			return endpoint.Index{}, err
 		}
 	}
-	return endpoint.Index{Index: control.StackIndex(r.control.View(), in.Ref)}, nil
+	v := r.control.View()
+	return endpoint.Index{Index: control.StackIndex(v, in.Ref), ClusterVersion: v.ClusterVersion()}, nil
 }

@@ -49,7 +49,7 @@ func contentOf(t lb.Table) content {
 		c.elements[chains].Add(netkit.Element{Key: key, Goto: chain(n)})
 		for i, b := range p.Backends {
 			c.elements[backends].Add(netkit.Element{
-				Key: key + netkit.IndexKey(uint32(i)), Data: netkit.AddrKey(b) + netkit.PortKey(p.Target),
+				Key: key + netkit.IndexKey(uint32(i)), Data: netkit.AddrKey(b) + netkit.PortKey(p.TargetOf(b)),
 			})
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -48,7 +49,7 @@ func (b *backends) set(p lb.Port, from netip.Addr) {
 	b.mu.Lock()
 	old := b.now
 	if old != nil && old.from == from && old.Target == p.Target && old.ProxyProtocol == p.ProxyProtocol && slices.Equal(old.Backends, p.Backends) &&
-		old.Held == p.Held && reflect.DeepEqual(old.Sleeper, p.Sleeper) {
+		maps.Equal(old.FormerTargets, p.FormerTargets) && old.Held == p.Held && reflect.DeepEqual(old.Sleeper, p.Sleeper) {
 		b.mu.Unlock()
 		return
 	}
@@ -110,7 +111,7 @@ func (r *round) dial(network string, to netip.Addr, timeout time.Duration, ready
 			d.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(r.from, 0))
 		}
 	}
-	c, err := d.DialContext(r.ctx, network, netip.AddrPortFrom(to, r.Target).String())
+	c, err := d.DialContext(r.ctx, network, netip.AddrPortFrom(to, r.TargetOf(to)).String())
 	if err != nil {
 		return nil, err
 	}

@@ -250,7 +250,13 @@ func publishedPorts(state *api.NodeState, service string) (out []ServicePort) {
 	if e == nil {
 		return nil
 	}
-	ports := e.Ports
+	ports := slices.Clone(e.Ports)
+	for _, former := range e.FormerPorts { // Old tasks still get connections on these targets.
+		if i := slices.IndexFunc(e.Ports, func(p api.Port) bool { return p.Published == former.Published && p.Protocol == former.Protocol }); i >= 0 {
+			former.HostIPs = e.Ports[i].HostIPs
+			ports = append(ports, former)
+		}
+	}
 	if e.Canary != nil {
 		for _, stable := range state.Endpoints {
 			if stable.ServiceName == e.Canary.Of {

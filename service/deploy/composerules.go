@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -38,6 +39,48 @@ func (p *planner) applyComposeRules(ctx context.Context, op Operation) (notes []
 	if p.stack.Semantics != compose.ComposeSemantics {
 		return nil, nil
 	}
+	if notes, err = p.adaptToCluster(ctx, op); err != nil {
+		return nil, err
+	}
+	return notes, p.markForManagers(ctx, op)
+}
+
+// markForManagers gives a service the labels with which the managers and the nodes apply their part of the rules. Nodes
+// read the labels that a task was created with, so an existing service gets them only together with new tasks.
+func (p *planner) markForManagers(ctx context.Context, op Operation) error {
+	spec := &op.service.Spec
+	if !api.HasComposeRules(op.had.Spec.Labels) {
+		if op.ID != "" && !p.replacesTasks(op, *spec) {
+			return nil
+		}
+		if version, err := p.clusterVersion(ctx); err != nil || version < api.Version05 {
+			return err
+		}
+	}
+	labels := map[string]string{api.ComposeLabel: "true"}
+	startsFirst := spec.UpdateConfig != nil && spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
+	if op.service.DefaultOrder && startsFirst && !health.IsServer(*spec) {
+		labels[api.DefaultOrderLabel] = "true"
+	}
+	maps.Copy(labels, spec.Labels)
+	spec.Labels = labels
+	return nil
+}
+
+// clusterVersion returns the highest version that all nodes support. It asks the leader only once.
+func (p *planner) clusterVersion(ctx context.Context) (api.ClusterVersion, error) {
+	if p.version == 0 {
+		index, err := p.cluster.StackIndex(ctx, p.stack.Name)
+		if err != nil {
+			return 0, err
+		}
+		p.version = max(index.ClusterVersion, api.OldestVersion)
+	}
+	return p.version, nil
+}
+
+// adaptToCluster changes the spec of a service's operation according to what the cluster has, and returns notes for the plan.
+func (p *planner) adaptToCluster(ctx context.Context, op Operation) (notes []string, err error) {
 	keepStopFirst(op)
 	notes = slices.Concat(p.adaptBindMounts(ctx, op), p.keepImageVolumes(ctx, op))
 	for _, note := range notes {

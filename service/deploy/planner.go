@@ -97,6 +97,8 @@ type planner struct {
 	rebuilt map[string]string
 	// resolved caches the answers of registries.
 	resolved map[imageLookup]resolvedImage
+	// version caches the result of clusterVersion.
+	version api.ClusterVersion
 }
 
 // newPlanner reads the stack's services, and decides in which order they change.

@@ -18,10 +18,11 @@ import (
 	"shoal/service/health"
 )
 
-// Under compose.ComposeSemantics, a server that has stopped serving fails the deployment, also where Swarm's rules call
-// its update a success: if its task exits with 0 and is not restarted, or if a published port has become closed. The
-// managers do not know a service's semantics, so the deployment requests the rollback. They record it as
-// automatic, because the request has api.DeploymentHeader.
+// Under compose.ComposeSemantics, a server fails its update if its task exits with 0 and is not restarted, or if a
+// published port has become closed. The orchestrator decides that for services with api.ComposeLabel. This file is the
+// adapter for the others: those in a cluster of version 0.4, and the ports of tasks that were created there. It also checks
+// the ports of a service with sidecars. It requests the rollback itself, which the managers record as automatic because
+// the request has api.DeploymentHeader.
 
 const (
 	// openWithin is how long new tasks may take to open a published port after their service has converged. Some health
@@ -82,6 +83,11 @@ func (w *waiter) beginServerCheck(ctx context.Context, op Operation) *serverChec
 	if w.stack.Semantics != compose.ComposeSemantics || w.Detach {
 		return nil
 	}
+	isMarked := api.HasComposeRules(op.service.Spec.Labels)
+	nodesCheckPorts := api.HasComposeRules(op.had.Spec.Labels) && op.service.Spec.Labels[api.SidecarsLabel] == ""
+	if isMarked && (op.Verb != VerbUpdate || nodesCheckPorts) {
+		return nil
+	}
 	declared := health.IsServer(op.service.Spec)
 	if !declared && (op.Verb != VerbUpdate || op.service.Spec.TaskTemplate.ContainerSpec.Healthcheck == nil) {
 		return nil
@@ -125,7 +131,6 @@ func publishedTCP(spec swarm.ServiceSpec) []swarm.PortConfig {
 
 // checkServer corrects the result of a server after each observation.
 func (w *waiter) checkServer(ctx context.Context, f *follower, o health.Observation, now time.Time) {
-	const exited = "a task has exited with code 0, but the service is a server and must keep running"
 	check := f.server
 	switch {
 	case check == nil || !f.Changed() || health.Scheduled(o.Service):
@@ -135,10 +140,10 @@ func (w *waiter) checkServer(ctx context.Context, f *follower, o health.Observat
 		f.Why = check.failure + "\nthe rollback has not succeeded: " + f.Why
 	case check.failure != "" || f.RollingBack():
 	case f.Result == health.Failed && f.Failure != nil && f.Failure.Status.State == swarm.TaskStateComplete && !o.Update().Paused():
-		f.Why = exited // The general message advises a restart policy that would fail the deployment, too.
+		f.Why = health.ServerExited // The general message advises a restart policy that would fail the deployment, too.
 	default:
 		if id := exitedTask(o, w.ended); id != "" {
-			w.reject(ctx, f, o, exited, id)
+			w.reject(ctx, f, o, health.ServerExited, id)
 		} else if f.Result == health.Succeeded && len(check.served) > 0 {
 			w.checkServedPorts(ctx, f, o, now)
 		}
@@ -148,7 +153,7 @@ func (w *waiter) checkServer(ctx context.Context, f *follower, o health.Observat
 // exitedTask returns the ID of a task that has exited with 0 during the deployment and is not restarted, or "".
 func exitedTask(o health.Observation, ended map[string]bool) string {
 	policy := o.Service.Spec.TaskTemplate.RestartPolicy
-	if policy == nil || policy.Condition == "" || policy.Condition == swarm.RestartPolicyConditionAny {
+	if api.HasComposeRules(o.Service.Spec.Labels) || policy == nil || policy.Condition == "" || policy.Condition == swarm.RestartPolicyConditionAny {
 		return ""
 	}
 	for _, t := range o.Tasks {

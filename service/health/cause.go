@@ -33,7 +33,7 @@ func Cause(t Task) string {
 		return "The task's node is down"
 	case involves(api.ReasonStartFailed), t.Status.State == swarm.TaskStateRejected:
 		return "The container cannot start"
-	case t.Unhealthy:
+	case t.Unhealthy, involves(api.ReasonNotHealthyYet):
 		return "The health check fails"
 	// Higher codes mean a signal, which shoal may have sent for another reason, such as a failed health check.
 	case container != nil && container.ExitCode > 0 && container.ExitCode < 128:

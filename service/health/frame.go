@@ -174,8 +174,8 @@ func MeantToEnd(s swarm.Service) bool {
 		return true
 	}
 	p := s.Spec.TaskTemplate.RestartPolicy
-	return restartsLater(p) ||
-		p != nil && (p.Condition == swarm.RestartPolicyConditionNone || p.Condition == swarm.RestartPolicyConditionOnFailure)
+	staysExited := p != nil && (p.Condition == swarm.RestartPolicyConditionNone || p.Condition == swarm.RestartPolicyConditionOnFailure)
+	return restartsLater(p) || staysExited && !MustKeepRunning(s.Spec)
 }
 
 // count compares the number of running or completed slots of a service with the desired number, and records

@@ -123,6 +123,10 @@ func (r *Rollout) Observe(o Observation, now time.Time) {
 	if r.Done() {
 		r.Culprit = u.Reason.Task
 	}
+	hasCompleted := r.Failure != nil && r.Failure.Status.State == swarm.TaskStateComplete
+	if r.Result == Failed && hasCompleted && !u.Paused() && MustKeepRunning(o.Service.Spec) {
+		r.Why = ServerExited // The general message advises a restart policy that would fail the deployment, too.
+	}
 }
 
 // stale reports whether the update status says nothing about this deployment, because it belongs to an update that had

@@ -22,6 +22,14 @@ func IsServer(spec swarm.ServiceSpec) bool {
 	return published || api.RoutesHTTP(spec.Labels) || api.TraefikRoutes(spec.Labels)
 }
 
+// ServerExited says why the task of a server that exits with 0 has failed.
+const ServerExited = "a task has exited with code 0, but the service is a server and must keep running"
+
+// MustKeepRunning reports whether an exit with 0 is a failure of a service, even if its restart policy accepts that exit.
+func MustKeepRunning(spec swarm.ServiceSpec) bool {
+	return api.HasComposeRules(spec.Labels) && IsServer(spec)
+}
+
 // RunsAsServer reports whether a service has shown that it is no setup step, although it may have no port or route: it has
 // a health check, and one of its tasks has been running for longer than such a step takes. A database is an example.
 func RunsAsServer(service swarm.Service, tasks []swarm.Task, now time.Time) bool {

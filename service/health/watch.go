@@ -183,6 +183,8 @@ func (w *Watch) observe(o Observation, now time.Time) (f Frame, done bool, err e
 	case w.since.IsZero():
 	case remaining <= 0 && u.InProgress() && hasRoutes(o.Service):
 		f.Verify = "Checking that the routes serve" // The managers may still fail the update.
+	case remaining <= 0 && u.InProgress():
+		f.Verify = "Waiting for the update to complete" // An old task may still serve, or a new port may be closed.
 	case remaining <= 0:
 		f.Verify = fmt.Sprintf("Service %s converged", w.name)
 		return f, true, nil

@@ -70,7 +70,9 @@ func (e *Executor) Inspect(ctx context.Context, id string) (*task.Container, err
 	switch {
 	case err == nil:
 		e.probes.applyResult(out, ready)
+		e.probes.ports.addFindings(ctx, out, in, ready)
 		e.probes.routes.addFindings(ctx, out, in, ready)
+		e.probes.nameOtherPorts(out)
 		e.probes.sockets.addFindings(out)
 		if out.Phase == task.Exited && in != nil {
 			e.projects.Exited(mountSources(in.Mounts))

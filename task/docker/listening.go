@@ -139,6 +139,8 @@ type listening struct {
 	probe         func(ctx context.Context, port uint16) portState
 	// obsolete reports whether clients no longer use a port. It may be nil.
 	obsolete func(port uint16) bool
+	// others describes the ports on which the container listens. It may be nil.
+	others func() string
 
 	state map[uint16]portState
 }
@@ -174,7 +176,11 @@ func (l *listening) look(ctx context.Context) (f finding, final bool) {
 		}
 		final = final && l.state[p] == accepts
 	}
-	return l.finding(time.Since(l.started)), final
+	f = l.finding(time.Since(l.started))
+	if f.problem != "" && l.others != nil {
+		f.others = l.others()
+	}
+	return f, final
 }
 
 // pause returns how long to wait before the next port probe. It shortens the interval so that a probe runs as

@@ -47,10 +47,12 @@ type finding struct {
 	// problem is an error message that names the ports that must accept connections but do not. It is
 	// reported as task.Container.PortError.
 	problem string
+	// others describes the ports on which the container listens instead. It is set together with problem.
+	others string
 }
 
 func (f finding) equal(o finding) bool {
-	return f.health == o.health && f.problem == o.problem && f.listening.Equal(o.listening)
+	return f.health == o.health && f.problem == o.problem && f.others == o.others && f.listening.Equal(o.listening)
 }
 
 // conditionOf returns the readiness condition of a container, or nil if there is nothing to probe.
@@ -174,6 +176,7 @@ type probes struct {
 
 	sockets *socketWatchers
 	routes  *routeWatchers
+	ports   *portWatchers
 }
 
 type probe struct {
@@ -185,6 +188,7 @@ func newProbes(network ContainerNetwork) *probes {
 	p := &probes{network: network, of: map[string]*probe{}, hint: func(string) {}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.sockets, p.routes = newSocketWatchers(p), newRouteWatchers(p)
+	p.ports = newPortWatchers(p)
 	return p
 }
 
@@ -206,7 +210,8 @@ func (p *probes) applyResult(c *task.Container, want condition) {
 	now := p.of[c.ID]
 	if now == nil {
 		if l, ok := want.(*listening); ok {
-			taskID := c.TaskID
+			taskID, pid := c.TaskID, c.PID
+			l.others = func() string { return p.otherPorts(pid) }
 			l.obsolete = func(port uint16) bool { return isFormerRoutePort(p.sockets.nodeState(), taskID, port) }
 		}
 		now = p.start(c.ID, c.TaskID, want)

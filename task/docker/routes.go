@@ -56,6 +56,8 @@ type routeWatcher struct {
 	found   *api.RouteProbe
 	// missing lists the closed ports on which the task must listen before it is ready.
 	missing []uint16
+	// starting is set until the managers know that the task is running.
+	starting bool
 	// due is the time at which the closed ports become a failure.
 	due time.Time
 }
@@ -101,7 +103,7 @@ func (r *routeWatchers) addFindings(ctx context.Context, c *task.Container, in *
 	case len(w.missing) == 0:
 	case !w.found.Overdue:
 		c.Health = task.Starting
-		if c.PortError != "" { // The port probe names its own timeout, but that of the routes may be much shorter.
+		if c.PortError != "" || w.starting { // The port probe names its own timeout, but that of the routes may be much shorter.
 			c.PortError = notAccepted(w.missing) + " yet" + waitsUntil(w.due)
 		}
 	default:
@@ -213,7 +215,7 @@ func (r *routeWatchers) look(ctx context.Context, w *routeWatcher) {
 		w.digest, w.ports = digest, routePorts(state, e)
 	}
 	now, was := r.probe(ctx, w, ingressAddr(state, a.Task), e.FormerHTTPPort), cmp.Or(w.found, &api.RouteProbe{})
-	w.missing = nil
+	w.missing, w.starting = nil, a.Task.Status.State == swarm.TaskStateStarting
 	for _, port := range a.Task.MustListen {
 		if port = cmp.Or(port, w.only); slices.Contains(now.Closed, port) {
 			w.missing = append(w.missing, port)

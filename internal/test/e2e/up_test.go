@@ -59,12 +59,12 @@ func upKeepsAServerServing(t *testing.T, bed *testbed.Bed) {
 		t.Errorf("a closed port is listed as reachable:\n%s", optional)
 	}
 	contains(t, up(2, "ports: ['8080:3000']"), "published port 8080", "only on port 80")
-	contains(t, testbed.Must(t, m.Shoal("service", "inspect", "blog_web")), "update rolled back by its deployment")
+	contains(t, testbed.Must(t, m.Shoal("service", "inspect", "blog_web")), "update rolled back due to failure")
 	contains(t, up(2, "ports: ['8080:80'], command: [sh, -c, 'echo usage']"), "usage")
+	contains(t, up(2, "ports: ['8080:80'], command: [sh, -c, 'echo usage'], restart: 'no'"), "must keep running", "usage")
 	if after := ids(t, m, "blog_web"); !maps.Equal(before, after) {
 		t.Errorf("the task that served was replaced: %v, then %v", before, after)
 	}
-	contains(t, up(2, "ports: ['8080:80'], command: [sh, -c, 'echo usage'], restart: 'no'"), "must keep running", "usage")
 }
 
 // upAndDown follows a Compose project from its first deployment to the removal of its data.

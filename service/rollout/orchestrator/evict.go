@@ -84,7 +84,7 @@ func (p *movePlanner) replaceOutgoing(s *slot) {
 		case free && next.NodeID == last.NodeID || free && p.replacementFailed(next, last):
 			p.cancelMove(s, last)
 			return
-		case next.running() || p.takesOver(next):
+		case next.running() || p.takesOver(next) || p.runsAlone(last) && p.progress.prepared(next):
 			last.stopOutgoing()
 			return
 		case p.movesOnlyForSidecar(last), p.movesToFiles(last):

@@ -24,6 +24,8 @@ func TestEarlyCrashLeavesAnOldTask(t *testing.T) {
 		"defaults":      {replicas: 2},
 		"three tasks":   {replicas: 3},
 		"start-first":   {replicas: 2, options: []option{startFirst}},
+		"one replica":   {replicas: 1, options: []option{startFirst}},
+		"all at a time": {replicas: 3, options: []option{updating(swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst})}},
 		"two at a time": {replicas: 4, options: []option{updating(swarm.UpdateConfig{Parallelism: 2})}},
 		"global":        {options: []option{global}},
 		"no restarts":   {replicas: 2, options: []option{noRestarts}},
@@ -81,6 +83,23 @@ func TestWaitOfTheLastOldTask(t *testing.T) {
 				w.wait(3 * time.Second)
 				w.expectRunning("1:2 2:2")
 			})
+		})
+	}
+}
+
+func TestLastOldTaskServesBesideItsReplacement(t *testing.T) {
+	for replicas, want := range map[uint64][2]string{1: {"1:1 1:2", "1:2"}, 2: {"1:2 2:1 2:2", "1:2 2:2"}} {
+		inWorld(t, 2, func(w *world) {
+			w.create(replicas, "v1", updating(swarm.UpdateConfig{Parallelism: 1, Order: swarm.UpdateOrderStartFirst}))
+			w.wait(time.Minute)
+			w.change("v2")
+			w.wait(defaultMonitor / 2)
+			w.expectQuiet()
+			w.wait(defaultMonitor / 2)
+			w.expectRunning(want[0])
+			w.wait(2 * time.Second)
+			w.expectRunning(want[1])
+			w.expectUpdate(swarm.UpdateStateCompleted, "")
 		})
 	}
 }

@@ -44,9 +44,9 @@ func (p *rolloutView) takesPlace(current, old *task) bool {
 }
 
 // stopsFirst reports whether the old task must exit before the new task may start, either because of the
-// update order or because their node has no room for both.
+// update order, because the old task runs alone, or because their node has no room for both.
 func (p *serviceView) stopsFirst(current, old *task) bool {
-	return p.config().Order != swarm.UpdateOrderStartFirst || p.inPlaceOf(current, old)
+	return p.config().Order != swarm.UpdateOrderStartFirst || p.runsAlone(old) || p.inPlaceOf(current, old)
 }
 
 // prepared reports whether a task's container has been created and could start as soon as the slot's old task
@@ -65,6 +65,7 @@ func (p *rolloutView) prepared(t *task) bool {
 // stopOldTask stops a slot's old task if the new task is ready to replace it.
 func (p *rolloutPlanner) stopOldTask(s *slot, current, old *task) {
 	switch {
+	case p.awaitsProof(current, old):
 	case p.progress.takesPlace(current, old):
 		old.stop()
 		if current.DesiredState == swarm.TaskStateReady && current.StartBy != nil {
@@ -86,6 +87,9 @@ func (p *rolloutView) toldToRunTooEarly(current, old *task) bool {
 func (p *startPlanner) blockedByOld(s *slot, t *task) bool {
 	isNew := t.Revision == p.service.Revision && t.Iteration == nil
 	return slices.ContainsFunc(s.tasks, func(o *task) bool {
+		if o.outgoing && p.runsAlone(o) && !p.nodeLost(o) {
+			return true
+		}
 		if !o.wanted() || o.Revision == t.Revision || p.nodeLost(o) || p.besideRun(t, o) {
 			return false
 		}

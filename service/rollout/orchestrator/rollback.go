@@ -15,11 +15,11 @@ import (
 
 // rollBack rolls a service back by swapping its current spec and its previous spec.
 func (p *rolloutPlanner) rollBack(message string, why api.Reason) error {
-	s := p.service
+	s := api.Clone(p.service) // The plan may change p.service in place.
 	if s.Previous == nil || s.PreviousRevision == "" {
 		return errors.New("there is no previous version")
 	}
-	if s.PreviousRevision == s.Revision && sameRoutes(&s.Spec, s.Previous) {
+	if s.PreviousRevision == s.Revision && sameRoutes(&s.Spec, s.Previous) && s.PortChange == nil {
 		return errors.New("the previous version has the same task spec")
 	}
 	if _, ok := p.revisions[s.PreviousRevision]; !ok {
@@ -48,6 +48,7 @@ func (p *rolloutPlanner) rollBack(message string, why api.Reason) error {
 	if e := n.Spec.EndpointSpec; e != nil {
 		n.Endpoint.Spec = *e
 	}
+	MarkPortChange(n, s)
 	p.beginRollout(api.RolloutRollback, message, why)
 	return nil
 }

@@ -24,7 +24,7 @@ func RequestRollout(s, old *api.Service, now time.Time) {
 		r = unneeded(r, now)
 	case old.Settings().Stopped:
 		r = running(api.RolloutStart, startingMessage, api.Reason{Code: api.ReasonServiceStarting}, now)
-	case s.Revision == old.Revision && s.RouteChange == nil && !old.Rollout().Unfinished():
+	case s.Revision == old.Revision && s.RouteChange == nil && s.PortChange == nil && !old.Rollout().Unfinished():
 		r = unneeded(r, now)
 	}
 	addRollout(s, old.RecentRollouts(), r, now)

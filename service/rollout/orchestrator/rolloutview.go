@@ -16,14 +16,17 @@ import (
 type rolloutView struct{ *serviceView }
 
 // failed reports whether the new task in a slot has crashed within the monitor period during this update, or
-// is not listening on its required port. A replacement task inherits the fields Attempts and Passed, so the
+// does not become healthy or listen on its required port. A replacement task inherits the fields Attempts and Passed, so the
 // result does not depend on how much task history is kept.
 func (p *rolloutView) failed(s *slot) bool {
 	t, _ := s.split(p.service.Revision)
 	if t == nil || !p.ofRollout(t) {
 		return false
 	}
-	return !t.Passed && (t.Attempts > 0 || t.over() && p.crashed(t) || t.lacksPort() || t.sidecarFailure != "")
+	if t.Passed {
+		return false
+	}
+	return t.Attempts > 0 || t.over() && p.crashed(t) || t.lacksPort() || p.staysUnhealthy(t) || t.sidecarFailure != ""
 }
 
 func (p *rolloutView) crashed(t *task) bool { return !p.completedAsExpected(t) && !p.passed(t) }
@@ -75,7 +78,7 @@ func (p *rolloutView) tooManyFailures(filled []*slot, c swarm.UpdateConfig) *tas
 // revision that exited or is not listening on its port. If the task history no longer has that task, its
 // replacement is returned.
 func lastFailure(s *slot, revision string) *task {
-	failed := func(t *task) bool { return t.over() || t.lacksPort() }
+	failed := func(t *task) bool { return t.over() || t.lacksPort() || t.awaitsHealth() }
 	var found *task
 	for _, t := range s.tasks {
 		if t.Revision != revision {

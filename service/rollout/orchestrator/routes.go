@@ -43,9 +43,10 @@ func MarkRouteChange(s *api.Service, before *swarm.ServiceSpec) {
 	}
 }
 
-// routeChangeIsNew reports whether an update has to start only to verify the new ports of the routes.
-func (p *rolloutView) routeChangeIsNew() bool {
-	return p.service.RouteChange != nil && !p.rollout.Begun()
+// portsAreNew reports whether an update has to start only to verify the new ports of the routes, or the new targets of
+// published ports.
+func (p *rolloutView) portsAreNew() bool {
+	return (p.service.RouteChange != nil || p.service.PortChange != nil) && !p.rollout.Begun()
 }
 
 // routesServe reports whether an update whose tasks all run may complete. If the routes have failed, it

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/service/health"
 	"shoal/service/rollout/scheduler"
 )
 
@@ -59,7 +60,7 @@ func (p *rolloutPlanner) update() {
 	})
 	// If the only outdated tasks are those that remain on DOWN nodes, run an update that replaces nothing, so
 	// that the update status reports these tasks.
-	outdated = outdated || !p.rollout.Begun() && p.progress.postponed() > 0 || p.progress.routeChangeIsNew()
+	outdated = outdated || !p.rollout.Begun() && p.progress.postponed() > 0 || p.progress.portsAreNew()
 	underWay := p.updating() && !p.starting()
 	if !p.begin(outdated) {
 		return
@@ -69,6 +70,9 @@ func (p *rolloutPlanner) update() {
 	if !underWay && p.settled.count() > 0 {
 		p.needsAll = true
 		return
+	}
+	if !underWay {
+		p.recordOldTasks(filled)
 	}
 	c := p.config()
 	if culprit := p.progress.tooManyFailures(filled, c); culprit != nil && !p.starting() {
@@ -139,7 +143,11 @@ const oldTaskKept = "; the old task was not stopped"
 // still running after the failure.
 func (p *rolloutPlanner) fail(action string, culprit *task, keptOld bool) {
 	why := api.Reason{Code: api.ReasonTaskFailed, Task: culprit.ID, OldTaskKept: keptOld}
-	p.applyFailureAction(action, why, cmp.Or(culprit.sidecarFailure, routeRefusal(culprit), failureText(culprit)))
+	text := cmp.Or(culprit.sidecarFailure, routeRefusal(culprit), failureText(culprit))
+	if text == "" && culprit.Status.State == swarm.TaskStateComplete && p.mustKeepRunning(culprit) {
+		text = health.ServerExited
+	}
+	p.applyFailureAction(action, why, text)
 }
 
 // applyFailureAction pauses or rolls back the update. text says what is wrong with the task that why names.
@@ -196,8 +204,10 @@ func (p *rolloutPlanner) replaceNext(filled []*slot, c swarm.UpdateConfig) {
 		return cmp.Or(cmp.Compare(serving(a), serving(b)), cmp.Compare(a.number, b.number), cmp.Compare(a.home, b.home))
 	})
 	room := p.progress.remainingParallelism(filled, c)
-	if len(outdated) > 0 && room >= len(outdated) && p.progress.keepsLastOldTask(outdated[len(outdated)-1], filled, c) {
-		room = len(outdated) - 1
+	if n := len(outdated); n > 0 && room >= n {
+		if last := outdated[n-1]; p.progress.keepsLastOldTask(last, filled, c) && !p.progress.startsBeside(last) {
+			room = n - 1
+		}
 	}
 	for i, s := range outdated {
 		_, old := s.split(p.service.Revision)
@@ -272,13 +282,16 @@ func (p *rolloutPlanner) finish(filled []*slot, c swarm.UpdateConfig) {
 		return
 	}
 	all := len(filled) + p.settled.count()
-	switch complete, tolerated := p.routesServe(c); {
-	case !complete:
-		return
-	case tolerated:
-		failures = all
+	for _, serve := range []func(swarm.UpdateConfig) (bool, bool){p.routesServe, p.portsServe} {
+		switch complete, tolerated := serve(c); {
+		case !complete:
+			return
+		case tolerated:
+			failures = all
+		}
 	}
 	p.edit().RouteChange = nil
+	p.edit().PortChange = nil
 	if failures == 0 {
 		p.setRevisionFailed(false)
 	}

@@ -200,5 +200,8 @@ func (p *serviceView) updating() bool {
 
 // completedAsExpected reports whether a task exited successfully and its restart policy does not expect it to keep running.
 func (p *serviceView) completedAsExpected(t *task) bool {
-	return t.Status.State == swarm.TaskStateComplete && policyOf(p.revision(t)).condition != swarm.RestartPolicyConditionAny
+	if t.Status.State != swarm.TaskStateComplete || p.mustKeepRunning(t) {
+		return false
+	}
+	return policyOf(p.revision(t)).condition != swarm.RestartPolicyConditionAny
 }

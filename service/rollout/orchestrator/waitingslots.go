@@ -23,7 +23,7 @@ func (p *settleView) waitsForNode(s *slot) bool {
 	if len(p.namesakes) > 0 { // The task waits for the lease of a removed service, whose end changes nothing in this slot.
 		return false
 	}
-	if current.Attempts > 0 || current.Passed || current.StartBy != nil || !current.NotBefore.IsZero() {
+	if current.Attempts > 0 || current.Passed || current.StartBy != nil || !current.NotBefore.IsZero() || current.awaitsHealth() {
 		return false
 	}
 	if old != nil {

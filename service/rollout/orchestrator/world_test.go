@@ -305,6 +305,10 @@ func (w *world) change(image string, options ...option) {
 		}
 		n++
 		s.Revision = fmt.Sprint("web-", n)
+		if e := s.Spec.EndpointSpec; e != nil {
+			s.Endpoint.Ports = e.Ports
+		}
+		MarkPortChange(s, old)
 		RequestRollout(s, old, time.Now())
 		if j := old.JobStatus; j != nil {
 			s.JobStatus = &swarm.JobStatus{JobIteration: swarm.Version{Index: j.JobIteration.Index + 1}, LastExecution: time.Now()}

@@ -400,6 +400,7 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 // run of a job that has a run history.
 func recordUpdate(s, old *api.Service, rollback bool, w *wanted, now time.Time) (starts bool) {
 	orchestrator.MarkRouteChange(s, &old.Spec)
+	orchestrator.MarkPortChange(s, old)
 	// Stopping or starting a service does not change the spec that a rollback restores. An update without
 	// changes does not change that spec either, unless the service has no previous spec yet.
 	paused := !rollback && specs.SameButStopped(&old.Spec, &s.Spec)

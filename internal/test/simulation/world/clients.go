@@ -29,7 +29,8 @@ func (m *Mesh) Connect(published uint16) Answer {
 	if len(port.Backends) == 0 {
 		return Answer{Waits: m.wake(port.Sleeper)}
 	}
-	return Answer{Status: m.forward(port.Backends[m.nextTurn()%len(port.Backends)], port.Target)}
+	backend := port.Backends[m.nextTurn()%len(port.Backends)]
+	return Answer{Status: m.forward(backend, port.TargetOf(backend))}
 }
 
 // Request sends an HTTP request to the first route of a service, by the service's ID. Like the reverse proxy, it tries

@@ -140,7 +140,8 @@ func (a *area) waitsFor(s *api.Service, next, old *task, mustLeave bool) bool {
 		return false
 	}
 	isUpdate := next.Revision != old.Revision
-	if api.Exclusive(next.spec) || api.Exclusive(old.spec) || len(next.PinnedData()) > 0 && next.NodeID == old.NodeID {
+	runsAlone := s.Spec.Labels[api.DefaultOrderLabel] != "" && old.Listening != nil && old.Listening.NoPorts
+	if runsAlone || api.Exclusive(next.spec) || api.Exclusive(old.spec) || len(next.PinnedData()) > 0 && next.NodeID == old.NodeID {
 		return isUpdate || mustLeave || old.Leave
 	}
 	noRoomForBoth := next.NodeID == old.NodeID && needsRoom(next.spec)

@@ -1,0 +1,48 @@
+package task
+
+import (
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+)
+
+func TestFirstHealthCheckGetsTime(t *testing.T) {
+	started := time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
+	s := situation{
+		desired: swarm.TaskStateRunning, healthyWithin: api.FirstHealthWithin,
+		status:    status{TaskStatus: swarm.TaskStatus{State: swarm.TaskStateStarting, Timestamp: started}},
+		container: &Container{ID: "c", Phase: Running, PID: 7, Health: Starting, HasHealthCheck: true},
+	}
+	report := func(after time.Duration) status {
+		t.Helper()
+		st := next(s, started.Add(after))
+		if st.status == nil {
+			t.Fatalf("after %s: no report: %+v", after, st)
+		}
+		return *st.status
+	}
+	if s.status = report(0); s.status.ContainerStatus.PID != 7 {
+		t.Errorf("the status does not show that the container has started: %+v", s.status)
+	}
+	s.container.Health, s.container.HealthOutput = Unhealthy, "refused"
+	if s.status = report(time.Minute); s.status.Unhealthy || s.status.Reason.Code != api.ReasonNotHealthyYet {
+		t.Errorf("a slow start: %+v", s.status)
+	}
+	if st := next(s, started.Add(2*time.Minute)); st.status != nil || st.do != nothing || !st.at.Equal(started.Add(api.FirstHealthWithin)) {
+		t.Errorf("while the task has time: %+v", st)
+	}
+	if st := report(api.FirstHealthWithin); !st.Unhealthy {
+		t.Errorf("after its time: %+v", st)
+	}
+	s.container.Health = Healthy
+	if s.status = report(3 * time.Minute); s.status.State != swarm.TaskStateRunning || s.status.Err != "" {
+		t.Errorf("healthy at last: %+v", s.status)
+	}
+	s.container.Health = Unhealthy
+	if st := report(4 * time.Minute); !st.Unhealthy {
+		t.Errorf("unhealthy after it was healthy: %+v", st)
+	}
+}
