@@ -10,6 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
+	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/rollout/specs"
 )
@@ -44,6 +45,21 @@ func FindImages(ctx context.Context, c *control.Control, r *api.Revision, image 
 		out.Found = c.Images.NodeImages(ctx, name, ids)
 	}
 	return out
+}
+
+// FirstImages returns the images for a name that a service has not had before. After a prune, no engine may know the name of
+// a built image, although content stores have the image. Such a name never moves, so any revision with it has its IDs.
+func FirstImages(v *store.View, name string, found []api.NodeImage) api.ImageSet {
+	images := api.FirstImages(found)
+	if len(images.IDs) > 0 || !api.IsBuilt(name) {
+		return images
+	}
+	for r := range v.Revisions.All() {
+		if specs.ImageOf(&r.Spec) == name && len(r.Images.IDs) > 0 {
+			return r.Images
+		}
+	}
+	return images
 }
 
 // buildMayBeOnSilentNode reports whether no node has reported an image that shoal has built, and a ready node has not

@@ -113,7 +113,8 @@ func withoutEarlier(tx *store.Tx, s *api.Service, r *api.Revision, found []api.N
 const maxChanges = 20
 
 func newRevision(tx *store.Tx, s *api.Service, found []api.NodeImage) (*api.Revision, error) {
-	r := &api.Revision{Meta: api.Meta{ID: api.NewID()}, ServiceID: s.ID, Number: 1, Images: api.FirstImages(found)}
+	r := &api.Revision{Meta: api.Meta{ID: api.NewID()}, ServiceID: s.ID, Number: 1}
+	r.Images = admission.FirstImages(&tx.View, specs.ImageOf(&s.Spec), found)
 	r.Scope, r.GuardedImages = s.Scope(), s.Requester.HasGuardedImages()
 	if s.Requester != nil {
 		r.ImageAuthor = s.Requester.ImageAuthor

@@ -59,7 +59,7 @@ func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOption
 	if r, ok := v.Revisions.Get(s.Revision); ok && o.Image == "" {
 		images = r.Images
 	} else {
-		images = api.FirstImages(admission.FindImages(ctx, c, nil, o.Image, &spec).Found)
+		images = admission.FirstImages(v, specs.ImageOf(&spec), admission.FindImages(ctx, c, nil, o.Image, &spec).Found)
 	}
 	named := specs.ImageOf(&spec)
 	admitted, err := admission.Admit(ctx, c, v, s, &spec, spec.TaskTemplate.ContainerSpec, "")
