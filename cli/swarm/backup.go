@@ -77,6 +77,9 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	var h backup.Header
 	save := func(w io.Writer) (err error) {
 		h, err = sealBackup(w, response.Body, passphrase.Text())
+		if _, missing := os.Lstat(path); err == nil && len(h.Incomplete) > 0 && path != "-" && missing == nil {
+			return fmt.Errorf("%s was not replaced, because the new backup would be incomplete: %w", path, errIncomplete(h))
+		}
 		return err
 	}
 	if path == "-" {
@@ -94,8 +97,7 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	if len(h.Incomplete) > 0 {
 		// The file is kept, because an incomplete backup is better than none. It replaces no older backup.
-		return fmt.Errorf("the backup was saved without the project files %s, because no manager that answers has them: "+
-			"start the managers that are down, or deploy these projects again", strings.Join(h.Incomplete, ", "))
+		return fmt.Errorf("the backup was saved, but is incomplete: %w", errIncomplete(h))
 	}
 	if path != "-" {
 		fmt.Fprintf(cli.Out, "Saved %s to %s.\n", contents(h), path)
@@ -110,6 +112,11 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return removeOldBackups(filepath.Dir(path), keep)
 	}
 	return nil
+}
+
+func errIncomplete(h backup.Header) error {
+	return fmt.Errorf("no manager that answers has the project files %s: start the managers that are down, or deploy these projects again",
+		strings.Join(h.Incomplete, ", "))
 }
 
 // minPassphrase is the minimum length in bytes of the passphrase for a new backup.

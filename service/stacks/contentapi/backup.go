@@ -7,6 +7,8 @@ import (
 	"io"
 	"slices"
 
+	"go.uber.org/zap"
+
 	"shoal/cluster/api"
 	"shoal/cluster/content"
 	"shoal/cluster/store"
@@ -35,8 +37,17 @@ func backedUp(v *store.View) (all []api.Content) {
 // PrepareBackup implements control.ContentStore.
 func (r *Replica) PrepareBackup(ctx context.Context, v *store.View) (incomplete []string) {
 	for f := range v.Secrets.All() {
+		if f.Content == nil {
+			continue
+		}
 		// The fetch also protects the blobs from the collector while the backup is written.
-		if f.Content != nil && r.fetch(ctx, *f.Content) != nil {
+		err := r.fetch(ctx, *f.Content)
+		switch {
+		case err == nil:
+		case f.Retired:
+			// No deployment brings back an old version, so it must not fail every backup until it expires.
+			r.log.Warn("the backup lacks the project files of an earlier release", zap.String("secret", f.Spec.Name), zap.Error(err))
+		default:
 			incomplete = append(incomplete, fmt.Sprintf("%s of stack %s", f.Spec.Labels[api.ProjectPathLabel], f.Content.Stack))
 		}
 	}
