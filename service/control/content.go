@@ -23,12 +23,21 @@ type ContentStore interface {
 	WriteBackup(io.Writer, *store.View) error
 }
 
-// RequireContentStore returns an error unless all nodes can read project files from the content store.
+// RequireContentStore returns an error unless the cluster keeps project files in the content store.
 func (c *Control) RequireContentStore() error {
 	if c.Content == nil {
 		return Unsupported("the content store is")
 	}
-	return c.View().RequireVersion(api.Version05, "the content store")
+	return RequireContentVersion(c.View())
+}
+
+// RequireContentVersion returns an error until the cluster has had version 0.5. An older worker that joins afterwards does
+// not turn the content store off, because that would replace tasks and refuse large projects. It gets no such tasks instead.
+func RequireContentVersion(v *store.View) error {
+	if v.DataVersion() >= api.Version05 {
+		return nil
+	}
+	return v.RequireVersion(api.Version05, "the content store")
 }
 
 // MayStoreContent returns an error unless the caller may create or update the secrets of a stack.

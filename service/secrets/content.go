@@ -83,7 +83,7 @@ func storeContent(ctx context.Context, c *control.Control, f *api.File, data []b
 // putWithContent stores a secret that has Content. A manager of 0.4.0 would drop that field, so none may join afterwards.
 func putWithContent(tx *store.Tx, f *api.File) error {
 	// An older node may have joined since storeContent has checked.
-	if err := tx.RequireVersion(api.Version05, "the content store"); err != nil {
+	if err := control.RequireContentVersion(&tx.View); err != nil {
 		return err
 	}
 	return errors.Join(tx.RequireDataVersion(api.Version05), tx.Put(f))
