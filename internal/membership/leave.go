@@ -83,13 +83,13 @@ func (l *nodeLoop) wipe() error {
 	if err := l.wipeExceptLogs(); err != nil {
 		return err
 	}
-	return l.removeData("logs")
+	return l.removeData("logs", content.Dir)
 }
 
-// wipeExceptLogs keeps the stored logs of tasks. They are valid in a restored cluster, and no backup has them.
+// wipeExceptLogs keeps the stored logs of tasks, and the content store with its images. They are valid in a restored
+// cluster, and no backup has them.
 func (l *nodeLoop) wipeExceptLogs() error {
-	return l.removeData(identityFile, refusalFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", nodenet.Dir,
-		"router/access", "router/tickets", content.Dir)
+	return l.removeData(identityFile, refusalFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", nodenet.Dir, "router/access", "router/tickets")
 }
 
 func (l *nodeLoop) removeData(names ...string) error {
