@@ -97,7 +97,7 @@ func (d Deployer) Run(ctx context.Context, job Job) (Outcome, error) {
 	default:
 		if err = run.planAndApply(ctx); err == nil && job.AwaitImages != nil {
 			for _, service := range job.AwaitImages(ctx) {
-				run.warn("the image of service " + service + " is still being copied to a second node: until then, it is lost with its node")
+				run.warn("the image of service " + service + " does not have its spare copies yet: the cluster continues to make them")
 			}
 		}
 	}
