@@ -158,7 +158,7 @@ func (s *selfInstaller) shouldRun(ctx context.Context) bool {
 // trySelf restarts the daemon with the running binary, and keeps the old binary for a rollback.
 func (s *selfInstaller) trySelf(ctx context.Context) error {
 	reported, _ := s.run(ctx, s.binary, "--version") // A binary that does not run counts as the oldest.
-	number := strings.TrimPrefix(reported, "shoal version ")
+	number := reported[strings.LastIndexByte(reported, ' ')+1:]
 	s.oldVersion = cmp.Or(release.Name(number), "unknown")
 	s.maxOldFormat = max(s.maxOldFormat, release.KnownDataFormat(number))
 	if err := s.run.systemctl(ctx, "daemon-reload"); err != nil {
