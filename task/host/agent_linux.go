@@ -120,7 +120,7 @@ func (a *Agent) inspect(ctx context.Context) (api.Installation, error) {
 		return found, err
 	}
 	found.Kind = string(kind)
-	found.Staged, _ = load[api.ReleaseFile](a.dir.staged()) // Without a readable record, the file is sent again.
+	found.Staged = a.dir.stagedFile()
 	found.DataFormat, err = a.cfg.DataFormat(a.cfg.DataDir)
 	return found, err
 }

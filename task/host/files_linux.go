@@ -6,8 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/content"
 	"shoal/cluster/lib/atomicfile"
 	"shoal/cluster/lib/release"
 )
@@ -18,12 +20,44 @@ type workDir string
 
 func workDirOf(dataDir string) workDir { return workDir(filepath.Join(dataDir, "upgrade")) }
 
-func (d workDir) packed() string    { return filepath.Join(string(d), "release") }
 func (d workDir) staged() string    { return filepath.Join(string(d), "staged.json") }
 func (d workDir) job() string       { return filepath.Join(string(d), "job.json") }
 func (d workDir) confirmed() string { return filepath.Join(string(d), "confirmed.json") }
 
-func (d workDir) discardStaged() error { return removeFiles(d.staged(), d.packed()) }
+// packedBy04 is where release 0.4.0 keeps a staged file. Only the version that has staged a file reads it.
+func (d workDir) packedBy04() string { return filepath.Join(string(d), "release") }
+
+// releaseScope is the only scope in the content store of upgrades.
+const releaseScope = "release"
+
+func (d workDir) storeDir() string {
+	return filepath.Join(filepath.Dir(string(d)), content.Dir, "upgrades")
+}
+
+func (d workDir) store() *content.Store { return content.New(d.storeDir(), content.Options{}) }
+
+func blobOf(file api.ReleaseFile) api.Blob {
+	return api.Blob{Digest: "sha256:" + file.SHA256, Size: file.Size}
+}
+
+// packed returns the path of a staged file, which package managers need.
+func (d workDir) packed(file api.ReleaseFile) string {
+	return d.store().Path(releaseScope, blobOf(file).Digest)
+}
+
+// stagedFile returns the zero value if the node has no complete file, so that the file is sent again.
+func (d workDir) stagedFile() api.ReleaseFile {
+	file, err := load[api.ReleaseFile](d.staged())
+	if err != nil || !d.store().Has(releaseScope, blobOf(file)) {
+		return api.ReleaseFile{}
+	}
+	return file
+}
+
+func (d workDir) discardStaged() error {
+	// The margin covers a clock that was set back.
+	return errors.Join(removeFiles(d.staged(), d.packedBy04()), d.store().Collect(nil, time.Now().AddDate(1, 0, 0)))
+}
 
 // job is the upgrade of this node. The old daemon creates it, and only the installer changes it.
 type job struct {

@@ -5,7 +5,9 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -42,10 +44,10 @@ func writeArchive(t *testing.T, dir workDir, program []byte) api.ReleaseFile {
 	archive := tar.NewWriter(zipped)
 	must(t, archive.WriteHeader(&tar.Header{Name: release.BinaryPath, Size: int64(len(program))}))
 	_, err := archive.Write(program)
-	must(t, err, archive.Close(), zipped.Close(), os.WriteFile(dir.packed(), packed.Bytes(), 0o600))
-	checksum, err := release.Checksum(dir.packed())
-	must(t, err)
-	return api.ReleaseFile{Version: "9.0.0", SHA256: checksum}
+	must(t, err, archive.Close(), zipped.Close())
+	file := api.ReleaseFile{Version: "9.0.0", SHA256: fmt.Sprintf("%x", sha256.Sum256(packed.Bytes())), Size: int64(packed.Len())}
+	must(t, dir.store().Put(releaseScope, blobOf(file), &packed))
+	return file
 }
 
 type scenario struct {
@@ -88,14 +90,15 @@ func TestInstaller(t *testing.T) {
 }
 
 func (s *scenario) play(t *testing.T) {
-	dir, binary, format := workDir(t.TempDir()), filepath.Join(t.TempDir(), "shoal"), release.DataFormat
+	dir, binary, format := workDirOf(t.TempDir()), filepath.Join(t.TempDir(), "shoal"), release.DataFormat
 	file := writeArchive(t, dir, programHeader(t))
+	must(t, os.Mkdir(string(dir), 0o700))
 	must(t, os.WriteFile(binary, []byte("old"), 0o755), link(binary, previousBinary(binary)), save(dir.confirmed(), "earlier"))
 	if !s.unconfirmed {
 		must(t, save(dir.confirmed(), "run"))
 	}
 	if s.corrupt {
-		must(t, os.Truncate(dir.packed(), 10))
+		must(t, os.Truncate(dir.packed(file), 10))
 	}
 	if s.converted {
 		format++
@@ -108,6 +111,9 @@ func (s *scenario) play(t *testing.T) {
 	if !result.Finished || !strings.Contains(result.Failure, s.wantFailure) || s.wantFailure == "" && result.Failure != "" {
 		t.Errorf("the result is %+v, want the failure %q", result, s.wantFailure)
 	}
+	if !dir.store().IsEmpty() {
+		t.Error("the staged file is left")
+	}
 	if content, err := os.ReadFile(binary); err != nil || (string(content) == "old") != s.wantOld {
 		t.Errorf("the binary is %q; %v", content, err)
 	}
@@ -117,10 +123,10 @@ func TestProbe(t *testing.T) {
 	foreign := programHeader(t)
 	foreign[18] = 22 // s390
 	for want, program := range map[string][]byte{"wrong architecture": foreign, "does not have version 9.0.0": programHeader(t)} {
-		a := &Agent{dir: workDir(t.TempDir())}
+		a := &Agent{dir: workDirOf(t.TempDir())}
 		a.run = func(context.Context, string, ...string) (string, error) { return "shoal version 19.0.0", nil }
 		file, target := writeArchive(t, a.dir, program), filepath.Join(t.TempDir(), "next")
-		if err := a.probe(t.Context(), release.Archive, file.Version, target); err == nil || !strings.Contains(err.Error(), want) {
+		if err := a.probe(t.Context(), release.Archive, file, target); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 		if _, err := os.Stat(target); err == nil {
@@ -131,7 +137,7 @@ func TestProbe(t *testing.T) {
 
 // A daemon on an ordinary test host shares its files with the real machine, and relies on this refusal.
 func TestOnlyTheUnitActs(t *testing.T) {
-	a := &Agent{cfg: Config{Allowed: "all"}, dir: workDir(t.TempDir())}
+	a := &Agent{cfg: Config{Allowed: "all"}, dir: workDirOf(t.TempDir())}
 	a.run = func(_ context.Context, program string, args ...string) (string, error) {
 		if args[0] != "show" {
 			t.Errorf("ran %s %s", program, args)

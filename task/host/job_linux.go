@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"shoal/cluster/lib/release"
 )
@@ -92,18 +93,14 @@ func (r *jobRunner) upgrade(ctx context.Context) error {
 		return nil
 	}
 	return i.applyUnit(ctx, func() error {
-		_, err := i.installPackage(ctx, r.Kind, r.dir.packed())
+		_, err := i.installPackage(ctx, r.Kind, r.dir.packed(r.File))
 		return err
 	})
 }
 
 func (r *jobRunner) unpack(ctx context.Context) error {
-	checksum, err := release.Checksum(r.dir.packed())
-	if err != nil {
-		return err
+	if err := r.dir.store().Copy(io.Discard, releaseScope, blobOf(r.File)); err != nil {
+		return fmt.Errorf("the file of the release is missing or corrupt on the node's disk: %w", err)
 	}
-	if checksum != r.File.SHA256 {
-		return fmt.Errorf("%s has become corrupt on the node's disk", r.dir.packed())
-	}
-	return extractBinary(ctx, r.Kind, r.dir.packed(), nextBinary(r.Binary))
+	return extractBinary(ctx, r.Kind, r.dir.packed(r.File), nextBinary(r.Binary))
 }

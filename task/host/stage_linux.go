@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
 	"shoal/cluster/lib/release"
 )
 
@@ -47,7 +46,7 @@ func (a *Agent) Stage(ctx context.Context, file api.ReleaseFile, content io.Read
 	}
 	err = a.receive(file, content, binary)
 	if err == nil {
-		err = a.probe(ctx, release.Kind(status.Installation.Kind), file.Version, nextBinary(binary))
+		err = a.probe(ctx, release.Kind(status.Installation.Kind), file, nextBinary(binary))
 	}
 	if err != nil {
 		return errors.Join(err, a.dir.discardStaged())
@@ -56,17 +55,15 @@ func (a *Agent) Stage(ctx context.Context, file api.ReleaseFile, content io.Read
 }
 
 func (a *Agent) receive(file api.ReleaseFile, content io.Reader, binary string) error {
-	if err := errors.Join(os.MkdirAll(string(a.dir), 0o700), a.dir.discardStaged()); err != nil {
+	if err := errors.Join(os.MkdirAll(string(a.dir), 0o700), os.MkdirAll(a.dir.storeDir(), 0o700), a.dir.discardStaged()); err != nil {
 		return err
 	}
-	for _, dir := range []string{string(a.dir), filepath.Dir(binary)} {
+	for _, dir := range []string{a.dir.storeDir(), filepath.Dir(binary)} {
 		if err := checkSpace(dir, spaceFactor*float64(file.Size)); err != nil {
 			return err
 		}
 	}
-	return atomicfile.WriteWith(a.dir.packed(), 0o600, func(w io.Writer) error {
-		return release.File{Name: "the received file", SHA256: file.SHA256}.Copy(w, content)
-	})
+	return a.dir.store().Put(releaseScope, blobOf(file), content)
 }
 
 func checkSpace(dir string, needed float64) error {
@@ -82,9 +79,9 @@ func checkSpace(dir string, needed float64) error {
 }
 
 // probe runs the new binary from the directory in which it will be installed.
-func (a *Agent) probe(ctx context.Context, kind release.Kind, version, path string) error {
+func (a *Agent) probe(ctx context.Context, kind release.Kind, file api.ReleaseFile, path string) error {
 	defer os.Remove(path)
-	if err := extractBinary(ctx, kind, a.dir.packed(), path); err != nil {
+	if err := extractBinary(ctx, kind, a.dir.packed(file), path); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -94,8 +91,8 @@ func (a *Agent) probe(ctx context.Context, kind release.Kind, version, path stri
 		return fmt.Errorf("the new binary does not run: %w", err)
 	}
 	words := strings.Fields(strings.ReplaceAll(out, ",", " "))
-	if !slices.ContainsFunc(words, func(word string) bool { return isVersion(word, version) }) {
-		return fmt.Errorf("the new binary does not have version %s: it reports %.100q", version, out)
+	if !slices.ContainsFunc(words, func(word string) bool { return isVersion(word, file.Version) }) {
+		return fmt.Errorf("the new binary does not have version %s: it reports %.100q", file.Version, out)
 	}
 	return nil
 }

@@ -194,9 +194,9 @@ func (f fleet) testRefusals(t *testing.T) {
 	refused(t, f.shoal("swarm upgrade -y foreign"), "node h1", "architecture", "armhf")
 	refused(t, f.shoal("swarm upgrade -y --allow-downgrade old"), "its data has format 2", "up to 1")
 	refused(t, f.shoal("swarm upgrade next"), "--yes")
-	worker.sh(t, "mkdir -p /var/lib/shoal/upgrade; mount -t tmpfs -o size=1m full /var/lib/shoal/upgrade")
+	worker.sh(t, "mkdir -p /var/lib/shoal/content/upgrades; mount -t tmpfs -o size=1m full /var/lib/shoal/content/upgrades")
 	refused(t, f.shoal("swarm upgrade -y next"), "node h4", "the disk is too full")
-	worker.sh(t, "umount /var/lib/shoal/upgrade")
+	worker.sh(t, "umount /var/lib/shoal/content/upgrades")
 	contains(t, f.must(t, "swarm maintenance"), "No upgrade or reboot has run")
 	if after := f.each(t, state); after != before {
 		t.Errorf("refused upgrades have changed the machines from %q to %q", before, after)
@@ -237,7 +237,7 @@ func (f fleet) testUpgrade(t *testing.T) {
 	}
 	contains(t, worker.sh(t, "dpkg-query -W shoal"), upgradeVersion)
 	contains(t, f.nodes[1].sh(t, "rpm --query shoal; rpm --verify --nodeps shoal"), upgradeVersion)
-	const leftovers = "find /usr/bin /etc/systemd /var/lib/shoal/upgrade -name '.shoal-*' -o -name 'shoal-upgrade*' -o -name release"
+	const leftovers = "find /usr/bin /etc/systemd /var/lib/shoal/content/upgrades -name '.shoal-*' -o -name 'shoal-upgrade*' -o -name release"
 	if left := strings.TrimSpace(f.each(t, leftovers) + worker.sh(t, "dpkg --verify shoal; dpkg --audit")); left != "" {
 		t.Errorf("after the upgrade: %s", left)
 	}
