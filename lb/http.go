@@ -36,7 +36,7 @@ type HTTPBackend struct {
 	// Port is the only TCP port that the image exposes. It is 0 if that is unknown, or if the image exposes
 	// no TCP port or several.
 	Port uint16
-	// Far is set if other backends are preferred because they are in this node's zone. This backend then gets
+	// Far is set if other backends are preferred because they are in this node's zone, or replace this one. It then gets
 	// only the requests that the preferred backends cannot serve, and clients that have its sticky cookie.
 	Far bool `json:",omitempty"`
 }
@@ -68,11 +68,13 @@ func (n entry) httpService(e, canary *api.Endpoint, ingress string) HTTPService 
 }
 
 func (n entry) httpBackends(e *api.Endpoint, ingress string, fit test) (out []HTTPBackend) {
-	zone := n.zoneOn(e, ingress, fit)
+	isActive := n.withoutStandbys(e, ingress, fit)
+	zone := n.zoneOn(e, ingress, isActive)
 	for i := range e.Backends {
 		b := &e.Backends[i]
 		if a := n.addr(b, ingress); a.IsValid() && fit(b) {
-			out = append(out, HTTPBackend{Task: b.TaskID, Addr: a, Port: b.Exposed, Far: zone != "" && b.Zone != zone})
+			isFar := !isActive(b) || zone != "" && b.Zone != zone
+			out = append(out, HTTPBackend{Task: b.TaskID, Addr: a, Port: b.Exposed, Far: isFar})
 		}
 	}
 	slices.SortFunc(out, func(a, b HTTPBackend) int { return strings.Compare(a.Task, b.Task) })

@@ -264,6 +264,7 @@ func compile(state *api.NodeState, muted map[string]bool, v version) Table {
 // and that the given filter function accepts.
 func (n entry) backends(e *api.Endpoint, network string, fit test) []netip.Addr {
 	var out []netip.Addr
+	fit = n.withoutStandbys(e, network, fit)
 	zone := n.zoneOn(e, network, fit)
 	for i := range e.Backends {
 		b := &e.Backends[i]

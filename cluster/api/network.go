@@ -238,9 +238,11 @@ type Port struct {
 
 // Backend is a task that serves an Endpoint.
 type Backend struct {
-	TaskID   string
-	NodeID   string
-	Slot     int
+	TaskID string
+	NodeID string
+	Slot   int
+	// Revision is the number of the task's revision. If a slot has two tasks, the later revision gets the new connections.
+	Revision uint64 `json:",omitempty"`
 	Networks []Attachment
 	// Hosts lists the DNS names of the task's container besides the task's name: the container's hostname and
 	// its short ID.

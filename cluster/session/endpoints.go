@@ -400,6 +400,9 @@ func backendItem(t *api.Task, v *store.View, prefer string) *item {
 	if s, ok := v.Services.Get(t.ServiceID); ok {
 		b.FormerPorts = s.FormerPortsOf(t)
 	}
+	if r, ok := v.Revisions.Get(t.Revision); ok {
+		b.Revision = r.Number
+	}
 	if l := t.Listening; l != nil && len(l.Closed) > 0 {
 		b.Listening = l
 	}
