@@ -78,6 +78,7 @@ func (s *Service) setUpdateDefaults(runsAlone bool) {
 	if api.Job(spec.Mode) {
 		return
 	}
+	s.DefaultUpdate = spec.UpdateConfig == nil
 	spec.UpdateConfig = cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{Parallelism: 1})
 	spec.RollbackConfig = cmp.Or(spec.RollbackConfig, &swarm.UpdateConfig{Parallelism: 1})
 	update, rollback := spec.UpdateConfig, spec.RollbackConfig

@@ -105,6 +105,8 @@ type Service struct {
 	Pull Pull `json:",omitempty"`
 	// DefaultOrder is true if ComposeSemantics has chosen the order of updates, because the Compose files set none.
 	DefaultOrder bool `json:",omitempty"`
+	// DefaultUpdate is true if ComposeSemantics has chosen all settings of updates, because the service has no update_config.
+	DefaultUpdate bool `json:",omitempty"`
 	// DefaultRestart is true if ComposeSemantics has chosen the restart policy. Docker Compose would not restart the service.
 	DefaultRestart bool `json:",omitempty"`
 }

@@ -42,7 +42,9 @@ func (p *planner) applyComposeRules(ctx context.Context, op Operation) (notes []
 	if notes, err = p.adaptToCluster(ctx, op); err != nil {
 		return nil, err
 	}
-	return notes, p.markForManagers(ctx, op)
+	err = p.markForManagers(ctx, op)
+	setDefaultParallelism(op)
+	return notes, err
 }
 
 // markForManagers gives a service the labels with which the managers and the nodes apply their part of the rules. Nodes

@@ -1,0 +1,36 @@
+package deploy
+
+import (
+	"testing"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+)
+
+func TestDefaultParallelism(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*compose.Service)
+		want   uint64
+	}{
+		"defaults":            {func(*compose.Service) {}, defaultParallelism},
+		"update_config":       {func(s *compose.Service) { s.DefaultUpdate = false }, 1},
+		"stop-first":          {func(s *compose.Service) { s.Spec.UpdateConfig.Order = swarm.UpdateOrderStopFirst }, 1},
+		"cluster version 0.4": {func(s *compose.Service) { s.Spec.Labels = nil }, 1},
+		"global":              {func(s *compose.Service) { s.Spec.Mode.Global = &swarm.GlobalService{} }, 1},
+		"volume": {func(s *compose.Service) {
+			s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Source: "data", Target: "/data"}}
+		}, 1},
+	} {
+		s := &compose.Service{Spec: specWith("app:2"), DefaultUpdate: true}
+		s.Spec.Labels = map[string]string{api.ComposeLabel: "true"}
+		s.Spec.UpdateConfig = &swarm.UpdateConfig{Parallelism: 1, Order: swarm.UpdateOrderStartFirst}
+		c.change(s)
+		setDefaultParallelism(Operation{service: s})
+		if got := s.Spec.UpdateConfig.Parallelism; got != c.want {
+			t.Errorf("%s: the parallelism is %d, want %d", name, got, c.want)
+		}
+	}
+}
