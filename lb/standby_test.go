@@ -7,6 +7,7 @@ import (
 	"shoal/cluster/api"
 )
 
+// The filter of a virtual IP accepts every task, so only the rule for standbys leaves one out.
 func TestStandby(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(replacement *api.Backend)
@@ -15,7 +16,7 @@ func TestStandby(t *testing.T) {
 	}{
 		"replacement serves":    {func(*api.Backend) {}, nil, "[10.0.0.2]"},
 		"its node is lost":      {func(*api.Backend) {}, map[string]bool{"n2": true}, "[10.0.0.1]"},
-		"it does not listen":    {func(b *api.Backend) { b.Listening = &api.Listening{Closed: []uint16{80}} }, nil, "[10.0.0.1]"},
+		"it does not listen":    {func(b *api.Backend) { b.Listening = &api.Listening{Closed: []uint16{80}} }, nil, "[10.0.0.1 10.0.0.2]"},
 		"another slot":          {func(b *api.Backend) { b.Slot = 2 }, nil, "[10.0.0.1 10.0.0.2]"},
 		"a move, not an update": {func(b *api.Backend) { b.Revision = 1 }, nil, "[10.0.0.1 10.0.0.2]"},
 	} {
