@@ -30,7 +30,6 @@ var ownTextReaders = map[string]string{
 
 	// These read a format that never changes.
 	"cluster/api.DecodeBlobList": "the text is the header of a stored list",
-	"task/host.trySelf":          "it reads the output of --version, also of earlier releases",
 
 	// These read the comment that marks shoal's iptables rules.
 	"network/overlay.isOwnRule":       "the comment is not a message",
