@@ -22,10 +22,12 @@ const (
 	Exec   Verb = "exec"
 	// PortForward allows connections to every TCP port of a task, including ports on its loopback interface.
 	PortForward Verb = "port-forward"
+	// Reveal allows reading the values of variables. Read allows only reading their names.
+	Reveal Verb = "reveal"
 )
 
 // Verbs returns all verbs.
-func Verbs() []Verb { return []Verb{Read, Create, Update, Remove, Exec, PortForward} }
+func Verbs() []Verb { return []Verb{Read, Create, Update, Remove, Exec, PortForward, Reveal} }
 
 // Kind is the type of object that a request acts on, for access control.
 type Kind string
@@ -36,6 +38,7 @@ const (
 	Services   Kind = "service"
 	Secrets    Kind = "secret"
 	Configs    Kind = "config"
+	Variables  Kind = "variable"
 	Networks   Kind = "network"
 	Quotas     Kind = "quota"
 	Nodes      Kind = "node"
@@ -49,12 +52,12 @@ const (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return []Kind{Services, Secrets, Configs, Networks, Quotas, Nodes, Cluster, Registries, Tokens, Policies, AuditLog, Engine}
+	return []Kind{Services, Secrets, Configs, Variables, Networks, Quotas, Nodes, Cluster, Registries, Tokens, Policies, AuditLog, Engine}
 }
 
 // inStacks reports whether objects of a kind belong to stacks.
 func (k Kind) inStacks() bool {
-	return slices.Contains([]Kind{Services, Secrets, Configs, Networks, Quotas}, k)
+	return slices.Contains([]Kind{Services, Secrets, Configs, Variables, Networks, Quotas}, k)
 }
 
 // shared reports whether callers who may read this kind can read all of its objects even if they are limited
@@ -78,7 +81,7 @@ func BuiltIn() []api.Role {
 		{Name: View, Rules: []api.Rule{read}},
 		{Name: Deploy, Rules: []api.Rule{read, {
 			Verbs: []string{string(Create), string(Update), string(Remove)},
-			Kinds: []string{string(Services), string(Secrets), string(Configs), string(Networks)},
+			Kinds: []string{string(Services), string(Secrets), string(Configs), string(Variables), string(Networks)},
 		}}},
 		{Name: Admin, Rules: []api.Rule{{Verbs: []string{all}, Kinds: []string{all}}}, Allow: []string{all}},
 	}
@@ -220,6 +223,14 @@ func (g *Grant) allowed() []string {
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+// AsAuthor returns the privileges that a caller has when deploying to a stack.
+func (g *Grant) AsAuthor(stack string) api.Author {
+	if g.Everything() {
+		return api.Author{Admin: true}
+	}
+	return api.Author{AllStacks: g.Everywhere(Update, Services), Allow: g.For(Services, stack).allowed()}
 }
 
 // Scope returns the restriction (api.Scope) on which objects a service spec may refer to by name, when this

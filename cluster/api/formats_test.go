@@ -42,6 +42,13 @@ func TestFormats(t *testing.T) {
 			string(KindDeployment), string(KindDeploymentLog), string(DeploymentRunning), string(DeploymentRollingBack),
 			string(DeploymentWatching), string(DeploymentFinished), string(ReleaseCanceled), string(ReleaseRollbackFailed), string(ReleaseSuperseded),
 		},
+		"stack-variables": new(StackVariables), "stack-sources": new(StackSources), "variable-status": new(VariableStatus),
+		"variable-change": new(VariableChange), "variable-result": new(VariableResult), "manual-change": new(ManualChange),
+		"stack-inputs": new(StackInputs), "input-request": new(InputRequest), "input-values": new(InputValues),
+		"variable-words": []string{
+			string(KindStackVariables), string(KindStackSources), string(VariableDeployed), string(VariablePending), string(VariableUnused),
+			KeptSecretData, variableReference, StoppedByFileLabel,
+		},
 		"data-version":        new(DataVersion),
 		"more-receiver-words": []ReceiverType{ReceiverDiscord, ReceiverTeams, ReceiverHeartbeat},
 		"s3-addressing-words": []S3Addressing{S3PathStyle, S3VirtualHosted},

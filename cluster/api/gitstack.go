@@ -40,6 +40,13 @@ type GitStack struct {
 // Kind implements Object.
 func (*GitStack) Kind() Kind { return KindGitStack }
 
+// AddRequest asks the leader to check the repository immediately; see PollOnly.
+func (g *GitStack) AddRequest(pollOnly bool) {
+	recheckWaits := g.Asked > g.Looked && !g.PollOnly
+	g.PollOnly = pollOnly && !recheckWaits
+	g.Asked++
+}
+
 // CheckFinished reports whether the given request to check the repository has been handled and no deployment is in
 // progress.
 func (g *GitStack) CheckFinished(asked uint64) bool {
@@ -64,7 +71,8 @@ type GitSpec struct {
 	// StatusURL is the base URL of the API that accepts commit statuses. If it is "", it is derived from URL.
 	StatusURL string `json:",omitempty"`
 
-	// The remaining fields correspond to flags of "stack deploy".
+	// The remaining fields correspond to flags of "stack deploy". A stored entry of Env or Set is only a name if the
+	// value is in the stack's variables.
 	Files        []string      `json:",omitempty"` // If Files is empty, the default Compose file names are used.
 	Env          []string      `json:",omitempty"`
 	Set          []string      `json:",omitempty"`
@@ -232,6 +240,8 @@ type GitJob struct {
 	RetryImages bool `json:",omitempty"`
 	// DryRun asks for a plan instead of a deployment.
 	DryRun bool `json:",omitempty"`
+	// IgnoredVariables names the variables of the stack that the settings of a dry run would replace or remove.
+	IgnoredVariables []string `json:",omitempty"`
 }
 
 // ConvergeWithin returns how long the services may take to converge.

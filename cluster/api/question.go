@@ -30,6 +30,8 @@ const (
 	QuestionLocalContent  QuestionKind = "local-content"  // Containers would not get the content of a mounted local directory.
 	QuestionOtherFolder   QuestionKind = "other-folder"   // A folder would take over the stack of another folder, with its data.
 	QuestionUntriedCanary QuestionKind = "untried-canary" // A service would get a version that no task of its canary runs.
+	QuestionOverridePort  QuestionKind = "override-port"  // An override file that the user has not named would publish a port.
+	QuestionOtherAuthor   QuestionKind = "other-author"   // A deployment would use an input from a user with fewer privileges.
 )
 
 // Choice is a possible answer to a Question, with its description.

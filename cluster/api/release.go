@@ -62,6 +62,8 @@ type Deployment struct {
 	After map[string][]Dependency `json:",omitempty"`
 	// Origin is the folder that the stack is deployed from. If it is zero, the stack keeps its recorded origin.
 	Origin Origin `json:",omitzero"`
+	// Sources is what the deployment has read. It is sent at the start. If it is nil, the stack keeps its recorded sources.
+	Sources *ComposeSources `json:",omitempty"`
 }
 
 // Dependency is an entry of a service's depends_on list in a Compose file.
@@ -102,7 +104,7 @@ type ReleasedFile struct {
 // RollbackStep is a request to roll one object of a stack back to a release.
 type RollbackStep struct {
 	To   uint64
-	Kind Kind // Kind is the kind of the object: service, secret or config.
+	Kind Kind // Kind is the kind of the object: service, secret, config or variables.
 	Name string
 }
 

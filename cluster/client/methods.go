@@ -10,7 +10,6 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
-
 	"shoal/cluster/api"
 	"shoal/cluster/backup"
 	"shoal/cluster/endpoint"
@@ -133,6 +132,11 @@ func (c *Client) SetRegistry(ctx context.Context, request endpoint.RegistryLogin
 func (c *Client) RemoveRegistry(ctx context.Context, host string) error {
 	_, err := Call(ctx, c, endpoint.RemoveRegistry, host, endpoint.None{}, endpoint.None{})
 	return err
+}
+
+// ManagerAddresses lists an IP address of each manager, which a client can try if its own manager is down.
+func (c *Client) ManagerAddresses(ctx context.Context) ([]string, error) {
+	return Call(ctx, c, endpoint.ManagerAddresses, "", endpoint.None{}, endpoint.None{})
 }
 
 // SaveBackup downloads a backup of the cluster state.
@@ -640,6 +644,36 @@ func (c *Client) Debug(ctx context.Context, id string, params endpoint.ToolParam
 // ImportVolume creates a volume from a tar archive; both bodies are streams of frames.
 func (c *Client) ImportVolume(ctx context.Context, name string, params endpoint.ToolParams, body io.Reader) (*http.Response, error) {
 	return Open(ctx, c, endpoint.ImportVolume, name, params, body)
+}
+
+// Variables lists the variables of a stack, without their values.
+func (c *Client) Variables(ctx context.Context, name string) ([]api.VariableStatus, error) {
+	return Call(ctx, c, endpoint.Variables, name, endpoint.None{}, endpoint.None{})
+}
+
+// RevealVariables lists the variables of a stack with their values, and records that in the audit log.
+func (c *Client) RevealVariables(ctx context.Context, name string) ([]api.VariableStatus, error) {
+	return Call(ctx, c, endpoint.RevealVariables, name, endpoint.None{}, endpoint.None{})
+}
+
+// ChangeVariables sets and removes variables of a stack, and returns the services that the client must deploy.
+func (c *Client) ChangeVariables(ctx context.Context, name string, request api.VariableChange) (api.VariableResult, error) {
+	return Call(ctx, c, endpoint.ChangeVariables, name, endpoint.None{}, request)
+}
+
+// StackInputs lists the variables, env files and secrets that the cluster can provide to a deployment of a stack.
+func (c *Client) StackInputs(ctx context.Context, name string) (api.StackInputs, error) {
+	return Call(ctx, c, endpoint.StackInputs, name, endpoint.None{}, endpoint.None{})
+}
+
+// UseStackInputs returns the variables and env files that a deployment writes into specs, and records that in the audit log.
+func (c *Client) UseStackInputs(ctx context.Context, name string, request api.InputRequest) (api.InputValues, error) {
+	return Call(ctx, c, endpoint.UseStackInputs, name, endpoint.None{}, request)
+}
+
+// ManualChanges lists the fields of a stack's services that were last changed outside a deployment.
+func (c *Client) ManualChanges(ctx context.Context, name string) ([]api.ManualChange, error) {
+	return Call(ctx, c, endpoint.ManualChanges, name, endpoint.None{}, endpoint.None{})
 }
 
 // Volumes lists the volumes that have a home node, and the other named volumes that services mount.

@@ -82,6 +82,14 @@ var (
 		Rights:  May(access.Remove, access.Registries),
 		RunsOn:  Leader,
 	})
+	ManagerAddresses = declare[None, None, []string](Spec{
+		Name:    "ManagerAddresses",
+		Summary: "lists an IP address of each manager, which a client can try if its own manager is down",
+		Method:  http.MethodGet,
+		Path:    "/shoal/managers",
+		Rights:  May(access.Read, access.Nodes),
+		RunsOn:  AnyManager,
+	})
 	SaveBackup = declare[None, None, Stream](Spec{
 		Name:          "SaveBackup",
 		Summary:       "downloads a backup of the cluster state",

@@ -103,6 +103,12 @@ var kinds = []Kind{
 		oneKey(ByStack, func(d *api.StoredDeployment) string { return d.Status.Stack }),
 	).since(api.Version05),
 	newKind(api.KindDeploymentLog, func(v *View) *Table[*api.DeploymentLog] { return &v.DeploymentLogs }).since(api.Version05),
+	newKind(api.KindStackVariables, func(v *View) *Table[*api.StackVariables] { return &v.StackVariables },
+		uniqueKey(ByName, func(o *api.StackVariables) string { return o.Stack }),
+	).since(api.Version05),
+	newKind(api.KindStackSources, func(v *View) *Table[*api.StackSources] { return &v.StackSources },
+		uniqueKey(ByName, func(o *api.StackSources) string { return o.Stack }),
+	).since(api.Version05),
 }
 
 // Kind describes a kind of stored object.

@@ -68,6 +68,9 @@ type View struct {
 	GitStacks     Table[*api.GitStack]
 	Hooks         Table[*api.Hook]
 
+	StackVariables Table[*api.StackVariables]
+	StackSources   Table[*api.StackSources]
+
 	AuditBlocks     Table[*api.AuditBlock]
 	AuditDeliveries Table[*api.AuditDelivery]
 

@@ -52,6 +52,13 @@ func (c *Control) AuditReport(tx *store.Tx, image, digest string, r *api.ScanRep
 	return audit.Record(tx, []api.AuditEntry{e})
 }
 
+// AuditValues adds an audit log entry for values of a stack's variables that the caller gets. names has no values.
+func (c *Control) AuditValues(ctx context.Context, action, stack string, names []string) error {
+	e := c.caller.Entry(action, string(api.KindStackVariables), stack)
+	e.Stack, e.Changes = stack, names
+	return c.Store.Update(ctx, func(tx *store.Tx) error { return audit.Record(tx, []api.AuditEntry{e}) })
+}
+
 func shownTask(v *store.View, t *api.Task) string {
 	n, _ := v.Nodes.Get(t.NodeID)
 	s, _ := v.Services.Get(t.ServiceID)

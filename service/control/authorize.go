@@ -38,7 +38,7 @@ func (c *Control) authorizeChange(tx *store.Tx, was, is api.Object) error {
 	case is == nil:
 		verb = access.Remove
 	}
-	if c.onlyNewData(&tx.View, was, is) || c.beginsPreview(&tx.View, is) || onlyInheritsQuota(was, is) {
+	if c.onlyNewData(&tx.View, was, is) || c.beginsPreview(&tx.View, is) || onlyInheritsQuota(was, is) || onlyGitFlags(was, is) {
 		return nil
 	}
 	// Check both the old and the new object, so that the caller cannot move an object into or out of a stack
@@ -95,6 +95,22 @@ func (c *Control) hasFile(o api.Object) bool {
 		_, ok = c.View().Files(f.Of).One(store.ByName, f.Spec.Name)
 	}
 	return ok
+}
+
+// onlyGitFlags reports whether the only variables that change are those of --env and --set of a stack that deploys from
+// git. They are a part of its settings, whose change is checked in the same transaction.
+func onlyGitFlags(was, is api.Object) bool {
+	var others [2][]api.Variable
+	for i, o := range []api.Object{was, is} {
+		variables, ok := o.(*api.StackVariables)
+		if o != nil && !ok {
+			return false
+		}
+		if ok {
+			others[i] = api.WithoutGitFlags(variables.Variables)
+		}
+	}
+	return len(api.ChangedVariables(others[0], others[1])) == 0
 }
 
 // onlySubnet reports whether the only change to the cluster object is that a subnet was allocated for a network.

@@ -86,6 +86,7 @@ type Config struct {
 	Repositories Repositories  // for stacks that deploy from git
 	Builders     Builders      // if nil, image builds are not available
 	Content      ContentStore  // if nil, project files are stored in the Raft state
+	Sandbox      Sandbox       // if nil, a change of variables cannot be deployed without the project's files
 	// Transferred returns the number of bytes transferred in the current phase of a volume operation. If it
 	// is nil, the number is unknown.
 	Transferred func(*api.VolumeOperation) uint64
@@ -147,6 +148,7 @@ type core struct {
 	Builders     Builders
 	Content      ContentStore
 	Deployments  *deployments.Logs
+	Sandbox      Sandbox
 	Transferred  func(*api.VolumeOperation) uint64
 
 	// ImageProblems returns the images that are stored on too few nodes. It is nil if this information is not
@@ -179,6 +181,7 @@ func New(c Config) *Control {
 		ImageProblems: c.ImageProblems, Traffic: c.Traffic, PortProber: c.PortProber, Hosts: c.Hosts, Content: c.Content,
 		AwaitImages: c.AwaitImages,
 		Deployments: c.Deployments,
+		Sandbox:     c.Sandbox,
 	}}
 }
 

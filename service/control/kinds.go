@@ -238,6 +238,21 @@ var kindRules = byType(
 		},
 		endsWithPreview: true,
 	}),
+	rulesFor(rules[*api.StackVariables]{
+		owner:   func(_ *store.View, o *api.StackVariables) subject { return subject{access.Variables, "", o.Stack} },
+		visible: hidden[*api.StackVariables],
+		logAs:   func(o *api.StackVariables) (name, stack string) { return o.Stack, o.Stack },
+		changes: func(_ *store.View, a, b *api.StackVariables) []string {
+			return api.ChangedVariables(a.Variables, b.Variables)
+		},
+		endsWithPreview: true,
+	}),
+	rulesFor(rules[*api.StackSources]{
+		owner:           func(_ *store.View, o *api.StackSources) subject { return subject{access.Services, "", o.Stack} },
+		visible:         hidden[*api.StackSources],
+		notLogged:       true,
+		endsWithPreview: true,
+	}),
 	rulesFor(rules[*api.DataVersion]{
 		owner:     derived[*api.DataVersion],
 		visible:   hidden[*api.DataVersion],

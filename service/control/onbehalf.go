@@ -21,11 +21,22 @@ type Repositories interface {
 	Fetch(ctx context.Context, f api.GitFetch) (api.GitCommit, error)
 }
 
+// Sandbox converts the stored Compose files of a stack in a process that cannot read the manager's files.
+type Sandbox func(context.Context, api.RenderJob) (api.RenderResult, error)
+
 // GitPlanner plans the deployment of a repository's current commit with the permissions of a caller.
 type GitPlanner func(context.Context, *Control, api.GitSpec) (api.GitPlan, error)
 
 // Requester returns the caller in the form that is stored with a webhook or git-deployed stack.
 func (c *Control) Requester() *api.Requester { return c.caller.Requester() }
+
+// AuthorIn returns the caller in the form that is stored with the variables and sources of a stack.
+func (c *Control) AuthorIn(stack string) api.Author {
+	author := c.rights.AsAuthor(stack)
+	author.Name = c.CallerName()
+	author.ID = c.Rights().ID
+	return author
+}
 
 // Caller returns the API caller whose permissions apply to the operations of this object.
 func (c *Control) Caller() access.Caller { return c.caller }
