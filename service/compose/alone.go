@@ -34,6 +34,7 @@ type disk struct {
 	artifacts map[string]*Artifact
 	keys      *encrypted.Keys
 	decrypted *decrypted
+	inputs    *inputs           // inputs is nil without Input.Cluster.
 	keysFlag  string            // keysFlag is the name of the flag that supplies decryption keys.
 	warn      func(text string) // warn may be nil.
 }
@@ -41,12 +42,21 @@ type disk struct {
 func (in Input) disk() disk {
 	return disk{
 		none: in.Alone, artifacts: in.Artifacts,
-		keys: in.Keys, keysFlag: cmp.Or(in.KeysFlag, "--decrypt"), decrypted: newDecrypted(in),
+		keys: in.Keys, keysFlag: cmp.Or(in.KeysFlag, "--decrypt"), decrypted: newDecrypted(in), inputs: newInputs(in),
 	}
 }
 
-// read reads at most maxFile bytes of a file.
+// read reads a file that becomes part of the stack's sources.
 func (d disk) read(path string) ([]byte, error) {
+	data, err := d.readFile(path)
+	if err == nil {
+		d.inputs.noteText(path, data)
+	}
+	return data, err
+}
+
+// readFile reads at most maxFile bytes of a file.
+func (d disk) readFile(path string) ([]byte, error) {
 	if d.none {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
 	}
@@ -60,7 +70,7 @@ func (d disk) read(path string) ([]byte, error) {
 // does not open the file, because the file may be a pipe that can be read only once.
 func (d disk) size(path string) int {
 	if d.none || unpacked(path) != path {
-		data, _ := d.read(path)
+		data, _ := d.readFile(path)
 		return len(data)
 	}
 	info, err := os.Stat(path)

@@ -218,6 +218,9 @@ func (c converter) buildSecrets(path string, uses []types.ServiceSecretConfig) (
 			err = c.checker.errorAt(path, "secret %s is stored in the cluster and is available only to tasks: "+
 				"a build secret must be defined with file or environment", use.Source)
 		default:
+			if object.Environment != "" {
+				c.disk.inputs.use(object.Environment) // The client sends the value to the build.
+			}
 			secrets[cmp.Or(use.Target, use.Source)], err = c.data("secrets."+use.Source, types.FileObjectConfig(object))
 		}
 		wrong = errors.Join(wrong, err)

@@ -52,6 +52,8 @@ type Discovery struct {
 	env      map[string]string
 	sources  []*source
 	warnings []string
+	// override is the override file among Files, if the user has not named it.
+	override string
 }
 
 // Discover finds and reads the Compose files and the variables of a project. With ComposeSemantics, it completes the
@@ -210,7 +212,12 @@ func (d *Discovery) readVariables(dir string) (err error) {
 	values := map[string]string{}
 	lookup := firstOf(d.in.Env, values, d.env)
 	for _, file := range d.in.EnvFiles {
-		more, err := d.disk.readInterpretedEnvFile(absolute(d.in.Dir, file), lookup)
+		path := absolute(d.in.Dir, file)
+		d.disk.inputs.noteVariableFile(path, false)
+		more, err := d.disk.readInterpretedEnvFile(path, lookup)
+		if d.disk.inputs.mayProvide(err) {
+			continue
+		}
 		if err != nil {
 			return fmt.Errorf("env file %s: %w", file, err)
 		}
@@ -242,6 +249,8 @@ func (d *Discovery) readDotEnv(dir string) error {
 	disabled, err = d.Switch(disableEnvFileVariable)
 	if disabled {
 		d.env = before
+	} else {
+		d.disk.inputs.noteVariableFile(path, true)
 	}
 	return err
 }
@@ -263,6 +272,7 @@ func (d *Discovery) defaultFiles(start string) ([]string, error) {
 	for dir := start; ; dir = filepath.Dir(dir) {
 		if file := d.preferredFile(dir, defaultFileNames); file != "" {
 			if override := d.preferredFile(dir, overrideFileNames); override != "" {
+				d.override = override
 				return []string{file, override}, nil
 			}
 			return []string{file}, nil

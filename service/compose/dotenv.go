@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
+
+	"shoal/service/compose/encrypted"
 )
 
 // This file reads env files in the syntax of Docker Compose, and warns where a file may not mean what its author thinks.
@@ -34,9 +36,27 @@ func (d disk) readInterpretedEnvFile(path string, lookup lookupFunc) (map[string
 	if err != nil {
 		return nil, err
 	}
+	return d.interpretEnvFile(path, data, wasEncrypted, lookup)
+}
+
+// ParseEnvFile returns the variables of an env file as Docker Compose reads them, and warnings. The file can refer only to
+// its own variables. With keys, it may be encrypted.
+func ParseEnvFile(name string, content []byte, keys *encrypted.Keys) (values map[string]string, warnings []string, err error) {
+	d := Input{Keys: keys}.disk()
+	text, wasEncrypted, err := d.decodeText(name, content)
+	if err != nil {
+		return nil, nil, err
+	}
+	d.warn = func(text string) { warnings = append(warnings, text) }
+	d.staysEncrypted(name, text, "add --decrypt to decrypt the values")
+	values, err = d.interpretEnvFile(name, text, wasEncrypted, firstOf())
+	return values, warnings, err
+}
+
+func (d disk) interpretEnvFile(path string, data []byte, wasEncrypted bool, lookup lookupFunc) (map[string]string, error) {
 	unset := map[string]bool{}
 	parsed := map[string]string{}
-	err = expandVariables(path, data, func(name string) (string, bool) {
+	err := expandVariables(path, data, func(name string) (string, bool) {
 		value, ok := lookup(name)
 		if _, earlier := parsed[name]; !ok && !earlier {
 			unset[name] = true
@@ -75,6 +95,9 @@ const maxLineWarnings = 10
 func (d disk) warnUnset(path, text string, unset map[string]bool, wasEncrypted bool) {
 	if d.warn == nil || len(unset) == 0 {
 		return
+	}
+	if s := d.inputs; s != nil && !s.isConnected { // The stack may have the variable.
+		d.warn = func(text string) { s.earlyWarnings = append(s.earlyWarnings, text) }
 	}
 	left := maxLineWarnings
 	for i, line := range strings.Split(text, "\n") {

@@ -29,7 +29,11 @@ func environment(in Input, d disk) (map[string]string, error) {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(in.Dir, path)
 		}
+		d.inputs.noteVariableFile(path, true)
 		values, err := d.readInterpretedEnvFile(path, firstOf(env))
+		if d.inputs.mayProvide(err) {
+			continue
+		}
 		if onlyTooLarge(err) != nil {
 			return nil, fmt.Errorf("--env-file: %w", err)
 		}
@@ -48,10 +52,27 @@ func environment(in Input, d disk) (map[string]string, error) {
 // readText reads an env file in any encoding that the Text function supports. If the file was encrypted,
 // errors must not quote its content.
 func (d disk) readText(path string) (text []byte, wasEncrypted bool, err error) {
-	data, err := d.read(path)
+	if d.inputs == nil {
+		return d.readLocalText(path)
+	}
+	f, err := d.inputs.readEnvText(path, d)
 	if err != nil {
 		return nil, false, err
 	}
+	return f.text, f.wasEncrypted, nil
+}
+
+// readLocalText is readText without the files that the cluster keeps.
+func (d disk) readLocalText(path string) (text []byte, wasEncrypted bool, err error) {
+	data, err := d.readFile(path)
+	if err != nil {
+		return nil, false, err
+	}
+	return d.decodeText(path, data)
+}
+
+// decodeText is like readText, for the content of a file.
+func (d disk) decodeText(path string, data []byte) (text []byte, wasEncrypted bool, err error) {
 	if data, wasEncrypted, err = d.plainVariables(path, data); err != nil {
 		return nil, false, err
 	}
@@ -153,6 +174,9 @@ func (p *Project) addEnv(name string, s types.ServiceConfig, env map[string]*str
 		}
 		if err != nil {
 			return p.checker.errorAt(fmt.Sprintf("services.%s.env_file[%d]", name, i), "%v", err)
+		}
+		for key, value := range p.disk.inputs.mount(file.Path) {
+			values[key] = &value
 		}
 		// Drop a variable that has no value, unless the environment of the command provides a value.
 		maps.DeleteFunc(values, func(key string, value *string) bool {

@@ -23,6 +23,21 @@ const (
 // FileDifferences is like Differences, but describes each change with the field names and units of a stack file.
 // known provides the names of the networks, for which specs have only IDs.
 func FileDifferences(old, next swarm.ServiceSpec, known []network.Summary) (lines []string) {
+	for _, d := range fileDifferences(old, next, known) {
+		lines = append(lines, d.String())
+	}
+	return slices.Compact(lines) // The replicas of a job are two fields of its spec.
+}
+
+// ChangedFields returns the sorted names of the fields in FileDifferences.
+func ChangedFields(old, next swarm.ServiceSpec, known []network.Summary) (fields []string) {
+	for _, d := range fileDifferences(old, next, known) {
+		fields = append(fields, d.Field)
+	}
+	return slices.Compact(fields)
+}
+
+func fileDifferences(old, next swarm.ServiceSpec, known []network.Summary) []Difference {
 	all := Differences(old, next)
 	newImage := slices.ContainsFunc(all, func(d Difference) bool { return d.Field == imagePath })
 	env := differencesByName("environment", envByName(old), envByName(next))
@@ -38,10 +53,7 @@ func FileDifferences(old, next swarm.ServiceSpec, known []network.Summary) (line
 		list = append(list, Difference{Field: fileField(d.Field), Old: fileValue(d.Field, d.Old), New: fileValue(d.Field, d.New)})
 	}
 	slices.SortStableFunc(list, func(a, b Difference) int { return strings.Compare(a.Field, b.Field) })
-	for _, d := range list {
-		lines = append(lines, d.String())
-	}
-	return slices.Compact(lines) // The replicas of a job are two fields of its spec.
+	return list
 }
 
 // differencesByName compares the entries of a list by name, so that a new entry does not appear to change all that follow it.

@@ -77,6 +77,12 @@ type Input struct {
 	// a manager's checkout of a git repository. Host paths on the nodes then cannot be relative to that
 	// directory.
 	Remote bool
+	// Cluster returns what the cluster adds to the files of a stack, or nil. If Cluster is set, Stack.Sources records what
+	// was read, and a missing env file is an error only in Load. Decrypted then also receives the cluster's values.
+	Cluster func(stack string) *ClusterInputs
+
+	// isRendering is set by Render, whose directory has no files of secrets and configs.
+	isRendering bool
 }
 
 // Project is the result of reading, checking and merging Compose files.
@@ -87,13 +93,16 @@ type Project struct {
 	selection Selection
 	lookedUp  int // the number of bytes that references in env files have expanded to
 
-	model    *types.Project
-	layers   []*types.Project
-	checker  *checker
-	disk     disk
-	commands *secretCommands
-	env      map[string]string
-	Warnings []string
+	discovery *Discovery
+	model     *types.Project
+	layers    []*types.Project
+	// withoutOverride is the model without an override file that was found automatically, if that file may add ports.
+	withoutOverride *types.Project
+	checker         *checker
+	disk            disk
+	commands        *secretCommands
+	env             map[string]string
+	Warnings        []string
 	// refused is set if the Compose files contain unsupported fields. The project is then converted only to
 	// find further errors.
 	refused bool
@@ -131,7 +140,7 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 		odd:     func(text string) { odd[text] = true },
 	}
 	r, err := p.read(in, vars)
-	if err != nil {
+	if err := cmp.Or(p.disk.inputs.failure(), err); err != nil {
 		return nil, err
 	}
 	if err := r.checkSet(); err != nil {
@@ -152,6 +161,7 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 		}
 		if p.model, err = load(ctx, details, in, vars); err == nil {
 			p.layers = layers(ctx, details, in, vars)
+			p.withoutOverride = withoutOverride(ctx, details, in, vars)
 			p.dropBases(sources)
 			if err := p.applySelection(); err != nil {
 				return nil, err
@@ -210,6 +220,9 @@ func (p *Project) note(text string) {
 	}
 }
 
+// stdinName is the name of standard input in messages.
+const stdinName = "<stdin>"
+
 // open reads the Compose files that the user specified. Relative paths in all files are resolved against the
 // directory of the first file that does not come from an OCI artifact.
 func open(in Input) (sources []*source, dir string, err error) {
@@ -230,7 +243,7 @@ func open(in Input) (sources []*source, dir string, err error) {
 		name, folder := file, in.Dir
 		switch {
 		case file == "-":
-			name = "<stdin>"
+			name = stdinName
 			content, err = bounded.Read(name, in.Stdin, maxFile)
 		default:
 			path := file

@@ -33,12 +33,17 @@ type reader struct {
 // come from Input.discovered.
 func (p *Project) read(in Input, vars substitution) (r *reader, err error) {
 	found := in.Discovery
-	p.disk = found.disk
+	p.discovery, p.disk = found, found.disk
 	p.disk.warn = p.note
 	r = &reader{in: in, vars: vars, done: map[string]bool{}, parsed: map[string]*source{}, entries: expansion{}, disk: p.disk}
 	r.sources, r.dir = found.sources, found.Dir
 	p.Warnings = slices.Clone(found.warnings)
 	p.env = maps.Clone(found.env)
+	p.disk.inputs.connect(in)
+	if err := p.disk.inputs.setVariables(p); err != nil {
+		return nil, err
+	}
+	r.fetchVariables()
 	if in.Semantics == ComposeSemantics {
 		p.env[projectNameVariable] = in.Name
 	}
@@ -56,8 +61,26 @@ func (p *Project) read(in Input, vars substitution) (r *reader, err error) {
 		}
 		p.checker.noteLists(s)
 	}
+	r.useVariables()
 	return r, r.entries.check(p.checker.bases)
 }
+
+// fetchVariables gets the stack's variables that the named Compose files use, before anything is interpolated.
+func (r *reader) fetchVariables() {
+	if r.disk.inputs == nil {
+		return
+	}
+	var named uses
+	for _, s := range r.sources {
+		for _, doc := range s.docs {
+			named.document(doc)
+		}
+	}
+	r.disk.inputs.use(named.takeNeeded()...)
+}
+
+// useVariables gets the stack's variables that were found in the files since the last call.
+func (r *reader) useVariables() { r.disk.inputs.use(r.uses.takeNeeded()...) }
 
 // check checks one Compose file. The paths of included files are relative to dir, and the paths of extended
 // files are relative to base.
@@ -66,6 +89,7 @@ func (r *reader) check(s *source, dir, base string) error {
 	r.disk.decrypted.noteStackFile(s)
 	for _, doc := range s.docs {
 		r.uses.document(doc)
+		r.useVariables()
 		if n := child(doc, "name"); n != nil {
 			r.projectName = r.text(n.Value)
 		}
@@ -173,6 +197,9 @@ func (r *reader) includedEnvFiles(entry *yaml.Node, dir, folder string) {
 	if paths == nil {
 		paths = []string{filepath.Join(folder, ".env")}
 	}
+	if s := r.disk.inputs; s != nil {
+		s.includedEnvFiles = append(s.includedEnvFiles, paths...)
+	}
 	for _, path := range paths {
 		if data, err := r.disk.read(path); err == nil {
 			r.disk.staysEncrypted(path, data, "env files of an include entry are never decrypted; use --env-file with "+r.disk.keysFlag)
@@ -214,6 +241,7 @@ func (r *reader) extended(in *source, service string, n *yaml.Node, base string)
 	for _, doc := range in.docs {
 		if n := child(child(doc, "services"), other); n != nil {
 			r.uses.node(n)
+			r.useVariables()
 			r.noteEnvironment(n, base)
 			if err := r.extended(in, other, n, base); err != nil {
 				return err

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -48,6 +49,12 @@ type Stack struct {
 	Origin api.Origin `json:",omitzero"`
 	// Checkout is the git checkout that the Compose files are in. The caller sets it if the cluster is to record it.
 	Checkout api.Checkout `json:",omitzero"`
+	// Sources records what the stack was converted from. It is nil without Input.Cluster, and for an older cluster.
+	Sources *api.ComposeSources `json:",omitempty"`
+	// OverridePorts lists the ports that only an override file publishes, which the user has not named.
+	OverridePorts []OverridePort `json:"-"`
+	// Notes tell the user which values come from the cluster.
+	Notes []string `json:"-"`
 	// Copies is set by AttachFiles.
 	Copies []LocalCopy `json:"-"`
 	// Uploads is set by AttachFiles, for a cluster with a content store.
@@ -199,9 +206,12 @@ func (p *Project) Stack(name string) (*Stack, error) {
 	out.Secrets, noSecrets = c.secrets()
 	out.Secrets = c.withoutBuildSecrets(out.Secrets)
 	out.Configs, noConfigs = c.configs()
-	if err := errors.Join(append(wrong, circle, noSecrets, noConfigs, c.finish(out, written))...); err != nil {
+	wrong = append(wrong, circle, noSecrets, noConfigs, c.finish(out, written))
+	if err := cmp.Or(p.disk.inputs.failure(), errors.Join(wrong...)); err != nil {
 		return nil, err
 	}
+	p.describeInputs(out)
+	c.noteOverridePorts(out, written)
 	out.refused = c.refusals(out, written.Secrets)
 	out.converter = c.forAttaching(written)
 	p.keepSelected(out)
@@ -340,7 +350,7 @@ func (c converter) secrets() (list []swarm.SecretSpec, wrong error) {
 			spec.Driver = &swarm.Driver{Name: object.Driver, Options: object.DriverOpts}
 		} else {
 			var err error
-			spec.Data, err = c.data("secrets."+key, object)
+			spec.Data, err = c.secretData(key, object)
 			wrong = errors.Join(wrong, err)
 		}
 		list = append(list, spec)
@@ -359,7 +369,7 @@ func (c converter) configs() (list []swarm.ConfigSpec, wrong error) {
 			Templating:  templating(object),
 		}
 		var err error
-		spec.Data, err = c.data("configs."+key, object)
+		spec.Data, err = c.configData(key, object)
 		wrong = errors.Join(wrong, err)
 		list = append(list, spec)
 	}
@@ -393,7 +403,7 @@ func (c converter) data(path string, o types.FileObjectConfig) ([]byte, error) {
 		if c.disk.none && c.refused {
 			return nil, nil // The checker already reports that files cannot be read here.
 		}
-		data, err := c.disk.read(o.File)
+		data, err := c.disk.readFile(o.File)
 		if err != nil {
 			return nil, c.checker.errorAt(path+".file", "%v", err)
 		}

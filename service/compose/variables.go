@@ -38,9 +38,21 @@ type uses struct {
 	anchors  map[*yaml.Node]bool // The YAML anchors that were already searched.
 	// envFiles are the paths of env files, whose values may refer to other variables.
 	envFiles []string
+	// needed names the variables whose values go elsewhere than into a secret.
+	needed []string
+}
+
+// takeNeeded returns the variables that were added to needed since the last call.
+func (u *uses) takeNeeded() []string {
+	names := u.needed
+	u.needed = nil
+	return names
 }
 
 func (u *uses) add(v Declared) {
+	if !v.Secret {
+		u.needed = append(u.needed, v.Name)
+	}
 	i, known := u.index[v.Name]
 	if !known {
 		if u.index == nil {
