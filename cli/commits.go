@@ -31,6 +31,15 @@ func (s *invocation) commitCommands() []command.Spec {
 			Run:    s.deployCommit,
 			Hidden: true,
 		},
+		{
+			Name:   "render",
+			Args:   "DIR",
+			Usage:  "Convert the stored Compose files of a stack in DIR (used internally by the daemon)",
+			Arity:  command.One,
+			Flags:  flags.Set{},
+			Run:    s.renderStack,
+			Hidden: true,
+		},
 	}
 }
 

@@ -105,7 +105,7 @@ func newManager(
 	m.parts.Content = newContentReplica(plan, p, log)
 	m.parts.Publisher = acme.NewPublisher(m.parts.Certificates, m.parts.Domains.Republish, m.sessions.AnnounceCertificates)
 	m.controlOf = func(state *store.Store) *control.Control {
-		return m.newControl(state, members, registries, repositories{platform.RunSelf}, log)
+		return m.newControl(state, members, registries, platform.RunSelf, log)
 	}
 	m.control = m.controlOf(m.store)
 	m.Manager = membership.NewManager(membership.ManagerConfig{
@@ -156,7 +156,7 @@ func (m *manager) newFeatureParts(nodeID string, platform Platform, log *zap.Log
 }
 
 func (m *manager) newControl(
-	state *store.Store, members control.Members, registries control.ImageFacts, repos control.Repositories, log *zap.Logger,
+	state *store.Store, members control.Members, registries control.ImageFacts, runSelf SelfRunner, log *zap.Logger,
 ) *control.Control {
 	return control.New(control.Config{
 		Store:         state,
@@ -179,7 +179,8 @@ func (m *manager) newControl(
 		Certificates:  m.parts.Certificates,
 		Resolver:      net.DefaultResolver,
 		Facts:         registries,
-		Repositories:  repos,
+		Repositories:  repositories{runSelf},
+		Sandbox:       runSelf.newSandbox(func() string { return m.parts.Git.Dir }),
 		Transferred:   m.parts.Volumes.Progress,
 		ImageProblems: m.parts.ImageCopies.Problems,
 		AwaitImages:   m.parts.ImageCopies.AwaitCopies,

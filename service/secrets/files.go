@@ -37,6 +37,9 @@ func CreateConfig(ctx context.Context, c *control.Control, spec swarm.ConfigSpec
 
 // CreateFile stores a new secret or config, and returns its ID.
 func CreateFile(ctx context.Context, c *control.Control, kind api.Kind, spec swarm.ConfigSpec) (string, error) {
+	if err := resolveData(c, kind, nil, &spec); err != nil {
+		return "", err
+	}
 	if err := serviceapi.ValidateFile(kind, &spec); err != nil {
 		return "", err
 	}

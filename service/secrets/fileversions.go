@@ -60,7 +60,7 @@ func WouldReplace(c *control.Control, kind api.Kind, ref string, spec swarm.Conf
 	if err != nil {
 		return endpoint.Replacement{}, err
 	}
-	if err := completeFile(old, &spec); err != nil {
+	if err := completeFile(c, old, &spec); err != nil {
 		return endpoint.Replacement{}, err
 	}
 	if !newData(v, old, &spec) {
@@ -82,7 +82,7 @@ func WouldReplace(c *control.Control, kind api.Kind, ref string, spec swarm.Conf
 }
 
 // completeFile fills in the fields that a spec omits from the existing secret or config, and validates the result.
-func completeFile(old *api.File, spec *swarm.ConfigSpec) error {
+func completeFile(c *control.Control, old *api.File, spec *swarm.ConfigSpec) error {
 	if old.Retired {
 		return control.Invalid("%s %s is an old version: specify the newest version, %s", old.Of, shownName(old), old.Spec.Name)
 	}
@@ -96,6 +96,9 @@ func completeFile(old *api.File, spec *swarm.ConfigSpec) error {
 	case t.Name == "":
 		spec.Templating = nil // The client removed the template driver.
 	}
+	if err := resolveData(c, old.Of, old, spec); err != nil {
+		return err
+	}
 	return serviceapi.ValidateFile(old.Of, spec)
 }
 
@@ -108,7 +111,7 @@ func replaceFile(
 	ctx context.Context, c *control.Control, old *api.File, spec swarm.ConfigSpec, movers Movers,
 ) (endpoint.Replacement, error) {
 	kind := old.Of
-	if err := completeFile(old, &spec); err != nil {
+	if err := completeFile(c, old, &spec); err != nil {
 		return endpoint.Replacement{}, err
 	}
 	m := move{to: old, movers: movers, now: c.Now()}

@@ -29,6 +29,7 @@ import (
 	"shoal/service/stacks/gitapi"
 	"shoal/service/stacks/hookapi"
 	"shoal/service/stacks/releaseapi"
+	"shoal/service/stacks/variableapi"
 	"shoal/service/volumes"
 	"shoal/service/volumes/volumeapi"
 )
@@ -79,6 +80,7 @@ func All(p Parts) feature.List {
 		imagecopies.Feature(p.ImageCopies),
 		releaseapi.Feature(),
 		deployapi.Feature(p.API),
+		variableapi.Feature(),
 		gitapi.Feature(p.Git),
 		hookapi.Feature(newRegistries),
 		alert.Feature(p.Disks),

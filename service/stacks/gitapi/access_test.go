@@ -15,10 +15,16 @@ import (
 	"shoal/service/control"
 	"shoal/service/control/controltest"
 	"shoal/service/stacks/gitapi"
+	"shoal/service/stacks/variableapi"
 )
 
+// stored returns the git stack, with the values that its flags have in the stack's variables.
 func (w *world) stored() *api.GitStack {
 	g, _ := w.View().GitStacks.One(store.ByName, "shop")
+	if g != nil {
+		g = api.Clone(g)
+		g.Env, g.Set = variableapi.GitFlags(w.View(), "shop", g.Env), variableapi.GitFlags(w.View(), "shop", g.Set)
+	}
 	return g
 }
 

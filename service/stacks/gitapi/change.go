@@ -9,6 +9,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/service/control"
+	"shoal/service/stacks/variableapi"
 )
 
 // Update is like Follow, but can keep stored variables. It has an endpoint of its own, because an older leader would
@@ -41,6 +42,8 @@ func changedSpec(c *control.Control, stack string, change api.GitChange) (api.Gi
 	if !mayKeepVariables(c, old.Requester) {
 		return spec, control.Invalid("cannot keep %s, which another user has set: %s", strings.Join(change.Keep, ", "), advice)
 	}
+	old = api.Clone(old)
+	old.Env, old.Set = variableapi.GitFlags(c.View(), stack, old.Env), variableapi.GitFlags(c.View(), stack, old.Set)
 	stored, given := names(slices.Concat(old.Env, old.Set)), names(slices.Concat(spec.Env, spec.Set))
 	for _, name := range change.Keep {
 		if !slices.Contains(stored, name) {

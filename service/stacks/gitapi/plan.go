@@ -13,6 +13,7 @@ import (
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/stacks/variableapi"
 )
 
 // planTimeout limits the download and the dry run of a commit together, because a client waits for them.
@@ -69,6 +70,7 @@ func (l Leader) plan(ctx context.Context, c *control.Control, spec api.GitSpec) 
 	}
 	d.job = api.GitJob{GitSpec: spec, Commit: found.Hash, Keys: secret.New(string(given.ageKeys)), RetryImages: true, DryRun: true}
 	d.setUnfetched(found.Unfetched, live)
+	d.job.IgnoredVariables = variableapi.ReplacedByGitFlags(c.View(), &spec)
 	d.warnOfUnfetched()
 	result := l.Deploy(ctx, d.dir, d.job, by.Caller(), &d.out)
 	plan := cmp.Or(result.Plan, &api.GitPlan{})

@@ -23,6 +23,7 @@ import (
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/stacks/git"
 	"shoal/service/stacks/releaseapi"
+	"shoal/service/stacks/variableapi"
 )
 
 const (
@@ -65,7 +66,10 @@ func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitS
 		// so that one user's settings never run with another user's permissions.
 		g.GitSpec, g.Requester, g.Problem = spec, c.Requester(), ""
 		g.Given++
-		addRequest(g, true)
+		g.AddRequest(true)
+		if err := variableapi.MoveGitFlags(c, tx, &g.GitSpec); err != nil {
+			return err
+		}
 		stored = *g
 		return cmp.Or(mayFollow(&tx.View, &spec), tx.Put(g))
 	})
@@ -243,7 +247,8 @@ func List(c *control.Control) []api.GitStatus {
 // status describes a git stack. visible is the part of the cluster that the caller may read.
 func status(c *control.Control, visible *store.View, g *api.GitStack) api.GitStatus {
 	v, s := c.View(), api.GitStatus{GitStack: *g}
-	s.Env, s.Set = names(g.Env), names(g.Set) // Return only the variable names, because the values may be secret.
+	// Return only the variable names, because the values may be secret.
+	s.Env, s.Set = names(variableapi.GitFlags(v, g.Stack, g.Env)), names(variableapi.GitFlags(v, g.Stack, g.Set))
 	if r := g.Requester; r != nil {
 		s.Requester = &api.Requester{Means: r.Means, Name: r.Name}
 	}
@@ -284,19 +289,13 @@ func withoutOutput(d *api.GitDeployment) *api.GitDeployment {
 // images, and retries a failed commit.
 func Ask(tx *store.Tx, g *api.GitStack) error {
 	g = api.Clone(g)
-	addRequest(g, false)
+	g.AddRequest(false)
 	return tx.Put(g)
 }
 
 // AskToPoll makes the leader poll a stack's git repository immediately, and do nothing else.
 func AskToPoll(tx *store.Tx, g *api.GitStack) error {
 	g = api.Clone(g)
-	addRequest(g, true)
+	g.AddRequest(true)
 	return tx.Put(g)
-}
-
-func addRequest(g *api.GitStack, pollOnly bool) {
-	recheckWaits := g.Asked > g.Looked && !g.PollOnly
-	g.PollOnly = pollOnly && !recheckWaits
-	g.Asked++
 }

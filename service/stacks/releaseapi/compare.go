@@ -10,6 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/rollout/specs"
 	"shoal/service/stacks/releases"
+	"shoal/service/stacks/variableapi"
 )
 
 // changeKinds is a bit set of the kinds of differences between two states of a stack. Autoscaling, restarts
@@ -62,6 +63,9 @@ func compare(stack string, was, is *releases.State) (out []change) {
 		if id := had[string(f.Kind)+" "+f.Name]; id != "" && id != f.ID {
 			out = append(out, change{"", changed, fmt.Sprintf("%s %s: version %d", f.Kind, short(f.Name), f.Version)})
 		}
+	}
+	if names := variableapi.ChangedBetween(was.Sources, is.Sources); len(names) > 0 && len(was.Services) > 0 {
+		out = append(out, change{"", changed, "variables: " + strings.Join(names, ", ")})
 	}
 	return out
 }

@@ -17,6 +17,7 @@ func Feature() feature.Feature {
 		Endpoints: []feature.Handler{
 			feature.Find(endpoint.Releases, History),
 			feature.Find(endpoint.StackOrigin, Origin),
+			feature.Find(endpoint.ManualChanges, ManualChanges),
 			feature.SubmitFor(endpoint.RecordRelease, Record),
 			feature.Handle(endpoint.ForgetStack, handleForget),
 			feature.Handle(endpoint.PlanStackRollback, handlePlanRollback),

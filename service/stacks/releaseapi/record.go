@@ -12,6 +12,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
+	"shoal/service/stacks/variableapi"
 )
 
 // Record records the start or the result of a stack deployment. When the deployment ends, the current state
@@ -52,7 +53,10 @@ func Record(ctx context.Context, c *control.Control, stack string, d api.Deploym
 		made.Number, err = numberDeployment(ctx, c, stack, true)
 		return made, err
 	case api.ReleaseDeploying:
-		return made, withOrigin(ctx, c, stack, d.Origin, func() error { return begin(ctx, c, stack, r) })
+		if err := withOrigin(ctx, c, stack, d.Origin, func() error { return begin(ctx, c, stack, r) }); err != nil {
+			return made, err
+		}
+		return made, variableapi.RecordSources(ctx, c, stack, d.Sources)
 	case api.ReleaseRefused:
 		return made, refused(ctx, c, stack, r)
 	}
@@ -243,7 +247,7 @@ func Forget(ctx context.Context, c *control.Control, stack string) (preview bool
 	if preview, err = endPreview(ctx, c, stack); err != nil || hasServices(c.View(), stack) {
 		return preview, err
 	}
-	return preview, errors.Join(forget(ctx, c, stack), removeUnusedOrigins(ctx, c))
+	return preview, errors.Join(forget(ctx, c, stack), removeUnusedOrigins(ctx, c), removeUnusedInputs(ctx, c, stack))
 }
 
 func forget(ctx context.Context, c *control.Control, stack string) error {

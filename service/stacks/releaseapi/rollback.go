@@ -20,6 +20,7 @@ import (
 	"shoal/service/rollout/specs"
 	"shoal/service/secrets"
 	"shoal/service/stacks/releases"
+	"shoal/service/stacks/variableapi"
 )
 
 // PlanRollback returns the steps that roll a stack back to the release with the given number, or to the
@@ -62,6 +63,9 @@ func planRollback(c *control.Control, v *store.View, stack string, was *releases
 		if stored, ok := v.Files(f.Kind).Get(f.ID); ok && stored.Retired {
 			plan.Files = append(plan.Files, f)
 		}
+	}
+	if names := variableapi.RollbackChanges(v, stack, was.Sources); len(names) > 0 {
+		plan.Files = append(plan.Files, api.ReleasedFile{Kind: api.KindStackVariables, Name: strings.Join(names, ", ")})
 	}
 	for i := range was.Services {
 		s := &was.Services[i]
@@ -165,6 +169,10 @@ func RollBack(ctx context.Context, c *control.Control, stack string, step api.Ro
 	}
 	was, err := releases.StateWith(v, to, step.Name)
 	if err != nil {
+		return done, err
+	}
+	// Every step does this, because most rollbacks change the sources without changing a variable.
+	if err := variableapi.RollBack(ctx, c, stack, was.Sources); err != nil || step.Kind == api.KindStackVariables {
 		return done, err
 	}
 	if s := was.Service(step.Name); s != nil && step.Kind == api.KindService {

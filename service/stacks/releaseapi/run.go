@@ -41,7 +41,7 @@ func Run(ctx context.Context, c *control.Control) error {
 // watchStacks watches for changes to stacks, and updates the release history of a stack once the stack has
 // stopped changing.
 func watchStacks(ctx context.Context, c *control.Control) error {
-	feed := c.Watch(releases.Kinds(api.KindService, api.KindNetwork, api.KindSecret, api.KindConfig, api.KindDeployment)...)
+	feed := c.Watch(releases.Kinds(api.KindService, api.KindNetwork, api.KindSecret, api.KindConfig, api.KindDeployment, api.KindStackSources)...)
 	defer feed.Close()
 	due := dueStacks{}
 	var wake <-chan time.Time
@@ -107,6 +107,8 @@ func stackOf(o api.Object) string {
 		return o.Spec.Labels[api.StackLabel]
 	case *api.StoredDeployment:
 		return o.Status.Stack
+	case *api.StackSources:
+		return o.Stack
 	case *api.Network:
 		return o.Spec.Labels[api.StackLabel]
 	case *api.File:

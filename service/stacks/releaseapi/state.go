@@ -15,12 +15,14 @@ import (
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/rollout/specs"
 	"shoal/service/stacks/releases"
+	"shoal/service/stacks/variableapi"
 )
 
 // stateOf returns the current state of a stack. The dependencies between the services are copied from the
 // earlier state.
 func stateOf(v *store.View, stack string, earlier *releases.State) *releases.State {
 	r := stateReader{view: v, stack: stack, seen: map[string]bool{}}
+	r.Sources = variableapi.SourcesOf(v, stack)
 	for _, f := range filesOf(v, stack) {
 		r.seen[f.ID] = true
 		r.Files = append(r.Files, released(f))

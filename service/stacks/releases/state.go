@@ -29,6 +29,8 @@ type State struct {
 	// Networks lists the stack's own networks that its services used.
 	Networks []network.CreateRequest `json:",omitempty"`
 	Services []Service               `json:"-"` // sorted by name
+	// Sources is what the stack's last deployment had read, with the values of the stack's variables.
+	Sources *api.ComposeSources `json:",omitempty"`
 }
 
 // Service is a service as it is saved in a release.

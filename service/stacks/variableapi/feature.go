@@ -1,0 +1,29 @@
+// Package variableapi implements the API operations on the variables of stacks, and keeps the sources of each stack's
+// last deployment.
+package variableapi
+
+import (
+	"context"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/control"
+	"shoal/service/control/feature"
+)
+
+// Feature returns the part of the daemon that manages the variables of stacks.
+func Feature() feature.Feature {
+	return feature.Feature{
+		Endpoints: []feature.Handler{
+			feature.Find(endpoint.Variables, List),
+			feature.Handle(endpoint.RevealVariables, handleReveal),
+			feature.SubmitFor(endpoint.ChangeVariables, Change),
+			feature.Find(endpoint.StackInputs, Inputs),
+			feature.SubmitFor(endpoint.UseStackInputs, Use),
+		},
+	}
+}
+
+func handleReveal(ctx context.Context, c *control.Control, in feature.Path) ([]api.VariableStatus, error) {
+	return Reveal(ctx, c, in.Ref)
+}

@@ -1,0 +1,164 @@
+package variableapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/control"
+	"shoal/service/rollout/specs"
+)
+
+// SourcesOf returns the sources of a stack's last deployment, or nil. The caller must not modify the result.
+func SourcesOf(v *store.View, stack string) *api.ComposeSources {
+	if stored, ok := v.StackSources.One(store.ByName, stack); ok {
+		return &stored.Sources
+	}
+	return nil
+}
+
+func putSources(tx *store.Tx, stack string, sources *api.ComposeSources) error {
+	next := &api.StackSources{Meta: api.Meta{ID: api.NewID()}, Stack: stack}
+	if stored, ok := tx.StackSources.One(store.ByName, stack); ok {
+		if specs.Same(&stored.Sources, sources) {
+			return nil
+		}
+		next = api.Clone(stored)
+	}
+	next.Sources = *sources
+	return tx.Put(next)
+}
+
+// RecordSources stores the sources of a deployment that begins. The caller must have checked the right to deploy.
+func RecordSources(ctx context.Context, c *control.Control, stack string, sent *api.ComposeSources) error {
+	if sent == nil || !c.View().CanStore(api.KindStackSources) {
+		return nil
+	}
+	if raw, err := json.Marshal(sent); err != nil || len(raw) > api.MaxSources {
+		return errors.Join(err, control.Invalid("the sources of the deployment have more than %d KiB", api.MaxSources>>10))
+	}
+	caller := c.AuthorIn(stack)
+	return c.Store.Update(ctx, func(tx *store.Tx) error {
+		if err := control.CheckDeployment(ctx, tx); err != nil {
+			return err
+		}
+		stored := Of(&tx.View, stack)
+		sources, variables := attribute(sent, keptSources(&tx.View, stack), stored, caller)
+		if !specs.Same(stored, variables) {
+			if err := put(tx, stack, variables); err != nil {
+				return err
+			}
+		}
+		return putSources(tx, stack, sources)
+	})
+}
+
+// attribute returns the sources that a caller has sent with the author of each input, and the stack's variables. An
+// unchanged input keeps its author. If the caller has more privileges, the input gets these, because the caller has
+// been asked about it and has deployed it.
+func attribute(sent, last *api.ComposeSources, stored []api.Variable, caller api.Author) (*api.ComposeSources, []api.Variable) {
+	confirmed := func(author api.Author) api.Author {
+		if !author.Covers(caller) && caller.Covers(author) {
+			author.Admin, author.AllStacks, author.Allow = caller.Admin, caller.AllStacks, caller.Allow
+		}
+		return author
+	}
+	sources := *sent
+	sources.Variables, sources.EnvFiles, sources.Author = nil, slices.Clone(sent.EnvFiles), caller
+	variables := slices.Clone(stored)
+	for i, v := range stored {
+		if hasValue(sent.Variables, v) {
+			variables[i].Author = confirmed(v.Author)
+		} else if !slices.Contains(sent.SecretOnly, v.Name) {
+			continue
+		}
+		sources.Variables = with(sources.Variables, variables[i])
+	}
+	for _, v := range sent.Variables {
+		if !hasValue(stored, v) { // The variable has changed since the deployment read it.
+			sources.Variables = with(sources.Variables, api.Variable{Name: v.Name, Value: v.Value, Author: caller})
+		}
+	}
+	for i, f := range sources.EnvFiles {
+		sources.EnvFiles[i].Author = caller
+		for _, had := range last.EnvFiles {
+			if had.Path == f.Path && hasAllLines(had.Text.Reveal(), f.Text.Reveal()) {
+				sources.EnvFiles[i].Author = confirmed(had.Author)
+			}
+		}
+	}
+	return &sources, variables
+}
+
+// hasAllLines reports whether a text has every line of another, in the same order.
+func hasAllLines(text, other string) bool {
+	rest := slices.Collect(strings.Lines(text))
+	for line := range strings.Lines(other) {
+		i := slices.Index(rest, line)
+		if i < 0 {
+			return false
+		}
+		rest = rest[i+1:]
+	}
+	return true
+}
+
+// ChangedBetween returns the variables that two deployments have used with different values. Either may be nil.
+func ChangedBetween(was, is *api.ComposeSources) []string {
+	switch {
+	case is == nil:
+		return nil
+	case was == nil:
+		return api.ChangedVariables(nil, is.Variables)
+	}
+	return api.ChangedVariables(was.Variables, is.Variables)
+}
+
+// RollbackChanges returns the variables that a rollback to the sources of a release changes in the services. to may be nil.
+func RollbackChanges(v *store.View, stack string, to *api.ComposeSources) []string {
+	return ChangedBetween(SourcesOf(v, stack), to)
+}
+
+// RollBack returns the sources and the variables of a stack to those of a release. to is nil if the release has none.
+func RollBack(ctx context.Context, c *control.Control, stack string, to *api.ComposeSources) error {
+	if to == nil || specs.Same(SourcesOf(c.View(), stack), to) {
+		return nil
+	}
+	return c.Update(ctx, func(tx *store.Tx) error {
+		stored := Of(&tx.View, stack)
+		if next := rolledBack(stored, SourcesOf(&tx.View, stack), to); len(api.ChangedVariables(stored, next)) > 0 {
+			if err := put(tx, stack, next); err != nil {
+				return err
+			}
+		}
+		return putSources(tx, stack, to)
+	})
+}
+
+// rolledBack returns the variables of a stack after a rollback. It never discards a value that no release has: a
+// variable stays as it is if it has changed since the last deployment, or if the release does not use it.
+func rolledBack(stored []api.Variable, from, to *api.ComposeSources) []api.Variable {
+	if from == nil {
+		return stored
+	}
+	pending := slices.DeleteFunc(api.ChangedVariables(from.Variables, stored), func(name string) bool {
+		_, isSet := api.FindVariable(stored, name)
+		return !isSet && !from.Needs(name)
+	})
+	next := stored
+	for _, name := range api.ChangedVariables(stored, to.Variables) {
+		if slices.Contains(pending, name) || !to.Needs(name) {
+			continue
+		}
+		if v, ok := api.FindVariable(to.Variables, name); ok {
+			next = with(next, v)
+		} else {
+			next = without(next, name)
+		}
+	}
+	return next
+}
