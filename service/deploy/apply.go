@@ -274,6 +274,7 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 		u.spec = withImage(now.Spec, u.op.newImage)
 	}
 	next, note := compose.Keep(u.spec, now.Spec)
+	next.Labels = u.keepStopped(next.Labels, now.Spec)
 	if rollout := u.earlierStep(now.RecentRollouts(), specsDiffer(now.Spec, next)); rollout != "" {
 		u.result = applied{id: now.ID, changed: true, rollout: rollout}
 		return nil

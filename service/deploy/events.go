@@ -117,6 +117,8 @@ func (e Writing) String() string {
 		return fmt.Sprintf("Removing %s %s", op.Kind, visible.Text(op.Name))
 	case op.takeover != nil:
 		return fmt.Sprintf("Stopping service %s: %s takes over its data", visible.Text(op.Name), op.takeover.replacement().Name)
+	case op.Kind == api.KindStackVariables:
+		return "Restoring variables " + op.Name
 	case op.Verb == VerbRestore && op.Kind != api.KindService:
 		return fmt.Sprintf("Returning %s %s to version %d", op.Kind, op.Name, op.version)
 	case op.ID == "":

@@ -62,7 +62,7 @@ func (p *planner) image(ctx context.Context, service *compose.Service, had swarm
 		}
 	}
 	unchanged := p.hasFileImage(*spec, had)
-	if !unchanged && sameImage(*spec, had) {
+	if !unchanged && sameImage(*spec, had) && spec.TaskTemplate.ContainerSpec.Image != had.TaskTemplate.ContainerSpec.Image {
 		p.result.warnings = append(p.result.warnings, fmt.Sprintf("service %s returns from image %s to image %s of the Compose file",
 			spec.Name, had.TaskTemplate.ContainerSpec.Image, spec.Labels[compose.LabelImage]))
 	}

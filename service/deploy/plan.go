@@ -22,6 +22,8 @@ type Plan struct {
 	Changes []Change
 	// Questions are asked before the first operation; see Deployer.Ask.
 	Questions []api.Question `json:",omitempty"`
+	// Notes say which values of the stack come from the cluster.
+	Notes []string `json:",omitempty"`
 
 	stack      *compose.Stack
 	options    Options

@@ -59,7 +59,7 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 	if err != nil {
 		return nil, err
 	}
-	plan.Index = index.Index
+	plan.Index, plan.Notes = index.Index, stack.Notes
 	plan.describePaths(run.mounted)
 	plan.addQuestions(open...)
 	for i, c := range plan.Changes {
@@ -158,6 +158,10 @@ func (d *deployment) plan(ctx context.Context) (*Plan, error) {
 	}
 	p.describeGroups()
 	p.describeLeftovers()
+	if !p.isPinned() {
+		p.askAboutOverridePorts()
+		p.warnOfRevertedChanges(ctx)
+	}
 	if checks, err = p.planTakeovers(ctx, p.had, append(checks, changed...)); err != nil {
 		return nil, err
 	}
@@ -402,6 +406,7 @@ func (p *planner) serviceOperation(ctx context.Context, service compose.Service)
 		return Operation{}, err
 	}
 	had, exists := p.had[spec.Name]
+	spec.Labels = p.keepStopped(spec.Labels, had.Spec)
 	op := Operation{Verb: VerbCreate, Object: Object{api.KindService, spec.Name, had.ID}, service: &service, had: had, auth: secret.New(auth)}
 	if exists {
 		op.Verb = VerbUpdate

@@ -32,7 +32,9 @@ type openRelease struct {
 // takes over the stack from earlier deployments.
 func (d *deployment) beginRelease(ctx context.Context) *openRelease {
 	r := d.newRelease()
+	r.report.Sources = d.stack.Sources
 	_, err := r.send(ctx)
+	r.report.Sources = nil
 	if errdefs.IsNotImplemented(err) && r.report.Origin != (api.Origin{}) { // A leader of release 0.3.0 refuses the field.
 		r.report.Origin = api.Origin{}
 		_, err = r.send(ctx)

@@ -186,7 +186,7 @@ func (d *deployment) revert(ctx context.Context, target revertTarget) (done reve
 	}
 	done.notes = scope.notes
 	if scope.isEmpty() && !back.start.Recorded {
-		return done, nil
+		return done, d.restoreSources(ctx, back, target.Release)
 	}
 	d.emit(Notice{Text: fmt.Sprintf("Rolling back stack %s to release %d", d.stack.Name, target.Release)})
 	release := back.beginRelease(ctx)

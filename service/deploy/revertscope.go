@@ -54,7 +54,9 @@ func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, targ
 	}
 	isReverted := func(name string) bool { return isChanged(api.KindService, name) && !slices.Contains(kept, name) }
 	scope.Remove = slices.DeleteFunc(slices.Clone(whole.Remove), func(name string) bool { return !isReverted(name) })
-	scope.Files = slices.DeleteFunc(slices.Clone(whole.Files), func(f api.ReleasedFile) bool { return !isChanged(f.Kind, f.Name) })
+	scope.Files = slices.DeleteFunc(slices.Clone(whole.Files), func(f api.ReleasedFile) bool {
+		return f.Kind != api.KindStackVariables && !isChanged(f.Kind, f.Name)
+	})
 	for _, s := range whole.Services {
 		if name := s.Spec.Name; isReverted(name) {
 			scope.after[name] = s.After

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -142,7 +143,9 @@ func (w *Watch) observe(o Observation, now time.Time) (f Frame, done bool, err e
 	lost := !w.lostAt.IsZero() && now.Sub(w.lostAt) >= lostAfter && !u.InProgress()
 	switch {
 	case stopped(o.Service):
-		if u.State == swarm.UpdateStateCompleted {
+		// A deployment that leaves a stopped service unchanged has no update to wait for.
+		isLive := func(t swarm.Task) bool { return !api.Terminal(t.Status.State) }
+		if u.State == swarm.UpdateStateCompleted || u.State == "" && !slices.ContainsFunc(o.Tasks, isLive) {
 			w.completed = true
 			f.Verify = fmt.Sprintf("Service %s stopped", w.name)
 			return f, true, nil

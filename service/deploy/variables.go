@@ -1,0 +1,134 @@
+package deploy
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/secret/redact"
+	"shoal/service/compose"
+)
+
+// Inputs returns what the cluster adds to the Compose files of a stack, for compose.Input.Cluster. It returns nil if the
+// leader is too old to store variables.
+func (d Deployer) Inputs(ctx context.Context, stack string) (*compose.ClusterInputs, error) {
+	inputs, err := d.Cluster.StackInputs(ctx, stack)
+	switch {
+	case isUnknownEndpoint(err):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	fetch := func(request api.InputRequest) (api.InputValues, error) {
+		return d.Cluster.UseStackInputs(ctx, stack, request)
+	}
+	return &compose.ClusterInputs{StackInputs: inputs, Fetch: fetch}, nil
+}
+
+// isUnknownEndpoint reports whether an error may mean that the leader does not have an endpoint. Older daemons answer
+// unknown paths only to callers who may read the cluster's settings.
+func isUnknownEndpoint(err error) bool {
+	return errdefs.IsNotFound(err) || errdefs.IsPermissionDenied(err)
+}
+
+// RequireVariables returns an error if the leader is too old to have variables, or cannot be asked.
+func (d Deployer) RequireVariables(ctx context.Context, stack string) error {
+	_, err := d.Cluster.StackInputs(ctx, stack)
+	return olderManagers(err, "variables")
+}
+
+// VariablePlan is what a change of variables would do.
+type VariablePlan struct {
+	api.VariableResult
+	// Plan is nil if no service changes, and for a stack that deploys from git.
+	Plan *Plan
+}
+
+// PlanVariables returns what ChangeVariables would do. It changes nothing. The plan has no values of variables.
+func (d Deployer) PlanVariables(ctx context.Context, stack string, change api.VariableChange) (planned VariablePlan, err error) {
+	if err := d.RequireVariables(ctx, stack); err != nil {
+		return planned, err
+	}
+	change.DryRun = true
+	if planned.VariableResult, err = d.Cluster.ChangeVariables(ctx, stack, change); err != nil {
+		return planned, err
+	}
+	redeployment, options, err := redeploymentOf(planned.VariableResult, Options{})
+	if err != nil || redeployment == nil {
+		return planned, err
+	}
+	if planned.Plan, err = d.Plan(ctx, redeployment, options); err != nil {
+		return planned, options.Decrypted.Error(err)
+	}
+	planned.Plan.Redact(options.Decrypted)
+	for i, refusal := range planned.Plan.refusals {
+		planned.Plan.refusals[i] = options.Decrypted.Error(refusal)
+	}
+	return planned, nil
+}
+
+// VariablesChanged means that the cluster has stored a change of variables.
+type VariablesChanged struct{ api.VariableResult }
+
+func (VariablesChanged) String() string { return "" }
+func (VariablesChanged) event()         {}
+
+// ChangeVariables stores a change of a stack's variables, and deploys the services that it affects. It stores nothing if
+// the cluster would refuse that deployment. Only Detach and Timeout of the options apply. If the result has Git, the leader
+// deploys a commit, and ChangeVariables does not wait for that.
+func (d Deployer) ChangeVariables(ctx context.Context, stack string, change api.VariableChange, options Options) (api.VariableResult, error) {
+	quiet := Deployer{Cluster: d.Cluster, Explain: d.Explain}
+	planned, err := quiet.PlanVariables(ctx, stack, change)
+	if err == nil && planned.Plan != nil {
+		err = planned.Plan.Refused()
+	}
+	if err == nil {
+		err = d.Confirm(ctx, planned.Questions...)
+	}
+	if err != nil {
+		return api.VariableResult{}, err
+	}
+	result, err := d.Cluster.ChangeVariables(ctx, stack, change)
+	if err != nil {
+		return result, err
+	}
+	d.emit(VariablesChanged{result})
+	d.warn(result.Warnings...)
+	redeployment, options, err := redeploymentOf(result, options)
+	if err != nil || redeployment == nil {
+		return result, err
+	}
+	return result, options.Decrypted.Error(d.Deploy(ctx, redeployment, options))
+}
+
+// redeploymentOf returns the stack of a result, or nil, and the options to deploy it with.
+func redeploymentOf(result api.VariableResult, given Options) (*compose.Stack, Options, error) {
+	// Only an image that the change names is looked up. The other services keep theirs.
+	options := Options{ResolveImage: ResolveChanged, IgnoreOrphans: true, Detach: given.Detach, Timeout: given.Timeout, Decrypted: new(redact.Redactor)}
+	if len(result.Stack) == 0 {
+		return nil, options, nil
+	}
+	stack := new(compose.Stack)
+	if err := json.Unmarshal(result.Stack, stack); err != nil {
+		return nil, options, fmt.Errorf("read the services that the variables change: %w", err)
+	}
+	options.Decrypted.Add(result.Masked...)
+	options.Decrypted.AddPublic(stack.Name)
+	for _, text := range stack.Sources.Texts { // A value such as the name of a database may also be the name of a service.
+		options.Decrypted.AddPublic(text.Reveal())
+	}
+	return stack, options, nil
+}
+
+// restoreSources is the only step of a revert whose services the cluster has already rolled back. Without it, the next
+// checkout without env files would get the values that have failed.
+func (d *deployment) restoreSources(ctx context.Context, revert *deployment, release uint64) error {
+	if d.stack.Sources == nil {
+		return nil
+	}
+	_, err := revert.cluster.RollBackStack(ctx, d.stack.Name, api.RollbackStep{To: release, Kind: api.KindStackVariables})
+	return err
+}
