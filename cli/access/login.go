@@ -105,6 +105,7 @@ func runLogin(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err := errors.Join(l.Store(), l.Remember()); err != nil {
 		return err
 	}
+	cli.LearnManagers(ctx, l)
 	return showLogin(cli, l)
 }
 

@@ -37,7 +37,16 @@ func (c *CLI) Asker(in Input) func(context.Context, api.Question) (api.Answer, e
 
 // AskOrWarn asks the user each question once, or else prints it as a marked warning. It returns an error if the user cancels.
 func (c *CLI) AskOrWarn(ctx context.Context, in Input, questions []api.Question) error {
-	confirmer := deploy.Deployer{Ask: c.Asker(in), OnEvent: func(e deploy.Event) { c.Warnf("%s", e) }}
+	return c.confirmOnce(ctx, c.Asker(in), questions)
+}
+
+// WarnOnce is AskOrWarn for a command that changes nothing, and so asks nothing.
+func (c *CLI) WarnOnce(ctx context.Context, questions []api.Question) error {
+	return c.confirmOnce(ctx, nil, questions)
+}
+
+func (c *CLI) confirmOnce(ctx context.Context, ask func(context.Context, api.Question) (api.Answer, error), questions []api.Question) error {
+	confirmer := deploy.Deployer{Ask: ask, OnEvent: func(e deploy.Event) { c.Warnf("%s", e) }}
 	for _, q := range questions {
 		if slices.Contains(c.confirmed, q.Text) {
 			continue

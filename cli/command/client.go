@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -48,6 +49,9 @@ type CLI struct {
 	confirmed []string
 	// allowsStale is set by AllowStale.
 	allowsStale bool
+	// staysAtHost is set by StayAtHost. usesOtherManager is set once another manager of a login has answered instead.
+	staysAtHost      bool
+	usesOtherManager atomic.Bool
 	// headers are sent with every request. A change to the map takes effect with the next request.
 	headers map[string]string
 	login   func() (*login.Login, error) // login returns the saved login to use, with a valid token, or nil if no login is used.
@@ -154,7 +158,7 @@ func (c *CLI) API() (*client.Client, error) {
 			if err != nil {
 				return nil, err
 			}
-			opts = append(opts, client.WithHTTPClient(login.PinnedClient(pin, login.HostOf(host))))
+			opts = append(opts, client.WithHTTPClient(c.pinnedClient(pin, host)))
 		}
 	}
 	if certs && strings.HasPrefix(host, "tcp://") {
@@ -165,7 +169,7 @@ func (c *CLI) API() (*client.Client, error) {
 		opts = append(opts, client.WithHTTPClient(secured))
 	}
 	if strings.HasPrefix(host, "ssh://") {
-		opts = append(opts, client.WithHost("http://shoal"), client.WithDialContext(c.dialSSH(host)))
+		opts = append(opts, client.WithHost("http://shoal"), client.WithDialContext(c.dialManagersBySSH(host)))
 	} else {
 		opts = append(opts, client.WithHost(host))
 	}
@@ -254,6 +258,9 @@ func (c *CLI) NodeID(ctx context.Context, name string) (string, error) {
 	info, err := api.Info(ctx)
 	if err != nil {
 		return "", err
+	}
+	if c.usesOtherManager.Load() {
+		return "", fmt.Errorf(`"self" is the manager at %s, which does not answer: name a node instead`, c.Host())
 	}
 	if info.Swarm.NodeID == "" {
 		// A node that is not in a swarm has no ID. In that case, listing the nodes returns a more helpful error.

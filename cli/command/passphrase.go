@@ -110,12 +110,9 @@ func passphraseFrom(path string) (Passphrase, error) {
 	return p, nil
 }
 
-// readHidden reads one line from the terminal without echo. The prompt goes to stderr, because the backup may
-// be written to stdout.
+// readHidden reads a passphrase from the terminal.
 func (c *CLI) readHidden(prompt string) (string, error) {
-	fmt.Fprint(c.Err, prompt)
-	text, err := term.ReadPassword(int(c.In.(*os.File).Fd()))
-	fmt.Fprintln(c.Err)
+	text, err := c.AskHidden(prompt)
 	if err == nil && len(text) == 0 {
 		err = errors.New("the passphrase is empty")
 	}
@@ -123,4 +120,12 @@ func (c *CLI) readHidden(prompt string) (string, error) {
 		return "", fmt.Errorf("read the passphrase: %w", err)
 	}
 	return string(text), nil
+}
+
+// AskHidden reads one line from the terminal without echo; see AtTerminal. The prompt goes to stderr, because a command
+// may write data to stdout.
+func (c *CLI) AskHidden(prompt string) ([]byte, error) {
+	fmt.Fprint(c.Err, prompt)
+	defer fmt.Fprintln(c.Err)
+	return term.ReadPassword(int(c.In.(*os.File).Fd()))
 }

@@ -18,10 +18,11 @@ import (
 // Every access token contains the pin, so a user needs nothing but the token. host is the name that the
 // client connects to.
 func PinnedClient(pin, host string) *http.Client {
-	return &http.Client{CheckRedirect: client.CheckRedirect, Transport: &http.Transport{TLSClientConfig: pinnedTLS(pin, host)}}
+	return &http.Client{CheckRedirect: client.CheckRedirect, Transport: &http.Transport{TLSClientConfig: PinnedTLS(pin, host)}}
 }
 
-func pinnedTLS(pin, host string) *tls.Config {
+// PinnedTLS returns the TLS settings of PinnedClient.
+func PinnedTLS(pin, host string) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		ServerName:         host,
@@ -40,7 +41,7 @@ func FetchRoot(ctx context.Context, address, pin string) (*x509.Certificate, err
 	defer cancel()
 	var root *x509.Certificate
 	host := HostOf(address)
-	config := pinnedTLS(pin, host)
+	config := PinnedTLS(pin, host)
 	config.VerifyConnection = func(cs tls.ConnectionState) error {
 		for _, c := range cs.PeerCertificates {
 			if access.Pin(c.Raw) == pin || pin == "" {

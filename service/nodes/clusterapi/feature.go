@@ -28,6 +28,7 @@ func Feature(partitioned func() bool) feature.Feature {
 			feature.Set(endpoint.MoveToWireGuard, StartMove),
 			feature.Handle(endpoint.Paths, handlePaths),
 			feature.Handle(endpoint.RotateNetworkKeys, handleRotateKeys),
+			feature.Show(endpoint.ManagerAddresses, ManagerAddresses),
 			feature.Show(endpoint.JoinTokens, JoinTokens),
 			feature.Submit(endpoint.CreateJoinToken, CreateJoinToken),
 			feature.Act(endpoint.RevokeJoinToken, RevokeJoinToken),
