@@ -73,6 +73,7 @@ func (s *invocation) commandTree(isNeeded func(group string) bool) *cli.Command 
 			s.newCommand("shoal", stack.DownCommand()),
 			s.newCommand("shoal", stack.PSCommand()),
 			s.newCommand("shoal", stack.FolderCommand()),
+			group("env", "Manage the variables of a project or stack", stack.EnvCommands),
 			group("stack", "Manage Swarm stacks", stack.Commands),
 			group("hook", "Manage webhooks that update services and stacks", hook.Commands),
 			group("quota", "Manage resource quotas for stacks", stack.QuotaCommands),
@@ -137,7 +138,14 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 				return err
 			}
 		}
-		return suggest.Error(cc.Context, s.CLI, l.Run(cc.Context, s.CLI, command.Input{Set: l.Flags, Args: args}))
+		if isAboutOneDaemon(strings.TrimPrefix(path, "shoal ")) {
+			s.StayAtHost()
+		}
+		err := l.Run(cc.Context, s.CLI, command.Input{Set: l.Flags, Args: args})
+		if err == nil {
+			s.RefreshManagers(cc.Context)
+		}
+		return suggest.Error(cc.Context, s.CLI, err)
 	}
 	s.leaves[c] = l
 	return c

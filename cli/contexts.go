@@ -26,7 +26,7 @@ var (
 	multiClusterListCommands = []string{
 		"config ls", "hook ls", "http ls", "network ls", "node ls", "notify ls", "policy ls", "quota ls", "registry ls", "role ls", "secret ls",
 		"ps", "service ls", "service ps", "stack ls", "stack ps", "stack services", "token ls", "volume ls",
-		"dns-provider ls",
+		"dns-provider ls", "env ls",
 	}
 	// multiClusterSequentialCommands lists the commands that can run on several clusters in sequence. These commands have the same
 	// meaning in every cluster and do not run indefinitely.
@@ -35,7 +35,7 @@ var (
 		"policy rm", "policy set", "quota rm", "quota set", "role rm", "role set", "secret create", "secret rm", "secret update",
 		"service create", "service restart", "service rm", "service rollback", "service run", "service scale", "service start", "service stop", "service update",
 		"stack deploy", "stack plan", "stack rm", "stack rollback", "up", "down",
-		"dns-provider rm", "dns-provider set",
+		"dns-provider rm", "dns-provider set", "env import", "env rm", "env set",
 	}
 )
 

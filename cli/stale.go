@@ -14,7 +14,7 @@ var staleCommands = []string{
 	"network ls", "network inspect",
 	"volume ls", "volume inspect",
 	"policy ls", "policy inspect",
-	"quota ls", "quota inspect",
+	"env ls", "quota ls", "quota inspect",
 	"role ls", "role inspect",
 	"http ls", "dns-provider ls", "hook ls", "notify ls", "registry ls", "token ls",
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"shoal/cli/command"
 	"shoal/cluster/api"
@@ -32,14 +33,17 @@ func DeployCommit(ctx context.Context, cli *command.CLI, job api.GitJob) (began 
 		if err != nil {
 			return reportEarlyFailure(ctx, cli, job.Stack, err)
 		}
+		files.useClusterForCommit(ctx, job)
 		stack, err := files.load(ctx, job.Stack)
 		if err != nil {
 			return reportEarlyFailure(ctx, cli, job.Stack, err)
 		}
+		deploy.MarkStoppedByFile(stack)
+		out.printNotes(stack)
 		return out.result(out.deployer().Deploy(ctx, stack, options))
 	}
 	if job.Keys.IsZero() {
-		err = run()
+		err = withMaskedErrors(cli, job.Stack, run)
 	} else {
 		err = withRedaction(cli, job.Stack, true, run)
 	}
@@ -108,7 +112,10 @@ func commitFiles(cli *command.CLI, job api.GitJob) (*stackFiles, error) {
 		f.input.Keys = &encrypted.Keys{}
 		_ = f.input.Keys.Add("the stack's age keys", job.Keys) // A parse error is reported later if no key can decrypt a file.
 	}
-	return f, f.setVariablesFrom(nil, withoutEmpty(job.Env), withoutEmpty(job.Set), false)
+	// An entry without a value names a variable of the stack.
+	isName := func(flag string) bool { return !strings.Contains(flag, "=") }
+	f.input.Set = slices.DeleteFunc(withoutEmpty(job.Set), func(flag string) bool { return !isName(flag) })
+	return f, f.setVariablesFrom(nil, slices.DeleteFunc(withoutEmpty(job.Env), isName), slices.DeleteFunc(withoutEmpty(job.Set), isName), false)
 }
 
 func withoutEmpty(list []string) []string {

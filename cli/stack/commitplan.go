@@ -46,10 +46,12 @@ func planCommit(ctx context.Context, cli *command.CLI, job api.GitJob, result *a
 			Name: v.Name, Default: v.Default, Description: v.Meaning, Required: v.Required, Secret: v.Secret,
 		})
 	}
+	files.useClusterForCommit(ctx, job)
 	stack, err := files.load(ctx, job.Stack)
 	if err != nil {
 		return err
 	}
+	deploy.MarkStoppedByFile(stack)
 	out := &printer{cli: cli}
 	plan, err := out.deployer().Plan(ctx, stack, options)
 	if err != nil {

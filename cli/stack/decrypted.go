@@ -26,10 +26,18 @@ type runFunc = func(context.Context, *command.CLI, command.Input) error
 func hidingDecrypted(run runFunc, printsData func(command.Input) bool) runFunc {
 	return func(ctx context.Context, cli *command.CLI, in command.Input) error {
 		if !in.Bool("decrypt") && !in.Bool(allowSecretCommands) {
-			return run(ctx, cli, in)
+			return withMaskedErrors(cli, strings.Join(in.Args, " "), func() error { return run(ctx, cli, in) })
 		}
 		return withRedaction(cli, strings.Join(in.Args, " "), !printsData(in), func() error { return run(ctx, cli, in) })
 	}
+}
+
+// withMaskedErrors calls run, and redacts the values that the cluster provides from the returned error. A plan hides them,
+// too. The rest of the output stays readable, because such values are often domains or the tags of images.
+func withMaskedErrors(cli *command.CLI, public string, run func() error) error {
+	cli.Decrypted = new(redact.Redactor)
+	cli.Decrypted.AddPublic(public)
+	return cli.Decrypted.Error(run())
 }
 
 // withRedaction calls run, and redacts decrypted secret values from the returned error and from standard

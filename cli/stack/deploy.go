@@ -76,6 +76,7 @@ func runDeploy(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	out := newPrinter(cli, in)
+	out.printNotes(stack)
 	return out.result(out.deployer().Deploy(ctx, stack, options))
 }
 
@@ -95,6 +96,7 @@ func loadStack(ctx context.Context, cli *command.CLI, in command.Input) (*compos
 	// A stack that comes from an OCI artifact is not allowed to build images, because it could name any of
 	// the user's directories as its build context.
 	options.Build.ReadFiles = files.source == ""
+	files.useCluster(ctx, in)
 	stack, err := files.load(ctx, name)
 	return stack, options, err
 }

@@ -42,7 +42,7 @@ func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
 	case in.Bool("purge") && in.Changed("preview"):
 		return errors.New("--purge cannot be used with --preview: the volumes of a preview environment always go to the trash")
 	}
-	files, err := findProject(ctx, cli, in)
+	files, err := findProject(ctx, cli, in, false)
 	if files == nil {
 		return err
 	}

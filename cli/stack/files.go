@@ -13,6 +13,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/registry"
+	"shoal/cluster/api"
 	"shoal/service/compose"
 	"shoal/service/deploy"
 )
@@ -97,6 +98,10 @@ type stackFiles struct {
 	// source identifies the git commit or registry artifact that the Compose files came from. It is empty for
 	// local files.
 	source string
+	// confirm gets the questions about values from the cluster. If it is nil, they become warnings.
+	confirm func([]api.Question) error
+	// clusterErr is the reason why the cluster could not be asked for its values.
+	clusterErr error
 }
 
 // stackOf returns the Compose files and the stack name that a command's arguments and flags specify.
@@ -247,11 +252,20 @@ func (f *stackFiles) load(ctx context.Context, name string) (*compose.Stack, err
 		}
 	}
 	project, err := compose.Load(ctx, f.input)
+	if err == nil {
+		err = f.confirmInputs(ctx, project) // The conversion reads the files and runs the commands of secrets.
+	}
 	if err != nil {
 		return nil, err
 	}
 	stack, err := project.Stack(name)
+	if f.clusterErr != nil && err == nil && stack.Refused() == nil {
+		return nil, cmp.Or(requireManager(ctx, f.cli), f.clusterErr)
+	}
 	warn(f.cli, project.Warnings...)
+	if err == nil {
+		err = f.confirmInputs(ctx, project)
+	}
 	if err != nil {
 		return nil, err
 	}

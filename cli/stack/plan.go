@@ -85,7 +85,7 @@ func upPlanPage(p *deploy.Plan) *format.Page {
 	return changesPage(p, fmt.Sprintf("shoal up --if-index %d ...", p.Index))
 }
 
-// changesPage describes a plan. deployCommand is the command that deploys the plan.
+// changesPage describes a plan. deployCommand is the command that deploys the plan, if there is one.
 func changesPage(p *deploy.Plan, deployCommand string) *format.Page {
 	var out format.Page
 	count := map[string]int{}
@@ -115,12 +115,16 @@ func changesPage(p *deploy.Plan, deployCommand string) *format.Page {
 		}
 	}
 	out.Line("")
+	for _, note := range p.Notes {
+		out.Line("%s", capitalized(note))
+	}
 	for _, q := range p.Questions {
 		out.Line("warning: %s", q.Text)
 	}
 	out.Line("Create %d, change in place %d, replace %d, remove %d; %d unchanged.",
 		count[deploy.Create], count[deploy.InPlace], count[deploy.Replace], count[deploy.Remove], count[deploy.Unchanged])
-	if !slices.ContainsFunc(p.Changes, func(c deploy.Change) bool { return c.Preview != nil && c.Preview.Refused != "" }) {
+	isRefused := slices.ContainsFunc(p.Changes, func(c deploy.Change) bool { return c.Preview != nil && c.Preview.Refused != "" })
+	if !isRefused && deployCommand != "" {
 		out.Line("To deploy only if the stack has not changed since this plan: %s", deployCommand)
 	}
 	return &out

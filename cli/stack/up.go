@@ -86,7 +86,7 @@ func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err := checkUpFlags(in); err != nil {
 		return err
 	}
-	files, err := findProject(ctx, cli, in)
+	files, err := findProject(ctx, cli, in, true)
 	if files == nil || files.input.Discovery.Name == "" {
 		return err
 	}
@@ -125,6 +125,7 @@ func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if !out.quiet {
 		fmt.Fprintf(cli.Out, "Deploying stack %s from %s\n", stack.Name, strings.Join(project.Files, ", "))
 	}
+	out.printNotes(stack)
 	if err := out.result(out.deployer().Deploy(ctx, stack, options)); err != nil {
 		return err
 	}

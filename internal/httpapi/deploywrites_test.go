@@ -182,7 +182,7 @@ func TestDeploymentWrites(t *testing.T) {
 	}
 }
 
-// withStableIDs numbers the random IDs in a text, and removes versions and times.
+// withStableIDs numbers the random IDs in a text, and removes versions, directories and times.
 func withStableIDs(text string) string {
 	numbers := map[string]int{}
 	text = regexp.MustCompile(`\b[a-z0-9]{25}\b`).ReplaceAllStringFunc(text, func(id string) string {
@@ -191,6 +191,7 @@ func withStableIDs(text string) string {
 		}
 		return fmt.Sprint("ID", numbers[id])
 	})
+	text = regexp.MustCompile(`"Sources":\{"Dir":"[^"]*"`).ReplaceAllString(text, `"Sources":{"Dir":"DIR"`)
 	text = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d \S+`).ReplaceAllString(text, "TIME")
 	return regexp.MustCompile(`version=\d+`).ReplaceAllString(text, "version=N")
 }

@@ -92,7 +92,7 @@ func (n *fakeNode) Init(ctx context.Context, req api.InitRequest) (string, error
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.store = s
-	n.control = control.New(control.Config{Store: s, Members: leader{first.Node.ID}, Log: n.log})
+	n.control = control.New(control.Config{Store: s, Members: leader{first.Node.ID}, Sandbox: renderInProcess, Log: n.log})
 	n.status = NodeStatus{
 		NodeID: first.Node.ID, NodeAddr: "10.9.9.1", ClusterID: first.Cluster.ID, State: swarm.LocalNodeStateActive,
 		ControlAvailable: true, RemoteManagers: []swarm.Peer{{NodeID: first.Node.ID, Addr: "10.9.9.1:2377"}}, DataPlane: "nft",

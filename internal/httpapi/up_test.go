@@ -46,8 +46,8 @@ func (u projectUser) write(name, text string) {
 	}
 }
 
-// run checks a command's exit code, and that its output has all the given parts, except those that begin with "!".
-func (u projectUser) run(dir, command string, code int, parts ...string) {
+// output checks a command's exit code, and returns its output.
+func (u projectUser) output(dir, command string, code int) string {
 	u.Helper()
 	u.Chdir(filepath.Join(u.root, dir))
 	u.recorder.take()
@@ -56,9 +56,16 @@ func (u projectUser) run(dir, command string, code int, parts ...string) {
 	if got := (shoalcli.App{Build: testBuild}).Run(u.Context(), args, strings.NewReader(""), &out, &out); got != code {
 		u.Fatalf("%s in %s: exit code %d, want %d:\n%s", command, dir, got, code, &out)
 	}
+	return out.String()
+}
+
+// run checks a command's exit code, and that its output has all the given parts, except those that begin with "!".
+func (u projectUser) run(dir, command string, code int, parts ...string) {
+	u.Helper()
+	out := u.output(dir, command, code)
 	for _, part := range parts {
-		if text, unwanted := strings.CutPrefix(part, "!"); strings.Contains(out.String(), text) == unwanted {
-			u.Fatalf("%s in %s: want %q:\n%s", command, dir, part, &out)
+		if text, unwanted := strings.CutPrefix(part, "!"); strings.Contains(out, text) == unwanted {
+			u.Fatalf("%s in %s: want %q:\n%s", command, dir, part, out)
 		}
 	}
 }

@@ -1,0 +1,64 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"shoal/cli/command"
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/deploy"
+)
+
+// useCluster makes load complete the files with the stack's variables, and with the values of its last release.
+func (f *stackFiles) useCluster(ctx context.Context, in command.Input) {
+	f.input.Cluster = func(stack string) (inputs *compose.ClusterInputs) {
+		// Mistakes in the files are reported first, also without a cluster.
+		inputs, f.clusterErr = deploy.Deployer{Cluster: f.cli.Cluster()}.Inputs(ctx, stack)
+		return inputs
+	}
+	if slices.Contains(in.Names(), "yes") && !in.Bool("dry-run") {
+		f.confirm = func(questions []api.Question) error { return f.cli.AskOrWarn(ctx, in, questions) }
+	}
+}
+
+// useClusterForCommit is useCluster for the deployment of a git commit, whose questions no person can answer.
+func (f *stackFiles) useClusterForCommit(ctx context.Context, job api.GitJob) {
+	f.useCluster(ctx, command.Input{})
+	all := f.input.Cluster
+	f.input.Cluster = func(stack string) *compose.ClusterInputs {
+		inputs := all(stack)
+		if inputs != nil {
+			inputs.Variables = slices.DeleteFunc(inputs.Variables, func(name string) bool { return slices.Contains(job.IgnoredVariables, name) })
+		}
+		return inputs
+	}
+	f.confirm = func(questions []api.Question) (err error) {
+		for _, q := range questions {
+			err = errors.Join(err, fmt.Errorf(`%s; set such values with "shoal env set", or deploy the project once by hand`, q.Text))
+		}
+		return err
+	}
+}
+
+// confirmInputs asks the questions about the values that a project has got from the cluster so far.
+func (f *stackFiles) confirmInputs(ctx context.Context, project *compose.Project) error {
+	if f.confirm != nil {
+		return f.confirm(project.Questions())
+	}
+	return f.cli.WarnOnce(ctx, project.Questions())
+}
+
+// printNotes says which values of a stack come from the cluster.
+func (p *printer) printNotes(stack *compose.Stack) {
+	for _, note := range stack.Notes {
+		if !p.quiet {
+			fmt.Fprintln(p.cli.Out, capitalized(note))
+		}
+	}
+}
+
+func capitalized(note string) string { return strings.ToUpper(note[:1]) + note[1:] }

@@ -1,0 +1,52 @@
+package httpapi
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/service/compose"
+	"shoal/service/deploy"
+)
+
+func TestUnattendedDeploymentKeepsServicesStopped(t *testing.T) {
+	u := newProjectUser(t, nil)
+	var warnings string
+	deployer := deploy.Deployer{Cluster: client.NewUnix(u.recorder.socket), OnEvent: func(e deploy.Event) {
+		if warning, ok := e.(deploy.Warning); ok {
+			warnings += warning.Text
+		}
+	}}
+	commit := func(fields string, wantStopped bool) {
+		t.Helper()
+		file := "services: {web: {image: web, " + fields + "}, app: {image: app, " + idle + ", depends_on: [web]}}"
+		in := compose.Input{Name: "shop", Semantics: compose.ComposeSemantics, Files: []string{"-"}, Stdin: strings.NewReader(file), Alone: true}
+		project, err := compose.Load(t.Context(), in)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stack, err := project.Stack("shop")
+		if err != nil {
+			t.Fatal(err)
+		}
+		deploy.MarkStoppedByFile(stack)
+		options := deploy.Options{Unattended: true, ResolveImage: deploy.ResolveNever, Timeout: time.Minute, Detach: !wantStopped}
+		if err := deployer.Deploy(t.Context(), stack, options); err != nil {
+			t.Fatal(err)
+		}
+		if isStopped := u.spec("shop_web").Labels[api.StoppedLabel] != ""; isStopped != wantStopped {
+			t.Fatalf("after a commit with %s, stopped is %t", fields, isStopped)
+		}
+	}
+	commit("deploy: {labels: [shoal.stopped=true]}", true)
+	commit("environment: [A=1]", false)
+	u.run(".", "service stop -d shop_web", 0)
+	commit("environment: [A=2]", true)
+	commit("environment: [A=2]", true)
+	u.hasEnv("shop_web", "A=2")
+	if !strings.Contains(warnings, "shop_web: stays stopped") {
+		t.Errorf("the warnings are %q", warnings)
+	}
+}
