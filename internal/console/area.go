@@ -20,6 +20,7 @@ func (s *console) areas() []area {
 		{actions: serviceActions()},
 		settingsArea(),
 		s.stackArea(),
+		{actions: s.variableActions()},
 
 		{actions: nodeActions()},
 		{actions: secretActions()},

@@ -18,7 +18,7 @@ import (
 // notInConsole lists the API operations that the console does not offer, by reason.
 var notInConsole = map[string][]string{
 	"programs and other nodes call it, not people": {
-		"Metrics", "ScrapeTargets", "CallWebhook", "RecordWebhookCall", "NodeLogs", "AddScanReport", "NodeProxyStatus",
+		"Metrics", "ScrapeTargets", "CallWebhook", "RecordWebhookCall", "NodeLogs", "AddScanReport", "NodeProxyStatus", "ManagerAddresses",
 	},
 	"it reads or writes files, keys or ports on the user's machine": {
 		"PortForward", "CopyFiles", "CreateClientCert", "SaveBackup", "RecordBackup", "SetRole", "SetPolicy", "StackOrigin",

@@ -23,6 +23,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/lib/secret/redact"
 	"shoal/cluster/lib/visible"
 	"shoal/service/compose"
 	"shoal/service/deploy"
@@ -51,6 +53,8 @@ type draft struct {
 	unmasked map[string]string
 	// confirmed holds the IDs of the plan's questions that the user has confirmed.
 	confirmed []string
+	// masked holds the values of the stack's variables, which the page does not show.
+	masked redact.Redactor
 }
 
 func (d *draft) httpStatus() int {
@@ -271,7 +275,7 @@ func (d *draft) Command() string {
 // load parses the stack file that the user is editing in the web console. The user is remote, so the only
 // inputs are the text and the variables from the form. The Alone option rejects every field that refers to a
 // file, and the daemon's environment variables are not passed.
-func (d *draft) load(ctx context.Context, name string, warn func(text string)) (*compose.Stack, error) {
+func (d *draft) load(ctx context.Context, cluster *client.Client, name string, warn func(text string)) (*compose.Stack, error) {
 	if !compose.ValidName(name) {
 		return nil, fmt.Errorf("invalid stack name: %q", name)
 	}
@@ -286,24 +290,38 @@ func (d *draft) load(ctx context.Context, name string, warn func(text string)) (
 	if d.Compose {
 		in.Semantics = compose.ComposeSemantics
 	}
+	if d.usesVariables() {
+		inputs, err := deploy.Deployer{Cluster: cluster}.Inputs(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		in.Cluster = func(string) *compose.ClusterInputs { return inputs }
+		in.Decrypted = &d.masked
+	}
 	project, err := compose.Load(ctx, in)
 	if err != nil {
-		return nil, err
+		return nil, d.masked.Error(err)
 	}
 	stack, err := project.Stack(name)
 	for _, text := range project.Warnings {
-		warn(text)
+		warn(d.masked.Text(text))
 	}
 	if err != nil {
-		return nil, err
+		return nil, d.masked.Error(err)
 	}
-	return stack, stack.Refused()
+	for _, q := range project.Questions() {
+		warn(q.Text)
+	}
+	for _, note := range stack.Notes {
+		warn(note)
+	}
+	return stack, d.masked.Error(stack.Refused())
 }
 
 // options returns the options for planning and deploying the stack file that the user is editing.
 // Build.ReadFiles and RegistryAuth must stay unset, because they would give the web console's user access to
 // this machine's files and registry credentials.
-func (d *draft) options() deploy.Options { return deploy.Options{Prune: d.Prune} }
+func (d *draft) options() deploy.Options { return deploy.Options{Prune: d.Prune, Decrypted: &d.masked} }
 
 // plan finds out what deploying the draft would do.
 func (d *draft) plan(v *visit) {
@@ -320,7 +338,7 @@ func (d *draft) plan(v *visit) {
 	var plan *deploy.Plan
 	err := v.console.recovering("stack plan", func() error {
 		// Use a placeholder name if the stack has no name yet, so that the user can already check the file.
-		stack, err := d.load(v.Context(), cmp.Or(d.Stack, "stack"), warn)
+		stack, err := d.load(v.Context(), v.cluster, cmp.Or(d.Stack, "stack"), warn)
 		if err != nil {
 			return err
 		}
@@ -331,6 +349,7 @@ func (d *draft) plan(v *visit) {
 		d.Problems = d.locate(append(compose.ProblemsIn(warnings...), compose.Problems(err)...))
 		return
 	}
+	plan.Redact(&d.masked)
 	d.Plan = plan
 	d.Planned = d.hash()
 	d.Warnings = d.locate(compose.ProblemsIn(warnings...))

@@ -187,7 +187,7 @@ func (s *console) startRun(ctx context.Context, key string, work func(context.Co
 // stack's state is unchanged since the plan was made, which is checked with the given index.
 func (r *run) deploy(ctx context.Context, v *visit, d *draft, index uint64) error {
 	deployer := deploy.Deployer{Cluster: v.cluster, OnEvent: r.record, Ask: d.ask}
-	stack, err := d.load(ctx, d.Stack, r.errs.addLine)
+	stack, err := d.load(ctx, v.cluster, d.Stack, r.errs.addLine)
 	if err != nil {
 		if !compose.ValidName(d.Stack) {
 			return err

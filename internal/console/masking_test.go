@@ -28,13 +28,13 @@ func TestStackFileMasksCredentials(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.load(t.Context(), "shop", func(string) {}); err == nil {
+	if _, err := d.load(t.Context(), nil, "shop", func(string) {}); err == nil {
 		t.Error("the file can be deployed without the masked value")
 	}
 	if err := (&console{api: f}).unmask(d, r); err != nil || len(d.Variables) > 0 {
 		t.Fatalf("the form asks for %v: %v", d.Variables, err)
 	}
-	stack, err := d.load(t.Context(), "shop", func(string) {})
+	stack, err := d.load(t.Context(), nil, "shop", func(string) {})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,7 +27,7 @@ func (s *console) stackArea() area {
 			"rollback-stack": {
 				needs: "update service", label: "Roll back", command: "stack rollback --to {release} {stack}",
 				plan: planStackRollback, run: s.rollBackStack, next: "stacks/{stack}",
-				ask: "Services, secrets and configs return to that release. The data in volumes is not rolled back.",
+				ask: "Services, secrets, configs and variables return to that release. The data in volumes is not rolled back.",
 			},
 			"cancel-deployment": {
 				needs: "update service", label: "Cancel deployment", command: "stack cancel {stack}", style: danger,
@@ -42,7 +42,7 @@ func (s *console) stackArea() area {
 			"unfollow": {
 				needs: "remove service", label: "Disconnect", command: "stack unfollow {stack}", style: danger,
 				run: unfollowStack, title: "Stop deploying {stack} from git?",
-				ask: "The services keep running. A deployment in progress is canceled, and the git settings and variables are deleted.",
+				ask: "The services keep running. A deployment in progress is canceled, and the git settings are deleted.",
 			},
 		},
 	}
@@ -57,6 +57,7 @@ type stackPage struct {
 	Diagram      diagram
 	Releases     []releaseRow
 	Deployments  []deploymentRow
+	Variables    []api.VariableStatus
 	Git          *api.GitStatus
 	Preview      *api.StackPreview // Preview is set if this stack is a preview environment.
 	Previews     []api.StackPreview
@@ -86,6 +87,9 @@ func (s *console) stack(v *visit) (any, error) {
 		return nil, err
 	}
 	p.Deployments = v.storedDeployments(p.Name)
+	if p.Variables, err = v.stackVariables(p.Name); err != nil {
+		return nil, err
+	}
 	for _, r := range releases {
 		p.Releases = append(p.Releases, releaseRow{r})
 	}
