@@ -19,6 +19,7 @@ const tracedLines = 150
 // as reached when it has committed a transaction.
 var notReached = map[string]string{
 	"endpoint: MoveToWireGuard":      "Simulated hosts have no kernel with WireGuard.",
+	"endpoint: ManagerAddresses":     "Only logins call it, and simulated commands use the sockets of their hosts.",
 	"job: move to WireGuard":         "Simulated hosts have no kernel with WireGuard.",
 	"cluster label: shoal.addresses": "Simulated hosts have no network interfaces, so the cluster refuses every floating IP.",
 	"job: floating IPs":              "Simulated hosts have no network interfaces, so the cluster refuses every floating IP.",

@@ -11,6 +11,7 @@ import (
 	"shoal/internal/test/simulation/areas/services"
 	"shoal/internal/test/simulation/areas/sidecars"
 	"shoal/internal/test/simulation/areas/stacks"
+	"shoal/internal/test/simulation/areas/variables"
 	"shoal/internal/test/simulation/areas/volumes"
 	"shoal/internal/test/simulation/play"
 )
@@ -20,6 +21,6 @@ import (
 func All() []play.Area {
 	return []play.Area{
 		crashes.New(), faults.New(), nodes.New(), access.New(), volumes.New(), services.New(), stacks.New(),
-		sidecars.New(), projects.New(), coverage.New(),
+		sidecars.New(), projects.New(), variables.New(), coverage.New(),
 	}
 }
