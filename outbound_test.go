@@ -22,6 +22,7 @@ var connectingFiles = map[string]string{
 	"cli/command/autostart.go":            clientOnly,
 	"cli/command/clienttls.go":            clientOnly,
 	"internal/console/page.go":            clusterAddress,
+	"cli/command/failover.go":             clientOnly,
 	"cli/dialstdio.go":                    clientOnly,
 	"cli/login/pin.go":                    clientOnly,
 	"internal/idprovider/provider.go":     adminAddress,
