@@ -348,3 +348,11 @@ func TestInvalidDeployments(t *testing.T) {
 		t.Errorf("the deployment %+v has ended with %v", s.last(), err)
 	}
 }
+
+func TestDeploymentMayBeLargerThanOtherRequests(t *testing.T) {
+	s := newLedShop(t)
+	body := `{"ID": "a",` + strings.Repeat(" ", api.MaxBody) + `"Stack": {}}`
+	if status, _, got := s.call("POST", "/shoal/stacks/shop/deployments", body); status != http.StatusOK {
+		t.Errorf("got %d %s", status, got)
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/notify"
 	"shoal/service/control"
 )
@@ -128,13 +129,17 @@ func (s *server) forwardToLeader(w http.ResponseWriter, r *request, route *route
 		}
 		return err
 	}
+	limit := maxBody
+	if r.Method == endpoint.SubmitDeployment.Method && route.Pattern == endpoint.SubmitDeployment.Path {
+		limit = api.MaxDeploymentRequest
+	}
 	// The body is buffered for further attempts.
-	body, err := io.ReadAll(io.LimitReader(r.Body, maxBody+1))
+	body, err := io.ReadAll(io.LimitReader(r.Body, int64(limit)+1))
 	if err != nil {
 		return invalid("read the request: %v", err)
 	}
-	if len(body) > maxBody {
-		return errTooLarge{}
+	if len(body) > limit {
+		return errTooLarge{limit}
 	}
 	for until := time.Now().Add(s.leaderWait); ; {
 		r.Body = io.NopCloser(bytes.NewReader(body))

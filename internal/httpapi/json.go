@@ -72,7 +72,7 @@ func badJSON(err error) error {
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
-		return errTooLarge{}
+		return errTooLarge{maxBody}
 	case errors.Is(err, io.EOF):
 		return invalid("invalid JSON: got EOF while reading request body")
 	}
@@ -81,10 +81,10 @@ func badJSON(err error) error {
 
 // errTooLarge is the error for a request body that is too large. It is a separate type because errdefs has no
 // matching error kind.
-type errTooLarge struct{}
+type errTooLarge struct{ limit int }
 
-func (errTooLarge) Error() string {
-	return fmt.Sprintf("request body too large: at most %d bytes", maxBody)
+func (e errTooLarge) Error() string {
+	return fmt.Sprintf("request body too large: at most %d bytes", e.limit)
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) error {
