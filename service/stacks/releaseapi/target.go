@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
 )
 
@@ -45,6 +46,23 @@ func defaultTarget(ended []*api.StoredRelease, differs func(*api.StoredRelease) 
 	return nil, nil
 }
 
+// asIfSuperseded returns the releases as a rollback finds them that supersedes the deployment in progress: that deployment
+// is an unfinished release, even if it has not written anything yet.
+func (h history) asIfSuperseded() []*api.StoredRelease {
+	var unfinished api.Release
+	stored := deployments.InProgress(h.view, h.stack)
+	switch {
+	case h.open != nil:
+		unfinished = h.open.Release
+	case stored != nil && !stored.Status.FailedLater: // The leader has not begun the deployment yet.
+		unfinished = api.Release{RollbackTo: stored.Status.RollbackTo, Outside: len(stored.Images) > 0}
+	default:
+		return h.ended
+	}
+	unfinished.Number, unfinished.Result = h.next(), api.ReleaseUnfinished
+	return append(slices.Clip(h.ended), &api.StoredRelease{Release: unfinished})
+}
+
 // target returns the release with the given number, or the default rollback target if the number is 0.
 func (h history) target(number uint64) (*api.StoredRelease, error) {
 	if len(h.ended) == 0 {
@@ -58,7 +76,7 @@ func (h history) target(number uint64) (*api.StoredRelease, error) {
 		return nil, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has no release %d: see 'shoal stack history %[1]s'", h.stack, number))
 	}
 	is := stateOf(h.view, h.stack, &releases.State{})
-	r, err := defaultTarget(h.ended, func(r *api.StoredRelease) (changeKinds, error) {
+	r, err := defaultTarget(h.asIfSuperseded(), func(r *api.StoredRelease) (changeKinds, error) {
 		was, err := releases.StateOf(h.view, r)
 		if err != nil {
 			return 0, err
