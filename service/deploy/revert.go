@@ -66,28 +66,6 @@ func (w *waiter) adviseRollback(after aftermath, report *RolloutError) (advice r
 	return advice
 }
 
-// revertTarget says what the revert of a failed deployment does. Release is 0 if there is no revert.
-type revertTarget struct {
-	Release uint64 `json:",omitempty"`
-	// IsWholeStack is set if the deployment has superseded an unfinished one, whose changes must be reverted, too.
-	IsWholeStack bool     `json:",omitempty"`
-	Keep         []string `json:",omitempty"`
-	Next         string   `json:",omitempty"`
-}
-
-// previousRelease returns the target for reverting the release with an ID, given the history with the newest release
-// first. A stack that has never worked has none.
-func previousRelease(history []api.Release, id string) (target revertTarget) {
-	earlier := history[slices.IndexFunc(history, func(r api.Release) bool { return r.ID == id })+1:]
-	if !slices.ContainsFunc(earlier, func(r api.Release) bool { return r.Worked() }) {
-		return target
-	}
-	i := slices.IndexFunc(earlier, func(r api.Release) bool {
-		return r.Worked() || r.Result != api.ReleaseUnfinished && r.Result != api.ReleaseDeploying
-	})
-	return revertTarget{Release: earlier[i].Number, IsWholeStack: i > 0}
-}
-
 // conclude records the release of a deployment whose steps have ended with err, and reverts the deployment if it has
 // failed. It returns the error for the user.
 func (d *deployment) conclude(ctx context.Context, release *openRelease, err error) (Outcome, error) {
@@ -123,14 +101,14 @@ func (d *deployment) recordFailure(ctx context.Context, failure error) error {
 	}
 	isCanceled := api.ReasonOf(failure).Code == api.ReasonCanceled
 	if isCanceled || d.policy != api.RollbackNever && !advice.isUnwanted {
-		history, err := d.cluster.Releases(ctx, d.stack.Name)
+		target, err := d.findRevertTarget(ctx)
 		if d.isInterrupted(ctx, err) {
 			return fmt.Errorf("%w: %w", errRepeat, err)
 		}
 		if err != nil && d.journal != nil {
 			d.warn("the deployment cannot be rolled back: " + d.explain(err))
 		}
-		d.checkpoint.Target = previousRelease(history, d.id)
+		d.checkpoint.Target = target
 		d.checkpoint.Target.Keep, d.checkpoint.Target.Next = advice.keep, advice.next
 	}
 	d.checkpoint.Failure = d.storedError(failure)
