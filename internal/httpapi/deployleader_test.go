@@ -236,22 +236,7 @@ func TestCrashesAfterASuccess(t *testing.T) {
 			s := newLedShop(t)
 			s.succeed(1, options)
 			s.succeed(2, options)
-			crashing := s.service("api")
-			for range 2 {
-				s.must(s.node.store.Update(t.Context(), func(tx *store.Tx) error {
-					return tx.Put(&api.Task{
-						Meta: api.Meta{ID: api.NewID()}, ServiceID: crashing.ID, Revision: crashing.Revision, Slot: 1,
-						NodeID: s.node.status.NodeID, DesiredState: swarm.TaskStateShutdown,
-						Status: swarm.TaskStatus{
-							State: swarm.TaskStateFailed, Err: "task: non-zero exit (1)", Timestamp: time.Now(),
-							ContainerStatus: &swarm.ContainerStatus{ContainerID: "c", ExitCode: 1},
-						},
-					})
-				}))
-			}
-			eventually(t, func() bool { return s.last().Status.FailedLater })
-			_, err := s.log()
-			wantRollout(t, err, api.ReleaseFailed, "crashed twice")
+			wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "crashed twice")
 			s.wantImages(images)
 			if history := s.history(); history[len(history)-2].Result != api.ReleaseFailed {
 				t.Errorf("the releases are %+v", history)

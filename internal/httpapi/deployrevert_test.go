@@ -7,11 +7,16 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
+	"shoal/cluster/store"
+	"shoal/service/deploy"
 	"shoal/service/stacks/deployapi"
+
+	"github.com/docker/docker/api/types/swarm"
 )
 
 // submit starts to deploy a file, and returns when the cluster has stored the deployment.
@@ -95,4 +100,53 @@ func TestRevertSkipsAReleaseWhoseRevertWasSuperseded(t *testing.T) {
 			s.wantImages("api=app:1 migrate=app:1 web=app:1")
 		})
 	}
+}
+
+func (s *ledShop) awaitImage(key, image string) {
+	s.t.Helper()
+	eventually(s.t, func() bool {
+		service := s.service(key)
+		return service != nil && service.Spec.TaskTemplate.ContainerSpec.Image == image
+	})
+}
+
+// crashLater lets a service of a watched deployment crash twice, and returns the deployment's error.
+func (s *ledShop) crashLater(key string) error {
+	s.t.Helper()
+	crashing := s.service(key)
+	for range 2 {
+		s.must(s.node.store.Update(s.t.Context(), func(tx *store.Tx) error {
+			return tx.Put(&api.Task{
+				Meta: api.Meta{ID: api.NewID()}, ServiceID: crashing.ID, Revision: crashing.Revision, Slot: 1,
+				NodeID: s.node.status.NodeID, DesiredState: swarm.TaskStateShutdown,
+				Status: swarm.TaskStatus{
+					State: swarm.TaskStateFailed, Err: "task: non-zero exit (1)", Timestamp: time.Now(),
+					ContainerStatus: &swarm.ContainerStatus{ContainerID: "c", ExitCode: 1},
+				},
+			})
+		}))
+	}
+	eventually(s.t, func() bool { return s.last().Status.FailedLater })
+	_, err := s.log()
+	return err
+}
+
+func TestCrashesAfterARepeatedDeployment(t *testing.T) {
+	s := newLedShop(t)
+	s.succeed(1, wholeStack)
+	file := strings.Replace(migratingApp(2), `web: {image: "app:2"`, `web: {image: "app:1"`, 1)
+	superseded := s.submit(file)
+	s.awaitImage("migrate", "app:2")
+	repeated := s.submit(file)
+	if err := superseded(); api.ReasonOf(err).Code != api.ReasonSuperseded {
+		t.Errorf("the earlier deployment has ended with %v", err)
+	}
+	s.addJobTask(swarm.TaskStateComplete)
+	s.must(repeated())
+	s.wantHistory("succeeded, unfinished")
+
+	wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "rolled back to release 1")
+	s.wantHistory("succeeded, failed, rolled back")
+	s.must(s.deployer.Rollback(t.Context(), "shop", 0, deploy.Options{}))
+	s.wantImages("api=app:1 migrate=app:1 web=app:1")
 }

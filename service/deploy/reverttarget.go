@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -28,7 +29,9 @@ func (d *deployment) findRevertTarget(ctx context.Context) (revertTarget, error)
 			return revertTarget{}, err
 		}
 	}
-	return previousRelease(history, deployments, d.id), nil
+	target := previousRelease(history, deployments, cmp.Or(d.confirmedRelease, d.id))
+	target.IsWholeStack = target.IsWholeStack || d.confirmedRelease != ""
+	return target, nil
 }
 
 // previousRelease returns the target for reverting the release with an ID, given the history with the newest release

@@ -29,6 +29,9 @@ type Job struct {
 	Elapsed time.Duration
 	// Abort, if set, fails the deployment without further steps, because it was canceled or its tasks have crashed.
 	Abort *api.DeploymentError
+	// Confirmed is set if tasks have crashed after a deployment that made no release. It is the ID of the release that the
+	// deployment has completed, and that is reverted in its place.
+	Confirmed string
 	// IsLastAttempt makes a temporary error of the cluster fail the deployment.
 	IsLastAttempt bool
 	// AwaitImages, if set, waits until the stack's built images have their spare copies, so that the loss of a node right
@@ -58,6 +61,8 @@ type runState struct {
 	request       *api.DeploymentRequest
 	isLastAttempt bool
 	submitter     submitterWait
+	// confirmedRelease is Job.Confirmed.
+	confirmedRelease string
 
 	checkpoint *checkpoint
 	// start is the part of the checkpoint that belongs to this deployment, which may be the revert of another one.
@@ -172,6 +177,7 @@ func (d Deployer) deploymentOf(job Job) (*deployment, error) {
 	run.id, run.policy = request.ID, request.Options.Rollback
 	run.isRollback, run.rollbackTo = request.RollbackTo != 0, request.RollbackTo
 	run.journal, run.request, run.isLastAttempt = job.Journal, request, job.IsLastAttempt
+	run.confirmedRelease = job.Confirmed
 	if run.outlastsSubmitter() {
 		run.submitter = submitterWait{detach: run.Detach, timeout: run.Timeout, began: time.Now().Add(-job.Elapsed)}
 		run.Detach, run.Timeout = false, 0

@@ -125,6 +125,9 @@ func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcom
 	switch {
 	case d.Crash != nil:
 		job.Abort, caller.OnBehalf = d.Crash, true
+		if confirmed := confirmedBy(e.c.View(), d); confirmed != nil {
+			job.Confirmed = confirmed.Release.ID
+		}
 		if !rollsBackAfterCrash(e.c.View(), d) {
 			job.Request.Options.Rollback = api.RollbackNever
 		}

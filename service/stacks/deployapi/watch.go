@@ -22,16 +22,34 @@ import (
 // WatchFor is how long after its success a deployment still fails if its tasks keep crashing.
 const WatchFor = 5 * time.Minute
 
-// newRevisions returns the revisions with which a deployment has given new tasks to services, by the service's ID.
-func newRevisions(v *store.View, d *api.StoredDeployment) map[string]string {
-	// A deployment completes the updates of those that it has superseded.
-	var ids []string
+// completedBy returns the IDs of a deployment and of those that it has superseded, because it completes their updates.
+func completedBy(v *store.View, d *api.StoredDeployment) (ids []string) {
 	for _, earlier := range slices.Backward(deployments.Of(v, d.Status.Stack)) {
 		if earlier.ID != d.ID && earlier.Status.Result != api.ReleaseSuperseded {
 			break
 		}
 		ids = append(ids, earlier.Status.ID)
 	}
+	return ids
+}
+
+// confirmedBy returns the release that a successful deployment has completed without making a release itself, or nil.
+func confirmedBy(v *store.View, d *api.StoredDeployment) *api.StoredRelease {
+	if d.Status.Release != 0 {
+		return nil
+	}
+	ids := completedBy(v, d)
+	for _, r := range slices.Backward(releases.Of(v, d.Status.Stack)) {
+		if r.Release.ID != d.Status.ID && slices.Contains(ids, r.Release.ID) {
+			return r
+		}
+	}
+	return nil
+}
+
+// newRevisions returns the revisions with which a deployment has given new tasks to services, by the service's ID.
+func newRevisions(v *store.View, d *api.StoredDeployment) map[string]string {
+	ids := completedBy(v, d)
 	revisions := map[string]string{}
 	for s := range v.Services.By(store.ByStack, d.Status.Stack) {
 		madeTasks := func(r api.Rollout) bool {
@@ -136,6 +154,14 @@ func failLater(ctx context.Context, c *control.Control, id string, crash *api.De
 		d = api.Clone(d)
 		d.Crash = crash
 		d.Status.Phase, d.Status.Result, d.Status.FailedLater = api.DeploymentRollingBack, api.ReleaseDeploying, true
+		if confirmed := confirmedBy(&tx.View, d); confirmed != nil {
+			failed := *confirmed
+			failed.Result, failed.Confirmed = api.ReleaseFailed, false
+			failed.Problem = fmt.Sprintf("service %s has crashed twice after the deployment", crash.Services[0].Name)
+			if err := releases.Put(tx, &failed); err != nil {
+				return err
+			}
+		}
 		return tx.Put(d)
 	})
 }
