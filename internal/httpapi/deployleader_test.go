@@ -229,7 +229,7 @@ func TestCancelAndSupersede(t *testing.T) {
 
 func TestCrashesAfterASuccess(t *testing.T) {
 	for images, options := range map[string]deploy.Options{
-		"api=app:1 migrate=app:1 web=app:1": wholeStack,
+		"api=app:1 migrate=app:2 web=app:1": wholeStack,
 		"api=app:2 migrate=app:2 web=app:2": {},
 	} {
 		t.Run(images, func(t *testing.T) {

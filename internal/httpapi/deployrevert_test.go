@@ -150,3 +150,25 @@ func TestCrashesAfterARepeatedDeployment(t *testing.T) {
 	s.must(s.deployer.Rollback(t.Context(), "shop", 0, deploy.Options{}))
 	s.wantImages("api=app:1 migrate=app:1 web=app:1")
 }
+
+func TestCompletedJobDoesNotRunAgainAfterARevert(t *testing.T) {
+	for name, first := range map[string]func(*ledShop){
+		"changed job": func(s *ledShop) { s.succeed(1, wholeStack) },
+		"new job": func(s *ledShop) {
+			s.must(s.deploy(`services: {api: {image: "app:1"}, web: {image: "app:1"}}`, wholeStack, nil))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newLedShop(t)
+			first(s)
+			s.succeed(2, wholeStack)
+			run := s.service("migrate").JobStatus.JobIteration
+			wantRollout(t, s.crashLater("web"), api.ReleaseFailed, "job shop_migrate was not rolled back")
+			s.wantImages("api=app:1 migrate=app:2 web=app:1")
+			s.must(s.deploy(migratingApp(2), wholeStack, nil))
+			if s.service("migrate").JobStatus.JobIteration != run {
+				t.Error("the migration has run twice")
+			}
+		})
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/service/health"
 	"shoal/service/volumes/writers"
 )
 
@@ -38,12 +39,21 @@ func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, targ
 		name := s.Spec.Name
 		restored[name] = s.RecentRollouts().FromRelease(d.id) != nil // An earlier run has restored the service.
 		older := earlierWriters(&s.Spec, whole)
-		if len(older) == 0 || !isChanged(api.KindService, name) {
+		isNewJob := api.Job(s.Spec.Mode) && !restored[name] && revertsJob(whole, name)
+		if len(older) == 0 && !isNewJob || !isChanged(api.KindService, name) {
 			continue
 		}
 		seen, err := Observe(ctx, d.cluster, s.ID)
 		if err != nil {
 			return revertScope{}, err
+		}
+		if isNewJob {
+			// With its old spec, the job would run a second time in the next deployment.
+			if health.JobCompleted(seen) {
+				kept = append(kept, name)
+				scope.notes = append(scope.notes, fmt.Sprintf("job %s was not rolled back, because it has already completed", name))
+			}
+			continue
 		}
 		image := s.Spec.TaskTemplate.ContainerSpec.Image
 		if slices.ContainsFunc(seen.Tasks, func(t swarm.Task) bool { return mayHaveRun(t, image) }) {
@@ -72,6 +82,17 @@ func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, targ
 		}
 	}
 	return scope, nil
+}
+
+// revertsJob reports whether a rollback removes a job, or gives it an earlier spec. It is false if the rollback replaces the
+// job with a service that keeps running.
+func revertsJob(rollback api.Rollback, name string) bool {
+	for _, s := range rollback.Services {
+		if s.Spec.Name == name {
+			return s.Changes && api.Job(s.Spec.Mode)
+		}
+	}
+	return slices.Contains(rollback.Remove, name)
 }
 
 // earlierWriters names the services of a rollback that would run another image on the data of a current service: the

@@ -43,3 +43,28 @@ func JobFailed(o Observation) bool {
 	}
 	return false
 }
+
+// JobCompleted reports whether the current run of a job has completed. A job with a schedule never has.
+func JobCompleted(o Observation) bool {
+	s := o.Service
+	if !api.Job(s.Spec.Mode) || s.JobStatus == nil || s.Spec.Labels[api.ScheduleLabel] != "" || Scheduled(s) || JobFailed(o) {
+		return false
+	}
+	var completed uint64
+	for _, t := range o.Tasks {
+		if t.JobIteration == nil || t.JobIteration.Index != s.JobStatus.JobIteration.Index || t.Labels[api.OneOffLabel] != "" {
+			continue
+		}
+		if !api.Terminal(t.Status.State) {
+			return false
+		}
+		if t.Status.State == swarm.TaskStateComplete {
+			completed++
+		}
+	}
+	if api.Global(s.Spec.Mode) {
+		return completed > 0
+	}
+	total, _ := api.JobSize(s.Spec.Mode)
+	return completed >= total
+}
