@@ -172,3 +172,20 @@ func TestCompletedJobDoesNotRunAgainAfterARevert(t *testing.T) {
 		})
 	}
 }
+
+func TestRevertKeepsWhatAKeptServiceNeeds(t *testing.T) {
+	s := newLedShop(t)
+	s.must(s.deploy(dataWithoutHome+"\n"+`services: {web: {image: "app:1", volumes: ["data:/data"]}}`, wholeStack, nil))
+	result := s.submit(dataWithoutHome + `
+services:
+  web: {image: "app:2", volumes: ["data:/data"], depends_on: [redis]}
+  redis: {image: "redis:1", depends_on: [proxy]}
+  proxy: {image: "proxy:1"}
+  unneeded: {image: "app:2"}
+  migrate: {image: "app:2", depends_on: [web, unneeded], deploy: {mode: replicated-job}}
+`)
+	s.awaitImage("migrate", "app:2")
+	s.failJob()
+	wantRollout(t, result(), api.ReleaseFailed, "service shop_redis was not removed, because shop_web depends on it")
+	s.wantImages("proxy=proxy:1 redis=redis:1 web=app:2")
+}

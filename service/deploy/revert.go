@@ -158,7 +158,7 @@ func (d *deployment) revert(ctx context.Context, target revertTarget) (done reve
 	if err != nil {
 		return done, err
 	}
-	scope, err := back.scopeOfRevert(ctx, whole, target)
+	scope, err := back.scopeOfRevert(ctx, whole, target, dependencies(d.stack))
 	if err != nil {
 		return done, err
 	}

@@ -24,8 +24,9 @@ type revertScope struct {
 
 func (s revertScope) isEmpty() bool { return len(s.Services)+len(s.Remove)+len(s.Files) == 0 }
 
-// scopeOfRevert reduces the rollback of a whole stack to what the failed deployment has changed.
-func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, target revertTarget) (revertScope, error) {
+// scopeOfRevert reduces the rollback of a whole stack to what the failed deployment has changed. after has the dependencies
+// of that deployment's services.
+func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, target revertTarget, after map[string][]api.Dependency) (revertScope, error) {
 	services, err := d.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
 	if err != nil {
 		return revertScope{}, err
@@ -63,6 +64,14 @@ func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, targ
 		}
 	}
 	isReverted := func(name string) bool { return isChanged(api.KindService, name) && !slices.Contains(kept, name) }
+	for i := 0; i < len(kept); i++ { // The list grows, because a service that stays has dependencies, too.
+		for _, needed := range after[kept[i]] {
+			if name := needed.Service; isReverted(name) && isAddedSince(whole, name) {
+				kept = append(kept, name)
+				scope.notes = append(scope.notes, fmt.Sprintf("service %s was not removed, because %s depends on it", name, kept[i]))
+			}
+		}
+	}
 	scope.Remove = slices.DeleteFunc(slices.Clone(whole.Remove), func(name string) bool { return !isReverted(name) })
 	scope.Files = slices.DeleteFunc(slices.Clone(whole.Files), func(f api.ReleasedFile) bool {
 		return f.Kind != api.KindStackVariables && !isChanged(f.Kind, f.Name)
@@ -82,6 +91,12 @@ func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, targ
 		}
 	}
 	return scope, nil
+}
+
+// isAddedSince reports whether a rollback removes a service without creating it again.
+func isAddedSince(rollback api.Rollback, name string) bool {
+	isNamed := func(s api.RollbackService) bool { return s.Spec.Name == name }
+	return slices.Contains(rollback.Remove, name) && !slices.ContainsFunc(rollback.Services, isNamed)
 }
 
 // revertsJob reports whether a rollback removes a job, or gives it an earlier spec. It is false if the rollback replaces the
