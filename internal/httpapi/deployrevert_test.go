@@ -189,3 +189,31 @@ services:
 	wantRollout(t, result(), api.ReleaseFailed, "service shop_redis was not removed, because shop_web depends on it")
 	s.wantImages("proxy=proxy:1 redis=redis:1 web=app:2")
 }
+
+func TestRevertLeavesRemovedServicesRemoved(t *testing.T) {
+	for removed, want := range map[string]string{
+		"api migrate":     "web=app:1",
+		"api web migrate": "",
+	} {
+		t.Run(removed, func(t *testing.T) {
+			s := newLedShop(t)
+			s.succeed(1, wholeStack)
+			result := s.begin(2, wholeStack)
+			for key := range strings.FieldsSeq(removed) {
+				if status, _, body := s.call("DELETE", "/services/shop_"+key, ""); status != http.StatusOK {
+					t.Fatalf("removing %s: %d %s", key, status, body)
+				}
+			}
+			wantRollout(t, result(), api.ReleaseFailed, "removed during the deployment")
+			s.wantImages(want)
+		})
+	}
+}
+
+func TestRevertCreatesPrunedServicesAgain(t *testing.T) {
+	s := newLedShop(t)
+	s.must(s.deploy(`services: {api: {image: "app:1"}, old: {image: "app:1"}}`, wholeStack, nil))
+	s.must(s.deploy(`services: {api: {image: "app:2"}}`, deploy.Options{RollBackOnFailure: true, Prune: true}, nil))
+	wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "rolled back to release 1")
+	s.wantImages("api=app:1 old=app:1")
+}

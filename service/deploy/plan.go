@@ -28,6 +28,8 @@ type Plan struct {
 	stack      *compose.Stack
 	options    Options
 	operations []Operation
+	// existing names the services that the stack had when the plan was made.
+	existing []string
 	// ids maps the names of the existing networks, secrets and configs that services can refer to, to their IDs.
 	ids objectIDs
 	// refusals are the errors that the cluster has returned in the dry run.

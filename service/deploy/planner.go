@@ -115,6 +115,7 @@ func (d *deployment) newPlanner(ctx context.Context) (*planner, error) {
 	services, err := d.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
 	for _, s := range services {
 		p.had[s.Spec.Name] = s.Service
+		p.result.existing = append(p.result.existing, s.Spec.Name)
 		p.rolledBack[s.Spec.Name] = rolledBackImages(s)
 		p.updates[s.Spec.Name] = health.NewUpdate(s.UpdateStatus, s.Reason)
 	}

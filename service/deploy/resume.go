@@ -31,6 +31,15 @@ type start struct {
 	// Changing has the objects that the deployment changes or removes; see objectKey.
 	Changing  []string        `json:",omitempty"`
 	Takeovers []savedTakeover `json:",omitempty"`
+	// Staying names the existing services that the deployment does not remove.
+	Staying []string `json:",omitempty"`
+}
+
+// wasRemovedByUser reports whether a service that does not exist was removed by someone else during the deployment.
+func (c *checkpoint) wasRemovedByUser(service string) bool {
+	// A revert removes a service in order to create it in another mode.
+	isRecreated := slices.Contains(c.Revert.Changing, objectKey(api.KindService, service)) && !slices.Contains(c.Revert.Staying, service)
+	return slices.Contains(c.Deployment.Staying, service) && !isRecreated
 }
 
 // savedTakeover is a takeover in a checkpoint. A later plan would not find it, because its old service is stopped.
@@ -56,6 +65,11 @@ func (d *deployment) recordStart(ctx context.Context, plan *Plan) error {
 			d.start.Changing = append(d.start.Changing, objectKey(op.Kind, op.Name))
 		}
 	}
+	d.start.Staying = slices.DeleteFunc(slices.Clone(plan.existing), func(name string) bool {
+		return slices.ContainsFunc(plan.operations, func(op Operation) bool {
+			return op.Verb == VerbRemove && op.Kind == api.KindService && op.Name == name
+		})
+	})
 	for _, t := range plan.takeovers() {
 		saved := savedTakeover{Old: swarm.Service{ID: t.old.ID, Spec: t.old.Spec}, Data: t.data, Remove: t.remove}
 		for _, op := range t.by {

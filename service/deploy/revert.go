@@ -154,6 +154,10 @@ func (d *deployment) revert(ctx context.Context, target revertTarget) (done reve
 	back.id, back.isRollback, back.rollbackTo = d.id+api.RevertSuffix, true, target.Release
 	back.runState = runState{journal: d.journal, isLastAttempt: d.isLastAttempt, checkpoint: d.checkpoint, start: &d.checkpoint.Revert, isRevert: true}
 	back.takeNumber(ctx, api.ReleasePreparing)
+	// This check comes first, because the rollback cannot be planned once the stack's secrets are removed, too.
+	if isRemoved, err := back.wasStackRemoved(ctx); isRemoved || err != nil {
+		return done, err
+	}
 	whole, err := back.rollbackTarget(ctx, target.Release)
 	if err != nil {
 		return done, err

@@ -77,6 +77,10 @@ func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, targ
 		return f.Kind != api.KindStackVariables && !isChanged(f.Kind, f.Name)
 	})
 	for _, s := range whole.Services {
+		exists := slices.ContainsFunc(services, func(now api.ServiceWithReason) bool { return now.Spec.Name == s.Spec.Name })
+		if !exists && d.checkpoint.wasRemovedByUser(s.Spec.Name) {
+			continue
+		}
 		if name := s.Spec.Name; isReverted(name) {
 			scope.after[name] = s.After
 			if s.Changes || restored[name] {
@@ -91,6 +95,16 @@ func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, targ
 		}
 	}
 	return scope, nil
+}
+
+// wasStackRemoved reports whether a user has removed all services during the deployment. "docker stack rm" does that
+// without superseding the deployment.
+func (d *deployment) wasStackRemoved(ctx context.Context) (bool, error) {
+	services, err := d.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
+	if err != nil {
+		return false, err
+	}
+	return len(services) == 0 && slices.ContainsFunc(d.checkpoint.Deployment.Staying, d.checkpoint.wasRemovedByUser), nil
 }
 
 // isAddedSince reports whether a rollback removes a service without creating it again.
