@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"sync"
@@ -12,9 +13,12 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/secret"
+	"shoal/cluster/lib/secret/redact"
 	"shoal/cluster/store"
 	"shoal/service/deploy"
 	"shoal/service/stacks/deployapi"
+	"shoal/service/stacks/deployments"
 
 	"github.com/docker/docker/api/types/swarm"
 )
@@ -216,4 +220,34 @@ func TestRevertCreatesPrunedServicesAgain(t *testing.T) {
 	s.must(s.deploy(`services: {api: {image: "app:2"}}`, deploy.Options{RollBackOnFailure: true, Prune: true}, nil))
 	wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "rolled back to release 1")
 	s.wantImages("api=app:1 old=app:1")
+}
+
+func TestRedactionIsLimited(t *testing.T) {
+	s := newLedShop(t)
+	large := strings.Repeat("x", deploy.MaxRedaction)
+	for _, redaction := range []string{
+		fmt.Sprintf(`{"Values": [%q]}`, large),
+		fmt.Sprintf(`{"Parsed": [%s"a"]}`, strings.Repeat(`"a",`, 20000)),
+		fmt.Sprintf(`{"Public": %q}`, large+"x"),
+	} {
+		status, _, got := s.call("POST", "/shoal/stacks/shop/deployments", `{"ID": "a", "Stack": {}, "Redaction": `+redaction+"}")
+		if status != http.StatusBadRequest || !strings.Contains(got, "at most 4 MiB") {
+			t.Fatalf("%.20s: got %d %.200s", redaction, status, got)
+		}
+	}
+
+	const password = "correct-horse-battery"
+	secrets := &redact.Redactor{}
+	secrets.Add(secret.New(large))
+	secrets.AddParsed(secret.New(password))
+	secrets.AddPublic(large)
+	var shown string
+	s.must(s.deploy(appVersion(1), deploy.Options{Decrypted: secrets}, func(e deploy.Event) { shown += e.String() }))
+	if !strings.Contains(shown, "the longest values (1) are not redacted") {
+		t.Errorf("the output has no warning: %s", shown)
+	}
+	request, err := deployments.RequestOf(s.node.store.View(), s.last())
+	if r := request.Redaction; err != nil || len(r.Parsed) != 1 || r.Parsed[0].Reveal() != password {
+		t.Errorf("the leader has not got the short value: %v", err)
+	}
 }

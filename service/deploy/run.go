@@ -218,7 +218,7 @@ func optionsOf(request *api.DeploymentRequest) Options {
 			return request.RegistryAuth[image].Reveal(), nil
 		}
 	}
-	if r := request.Redaction; len(r.Values) > 0 {
+	if r := request.Redaction; len(r.Values)+len(r.Parsed) > 0 {
 		options.Decrypted = &redact.Redactor{}
 		options.Decrypted.AddPublic(r.Public)
 		options.Decrypted.Add(r.Values...)

@@ -128,7 +128,11 @@ func (d *deployment) requestFor(plan *Plan) (request api.DeploymentRequest, err 
 			IfIndex: d.IfIndex, Rollback: d.policy,
 		},
 	}
-	request.Redaction.Values, request.Redaction.Parsed, request.Redaction.Public = d.Decrypted.Contents()
+	var omitted int
+	if request.Redaction, omitted = redactionOf(d.Decrypted); omitted > 0 {
+		d.warn(fmt.Sprintf("the decrypted values take more than %d MiB: the longest values (%d) are not redacted in the "+
+			"deployment's log if a task prints them", MaxRedaction>>20, omitted))
+	}
 	if plan.release != 0 {
 		request.Options.Rollback = api.RollbackNever
 		return request, nil

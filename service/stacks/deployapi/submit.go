@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/control/feature"
+	"shoal/service/deploy"
 	"shoal/service/stacks/deployments"
 )
 
@@ -89,6 +90,8 @@ func validate(r *api.DeploymentRequest) error {
 		return control.Invalid("a deployment needs either Stack or RollbackTo")
 	case len(r.Source) > maxSource:
 		return control.Invalid("Source %.50q of the deployment: must have at most %d bytes", r.Source, maxSource)
+	case deploy.RedactionSize(r.Redaction) > deploy.MaxRedaction:
+		return control.Invalid("Redaction of the deployment takes %d bytes: must take at most %d MiB", deploy.RedactionSize(r.Redaction), deploy.MaxRedaction>>20)
 	case !validCommit.MatchString(r.Checkout.Commit):
 		return control.Invalid("Checkout.Commit %.70q of the deployment: must be the hash of a commit", r.Checkout.Commit)
 	case !control.OneOf(r.Checkout.State, "", api.CheckoutClean, api.CheckoutModified):
