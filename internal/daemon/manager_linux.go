@@ -280,5 +280,8 @@ func afterRecovery(ctx context.Context, state *store.Store) error {
 	if err := orchestrator.AfterRecovery(ctx, state); err != nil {
 		return err
 	}
+	if err := deployments.AfterRecovery(ctx, state, time.Now()); err != nil {
+		return err
+	}
 	return maintenance.AfterRecovery(ctx, state, time.Now())
 }

@@ -251,3 +251,27 @@ func TestRedactionIsLimited(t *testing.T) {
 		t.Errorf("the leader has not got the short value: %v", err)
 	}
 }
+
+func TestRecoveryEndsDeployments(t *testing.T) {
+	s := newLedShop(t)
+	recoverCluster := func() {
+		s.stopLeader()
+		s.must(deployments.AfterRecovery(t.Context(), s.node.store, time.Now()))
+		s.startLeader()
+	}
+	s.succeed(1, wholeStack)
+	recoverCluster()
+	if status := s.last().Status; status.Phase != api.DeploymentFinished || status.Result != api.ReleaseSucceeded {
+		t.Errorf("the watched deployment is %+v", status)
+	}
+
+	result := s.begin(2, wholeStack)
+	recoverCluster()
+	s.addJobTask(swarm.TaskStateComplete)
+	if err := result(); err == nil || !strings.Contains(err.Error(), "restored from a backup") {
+		t.Errorf("the deployment has ended with %v", err)
+	}
+	s.wantImages("api=app:2 migrate=app:2 web=app:1")
+	s.must(s.deployer.Rollback(t.Context(), "shop", 0, deploy.Options{}))
+	s.wantImages("api=app:1 migrate=app:1 web=app:1")
+}
