@@ -17,6 +17,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/inprocess"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/lib/secret/redact"
@@ -340,4 +341,29 @@ func TestDeploymentMayBeLargerThanOtherRequests(t *testing.T) {
 	if status, _, got := s.call("POST", "/shoal/stacks/shop/deployments", body); status != http.StatusOK {
 		t.Errorf("got %d %s", status, got)
 	}
+}
+
+func TestRightsToCancelAndToReadTheLog(t *testing.T) {
+	s := newLedShop(t)
+	result := s.begin(1, wholeStack)
+	for name, c := range map[string]struct {
+		token   api.Token
+		mayRead bool
+	}{
+		"reader":      {api.Token{Role: access.View}, true},
+		"other-stack": {api.Token{Role: access.Deploy, Stacks: []string{"blog"}}, false},
+	} {
+		c.token.ID, c.token.Name = api.NewID(), name
+		s.must(s.node.store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(&c.token) }))
+		handler := OnBehalf(s.handler, access.Caller{Means: access.Token, ID: c.token.ID, Name: name})
+		cluster := client.New("http://shoal", inprocess.Transport{Handler: handler})
+		if _, err := cluster.CancelDeployment(t.Context(), "shop"); !errdefs.IsPermissionDenied(err) {
+			t.Errorf("%s: canceling has ended with %v", name, err)
+		}
+		if _, err := cluster.DeploymentEvents(t.Context(), s.last().Status.ID, endpoint.DeploymentEventsParams{}); (err == nil) != c.mayRead {
+			t.Errorf("%s: reading the log has ended with %v", name, err)
+		}
+	}
+	s.addJobTask(swarm.TaskStateComplete)
+	s.must(result())
 }
