@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
 	case in.Bool("purge") && in.Changed("preview"):
 		return errors.New("--purge cannot be used with --preview: the volumes of a preview environment always go to the trash")
 	}
-	files, err := findProject(ctx, cli, in, false)
+	files, err := findProject(ctx, cli, in, in.Bool("volumes"))
 	if files == nil {
 		return err
 	}
@@ -69,7 +70,8 @@ func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	if in.Bool("volumes") && hasFiles {
-		if err := volumes.addFiles(ctx, files.input); err != nil {
+		err := volumes.addFiles(ctx, files.input)
+		if err := cmp.Or(files.clusterErr, err); err != nil {
 			return fmt.Errorf("%w\nNothing was removed, because --volumes needs the Compose files to tell which volumes are external", err)
 		}
 	}

@@ -59,13 +59,13 @@ func waitTimeout(in command.Input) time.Duration {
 
 // findProject finds the Compose files and the name of the project, and stores them in the Discovery of the result's
 // input. If the error is about the Compose files, the result is not nil, and may have the name.
-// isDeployed says that the project will be loaded with the values that the cluster has for it.
-func findProject(ctx context.Context, cli *command.CLI, in command.Input, isDeployed bool) (*stackFiles, error) {
+// usesCluster says that the project will be loaded with the values that the cluster has for it.
+func findProject(ctx context.Context, cli *command.CLI, in command.Input, usesCluster bool) (*stackFiles, error) {
 	files, err := openFiles(ctx, cli, in, nil)
 	if err != nil {
 		return nil, err
 	}
-	if isDeployed {
+	if usesCluster {
 		files.useCluster(ctx, in)
 	}
 	input := &files.input

@@ -174,7 +174,8 @@ func TestEnvGenerateAndRollBack(t *testing.T) {
 	u.run("shop", "stack rollback --to 2 shop", 0)
 	u.run("shop", "env ls --reveal", 0, "rotated", "fast")
 
-	u.run("shop", "down", 0)
+	u.write("shop/compose.override.yaml", `services: {other: {environment: {M: "${MODE:?}"}}}`)
+	u.run("shop", "down --volumes", 0)
 	u.run("shop", "env ls", 0, "PASSWORD")
 }
 
