@@ -71,6 +71,9 @@ func (a *area) set(r *play.Run, args story.Args) {
 	}
 	if hasSources() && run(r, args, "env", "set", "--stack", stack, "--timeout", timeout, variable) {
 		checkService(r, variable, "KEPT=from-file")
+		if listed := r.Shoal("env", "ls", "--stack", stack); strings.Contains(listed.Stdout, " "+args.Get("value")+" ") {
+			r.Violationf(checker, "the list shows a value without --reveal: %s", listed)
+		}
 	}
 }
 
