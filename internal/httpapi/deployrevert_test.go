@@ -49,16 +49,21 @@ func TestRollbackDuringADeployment(t *testing.T) {
 		_, err := s.deployer.Cluster.RecordRelease(t.Context(), "shop", d)
 		s.must(err)
 	}
+	submit := func(body string) {
+		if status, _, got := s.call("POST", "/shoal/stacks/shop/deployments", body); status != http.StatusOK {
+			t.Fatalf("got %d %s", status, got)
+		}
+	}
 	s.stopLeader()
-	result := s.submit(migratingApp(2))
+	open(api.Deployment{ID: "old"})
+	wantTarget("for a client of release 0.4.0", 1)
+	submit(`{"ID": "a", "Stack": {}}`)
 	wantTarget("after the submission", 2)
-	s.startLeader()
-	s.must(result())
-	wantTarget("after the success", 1)
 	open(api.Deployment{ID: "a"})
 	wantTarget("before the first write", 2)
 	open(api.Deployment{ID: "a" + api.RevertSuffix, RollbackTo: 2})
 	wantTarget("during a revert", 2)
+	submit(`{"ID": "b", "RollbackTo": 1}`)
 	open(api.Deployment{ID: "b", RollbackTo: 1})
 	wantTarget("during a rollback", 1)
 }
