@@ -263,6 +263,10 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if rollout := u.earlierStep(now.RecentRollouts()); rollout != "" {
+		u.result = applied{id: now.ID, changed: true, rollout: rollout}
+		return nil
+	}
 	planned := autoscale.Keep(u.op.had.Spec, &now.Spec, time.Now()) // Scaling by the autoscaler does not make a plan outdated.
 	if planned.Labels[api.SidecarOfLabel] != "" {
 		planned.Mode = now.Spec.Mode // A sidecar is scaled with its owner.
@@ -275,10 +279,6 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 	}
 	next, note := compose.Keep(u.spec, now.Spec)
 	next.Labels = u.keepStopped(next.Labels, now.Spec)
-	if rollout := u.earlierStep(now.RecentRollouts(), specsDiffer(now.Spec, next)); rollout != "" {
-		u.result = applied{id: now.ID, changed: true, rollout: rollout}
-		return nil
-	}
 	last := health.NewUpdate(now.UpdateStatus, now.Reason)
 	differs := last.BeforeStuck() || last.PreparationFailed() || specsDiffer(now.Spec, next)
 	// A job may have failed or completed since the plan was made. An update without changes starts a new run.

@@ -121,22 +121,19 @@ func (d *deployment) restoreTakeovers(plan *Plan) {
 
 // earlierStep returns the rollout with which an earlier run of the deployment has updated a service, or "". Sending the
 // update again would repeat a migration, or an update that the cluster has rolled back.
-func (d *deployment) earlierStep(rollouts api.Rollouts, specDiffers bool) string {
+//
+// Comparing the specs would not tell, because the leader may store a spec in another form than it was sent.
+func (d *deployment) earlierStep(rollouts api.Rollouts) string {
 	since := rollouts.FromRelease(d.id)
 	if !d.isResumed || len(since) == 0 {
 		return ""
 	}
-	for i, r := range slices.Backward(since) {
-		if r.Release != d.id || i > 0 && r.Kind == api.RolloutRollback {
-			continue
-		}
-		wasRolledBack := i+1 < len(since) && since[i+1].Kind == api.RolloutRollback
-		if specDiffers && !wasRolledBack {
-			return "" // The rollout belongs to another step, such as the new version of a secret.
-		}
-		return r.ID
+	// The deployment has then undone the step because of a failed takeover, whose failure it did not get to record.
+	isUndone := slices.ContainsFunc(since[1:], func(r api.Rollout) bool { return r.Release == d.id && r.Kind != api.RolloutRollback })
+	if isUndone {
+		return ""
 	}
-	return ""
+	return since[0].ID
 }
 
 // earlierRestore is earlierStep for the steps of a rollback.
@@ -148,5 +145,5 @@ func (a *applier) earlierRestore(ctx context.Context, op Operation) string {
 	if err != nil {
 		return "" // The step's own request reports the error.
 	}
-	return a.earlierStep(now.RecentRollouts(), op.Verb != VerbKeep)
+	return a.earlierStep(now.RecentRollouts())
 }

@@ -59,7 +59,8 @@ func isWorking(o health.Observation) bool {
 	for _, t := range o.Tasks {
 		isMigration := api.Job(o.Service.Spec.Mode) || t.Labels[api.OneOffLabel] == string(api.OneOffBefore)
 		isPulling := t.Status.State == swarm.TaskStatePreparing && o.Task(t).Reason.Code == api.ReasonPulling
-		if isPulling || isMigration && t.Status.State == swarm.TaskStateRunning {
+		// A task on a node that is down keeps its last status.
+		if !o.Down[t.NodeID] && (isPulling || isMigration && t.Status.State == swarm.TaskStateRunning) {
 			return true
 		}
 	}

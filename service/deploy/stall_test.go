@@ -23,12 +23,16 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 	for name, c := range map[string]struct {
 		spec    swarm.ServiceSpec
 		tasks   func(minute int) []api.TaskWithReason
+		isDown  bool
 		failsAt int // 0 for never
 	}{
 		"never healthy": {tasks: always(starting), failsAt: 10},
 		"long pull":     {tasks: always(task(swarm.TaskStatePreparing, api.ReasonPulling))},
 		"long job":      {spec: swarm.ServiceSpec{Mode: swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}}, tasks: always(running)},
-		"long delay":    {spec: swarm.ServiceSpec{UpdateConfig: &swarm.UpdateConfig{Delay: 20 * time.Minute}}, tasks: always(running), failsAt: 30},
+		"job on a lost node": {
+			spec: swarm.ServiceSpec{Mode: swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}}, tasks: always(running), isDown: true, failsAt: 10,
+		},
+		"long delay": {spec: swarm.ServiceSpec{UpdateConfig: &swarm.UpdateConfig{Delay: 20 * time.Minute}}, tasks: always(running), failsAt: 30},
 		"restarts": {failsAt: 10, tasks: func(minute int) []api.TaskWithReason {
 			return []api.TaskWithReason{[]api.TaskWithReason{running, starting}[minute%2]}
 		}},
@@ -44,6 +48,7 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 			f, failedAt := newFollower(&compose.Service{Spec: c.spec}, applied{changed: true}, nil), 0
 			for minute := 0; minute < 60 && failedAt == 0; minute++ {
 				seen := health.NewObservation(api.ServiceWithReason{Service: swarm.Service{Spec: c.spec}}, c.tasks(minute))
+				seen.Down = map[string]bool{"": c.isDown}
 				clock.check(f, seen, time.Unix(int64(minute)*60, 0))
 				if f.Done() {
 					failedAt = minute

@@ -41,13 +41,18 @@ func (d *deployment) launch(ctx context.Context, makePlan func() (*Plan, error))
 
 // leaderRuns reports whether the deployment can be submitted, which needs cluster version 0.5.
 func (d *deployment) leaderRuns(ctx context.Context) (bool, error) {
-	if d.Number == 0 {
-		return false, nil // The leader is too old to number deployments, or the caller may only create services.
-	}
 	_, err := d.Cluster.Deployments(ctx, d.stack.Name)
 	// An older leader refuses an unknown path with status 403 if another manager has forwarded the request.
 	if errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err) {
 		return false, nil
+	}
+	if err == nil && d.Number == 0 { // The announcement has failed, for example while the leader was changing.
+		var answer api.Release
+		answer, err = d.Cluster.RecordRelease(ctx, d.stack.Name, api.Deployment{ID: api.NewID(), Result: api.ReleasePreparing})
+		d.Number = answer.Number
+	}
+	if errdefs.IsPermissionDenied(err) {
+		return false, nil // The caller may create services, but submitting needs the right to update them.
 	}
 	return err == nil, err
 }
