@@ -14,11 +14,14 @@ func TestStandby(t *testing.T) {
 		muted  map[string]bool
 		want   string
 	}{
-		"replacement serves":    {func(*api.Backend) {}, nil, "[10.0.0.2]"},
-		"its node is lost":      {func(*api.Backend) {}, map[string]bool{"n2": true}, "[10.0.0.1]"},
-		"it does not listen":    {func(b *api.Backend) { b.Listening = &api.Listening{Closed: []uint16{80}} }, nil, "[10.0.0.1 10.0.0.2]"},
-		"another slot":          {func(b *api.Backend) { b.Slot = 2 }, nil, "[10.0.0.1 10.0.0.2]"},
-		"a move, not an update": {func(b *api.Backend) { b.Revision = 1 }, nil, "[10.0.0.1 10.0.0.2]"},
+		"replacement serves":     {func(*api.Backend) {}, nil, "[10.0.0.2]"},
+		"its node is lost":       {func(*api.Backend) {}, map[string]bool{"n2": true}, "[10.0.0.1]"},
+		"it does not listen":     {func(b *api.Backend) { b.Listening = &api.Listening{Closed: []uint16{80}} }, nil, "[10.0.0.1 10.0.0.2]"},
+		"it has no ports yet":    {func(b *api.Backend) { b.Listening = &api.Listening{NoPorts: true} }, nil, "[10.0.0.1]"},
+		"no ports, another slot": {func(b *api.Backend) { b.Slot, b.Listening = 2, &api.Listening{NoPorts: true} }, nil, "[10.0.0.1]"},
+		"no ports, no update":    {func(b *api.Backend) { b.Revision, b.Listening = 1, &api.Listening{NoPorts: true} }, nil, "[10.0.0.1 10.0.0.2]"},
+		"another slot":           {func(b *api.Backend) { b.Slot = 2 }, nil, "[10.0.0.1 10.0.0.2]"},
+		"a move, not an update":  {func(b *api.Backend) { b.Revision = 1 }, nil, "[10.0.0.1 10.0.0.2]"},
 	} {
 		state := zoned("", map[string]string{"n1": "", "n2": ""}, nil)
 		e := state.Endpoints["web"]

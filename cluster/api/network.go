@@ -255,7 +255,7 @@ type Backend struct {
 	BoundPorts []Port `json:",omitempty"`
 	// Exposed is the only TCP port that the task's image exposes; see Task.
 	Exposed uint16 `json:",omitempty"`
-	// Listening is the result of the node's probe of the task's ports. It is set only if at least one port is closed.
+	// Listening is the result of the node's probe of the task's ports. It is set only if a port is closed, or with NoPorts.
 	Listening *Listening `json:",omitempty"`
 	// IPv4Only lists the target ports of published ports on which the task listens with IPv4 only, although
 	// it has an IPv6 address. It is copied from the task's Listening field.

@@ -403,7 +403,7 @@ func backendItem(t *api.Task, v *store.View, prefer string) *item {
 	if r, ok := v.Revisions.Get(t.Revision); ok {
 		b.Revision = r.Number
 	}
-	if l := t.Listening; l != nil && len(l.Closed) > 0 {
+	if l := t.Listening; l != nil && (len(l.Closed) > 0 || l.NoPorts) {
 		b.Listening = l
 	}
 	if t.Listening != nil {
