@@ -20,6 +20,13 @@ func TestDefaultParallelism(t *testing.T) {
 		"stop-first":          {func(s *compose.Service) { s.Spec.UpdateConfig.Order = swarm.UpdateOrderStopFirst }, 1},
 		"cluster version 0.4": {func(s *compose.Service) { s.Spec.Labels = nil }, 1},
 		"global":              {func(s *compose.Service) { s.Spec.Mode.Global = &swarm.GlobalService{} }, 1},
+		"replicas per node":   {func(s *compose.Service) { s.Spec.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1} }, 1},
+		"reservations": {func(s *compose.Service) {
+			s.Spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: 1 << 30}}
+		}, 1},
+		"limits": {func(s *compose.Service) {
+			s.Spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Limits: &swarm.Limit{MemoryBytes: 1 << 30}, Reservations: &swarm.Resources{}}
+		}, defaultParallelism},
 		"volume": {func(s *compose.Service) {
 			s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Source: "data", Target: "/data"}}
 		}, 1},
