@@ -25,3 +25,7 @@ type OldTasks struct {
 	// Server is set if they have shown that the service is meant to keep running, although it may have no port or route.
 	Server bool `json:",omitempty"`
 }
+
+// ComposeParallelism is how many replicas of a Compose service without an update_config are replaced at the same time. It
+// covers the usual services at once, and limits the additional memory that the update of a large service needs.
+const ComposeParallelism = 4

@@ -6,10 +6,6 @@ import (
 	"shoal/cluster/api"
 )
 
-// defaultParallelism is how many replicas of a Compose service are replaced at the same time. It covers the usual
-// services at once, and limits the additional memory that the update of a large service needs.
-const defaultParallelism = 4
-
 // setDefaultParallelism lets the replicas of a service without an update_config start together, as in Docker Compose. That
 // is safe only if old tasks stay until the new ones have proved themselves, which the managers ensure for services with
 // api.ComposeLabel that start first.
@@ -22,7 +18,7 @@ func setDefaultParallelism(op Operation) {
 		return
 	}
 	spec.UpdateConfig = api.Clone(spec.UpdateConfig)
-	spec.UpdateConfig.Parallelism = defaultParallelism
+	spec.UpdateConfig.Parallelism = api.ComposeParallelism
 }
 
 // mayNeedRoom reports whether a new task may fit on a node only after an old task has stopped. If all replicas were

@@ -15,7 +15,7 @@ func TestDefaultParallelism(t *testing.T) {
 		change func(*compose.Service)
 		want   uint64
 	}{
-		"defaults":            {func(*compose.Service) {}, defaultParallelism},
+		"defaults":            {func(*compose.Service) {}, api.ComposeParallelism},
 		"update_config":       {func(s *compose.Service) { s.DefaultUpdate = false }, 1},
 		"stop-first":          {func(s *compose.Service) { s.Spec.UpdateConfig.Order = swarm.UpdateOrderStopFirst }, 1},
 		"cluster version 0.4": {func(s *compose.Service) { s.Spec.Labels = nil }, 1},
@@ -26,7 +26,7 @@ func TestDefaultParallelism(t *testing.T) {
 		}, 1},
 		"limits": {func(s *compose.Service) {
 			s.Spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Limits: &swarm.Limit{MemoryBytes: 1 << 30}, Reservations: &swarm.Resources{}}
-		}, defaultParallelism},
+		}, api.ComposeParallelism},
 		"volume": {func(s *compose.Service) {
 			s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Source: "data", Target: "/data"}}
 		}, 1},

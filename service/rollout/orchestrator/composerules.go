@@ -82,3 +82,19 @@ func (p *serviceView) runsAlone(t *task) bool {
 	}
 	return !t.inUse() || t.Listening != nil && t.Listening.NoPorts
 }
+
+// wouldStopAllAtOnce reports whether the default parallelism would stop all replicas before a new task has run. That
+// default is meant for tasks that start first. Other services keep their last old task for the monitor period.
+func (p *serviceView) wouldStopAllAtOnce(c swarm.UpdateConfig) (replicas uint64, ok bool) {
+	mode := p.service.Spec.Mode.Replicated
+	isDefault := c.Parallelism == api.ComposeParallelism && p.service.Spec.Labels[api.DefaultOrderLabel] != ""
+	if !isDefault || mode == nil || mode.Replicas == nil || *mode.Replicas < 2 || *mode.Replicas > c.Parallelism {
+		return 0, false
+	}
+	stopsFirst := c.Order == swarm.UpdateOrderStopFirst
+	for _, s := range p.slots {
+		_, old := s.split(p.service.Revision)
+		stopsFirst = stopsFirst || old != nil && old.inUse() && p.runsAlone(old)
+	}
+	return *mode.Replicas, stopsFirst
+}

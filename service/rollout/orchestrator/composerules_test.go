@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -197,4 +198,26 @@ func TestNewTargetOfAPublishedPort(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestBrokenVersionLeavesAWorkerRunning(t *testing.T) {
+	defaults := func(s *swarm.ServiceSpec) {
+		s.Labels[api.DefaultOrderLabel] = "true"
+		s.UpdateConfig.Parallelism = api.ComposeParallelism
+	}
+	inWorld(t, 2, func(w *world) {
+		w.onlyV2("crash 3s")
+		w.create(3, "v1", fromCompose, defaults)
+		w.wait(time.Minute)
+		w.reportOf("web-1", func(t *api.Task) { t.Listening = &api.Listening{NoPorts: true} })
+		old := w.tasks(isRunning)
+		w.change("v2", fromCompose, defaults)
+		w.wait(time.Minute)
+		stayed := w.tasks(func(t *api.Task) bool {
+			return isRunning(t) && slices.ContainsFunc(old, func(o *api.Task) bool { return o.ID == t.ID })
+		})
+		if len(stayed) != 1 || len(w.tasks(isRunning)) != 3 {
+			t.Errorf("%d of the old tasks have kept running, want 1%s", len(stayed), w.dump())
+		}
+	})
 }

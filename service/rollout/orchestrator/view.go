@@ -176,6 +176,9 @@ func (p *serviceView) config() swarm.UpdateConfig {
 	if p.group != nil && p.group.stopsFirst {
 		c.Order = swarm.UpdateOrderStopFirst
 	}
+	if replicas, ok := p.wouldStopAllAtOnce(c); ok {
+		c.Parallelism = replicas - 1
+	}
 	// An update of an exclusive service stops all old tasks first. This also applies to the update that
 	// removes the exclusive label, because all new tasks wait for the task that holds the lease.
 	if p.exclusive {
