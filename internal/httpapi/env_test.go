@@ -179,6 +179,20 @@ func TestEnvGenerateAndRollBack(t *testing.T) {
 	u.run("shop", "env ls", 0, "PASSWORD")
 }
 
+func TestCheckoutKeepsSecretOfOtherProfile(t *testing.T) {
+	u := newProjectUser(t, map[string]string{
+		"shop/compose.yaml": `
+services: {web: {image: web, ` + idle + `}, db: {image: db, profiles: [db], ` + idle + `, secrets: [key]}}
+secrets: {key: {file: key.txt}}`,
+		"shop/key.txt": "real-key",
+	})
+	u.run("shop", "up --pull never --profile db", 0)
+	u.remove("shop/key.txt")
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "up --pull never --profile db", 0, "Secret key keeps its content")
+	u.hasSecret("shop_db", "real-key")
+}
+
 func TestCheckoutWithoutItsFiles(t *testing.T) {
 	u := newProjectUser(t, map[string]string{
 		"shop/compose.yaml": `

@@ -90,6 +90,7 @@ func (s *inputs) connect(in Input) {
 	}
 	s.fetched, s.used = map[string]api.Variable{}, map[string]bool{}
 	s.dataFrom, s.inSecrets = map[string]string{}, map[string]bool{}
+	maps.Copy(s.dataFrom, s.cluster.DataFrom) // A secret of another profile is not converted, but stays in the cluster.
 	if len(in.Artifacts) > 0 || in.Alone {
 		return // Such a stack gets only the env files that the user names.
 	}

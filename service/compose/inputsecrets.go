@@ -19,6 +19,7 @@ func (c converter) secretData(key string, o types.FileObjectConfig) ([]byte, err
 		return c.data("secrets."+key, o)
 	}
 	source, isMissing := c.secretSource(o)
+	delete(s.dataFrom, key)
 	if o.Environment != "" {
 		s.inSecrets[o.Environment] = true
 	}
