@@ -179,6 +179,41 @@ func TestEnvGenerateAndRollBack(t *testing.T) {
 	u.run("shop", "env ls", 0, "PASSWORD")
 }
 
+func TestRollbackKeepsImportedVariables(t *testing.T) {
+	u := newEnvUser(t)
+	u.write("shop/.env", "URL=db://first-host/shop\nMODE=from-file\nPASSWORD=first-password\n")
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "env import .env", 0)
+	u.remove("shop/.env")
+	u.run("shop", "env set MODE=broken", 0)
+	u.run("shop", "stack rollback --to 1 shop", 0)
+	u.run("shop", "env ls --reveal", 0, "first-password", "db://first-host/shop", "!broken")
+	u.write("shop/.env", "URL=of-a-teammate\nPASSWORD=of-a-teammate\n")
+	u.run("shop", "up --pull never", 0)
+	u.hasEnv("shop_web", "MODE=slow", "URL=db://first-host/shop")
+	u.hasSecret("shop_db", "first-password")
+}
+
+func TestRollbackRemovesVariableThatReplacedSecret(t *testing.T) {
+	u := newEnvUser(t)
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "env set PASSWORD=wrong", 0)
+	u.run("shop", "stack rollback shop", 0)
+	u.run("shop", "env ls", 0, "!PASSWORD")
+	u.hasSecret("shop_db", "first-password")
+}
+
+func TestEnvGenerateReplacesNoLocalValue(t *testing.T) {
+	u := newEnvUser(t)
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "env set --generate PASSWORD", 1, "already has a value", "env import")
+	u.run("shop", "env set --generate URL", 1, "already has a value")
+	u.hasSecret("shop_db", "first-password")
+	u.run("shop", "env set --generate MODE", 0, "generated MODE")
+	u.run("shop", "env import .env", 0)
+	u.run("shop", "env set --generate PASSWORD", 0, "kept PASSWORD")
+}
+
 func TestCheckoutKeepsSecretOfOtherProfile(t *testing.T) {
 	u := newProjectUser(t, map[string]string{
 		"shop/compose.yaml": `

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 
@@ -49,9 +50,17 @@ func (c converter) secretSource(o types.FileObjectConfig) (source string, isMiss
 		return "the file " + s.key(o.File), errors.Is(err, fs.ErrNotExist)
 	case o.Environment != "":
 		_, isSet := c.env[o.Environment]
-		return "the variable " + o.Environment, !isSet
+		return variableSource + o.Environment, !isSet
 	}
 	return "", false
+}
+
+// variableSource begins the source of a secret whose content is a variable. The name follows.
+const variableSource = "the variable "
+
+// FillsSecretLocally reports whether a deployment has taken the content of a secret from a variable of its own machine.
+func FillsSecretLocally(sources *api.ComposeSources, variable string) bool {
+	return slices.Contains(slices.Collect(maps.Values(sources.DataFrom)), variableSource+variable)
 }
 
 // unreadFile begins the data of a config whose file the sandbox does not have. The path follows.

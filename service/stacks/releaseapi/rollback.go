@@ -172,7 +172,7 @@ func RollBack(ctx context.Context, c *control.Control, stack string, step api.Ro
 		return done, err
 	}
 	// Every step does this, because most rollbacks change the sources without changing a variable.
-	if err := variableapi.RollBack(ctx, c, stack, was.Sources); err != nil || step.Kind == api.KindStackVariables {
+	if err := variableapi.RollBack(ctx, c, stack, was.Sources, was.Files); err != nil || step.Kind == api.KindStackVariables {
 		return done, err
 	}
 	if s := was.Service(step.Name); s != nil && step.Kind == api.KindService {

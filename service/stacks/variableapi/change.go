@@ -31,6 +31,9 @@ func Change(ctx context.Context, c *control.Control, stack string, change api.Va
 		return result, err
 	}
 	v := c.View()
+	if err := mayGenerate(v, stack, change.Generate); err != nil {
+		return result, err
+	}
 	was := Of(v, stack)
 	next, err := changed(was, change, c.AuthorIn(stack), c.Now().UTC())
 	if err == nil {

@@ -124,13 +124,15 @@ func RollbackChanges(v *store.View, stack string, to *api.ComposeSources) []stri
 }
 
 // RollBack returns the sources and the variables of a stack to those of a release. to is nil if the release has none.
-func RollBack(ctx context.Context, c *control.Control, stack string, to *api.ComposeSources) error {
+// files lists the secrets and configs of the release.
+func RollBack(ctx context.Context, c *control.Control, stack string, to *api.ComposeSources, files []api.ReleasedFile) error {
 	if to == nil || specs.Same(SourcesOf(c.View(), stack), to) {
 		return nil
 	}
 	return c.Update(ctx, func(tx *store.Tx) error {
 		stored := Of(&tx.View, stack)
-		if next := rolledBack(stored, SourcesOf(&tx.View, stack), to); len(api.ChangedVariables(stored, next)) > 0 {
+		next := rolledBack(stored, SourcesOf(&tx.View, stack), to, hadLocally(&tx.View, to, files))
+		if len(api.ChangedVariables(stored, next)) > 0 {
 			if err := put(tx, stack, next); err != nil {
 				return err
 			}
@@ -140,8 +142,9 @@ func RollBack(ctx context.Context, c *control.Control, stack string, to *api.Com
 }
 
 // rolledBack returns the variables of a stack after a rollback. It never discards a value that no release has: a
-// variable stays as it is if it has changed since the last deployment, or if the release does not use it.
-func rolledBack(stored []api.Variable, from, to *api.ComposeSources) []api.Variable {
+// variable stays as it is if it has changed since the last deployment, or if the release does not use it. It
+// also stays if the release had the same value from elsewhere, because the user may have deleted that env file since.
+func rolledBack(stored []api.Variable, from, to *api.ComposeSources, hadLocally func(api.Variable) bool) []api.Variable {
 	if from == nil {
 		return stored
 	}
@@ -154,9 +157,14 @@ func rolledBack(stored []api.Variable, from, to *api.ComposeSources) []api.Varia
 		if slices.Contains(pending, name) || !to.Needs(name) {
 			continue
 		}
-		if v, ok := api.FindVariable(to.Variables, name); ok {
-			next = with(next, v)
-		} else {
+		current, isSet := api.FindVariable(stored, name)
+		earlier, wasSet := api.FindVariable(to.Variables, name)
+		switch {
+		case current.FromGitFlag || !isSet && earlier.FromGitFlag:
+			// Flags are settings of the git stack, with which the next commit must be deployed.
+		case wasSet:
+			next = with(next, earlier)
+		case !hadLocally(current):
 			next = without(next, name)
 		}
 	}
