@@ -19,6 +19,7 @@ func TestStackVariables(t *testing.T) {
 		{"set-variable", "name=A&value=hunter2", `{"Set":{"A":"hunter2"}}`},
 		{"set-variable", "name=A&generate=on&later=on", `{"Generate":["A"],"NoDeploy":true}`},
 		{"import-variables", "text=A%3D'hunter2'%0D%0AB%3D", `{"Set":{"A":"hunter2","B":""}}`},
+		{"import-variables", "text=A%3D1%0ACOMPOSE_PROFILES%3Dx", `{"Set":{"A":"1"}}`},
 		{"remove-variable", "name=A&" + confirmedField + "=1", `{"Remove":["A"]}`},
 	} {
 		page := f.open("do/"+c.action, "stack=shop&"+c.form, "submitted")
