@@ -103,6 +103,7 @@ func (d *deployment) awaitSubmitted(ctx context.Context, plan *Plan) error {
 		return &RolloutError{Result: api.ReleaseTimedOut, Next: "not finished after " + d.Timeout.String() + "\n" + howToFollow(d.stack.Name)}
 	case errors.Is(err, errStoppedWaiting):
 		d.emit(Detached{Stack: d.stack.Name})
+		d.emit(Notice{Text: fmt.Sprintf("Follow the deployment with `shoal stack watch %s`, or revert it with `shoal stack cancel %[1]s`.", d.stack.Name)})
 		if len(unwritten) == 0 {
 			return nil
 		}
