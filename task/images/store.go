@@ -30,6 +30,8 @@ const (
 // storedImage describes an image in the content store, in the form in which the engine had it.
 type storedImage struct {
 	Info api.ImageInfo
+	// Volumes are the paths of the image's VOLUME instructions, which a deployment needs to keep the data there.
+	Volumes []string `json:",omitempty"`
 	// Blobs are sorted by digest.
 	Blobs []api.Blob
 }
@@ -106,6 +108,15 @@ func (s *Store) Held(ids []string) map[string]api.HeldImage {
 		}
 	}
 	return held
+}
+
+// Image describes a stored image. It returns the zero value if the store does not have the image.
+func (s *Store) Image(id string) api.NodeImage {
+	image, ok := s.find(id)
+	if !ok {
+		return api.NodeImage{}
+	}
+	return api.NodeImage{ID: id, Platform: image.Info.Platform, Volumes: image.Volumes}
 }
 
 // Keep asks for images to be copied from the engine into the store. It returns at once, and reports whether any of them is

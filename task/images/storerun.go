@@ -86,7 +86,11 @@ func (s *Store) store(ctx context.Context, source *Source, id string) error {
 	if err != nil {
 		return err
 	}
-	image := storedImage{Info: info}
+	described, err := s.cfg.Engine.Image(ctx, id, []string{id})
+	if err != nil {
+		return err
+	}
+	image := storedImage{Info: info, Volumes: described.Volumes}
 	known := s.knownBlobs()
 	var unknown []string
 	for _, digest := range digests {

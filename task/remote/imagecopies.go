@@ -34,6 +34,8 @@ type ImageCopier interface {
 // ImageStore keeps images outside the engine; see images.Store.
 type ImageStore interface {
 	Held(ids []string) map[string]api.HeldImage
+	// Image describes a stored image. It returns the zero value if the store does not have the image.
+	Image(id string) api.NodeImage
 	// Keep begins to store images, and reports whether any of them is still being stored.
 	Keep(ids []string) (isStoring bool)
 }

@@ -156,6 +156,9 @@ func (n *Node) image(ctx context.Context, a imageArgs) (api.NodeImage, error) {
 	if err != nil || n.StoredImages == nil {
 		return image, err
 	}
+	if byID := n.StoredImages.Image(a.Name); image.ID == "" && byID.ID != "" {
+		image.ID, image.Platform, image.Volumes = byID.ID, byID.Platform, byID.Volumes
+	}
 	stored := n.StoredImages.Held(a.IDs)
 	for _, id := range a.IDs {
 		if stored[id].Stored && !slices.Contains(image.Held, id) {

@@ -30,7 +30,14 @@ func handleImageVolumes(
 	}
 	name, _, _ := strings.Cut(image, "@")
 	var out endpoint.ImageVolumePaths
-	for _, found := range nodeImages(ctx, c, specs.ImageName(name), nil) {
+	answers := nodeImages(ctx, c, specs.ImageName(name), nil)
+	if len(api.FirstImages(answers).IDs) == 0 {
+		// After a prune, a built image may be only in content stores, which know it by its ID.
+		for _, id := range FirstImages(c.View(), name, nil).IDs {
+			answers = append(answers, nodeImages(ctx, c, id, nil)...)
+		}
+	}
+	for _, found := range answers {
 		if found.ID != "" {
 			out.Known = true
 			out.Paths = append(out.Paths, found.Volumes...)

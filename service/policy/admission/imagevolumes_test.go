@@ -1,10 +1,12 @@
 package admission_test
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
 
+	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/service/control/controltest"
 	"shoal/service/control/feature"
@@ -18,6 +20,29 @@ func TestImageVolumesOfALocalImage(t *testing.T) {
 	w.Upgraded("node1", true)
 	w.Images = answers{{NodeID: "node1", ID: "sha256:a", Volumes: []string{"/data"}}}
 	params := endpoint.ImageVolumesParams{Image: "db:1@" + specs.RebuiltPrefix + "sha256:" + strings.Repeat("a", 64), Registry: true}
+	got, err := admission.HandleImageVolumes(t.Context(), w.Control, feature.Query[endpoint.ImageVolumesParams]{Params: params})
+	if err != nil || !got.Known || !slices.Equal(got.Paths, []string{"/data"}) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+// storedOnly is a node that knows an image only by its ID.
+type storedOnly struct{ answers }
+
+func (n storedOnly) NodeImages(_ context.Context, name string, _ []string) []api.NodeImage {
+	if name != n.answers[0].ID {
+		return []api.NodeImage{{NodeID: "node1"}}
+	}
+	return n.answers
+}
+
+func TestImageVolumesOfAPrunedBuild(t *testing.T) {
+	w := controltest.New(t)
+	w.Images = storedOnly{answers{{NodeID: "node1", ID: "sha256:a", Volumes: []string{"/data"}}}}
+	spec := controltest.Spec("db")
+	spec.TaskTemplate.ContainerSpec.Image = api.BuildRepository("shop", "db") + ":tag"
+	w.Put(&api.Revision{Meta: api.Meta{ID: "r1"}, Spec: spec, Images: api.ImageSet{IDs: []string{"sha256:a"}}})
+	params := endpoint.ImageVolumesParams{Image: specs.ImageOf(&spec)}
 	got, err := admission.HandleImageVolumes(t.Context(), w.Control, feature.Query[endpoint.ImageVolumesParams]{Params: params})
 	if err != nil || !got.Known || !slices.Equal(got.Paths, []string{"/data"}) {
 		t.Errorf("got %+v, %v", got, err)
