@@ -38,6 +38,10 @@ func (f *stackFiles) useClusterForCommit(ctx context.Context, job api.GitJob) {
 	}
 	f.confirm = func(questions []api.Question) (err error) {
 		for _, q := range questions {
+			if q.Kind != api.QuestionOtherAuthor {
+				err = errors.Join(err, f.cli.WarnOnce(ctx, []api.Question{q}))
+				continue
+			}
 			err = errors.Join(err, fmt.Errorf(`%s; set such values with "shoal env set", or deploy the project once by hand`, q.Text))
 		}
 		return err

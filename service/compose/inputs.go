@@ -47,6 +47,12 @@ type inputs struct {
 	// public holds the texts that are not masked, because a value may also be the name of the stack or of a service.
 	public []string
 
+	// unnamed lists the env files for interpolation that the last deployment has read, and that this command leaves out.
+	// It is empty if the user has named other files.
+	unnamed []string
+	// fileValues holds the variables of each file in variableFiles, if the cluster has a part in them.
+	fileValues map[string]map[string]string
+
 	env       map[string]string // env is the project's variables, which fetch adds to.
 	local     map[string]string // local has the values that the variables would have without the cluster.
 	fetched   map[string]api.Variable
@@ -94,15 +100,21 @@ func (s *inputs) connect(in Input) {
 	if len(in.Artifacts) > 0 || in.Alone {
 		return // Such a stack gets only the env files that the user names.
 	}
-	var unnamed []string
+	var missing []string
 	for _, f := range s.cluster.EnvFiles {
 		path := absolute(s.dir, filepath.FromSlash(f.Path))
-		if f.Interpolates && !slices.Contains(s.variableFiles, path) && !in.Discovery.disk.isFile(path) {
-			unnamed = append(unnamed, path)
+		if !f.Interpolates || slices.Contains(s.variableFiles, path) {
+			continue
+		}
+		if len(in.Discovery.in.EnvFiles) == 0 {
+			s.unnamed = append(s.unnamed, path)
+		}
+		if !in.Discovery.disk.isFile(path) {
+			missing = append(missing, path)
 		}
 	}
-	s.hasMissingFile = s.hasMissingFile || len(unnamed) > 0
-	s.variableFiles = append(unnamed, s.variableFiles...)
+	s.hasMissingFile = s.hasMissingFile || len(missing) > 0
+	s.variableFiles = append(missing, s.variableFiles...)
 }
 
 // key returns the name of a file in api.ComposeSources.
@@ -128,6 +140,7 @@ func (s *inputs) setVariables(p *Project) error {
 		return nil
 	}
 	clear(s.env)
+	s.fileValues = map[string]map[string]string{}
 	for _, path := range s.variableFiles {
 		values, err := p.disk.readInterpretedEnvFile(path, func(name string) (string, bool) {
 			if v, ok := s.fetched[name]; ok {
@@ -141,6 +154,7 @@ func (s *inputs) setVariables(p *Project) error {
 		if err != nil {
 			return err
 		}
+		s.fileValues[path] = values
 		maps.Copy(s.env, values)
 	}
 	maps.Copy(s.env, s.shell)
@@ -227,7 +241,7 @@ func (s *inputs) readEnvText(path string, d disk) (*envText, error) {
 // missingEnvText returns what takes the place of an env file that does not exist, or else the error notFound.
 func (s *inputs) missingEnvText(path string, notFound error) (*envText, error) {
 	key := s.key(path)
-	if slices.ContainsFunc(s.cluster.EnvFiles, func(f api.EnvFile) bool { return f.Path == key }) {
+	if s.wasRead(key) {
 		for _, f := range s.fetch(api.InputRequest{EnvFiles: []string{key}}).EnvFiles {
 			text := []byte(f.Text.Reveal())
 			for _, statement := range statementsOf(text) {

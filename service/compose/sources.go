@@ -43,6 +43,7 @@ func (p *Project) describeInputs(out *Stack) {
 	out.Sources = p.withinLimit(sources)
 	out.Notes = s.describe(sources)
 	p.warnOfUnsetVariables()
+	s.askAboutUnnamedFiles()
 }
 
 // addReferences marks the variables as used that the used lines of env files refer to.
@@ -82,7 +83,6 @@ func (s *inputs) envFiles() (files []api.EnvFile) {
 	for _, path := range paths {
 		f := s.envTexts[path]
 		file := api.EnvFile{Path: s.key(path), Interpolates: slices.Contains(s.variableFiles, path)}
-		wasKnown := slices.ContainsFunc(s.cluster.EnvFiles, func(had api.EnvFile) bool { return had.Path == file.Path })
 		text := string(f.text)
 		switch {
 		case f.isMounted && s.isDotEnv(path) && len(s.cluster.Variables) > 0:
@@ -90,10 +90,10 @@ func (s *inputs) envFiles() (files []api.EnvFile) {
 		case f.isMounted:
 		case file.Interpolates:
 			text = s.usedLines(f.text, s.definedAfter(path))
-		case !wasKnown: // Only a service of another profile names the file.
+		case !s.wasRead(file.Path): // Only a service of another profile names the file.
 			continue
 		}
-		if text != "" || f.isMounted {
+		if text != "" || f.isMounted || file.Interpolates && s.fillsSecret(f) {
 			file.Text = secret.New(text)
 			files = append(files, file)
 		}
