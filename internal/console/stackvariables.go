@@ -96,7 +96,7 @@ func (s *console) changeVariables(read func(*operation) (api.VariableChange, err
 		if err != nil {
 			return err
 		}
-		// A new value may be the fix for a deployment that is stuck. The leader lets the later one take over.
+		// An earlier run is no reason to refuse the change, which waits until the leader has ended that deployment.
 		s.runs.forget(runKey(who, stack))
 		err = s.startRun(ctx, runKey(who, stack), func(ctx context.Context, r *run) error {
 			deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: r.record}

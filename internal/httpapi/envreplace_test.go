@@ -1,7 +1,14 @@
 package httpapi
 
 import (
+	"context"
+	"net/http"
+	"sync"
 	"testing"
+
+	"shoal/cluster/access"
+	"shoal/service/stacks/deployapi"
+	"shoal/service/stacks/deployments"
 )
 
 // These tests check that no deployment replaces a value silently.
@@ -27,4 +34,38 @@ func TestForgottenEnvFile(t *testing.T) {
 	u.run("shop", up+" --dry-run", 0, warning, "replaces PASSWORD:")
 	u.write("shop/prod.env", "")
 	u.run("shop", up+" --dry-run", 0, "!took variables")
+}
+
+// startLeader makes the leader run the deployments, instead of the client.
+func (u projectUser) startLeader() {
+	c := u.harness.node.control
+	c.Deployments = &deployments.Logs{}
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		_ = deployapi.Run(ctx, c, func(caller access.Caller) http.Handler { return OnBehalf(u.harness.handler, caller) })
+	})
+	u.Cleanup(func() {
+		cancel()
+		running.Wait()
+	})
+}
+
+func TestEnvWaitsForDeployment(t *testing.T) {
+	u := newEnvUser(t)
+	u.startLeader()
+	u.run("shop", "up --pull never", 0)
+	// No task of the job ever ends, so web waits until the deployment is canceled.
+	u.write("shop/compose.override.yaml", `
+services:
+  migrate: {image: web, deploy: {mode: replicated-job}}
+  web: {image: "web:next", depends_on: {migrate: {condition: service_completed_successfully}}}`)
+	u.run("shop", "up --pull never --timeout 1s", 4)
+	u.run("shop", "env set --timeout 1s MODE=fast", 1, "Waiting for the deployment", "is in progress: wait for it")
+	u.run("shop", "env ls", 0, "!MODE")
+	u.run("shop", "stack deployments shop", 0, "!superseded")
+	u.run("shop", "env set --no-deploy TAG=2", 0)
+	u.run("shop", "stack cancel shop", 0)
+	u.run("shop", "env set MODE=fast", 0)
+	u.hasEnv("shop_web", "MODE=fast", "URL=db://first-host/shop")
 }

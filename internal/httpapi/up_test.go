@@ -22,6 +22,7 @@ import (
 // no replicas, so that they converge without nodes.
 type projectUser struct {
 	*testing.T
+	harness  *harness
 	recorder *writeRecorder
 	store    *store.Store
 	root     string
@@ -29,7 +30,7 @@ type projectUser struct {
 
 func newProjectUser(t *testing.T, files map[string]string) projectUser {
 	h, recorder := recordWrites(t)
-	u := projectUser{T: t, recorder: recorder, store: h.node.store, root: t.TempDir()}
+	u := projectUser{T: t, harness: h, recorder: recorder, store: h.node.store, root: t.TempDir()}
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("DOCKER_CONFIG", filepath.Join(u.root, "docker"))
 	t.Setenv("DOCKER_HOST", noEngine)

@@ -4,10 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/secret/redact"
 	"shoal/service/compose"
 )
@@ -77,11 +80,11 @@ func (VariablesChanged) String() string { return "" }
 func (VariablesChanged) event()         {}
 
 // ChangeVariables stores a change of a stack's variables, and deploys the services that it affects. It stores nothing if
-// the cluster would refuse that deployment. Only Detach and Timeout of the options apply. If the result has Git, the leader
+// the cluster would refuse that deployment. It first waits for a deployment that is in progress.
+// Only Detach and Timeout of the options apply. If the result has Git, the leader
 // deploys a commit, and ChangeVariables does not wait for that.
 func (d Deployer) ChangeVariables(ctx context.Context, stack string, change api.VariableChange, options Options) (api.VariableResult, error) {
-	quiet := Deployer{Cluster: d.Cluster, Explain: d.Explain}
-	planned, err := quiet.PlanVariables(ctx, stack, change)
+	planned, err := d.planAfterDeployment(ctx, stack, change, options.Timeout)
 	if err == nil && planned.Plan != nil {
 		err = planned.Plan.Refused()
 	}
@@ -102,6 +105,29 @@ func (d Deployer) ChangeVariables(ctx context.Context, stack string, change api.
 		return result, err
 	}
 	return result, options.Decrypted.Error(d.Deploy(ctx, redeployment, options))
+}
+
+// planAfterDeployment is PlanVariables, but waits while the leader refuses the change because a deployment is in progress.
+// A timeout of 0 means no limit.
+func (d Deployer) planAfterDeployment(ctx context.Context, stack string, change api.VariableChange, timeout time.Duration) (VariablePlan, error) {
+	quiet := Deployer{Cluster: d.Cluster, Explain: d.Explain}
+	planned, err := quiet.PlanVariables(ctx, stack, change)
+	if !errdefs.IsConflict(err) {
+		return planned, err
+	}
+	isInProgress := func() bool {
+		all, _ := d.Cluster.Deployments(ctx, stack) // The second plan reports an error that lasts.
+		return slices.ContainsFunc(all, func(s api.DeploymentStatus) bool { return !s.HasEnded() })
+	}
+	if isInProgress() {
+		d.emit(Notice{Text: fmt.Sprintf("Waiting for the deployment of stack %s that is in progress; 'shoal stack cancel %[1]s' stops it", stack)})
+	}
+	for began := time.Now(); isInProgress() && (timeout == 0 || time.Since(began) < timeout); {
+		if !notify.Sleep(ctx, retryInterval) {
+			return planned, ctx.Err()
+		}
+	}
+	return quiet.PlanVariables(ctx, stack, change)
 }
 
 // redeploymentOf returns the stack of a result, or nil, and the options to deploy it with.

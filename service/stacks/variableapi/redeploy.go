@@ -16,6 +16,7 @@ import (
 	"shoal/service/compose"
 	"shoal/service/control"
 	"shoal/service/rollout/specs"
+	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
 )
 
@@ -28,6 +29,11 @@ func planRedeployment(
 	ctx context.Context, c *control.Control, stack string, next []api.Variable, isDryRun bool, result *api.VariableResult,
 ) (deployed *api.ComposeSources, err error) {
 	v := c.View()
+	// A redeployment starts from the running specs and supersedes the deployment, whose remaining steps would be lost.
+	if deployments.InProgress(v, stack) != nil {
+		return nil, errdefs.ErrConflict.WithMessage("a deployment of stack " + stack + " is in progress: " +
+			`wait for it, stop it with "shoal stack cancel ` + stack + `", or add --no-deploy`)
+	}
 	sources := SourcesOf(v, stack)
 	if !hasServices(v, stack) {
 		return nil, nil
