@@ -69,3 +69,26 @@ services:
 	u.run("shop", "env set MODE=fast", 0)
 	u.hasEnv("shop_web", "MODE=fast", "URL=db://first-host/shop")
 }
+
+func TestOverriddenLineIsNotKept(t *testing.T) {
+	for name, envFile := range map[string]string{"interpolation": "", "env_file": ", env_file: .env"} {
+		t.Run(name, func(t *testing.T) {
+			u := newProjectUser(t, map[string]string{
+				"shop/compose.yaml": "services: {web: {image: web, " + idle + ", environment: {A: $DB_PASSWORD, B: $DB_USER}" + envFile + "}}",
+				"shop/.env":         "DB_PASSWORD=dev\nDB_USER=shop\n",
+			})
+			t.Run("with the environment", func(t *testing.T) {
+				t.Setenv("DB_PASSWORD", "prod")
+				t.Setenv("DB_USER", "shop")
+				inner := u
+				inner.T = t
+				inner.run("shop", "up --pull never", 0)
+			})
+			u.remove("shop/.env")
+			u.run("shop", "up --pull never", 0, "variable DB_PASSWORD", "had it in its environment", "!DB_USER is not set")
+			if envFile == "" {
+				u.hasEnv("shop_web", "A=", "B=shop")
+			}
+		})
+	}
+}

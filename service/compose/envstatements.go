@@ -13,6 +13,14 @@ type statement struct {
 	value, text string
 }
 
+// evaluate returns the variables that the statement defines.
+func (s statement) evaluate(lookup lookupFunc) map[string]string {
+	logger.begin()
+	defer logger.end()
+	values, _ := dotenv.UnmarshalWithLookup(s.text, lookup) // An invalid statement defines nothing.
+	return values
+}
+
 // maxStatementLines limits the search for the end of a quoted value, which parses the statement again for each line.
 const maxStatementLines = 1000
 

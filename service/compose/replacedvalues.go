@@ -87,3 +87,10 @@ func (s *inputs) fillsSecret(f *envText) bool {
 	}
 	return false
 }
+
+// differsFromShell reports whether the environment of the command overrides a line of an env file with another value.
+// Such a line was never deployed, so it must not be kept.
+func (s *inputs) differsFromShell(line statement) bool {
+	value, inShell := s.shell[line.name]
+	return inShell && line.evaluate(firstOf(s.env))[line.name] != value
+}

@@ -120,7 +120,8 @@ func (s *inputs) definedAfter(path string) map[string]bool {
 func (s *inputs) usedLines(text []byte, except map[string]bool) string {
 	var out strings.Builder
 	for _, statement := range statementsOf(text) {
-		if s.used[statement.name] && !except[statement.name] && !slices.Contains(s.cluster.Variables, statement.name) {
+		isOverridden := except[statement.name] || slices.Contains(s.cluster.Variables, statement.name)
+		if s.used[statement.name] && !isOverridden && !s.differsFromShell(statement) {
 			out.WriteString(statement.text)
 		}
 	}
@@ -242,8 +243,15 @@ func (s *inputs) localSource(name string) string {
 func (p *Project) warnOfUnsetVariables() {
 	s := p.disk.inputs
 	for _, name := range s.cluster.Env {
-		if _, isSet := p.env[name]; s.used[name] && !isSet && name != "PWD" {
+		_, isSet := p.env[name]
+		path := s.fileOf(name)
+		switch {
+		case !s.used[name] || name == "PWD":
+		case !isSet:
 			p.note(fmt.Sprintf(`the variable %s is not set, but the last deployment had it in its environment: store it with "shoal env set"`, name))
+		case path != "" && s.envTexts[path].isKept && s.envTexts[path].isMounted: // An env_file is kept with its overridden lines.
+			p.note(fmt.Sprintf(`the variable %s gets its value from %s, but the last deployment had it in its environment: store it with "shoal env set"`,
+				name, s.key(path)))
 		}
 	}
 }
