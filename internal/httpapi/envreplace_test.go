@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/service/stacks/deployapi"
 	"shoal/service/stacks/deployments"
 )
@@ -91,4 +92,31 @@ func TestOverriddenLineIsNotKept(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPartialDeploymentLeavesVariablePending(t *testing.T) {
+	const service = "{image: app, " + idle + ", environment: {X: $X}}"
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": "services: {one: " + service + ", two: " + service + "}"})
+	u.startLeader()
+	u.run("shop", "env set X=old", 0)
+	u.run("shop", "up --pull never one", 0)
+	u.run("shop", "env ls", 0, "deployed")
+	u.run("shop", "up --pull never", 0)
+	for _, final := range []string{"X=old", "X=new"} {
+		u.run("shop", "env set --no-deploy X=new", 0)
+		u.run("shop", "up --pull never one", 0)
+		u.hasEnv("shop_one", "X=new")
+		u.hasEnv("shop_two", "X=old")
+		u.run("shop", "env ls", 0, "pending")
+		u.run("shop", "env set "+final, 0)
+		u.hasEnv("shop_one", final)
+		u.hasEnv("shop_two", final)
+		u.run("shop", "env ls", 0, "deployed")
+	}
+
+	u.run("shop", "env set X=new", 0, "!last changed")
+	u.run("shop", "service update -d --env-add X=other shop_two", 0)
+	// An announcement records the manual change as a release, which is otherwise a job of the leader.
+	u.harness.call("POST", "/shoal/stacks/shop/releases", `{"ID": "a", "Result": "`+string(api.ReleasePreparing)+`"}`)
+	u.run("shop", "env set X=new", 0, "last changed by hand")
 }

@@ -91,6 +91,7 @@ func (p *Project) keepSelected(stack *Stack) {
 		s.After = slices.DeleteFunc(s.After, func(d Dependency) bool { return !selected[d.Key] })
 		kept = append(kept, s)
 	}
+	stack.IsPartial = len(kept) < len(stack.Services)
 	stack.Services = kept
 }
 

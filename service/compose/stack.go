@@ -42,6 +42,8 @@ type Stack struct {
 	// Unselected holds the names of the services that the Compose files define, but that are left as they are in the
 	// cluster, because their profile is not enabled or because of Input.Selection. It is empty with SwarmSemantics.
 	Unselected []string `json:",omitempty"`
+	// IsPartial is true if Input.Selection has left out a service of the enabled profiles.
+	IsPartial bool `json:",omitempty"`
 	// Inactive holds the services that are not deployed, but whose builds other services may need. Their specs may have
 	// only a name and the label LabelImage.
 	Inactive []Service `json:",omitempty"`

@@ -33,8 +33,11 @@ type openRelease struct {
 func (d *deployment) beginRelease(ctx context.Context) *openRelease {
 	r := d.newRelease()
 	r.report.Sources = d.stack.Sources
+	if d.stack.IsPartial && d.stack.Sources != nil { // The leader must know which services get the new variables.
+		r.report.After = dependencies(d.stack)
+	}
 	_, err := r.send(ctx)
-	r.report.Sources = nil
+	r.report.Sources, r.report.After = nil, nil
 	if errdefs.IsNotImplemented(err) && r.report.Origin != (api.Origin{}) { // A leader of release 0.3.0 refuses the field.
 		r.report.Origin = api.Origin{}
 		_, err = r.send(ctx)

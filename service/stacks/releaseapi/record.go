@@ -3,6 +3,7 @@ package releaseapi
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -56,7 +57,7 @@ func Record(ctx context.Context, c *control.Control, stack string, d api.Deploym
 		if err := withOrigin(ctx, c, stack, d.Origin, func() error { return begin(ctx, c, stack, r) }); err != nil {
 			return made, err
 		}
-		return made, variableapi.RecordSources(ctx, c, stack, d.Sources)
+		return made, variableapi.RecordSources(ctx, c, stack, d.Sources, slices.Collect(maps.Keys(d.After)))
 	case api.ReleaseRefused:
 		return made, refused(ctx, c, stack, r)
 	}

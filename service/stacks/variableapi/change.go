@@ -65,7 +65,7 @@ func Change(ctx context.Context, c *control.Control, stack string, change api.Va
 		return err
 	})
 	if err == nil {
-		err = RecordSources(ctx, c, stack, deployed)
+		err = RecordSources(ctx, c, stack, deployed, nil)
 	}
 	return result, err
 }

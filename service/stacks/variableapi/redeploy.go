@@ -44,6 +44,13 @@ func planRedeployment(
 		return nil, nil
 	}
 	job := api.RenderJob{Stack: stack, Sources: *sources, Earlier: earlierVariables(v, stack, sources), Variables: next}
+	// A partial deployment may have given some services the pending value that this change replaces.
+	stored := Of(v, stack)
+	if slices.ContainsFunc(stored, func(variable api.Variable) bool {
+		return slices.Contains(result.Changed, variable.Name) && sources.Needs(variable.Name) && !hasValue(sources.Variables, variable)
+	}) {
+		job.Earlier = append(job.Earlier, stored)
+	}
 	var differing []string
 	for _, variables := range job.Earlier {
 		names := slices.DeleteFunc(api.ChangedVariables(variables, next), func(name string) bool { return !sources.Needs(name) })
@@ -52,6 +59,10 @@ func planRedeployment(
 	}
 	result.Warnings = append(result.Warnings, unusedWarnings(stack, sources, result.Changed, next)...)
 	if len(differing) == 0 {
+		if len(result.Changed) == 0 && c.RunsDeployments() && wasChangedWithoutVariables(v, stack) {
+			result.Warnings = append(result.Warnings, "stack "+stack+" was last changed by hand, by Docker or by an older version of shoal, "+
+				"which do not read its variables: if a service has lost a value, deploy the project from its folder")
+		}
 		return nil, nil
 	}
 	if v.Stack(stack).IsPreview() {
@@ -73,6 +84,22 @@ func planRedeployment(
 	}
 	result.Stack, err = json.Marshal(redeployment)
 	return nil, err
+}
+
+// wasChangedWithoutVariables reports whether the newest release of a stack comes from no deployment that the leader has run.
+func wasChangedWithoutVariables(v *store.View, stack string) bool {
+	history := releases.Of(v, stack)
+	if len(history) == 0 {
+		return false
+	}
+	last := history[len(history)-1].Release
+	// Only the newest deployments are stored, so an older release may have lost its deployment.
+	all := deployments.Of(v, stack)
+	if len(all) > 0 && last.Time.Before(all[len(all)-1].Status.Time) {
+		return false
+	}
+	_, isStored := v.Deployments.One(store.ByName, strings.TrimSuffix(last.ID, api.RevertSuffix))
+	return !isStored
 }
 
 func unusedWarnings(stack string, sources *api.ComposeSources, changed []string, next []api.Variable) []string {

@@ -34,7 +34,8 @@ func putSources(tx *store.Tx, stack string, sources *api.ComposeSources) error {
 }
 
 // RecordSources stores the sources of a deployment that begins. The caller must have checked the right to deploy.
-func RecordSources(ctx context.Context, c *control.Control, stack string, sent *api.ComposeSources) error {
+// selected names the services of a partial deployment, and is empty for any other.
+func RecordSources(ctx context.Context, c *control.Control, stack string, sent *api.ComposeSources, selected []string) error {
 	if sent == nil || !c.View().CanStore(api.KindStackSources) {
 		return nil
 	}
@@ -47,7 +48,11 @@ func RecordSources(ctx context.Context, c *control.Control, stack string, sent *
 			return err
 		}
 		stored := Of(&tx.View, stack)
-		sources, variables := attribute(sent, keptSources(&tx.View, stack), stored, caller)
+		last := keptSources(&tx.View, stack)
+		sources, variables := attribute(sent, last, stored, caller)
+		if leavesOutService(&tx.View, stack, selected) {
+			sources.Variables = stillDeployed(sources, last)
+		}
 		if !specs.Same(stored, variables) {
 			if err := put(tx, stack, variables); err != nil {
 				return err
@@ -55,6 +60,34 @@ func RecordSources(ctx context.Context, c *control.Control, stack string, sent *
 		}
 		return putSources(tx, stack, sources)
 	})
+}
+
+// leavesOutService reports whether a stack has a service that a partial deployment does not update.
+func leavesOutService(v *store.View, stack string, selected []string) bool {
+	for s := range v.Services.By(store.ByStack, stack) {
+		if len(selected) > 0 && !slices.Contains(selected, s.Spec.Name) {
+			return true
+		}
+	}
+	return false
+}
+
+// stillDeployed returns the variables to record for a partial deployment. The other services keep the values of the last
+// deployment, so a changed variable stays pending.
+func stillDeployed(sources, last *api.ComposeSources) []api.Variable {
+	variables := sources.Variables
+	for _, name := range api.ChangedVariables(last.Variables, sources.Variables) {
+		earlier, wasSet := api.FindVariable(last.Variables, name)
+		isNewToFiles := len(last.Files) > 0 && !last.Needs(name)
+		switch {
+		case !sources.Needs(name) || isNewToFiles:
+		case wasSet:
+			variables = with(variables, earlier)
+		default:
+			variables = without(variables, name)
+		}
+	}
+	return variables
 }
 
 // attribute returns the sources that a caller has sent with the author of each input, and the stack's variables. An
