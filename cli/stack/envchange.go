@@ -83,17 +83,11 @@ func runEnvImport(ctx context.Context, cli *command.CLI, in command.Input) error
 	if err != nil {
 		return err
 	}
-	values, warnings, err := compose.ParseEnvFile(file, content, keysFor(cli, in))
+	values, warnings, err := compose.ImportEnvFile(file, content, keysFor(cli, in))
 	if err != nil {
 		return err
 	}
 	warn(cli, warnings...)
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if err := api.CheckVariableName(name); err != nil {
-			warn(cli, "skipped a line: "+err.Error())
-			delete(values, name)
-		}
-	}
 	if len(values) == 0 {
 		return fmt.Errorf("%s has no variables to import", file)
 	}

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -60,15 +59,9 @@ func variableToSet(o *operation) (change api.VariableChange, err error) {
 }
 
 func variablesToImport(o *operation) (change api.VariableChange, err error) {
-	values, warnings, err := compose.ParseEnvFile(".env", []byte(withUnixNewlines(o.form.Get("text"))), nil)
+	values, warnings, err := compose.ImportEnvFile(".env", []byte(withUnixNewlines(o.form.Get("text"))), nil)
 	if err != nil {
 		return change, errdefs.ErrInvalidArgument.WithMessage(err.Error())
-	}
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if err := api.CheckVariableName(name); err != nil {
-			warnings = append(warnings, "skipped a line: "+err.Error())
-			delete(values, name)
-		}
 	}
 	if len(values) == 0 {
 		return change, errdefs.ErrInvalidArgument.WithMessage("the text has no variables: write NAME=VALUE in each line")

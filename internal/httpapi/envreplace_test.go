@@ -120,3 +120,16 @@ func TestPartialDeploymentLeavesVariablePending(t *testing.T) {
 	u.harness.call("POST", "/shoal/stacks/shop/releases", `{"ID": "a", "Result": "`+string(api.ReleasePreparing)+`"}`)
 	u.run("shop", "env set X=new", 0, "last changed by hand")
 }
+
+func TestEnvImportRefusesOuterReferences(t *testing.T) {
+	u := newEnvUser(t)
+	u.run("shop", "env set HOST=stored-host", 0)
+	for _, line := range []string{"URL=db://${HOST}/shop", "URL=${HOST:-localhost}", "URL=pa$sword", "URL"} {
+		u.write("shop/more.env", "MODE=fast\n"+line+"\n")
+		u.run("shop", "env import more.env", 1, "in the value of URL:", "!sword")
+	}
+	u.run("shop", "env ls", 0, "!URL", "!MODE")
+	u.write("shop/more.env", "MODE='pa$sword'\nURL=db://${MODE}\nCOMPOSE_PROJECT_NAME=$USER\n")
+	u.run("shop", "env import more.env", 0, "set MODE, URL")
+	u.run("shop", "env ls --reveal", 0, "db://pa$sword")
+}
