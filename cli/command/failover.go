@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -144,7 +145,7 @@ func (c *CLI) pinnedClient(pin, host string) *http.Client {
 }
 
 // dialManagersBySSH returns the dial function for an ssh:// address.
-func (c *CLI) dialManagersBySSH(host string) func(context.Context, string, string) (net.Conn, error) {
+func (c *CLI) dialManagersBySSH(own string) func(context.Context, string, string) (net.Conn, error) {
 	managers := c.newFailover(sshHeadStart, func(ctx context.Context, host string) (net.Conn, error) {
 		conn, err := c.dialSSH(host)(ctx, "", "")
 		if err != nil {
@@ -152,6 +153,9 @@ func (c *CLI) dialManagersBySSH(host string) func(context.Context, string, strin
 		}
 		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 		err = ping(conn)
+		if err == nil && host != own {
+			err = c.checkCluster(conn, host)
+		}
 		if !stop() {
 			return nil, ctx.Err()
 		}
@@ -161,7 +165,7 @@ func (c *CLI) dialManagersBySSH(host string) func(context.Context, string, strin
 		return conn, nil
 	})
 	if managers == nil {
-		return c.dialSSH(host)
+		return c.dialSSH(own)
 	}
 	return func(ctx context.Context, _, _ string) (net.Conn, error) { return managers.connect(ctx) }
 }
@@ -180,6 +184,44 @@ func ping(conn net.Conn) error {
 		return fmt.Errorf("the daemon does not answer: %w", err)
 	}
 	return response.Body.Close()
+}
+
+// checkCluster returns an error unless a manager of the login's cluster answers on a connection. A learned IP address may
+// have been given to another machine since, and a private IP address may exist in the client's own network, too.
+func (c *CLI) checkCluster(conn net.Conn, host string) error {
+	l, err := c.login()
+	if err != nil {
+		return err
+	}
+	id, err := clusterIDAt(conn)
+	if err != nil {
+		return err
+	}
+	if id == "" || id != l.Managers().ClusterID {
+		c.Warnf("skipped %s: it is not a manager of the cluster at %s", host, l.Host)
+		return errors.New("the daemon is not a manager of the login's cluster")
+	}
+	return nil
+}
+
+// clusterIDAt returns the ID of the cluster that a daemon manages, or "". The request needs no leader.
+func clusterIDAt(conn net.Conn) (string, error) {
+	request, err := http.NewRequest(http.MethodGet, "http://shoal/info", nil)
+	if err != nil {
+		return "", err
+	}
+	if err := request.Write(conn); err != nil {
+		return "", err
+	}
+	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, bounded.MaxFile)), request)
+	if err != nil {
+		return "", fmt.Errorf("the daemon does not answer: %w", err)
+	}
+	var info struct {
+		Swarm struct{ Cluster struct{ ID string } }
+	}
+	err = json.NewDecoder(response.Body).Decode(&info)
+	return info.Swarm.Cluster.ID, errors.Join(err, response.Body.Close()) // Close reads the rest, so the connection can be used again.
 }
 
 // RefreshManagers calls LearnManagers if the command has used a login whose list may be outdated.
@@ -201,5 +243,13 @@ func (c *CLI) LearnManagers(ctx context.Context, l *login.Login) {
 	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
 		return
 	}
-	_ = l.StoreManagers(addrs) // The home directory of a CI job may be read-only.
+	clusterID := ""
+	if len(addrs) > 1 && strings.HasPrefix(l.Host, "ssh://") {
+		cluster, err := c.Client.SwarmInspect(ctx)
+		if err != nil {
+			return
+		}
+		clusterID = cluster.ID
+	}
+	_ = l.StoreManagers(clusterID, addrs) // The home directory of a CI job may be read-only.
 }

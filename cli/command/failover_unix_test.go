@@ -13,13 +13,18 @@ import (
 	"shoal/cluster/lib/build"
 )
 
-// fakeSSH fails for 192.0.2.1, and answers every request to another host with an empty list.
+// fakeSSH fails for 192.0.2.1. The host 192.0.2.2 belongs to another cluster. Other requests than /info get an empty list.
 const fakeSSH = `#!/bin/sh
-case "$*" in *192.0.2.1*) exit 255 ;; esac
-while read -r method rest; do
+id=ours
+case "$*" in *192.0.2.1*) exit 255 ;; *192.0.2.2*) id=other ;; esac
+while read -r method path rest; do
 	while read -r header && [ ${#header} -gt 1 ]; do :; done
-	printf 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n'
-	[ "$method" = HEAD ] || printf '[]'
+	case $path in
+	/info) body='{"Swarm":{"Cluster":{"ID":"'$id'"}}}' ;;
+	*) body='[]' ;;
+	esac
+	printf 'HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n' ${#body}
+	[ "$method" = HEAD ] || printf %s "$body"
 done
 `
 
@@ -28,7 +33,7 @@ func TestLoginOverSSHUsesAnotherManager(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(l.Dir, "ssh"), []byte(fakeSSH), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.StoreManagers([]string{"192.0.2.1", "192.0.2.2"}); err != nil {
+	if err := l.StoreManagers("ours", []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", l.Dir+string(os.PathListSeparator)+os.Getenv("PATH"))
@@ -48,7 +53,7 @@ func TestLoginOverSSHUsesAnotherManager(t *testing.T) {
 		if err := errors.Join(readErr, errs.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if hasSwitched := strings.Contains(string(said), "using ssh://root@192.0.2.2"); (err != nil) != stays || hasSwitched == stays {
+		if hasSwitched := strings.Contains(string(said), "using ssh://root@192.0.2.3"); (err != nil) != stays || hasSwitched == stays {
 			t.Errorf("with StayAtHost %t, got %v and %q", stays, err, said)
 		}
 	}

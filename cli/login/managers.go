@@ -21,18 +21,32 @@ const managersFile = "managers.json"
 // refreshAfter is how old the list of managers may be before a command asks for it again.
 const refreshAfter = time.Hour
 
+// Managers is what a login has learned about the managers of its cluster.
+type Managers struct {
+	// ClusterID identifies the cluster for a login over SSH, which has no pin.
+	ClusterID string   `json:",omitempty"`
+	Addrs     []string `json:",omitempty"`
+}
+
+// Managers returns what StoreManagers has stored. Without a readable file, the login has only its own address.
+func (l *Login) Managers() (managers Managers) {
+	if l.Dir == "" {
+		return Managers{}
+	}
+	data, err := bounded.ReadFile(filepath.Join(l.Dir, managersFile), bounded.MaxFile)
+	if err != nil || json.Unmarshal(data, &managers) != nil {
+		return Managers{}
+	}
+	return managers
+}
+
 // OtherHosts returns the URLs at which the other managers are expected: those of Host with their IP addresses.
 func (l *Login) OtherHosts() (hosts []string) {
 	u, err := url.Parse(l.Host)
-	if err != nil || l.Dir == "" {
+	if err != nil {
 		return nil
 	}
-	var addrs []string
-	// Without a readable list, the login has only its own address, and the next command writes the list again.
-	if data, err := bounded.ReadFile(filepath.Join(l.Dir, managersFile), bounded.MaxFile); err != nil || json.Unmarshal(data, &addrs) != nil {
-		return nil
-	}
-	for _, addr := range addrs {
+	for _, addr := range l.Managers().Addrs {
 		ip := net.ParseIP(addr)
 		if ip == nil || addr == u.Hostname() {
 			continue
@@ -61,11 +75,11 @@ func (l *Login) NeedsManagers() bool {
 }
 
 // StoreManagers replaces the IP addresses of the managers.
-func (l *Login) StoreManagers(addrs []string) error {
+func (l *Login) StoreManagers(clusterID string, addrs []string) error {
 	if len(addrs) < 2 {
 		addrs = nil // The only manager is the one at Host.
 	}
-	data, err := json.Marshal(slices.Sorted(slices.Values(addrs)))
+	data, err := json.Marshal(Managers{ClusterID: clusterID, Addrs: slices.Sorted(slices.Values(addrs))})
 	if err != nil {
 		return err
 	}

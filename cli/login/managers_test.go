@@ -14,7 +14,7 @@ func TestOtherHosts(t *testing.T) {
 		if !l.NeedsManagers() || l.OtherHosts() != nil {
 			t.Error("a new login has managers")
 		}
-		if err := l.StoreManagers([]string{"192.0.2.1", "192.0.2.2", "2001:db8::1", "-oProxyCommand=x"}); err != nil {
+		if err := l.StoreManagers("", []string{"192.0.2.1", "192.0.2.2", "2001:db8::1", "-oProxyCommand=x"}); err != nil {
 			t.Fatal(err)
 		}
 		if got := l.OtherHosts(); !slices.Equal(got, want) || l.NeedsManagers() {
