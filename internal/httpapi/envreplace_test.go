@@ -133,3 +133,11 @@ func TestEnvImportRefusesOuterReferences(t *testing.T) {
 	u.run("shop", "env import more.env", 0, "set MODE, URL")
 	u.run("shop", "env ls --reveal", 0, "db://pa$sword")
 }
+
+func TestRemovedSecretIsForgotten(t *testing.T) {
+	u := newEnvUser(t)
+	u.run("shop", "up --pull never", 0)
+	u.write("shop/compose.yaml", "services: {db: {image: db, "+idle+"}}")
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "env set --generate PASSWORD", 0, "generated PASSWORD")
+}

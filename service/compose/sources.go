@@ -22,6 +22,7 @@ func (p *Project) describeInputs(out *Stack) {
 		return
 	}
 	s.addReferences()
+	maps.DeleteFunc(s.dataFrom, func(key, _ string) bool { return !p.hasSecret(key) })
 	sources := &api.ComposeSources{
 		Dir: filepath.ToSlash(s.dir), Compose: p.semantics == ComposeSemantics, DataFrom: maps.Clone(s.dataFrom),
 		Uses: slices.Sorted(maps.Keys(s.used)), UsesAll: s.usesAll, Env: map[string]secret.Value{},
@@ -44,6 +45,19 @@ func (p *Project) describeInputs(out *Stack) {
 	out.Notes = s.describe(sources)
 	p.warnOfUnsetVariables()
 	s.askAboutUnnamedFiles()
+}
+
+// hasSecret reports whether the project uses a secret with any profile. The model has only those of the enabled profiles.
+func (p *Project) hasSecret(key string) bool {
+	for _, service := range p.model.DisabledServices {
+		for _, used := range service.Secrets {
+			if used.Source == key {
+				return true
+			}
+		}
+	}
+	_, ok := p.model.Secrets[key]
+	return ok
 }
 
 // addReferences marks the variables as used that the used lines of env files refer to.
