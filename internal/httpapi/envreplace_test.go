@@ -141,3 +141,12 @@ func TestRemovedSecretIsForgotten(t *testing.T) {
 	u.run("shop", "up --pull never", 0)
 	u.run("shop", "env set --generate PASSWORD", 0, "generated PASSWORD")
 }
+
+func TestEnvGenerateSeesValuesWithReferences(t *testing.T) {
+	u := newEnvUser(t)
+	u.write("shop/.env", "URL=${HOST:?}\nMODE=fast\nPASSWORD=first-password\n")
+	t.Setenv("HOST", "from-the-shell")
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "env set --generate URL", 1, "already has a value")
+	u.run("shop", "env set --generate MODE", 1, "already has a value")
+}

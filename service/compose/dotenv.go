@@ -39,16 +39,8 @@ func (d disk) readInterpretedEnvFile(path string, lookup lookupFunc) (map[string
 	return d.interpretEnvFile(path, data, wasEncrypted, lookup)
 }
 
-// ParseEnvFile returns the variables of an env file as Docker Compose reads them, and warnings. The file can refer only to
-// its own variables. With keys, it may be encrypted.
-func ParseEnvFile(name string, content []byte, keys *encrypted.Keys) (values map[string]string, warnings []string, err error) {
-	text, wasEncrypted, err := Input{Keys: keys}.disk().decodeText(name, content)
-	if err != nil {
-		return nil, nil, err
-	}
-	return parseEnvText(name, text, wasEncrypted, keys)
-}
-
+// parseEnvText returns the variables of a decoded env file as Docker Compose reads them, and warnings. The file can refer
+// only to its own variables.
 func parseEnvText(name string, text []byte, wasEncrypted bool, keys *encrypted.Keys) (values map[string]string, warnings []string, err error) {
 	d := Input{Keys: keys}.disk()
 	d.warn = func(text string) { warnings = append(warnings, text) }

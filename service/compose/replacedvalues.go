@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 )
 
 // This file finds the values of the last deployment that a command would replace although its user has not asked for that.
@@ -93,4 +94,23 @@ func (s *inputs) fillsSecret(f *envText) bool {
 func (s *inputs) differsFromShell(line statement) bool {
 	value, inShell := s.shell[line.name]
 	return inShell && line.evaluate(firstOf(s.env))[line.name] != value
+}
+
+// LocalValues returns the values of a deployment's env files and environment. It has none that only secrets have used.
+func LocalValues(sources *api.ComposeSources) map[string]string {
+	shell := secret.MapValues(sources.Env, secret.Value.Reveal)
+	stored, values := map[string]string{}, map[string]string{}
+	for _, v := range sources.Variables {
+		stored[v.Name] = v.Value.Reveal()
+	}
+	for _, f := range sources.EnvFiles {
+		if !f.Interpolates && f.Path != ".env" {
+			continue
+		}
+		for _, line := range statementsOf([]byte(f.Text.Reveal())) {
+			maps.Copy(values, line.evaluate(firstOf(stored, shell, values)))
+		}
+	}
+	maps.Copy(values, shell)
+	return values
 }
