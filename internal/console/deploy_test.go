@@ -40,6 +40,10 @@ func (m *manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = `{}`
 	case strings.HasSuffix(path, "/info"):
 		answer = `{"Swarm": {"ControlAvailable": true}}`
+	case strings.HasSuffix(path, "/deployments"):
+		// The mock stores no deployments, so the console sends the specs itself.
+		w.WriteHeader(http.StatusNotFound)
+		answer = `{"message": "page not found"}`
 	case strings.HasPrefix(path, "/shoal/stacks/"):
 		answer = `{"Index": ` + m.index + `}`
 		if is := r.Header.Get("Shoal-If-Index"); is != "" && !strings.HasSuffix(is, "="+m.index) {
