@@ -84,6 +84,7 @@ func (w *waiter) run(ctx context.Context) error {
 					w.warn(TaskWarnings(ctx, w.cluster, swarm.Service{ID: f.id, Spec: f.service.Spec})...)
 				}
 			}
+			w.awaitOldTasks(ctx)
 			return w.report(ctx, false)
 		}
 		select {
