@@ -44,7 +44,7 @@ func (r *Replica) PrepareBackup(ctx context.Context, v *store.View) (incomplete 
 		err := r.fetch(ctx, *f.Content)
 		switch {
 		case err == nil:
-		case f.Retired:
+		case f.Retired && !isUsed(v, f):
 			// No deployment brings back an old version, so it must not fail every backup until it expires.
 			r.log.Warn("the backup lacks the project files of an earlier release", zap.String("secret", f.Spec.Name), zap.Error(err))
 		default:
@@ -53,6 +53,16 @@ func (r *Replica) PrepareBackup(ctx context.Context, v *store.View) (incomplete 
 	}
 	slices.Sort(incomplete)
 	return slices.Compact(incomplete)
+}
+
+// isUsed reports whether a service's present spec has a secret. A service that a deployment has left out keeps an old version.
+func isUsed(v *store.View, f *api.File) bool {
+	for s := range v.Services.All() {
+		if secrets, _ := api.FileIDs(s.Spec.TaskTemplate.ContainerSpec); slices.Contains(secrets, f.ID) {
+			return true
+		}
+	}
+	return false
 }
 
 // WriteBackup implements control.ContentStore.

@@ -258,3 +258,22 @@ func TestBackupHasTheBlobsOrNamesTheMissingOnes(t *testing.T) {
 		t.Errorf("restored %q, with %d bytes left over: %v", got.String(), r.Buffered()+saved.Len(), err)
 	}
 }
+
+func TestLostOldVersionFailsABackupOnlyWhileAServiceUsesIt(t *testing.T) {
+	m := newManagers(t)
+	old := api.Clone(m.create("conf", "one"))
+	old.Retired = true
+	m.Put(old)
+	for _, r := range m.replicas {
+		_ = os.Remove(r.cfg.Blobs.Path("shop", api.BlobOf([]byte("one")).Digest)) // One of the managers may not have it.
+	}
+	if got := m.Content.PrepareBackup(t.Context(), m.View()); len(got) > 0 {
+		t.Errorf("without a service: %q", got)
+	}
+	spec := controltest.Spec("web")
+	spec.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretID: old.ID}}
+	m.Put(&api.Service{Meta: api.Meta{ID: "web"}, Spec: spec})
+	if got := m.Content.PrepareBackup(t.Context(), m.View()); len(got) != 1 {
+		t.Errorf("with a service: %q", got)
+	}
+}
