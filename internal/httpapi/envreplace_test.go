@@ -72,11 +72,16 @@ services:
 }
 
 func TestOverriddenLineIsNotKept(t *testing.T) {
-	for name, envFile := range map[string]string{"interpolation": "", "env_file": ", env_file: .env"} {
+	for name, test := range map[string]struct{ envFile, value string }{
+		"interpolation": {"", "dev"},
+		"a default":     {"", "${DB_PASSWORD:-dev}"},
+		"env_file":      {", env_file: .env", "dev"},
+	} {
 		t.Run(name, func(t *testing.T) {
+			envFile := test.envFile
 			u := newProjectUser(t, map[string]string{
 				"shop/compose.yaml": "services: {web: {image: web, " + idle + ", environment: {A: $DB_PASSWORD, B: $DB_USER}" + envFile + "}}",
-				"shop/.env":         "DB_PASSWORD=dev\nDB_USER=shop\n",
+				"shop/.env":         "DB_PASSWORD=" + test.value + "\nDB_USER=shop\n",
 			})
 			t.Run("with the environment", func(t *testing.T) {
 				t.Setenv("DB_PASSWORD", "prod")

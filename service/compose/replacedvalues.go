@@ -93,7 +93,13 @@ func (s *inputs) fillsSecret(f *envText) bool {
 // Such a line was never deployed, so it must not be kept.
 func (s *inputs) differsFromShell(line statement) bool {
 	value, inShell := s.shell[line.name]
-	return inShell && line.evaluate(firstOf(s.env))[line.name] != value
+	if !inShell {
+		return false
+	}
+	// A line such as TAG=${TAG:-latest} has the shell's value only in this command.
+	others := maps.Clone(s.env)
+	delete(others, line.name)
+	return line.evaluate(firstOf(others))[line.name] != value
 }
 
 // LocalValues returns the values of a deployment's env files and environment. It has none that only secrets have used.
