@@ -197,7 +197,11 @@ func (c *CLI) checkCluster(conn net.Conn, host string) error {
 	if err != nil {
 		return err
 	}
-	if id == "" || id != l.Managers().ClusterID {
+	if id == "" {
+		c.Warnf("skipped %s: it is locked, not ready, or no longer a manager", host)
+		return errors.New("the daemon is not an available manager")
+	}
+	if id != l.Managers().ClusterID {
 		c.Warnf("skipped %s: it is not a manager of the cluster at %s", host, l.Host)
 		return errors.New("the daemon is not a manager of the login's cluster")
 	}
