@@ -56,7 +56,7 @@ func gitInBrowser(t *testing.T, v *viewer, bed *testbed.Bed) {
 	v.click("button[value=plan]")
 	v.sees("tasks are replaced", "/moved-in-spring") // The variable has kept its value.
 	v.click("button[value=deploy]")
-	v.sees(broken[:7]+" failed", "Move the program", "The container cannot start", "/moved-in-spring")
+	v.sees(broken[:7]+" failed", "Move the program", "The container cannot start", "/moved-in-[redacted]") // Errors hide the values of variables.
 	v.usable("stacks/shop")
 
 	v.click("#actions form[action='do/rollback-stack'] button")
