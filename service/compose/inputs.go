@@ -242,8 +242,8 @@ func (s *inputs) readEnvText(path string, d disk) (*envText, error) {
 func (s *inputs) missingEnvText(path string, notFound error) (*envText, error) {
 	key := s.key(path)
 	if s.wasRead(key) {
-		for _, f := range s.fetch(api.InputRequest{EnvFiles: []string{key}}).EnvFiles {
-			text := []byte(f.Text.Reveal())
+		if kept := s.fetch(api.InputRequest{EnvFiles: []string{key}}).EnvFiles; len(kept) > 0 {
+			text := []byte(kept[0].Text.Reveal())
 			for _, statement := range statementsOf(text) {
 				s.mask(secret.New(statement.value))
 			}
