@@ -1,6 +1,7 @@
 // Package backup defines the file format of a cluster backup. A backup is a gzip stream that contains a
 // header, which is one line of JSON, followed by the cluster state as cluster/store writes it, and then by the
-// project files that the state refers to (see contentapi). The CLI encrypts the stream with age, so the file can be opened with the passphrase even without shoal:
+// project files that the state refers to (see contentapi). The CLI encrypts the stream with age, so the file can be
+// opened with the passphrase even without shoal:
 //
 //	age --decrypt FILE | gunzip | head -1
 package backup

@@ -101,7 +101,7 @@ func keyOf(raw [KeySize]byte, owner Owner) *Key {
 // ID returns an identifier of the key that reveals nothing about it.
 func (k *Key) ID() string { return k.id }
 
-// Fingerprint returns a hash of a text that nobody can compute without the key.
+// Fingerprint returns a keyed hash (HMAC) of a text. It cannot be computed without the key.
 func (k *Key) Fingerprint(text string) string {
 	// The key for the hash is derived, so that the data key itself is used only for AES.
 	derived := sha256.Sum256(append([]byte("shoal fingerprint "), k.raw[:]...))

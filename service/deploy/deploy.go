@@ -93,7 +93,8 @@ type Options struct {
 // release history, also if the cluster refuses the stack. It does not modify stack.
 //
 // If services do not converge, the error is a *RolloutError. If ctx ends after the plan was submitted, the cluster
-// continues the deployment, and Deploy sends Detached. It then returns nil if all services were created or updated. Deploy fails with a conflict if a deployment of the
+// continues the deployment, and Deploy sends Detached. It then returns nil if all services were created or updated.
+// Deploy fails with a conflict if a deployment of the
 // stack that began later has taken over.
 func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Options) error {
 	run, err := d.newDeployment(stack, options)

@@ -75,7 +75,8 @@ func History(c *control.Control, stack string) ([]api.Release, error) {
 }
 
 // Drift returns the names of the services in a stack that have changed since the release with an ID. If the ID is
-// "", as in a record of release 0.4.0, the last release up to the given time is used. Services that were added, removed, stopped or started are included. Changes made
+// "", as in a record of release 0.4.0, the last release up to the given time is used. Services that were added,
+// removed, stopped or started are included. Changes made
 // by autoscaling or by automatic image updates (shoal.follow) are ignored.
 func Drift(v *store.View, stack, release string, since time.Time) (names []string) {
 	ended := historyOf(v, stack).ended
