@@ -280,16 +280,24 @@ func (n entry) backends(e *api.Endpoint, network string, fit test) []netip.Addr 
 // any of its networks and be selected as the backend on any of them.
 func (v version) hairpins(e *api.Endpoint, node *api.Node) []Hairpin {
 	var out []Hairpin
-	for _, b := range e.Backends {
-		if node == nil || b.NodeID != node.ID {
-			continue
+	add := func(nodeID string, networks []api.Attachment) {
+		if node == nil || nodeID != node.ID {
+			return
 		}
-		for _, from := range b.Networks {
-			for _, to := range b.Networks {
+		for _, from := range networks {
+			for _, to := range networks {
 				if l := (Hairpin{v.addr(from), v.addr(to)}); l.From.IsValid() && l.To.IsValid() {
 					out = append(out, l)
 				}
 			}
+		}
+	}
+	for _, b := range e.Backends {
+		add(b.NodeID, b.Networks)
+	}
+	for _, t := range e.Starting {
+		if t.Started {
+			add(t.NodeID, t.Networks)
 		}
 	}
 	return out

@@ -101,10 +101,14 @@ func (n entry) formerTargets(e *api.Endpoint, ingress string, p api.Port) map[ne
 func (n entry) vip(e, canary *api.Endpoint, network string) VIP {
 	fitCanary := selectBackendFilter(listens, e, canary)
 	vip := VIP{Backends: n.targets(e, canary, network, anyTask, fitCanary).backends(), Sleeper: sleeper(e)}
-	if n.ipv6 && len(vip.Backends) == 0 && len(n.byIPv4().targets(e, canary, network, anyTask, fitCanary).backends()) > 0 {
+	switch {
+	case len(vip.Backends) > 0:
+	case n.ipv6 && len(n.byIPv4().targets(e, canary, network, anyTask, fitCanary).backends()) > 0:
 		// The service already has running tasks, which are unreachable over IPv6, so an IPv6 client would
 		// wait in vain for a task to start.
 		vip.Sleeper = nil
+	case vip.Sleeper == nil: // The clients of a service that scales to zero wait until a task is ready.
+		vip.Backends = n.startedTasks(e, network)
 	}
 	return vip
 }

@@ -185,6 +185,10 @@ type Endpoint struct {
 	// Names lists the service's DNS names on each of its networks, whether or not the service has tasks.
 	Names    []ServiceNames `json:",omitempty"`
 	Backends []Backend      // ordered by task ID
+	// Starting lists the tasks that are not ready yet, by slot. Only services with ComposeLabel have it.
+	Starting []StartingTask `json:",omitempty"`
+	// PreviewOf is the original stack, if the service belongs to a preview environment.
+	PreviewOf string `json:",omitempty"`
 }
 
 // Recovery says whether a service without a serving task will have one soon. In the meantime, the built-in

@@ -32,6 +32,7 @@ const (
 	QuestionUntriedCanary QuestionKind = "untried-canary" // A service would get a version that no task of its canary runs.
 	QuestionOverridePort  QuestionKind = "override-port"  // An override file that the user has not named would publish a port.
 	QuestionOtherAuthor   QuestionKind = "other-author"   // A deployment would use an input from a user with fewer privileges.
+	QuestionLocalNetwork  QuestionKind = "local-network"  // An unused bridge network of one node would become a network of the cluster.
 )
 
 // Choice is a possible answer to a Question, with its description.

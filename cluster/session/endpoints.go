@@ -386,7 +386,10 @@ func headOf(s *api.Service, v *store.View, hasBackends bool) (head []byte, to au
 			to.networks = append(to.networks, vip.NetworkID)
 		}
 	}
-	e.Names = names(s, v)
+	e.Names, e.Starting = names(s, v), startingTasks(s, v)
+	if preview, ok := v.StackPreviews.One(store.ByName, e.Stack); ok {
+		e.PreviewOf = preview.Of
+	}
 	for _, n := range e.Names {
 		to.networks = append(to.networks, n.NetworkID)
 	}

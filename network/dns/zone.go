@@ -98,6 +98,7 @@ func Compile(state *api.NodeState, muted map[string]bool) *Zone {
 		services := newDirectory(stacks[id])
 		for _, e := range endpoints {
 			n.containers(e, id, state.Networks[id].Spec.Labels[api.StackLabel], muted)
+			n.replicas(e, id, muted)
 			n.service(e, id, muted, services)
 		}
 		for _, r := range standalone {
@@ -176,6 +177,9 @@ func (n *Network) service(e *api.Endpoint, id string, muted map[string]bool, ser
 	if !here {
 		return
 	}
+	if len(tasks) == 0 {
+		tasks = startedTasks(e, id, muted)
+	}
 	if !dual { // No task has an IPv6 address, so nothing would respond at the IPv6 virtual IPs.
 		n.ipv4Only(vips...)
 	}
@@ -204,23 +208,58 @@ func (n *Network) service(e *api.Endpoint, id string, muted map[string]bool, ser
 // except on the stack's own networks. The parameter stack is the stack that the network belongs to.
 func (n *Network) containers(e *api.Endpoint, id, stack string, muted map[string]bool) {
 	hidden := e.Scope != nil && (stack == "" || !e.Scope.Owns(stack))
+	add := func(t api.StartingTask, at api.Attachment, skip map[string]bool) {
+		task := api.TaskName(e.ServiceName, &api.Task{Meta: api.Meta{ID: t.TaskID}, Slot: t.Slot, NodeID: t.NodeID})
+		n.Hosts[at.Addr.Addr()] = task
+		n.add(e, n.ofService(e), lower(task), at.Addr.Addr())
+		for _, host := range t.Hosts {
+			if skip[host] {
+				continue
+			}
+			host, others := lower(host), n.ofAliases(e)
+			if hidden && strings.Contains(host, ".") {
+				others = nil
+			}
+			n.add(e, others, host, at.Addr.Addr())
+		}
+	}
+	ready := map[string]bool{} // the host names of ready tasks, which a starting task may share
 	for _, b := range e.Backends {
 		for _, at := range b.Networks {
 			if at.NetworkID != id || muted[b.NodeID] {
 				continue
 			}
-			task := api.TaskName(e.ServiceName, &api.Task{Meta: api.Meta{ID: b.TaskID}, Slot: b.Slot, NodeID: b.NodeID})
-			n.Hosts[at.Addr.Addr()] = task
-			n.add(e, n.ofService(e), lower(task), at.Addr.Addr())
+			add(api.StartingTask{TaskID: b.TaskID, NodeID: b.NodeID, Slot: b.Slot, Hosts: b.Hosts}, at, nil)
 			for _, host := range b.Hosts {
-				host, others := lower(host), n.ofAliases(e)
-				if hidden && strings.Contains(host, ".") {
-					others = nil
+				if len(e.Starting) > 0 {
+					ready[host] = true
 				}
-				n.add(e, others, host, at.Addr.Addr())
 			}
 		}
 	}
+	for _, t := range e.Starting {
+		for _, at := range t.Networks {
+			if at.NetworkID != id || muted[t.NodeID] {
+				continue
+			}
+			add(t, at, ready)
+			if !at.Dual {
+				n.ipv4Only(at.Addr.Addr())
+			}
+		}
+	}
+}
+
+// startedTasks returns the IP addresses, on one network, of the service's tasks that run but are not ready yet.
+func startedTasks(e *api.Endpoint, id string, muted map[string]bool) (addrs []netip.Addr) {
+	for _, t := range e.Starting {
+		for _, at := range t.Networks {
+			if t.Started && at.NetworkID == id && !muted[t.NodeID] {
+				addrs = append(addrs, at.Addr.Addr())
+			}
+		}
+	}
+	return addrs
 }
 
 // addStandaloneContainer adds the DNS names of a standalone container for all clients. It does not add them to any stack's

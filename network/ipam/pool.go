@@ -150,6 +150,17 @@ func (p *Pool) Claim(a netip.Addr) (netip.Prefix, error) {
 	return netip.Prefix{}, fmt.Errorf("network %q has no subnet that contains address %s: %w", p.network, a, errdefs.ErrInvalidArgument)
 }
 
+// Usable reports whether a host may have an IP address in one of the subnets, even outside the range that addresses are
+// allocated from. It returns the address with the prefix length of that subnet.
+func (p *Pool) Usable(a netip.Addr) (netip.Prefix, bool) {
+	for _, b := range p.blocks {
+		if b.subnet.Prefix.Contains(a) && !b.reserved(a) {
+			return netip.PrefixFrom(a, b.subnet.Prefix.Bits()), true
+		}
+	}
+	return netip.Prefix{}, false
+}
+
 // MarkUsed marks an IP address as allocated when the pool is rebuilt, and reports whether the address was
 // free. An address outside the pool, for example after its range was changed, needs no mark because the pool
 // never allocates it.

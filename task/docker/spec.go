@@ -160,7 +160,7 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 	limitSwap(&c.host.Resources, settings)
 	options := map[string]map[string]string{}
 	for _, n := range spec.TaskTemplate.Networks {
-		options[n.Target] = n.DriverOpts
+		options[n.Target] = engineOptions(n)
 	}
 	for _, at := range t.Networks {
 		c.networks = append(
@@ -175,7 +175,9 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 		c.networks = append(c.networks, attachment{name: n.Spec.Name, options: options[n.ID]})
 	}
 	for _, n := range api.NodeLocalNetworks(&spec.TaskTemplate, s.Network) {
-		c.networks = append(c.networks, attachment{name: networks[n.ID], options: options[n.ID], aliases: nodeLocalAliases(a, n.ID)})
+		at := attachment{name: networks[n.ID], options: options[n.ID], aliases: nodeLocalAliases(a, n.ID)}
+		at.Addr = nodeLocalAddress(a, n.ID)
+		c.networks = append(c.networks, at)
 	}
 	if len(c.networks) > 0 {
 		c.host.NetworkMode = container.NetworkMode(c.networks[0].name)

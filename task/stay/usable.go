@@ -84,7 +84,7 @@ func usable(saved *api.NodeState, confirmed map[string]bool) *api.NodeState {
 	}
 	for id, e := range saved.Endpoints {
 		kept := api.Clone(e)
-		kept.Backends = nil
+		kept.Backends, kept.Starting = nil, nil
 		kept.Recovery = api.RecoveryNone
 		for _, b := range e.Backends {
 			if !b.Stay && !confirmed[b.TaskID] {

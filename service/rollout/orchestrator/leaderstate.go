@@ -283,7 +283,7 @@ func (t *leaderState) wakeWaiting(now time.Time) {
 	if !t.freed {
 		return
 	}
-	if len(t.waiting) == 0 {
+	if len(t.waiting)+len(t.leases.awaited) == 0 {
 		t.freed = false
 		return
 	}
@@ -295,6 +295,9 @@ func (t *leaderState) wakeWaiting(now time.Time) {
 	for id := range t.waiting {
 		t.dirty[id] = true
 	}
+	for id := range t.leases.awaited {
+		t.dirty[id] = true
+	}
 }
 
 // planService plans one service, and assigns nodes and IP addresses to its tasks.
@@ -302,6 +305,7 @@ func (t *leaderState) planService(v *store.View, id string, now time.Time) []ste
 	p := t.plan(v, id, now)
 	t.delayQueue.set(id, p.wake)
 	delete(t.waiting, id)
+	delete(t.leases.awaited, id)
 	if p.service != nil {
 		changed := p.changed != nil
 		err := t.endpoint(v, p)

@@ -24,6 +24,7 @@ type leases struct {
 	pools    map[string]*ipam.Pool // keyed by network ID
 	owners   map[string][]lease    // keyed by the ID of the task, service or container attachment
 	early    map[string]bool       // networks that have an address in use that is outside all known subnets
+	awaited  map[string][]lease    // the fixed addresses that services ask for and do not have, keyed by service ID
 
 	view        *store.View             // provides the ranges that a new subnet must avoid
 	uncommitted map[string][]api.Subnet // subnets that were added to a network but are not in the store yet
@@ -42,6 +43,7 @@ func newLeases(log *zap.Logger) *leases {
 		log:      log,
 		networks: map[string]*api.Network{}, pools: map[string]*ipam.Pool{}, owners: map[string][]lease{}, early: map[string]bool{},
 		view: store.New().View(), uncommitted: map[string][]api.Subnet{}, spent: map[string]error{}, stale: true,
+		awaited: map[string][]lease{},
 	}
 }
 
@@ -62,9 +64,9 @@ func (l *leases) begin(v *store.View) {
 }
 
 // avoidRanges keeps a network that can grow from allocating IP addresses that a node uses for other purposes,
-// as long as the network has or can get other addresses.
+// as long as the network has or can get other addresses. Any network avoids the fixed addresses of its services.
 func (l *leases) avoidRanges(id string) {
-	var avoid []netip.Prefix
+	avoid := fixedRanges(l.networks[id])
 	if c := l.view.Cluster(); c != nil {
 		for _, r := range api.Avoidable(l.inUse, l.networks[id].GrowthRanges(c.Pools())) {
 			if r.Use != api.RangePool {
@@ -251,23 +253,21 @@ func (l *leases) release(got []lease) {
 // vips returns the virtual IPs of a service. It keeps the existing virtual IPs and allocates new ones on
 // networks where the service has none.
 func (l *leases) vips(s *api.Service, networks []wantedNetwork) (out []swarm.EndpointVirtualIP, err error) {
-	have := map[string]string{}
-	for _, v := range s.Endpoint.VirtualIPs {
-		have[v.NetworkID] = v.Addr
+	have := map[string]netip.Prefix{}
+	for _, a := range vipLeases(s) {
+		have[a.NetworkID] = a.Addr
 	}
 	var got []lease
 	for _, n := range networks {
-		addr, ok := have[n.id]
-		if !ok {
-			a, err := l.next(n.id)
-			if err != nil {
-				l.release(got)
-				return nil, err
-			}
-			got = append(got, lease{NetworkID: n.id, Addr: a})
-			addr = a.String()
+		vip, isNew, err := l.chooseVIP(s, n, have[n.id])
+		if err != nil {
+			l.release(got)
+			return nil, err
 		}
-		out = append(out, swarm.EndpointVirtualIP{NetworkID: n.id, Addr: addr})
+		if isNew {
+			got = append(got, lease{NetworkID: n.id, Addr: vip})
+		}
+		out = append(out, swarm.EndpointVirtualIP{NetworkID: n.id, Addr: vip.String()})
 	}
 	if len(got) > 0 {
 		l.owners[s.ID] = append(vipLeases(s), got...)

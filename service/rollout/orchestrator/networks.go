@@ -3,6 +3,7 @@ package orchestrator
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -16,6 +17,7 @@ import (
 type wantedNetwork struct {
 	id      string
 	aliases []string
+	fixed   netip.Addr // the virtual IP that the service asks for, or zero
 }
 
 // networksOf returns the networks on which the cluster allocates IP addresses for a spec's tasks. The ingress
@@ -37,7 +39,7 @@ func networksOf(v *store.View, spec *swarm.ServiceSpec) ([]wantedNetwork, error)
 			return nil, fmt.Errorf("network %s not found", c.Target)
 		}
 		if !n.NodeLocal() && !slices.ContainsFunc(out, func(w wantedNetwork) bool { return w.id == n.ID }) {
-			out = append(out, wantedNetwork{id: n.ID, aliases: c.Aliases})
+			out = append(out, wantedNetwork{id: n.ID, aliases: c.Aliases, fixed: api.FixedAddress(c)})
 		}
 	}
 	return out, nil

@@ -252,7 +252,7 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 }
 
 // endpoint updates a service's Endpoint.Spec and virtual IPs to match its spec. A virtual IP that is still
-// needed never changes.
+// needed changes only if the spec asks for another one.
 func (t *leaderState) endpoint(v *store.View, p *planner) error {
 	s := p.service
 	want := swarm.EndpointSpec{}

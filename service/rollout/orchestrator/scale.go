@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
 )
 
 // scalePlanner decides which slots a replicated or global service has.
@@ -64,7 +66,8 @@ func (p *scalePlanner) scale() {
 // first, then slots on the nodes with the most tasks of the service, and among those the newest. Slots whose
 // task stays on a DOWN node come last, because such a task may be the only one that the clients of that node
 // can reach. If each slot has its own volumes, the slots with the highest numbers are removed, so that the
-// number of replicas determines which volumes are in use.
+// number of replicas determines which volumes are in use. The same holds for a Compose service without autoscaling,
+// because other services may name its replicas by their numbers.
 func (p *scalePlanner) slotsToRemove(filled []*slot, n int) []*slot {
 	type candidate struct {
 		*slot
@@ -73,7 +76,9 @@ func (p *scalePlanner) slotsToRemove(filled []*slot, n int) []*slot {
 		nth     int // this is the nth running task of the service on its node
 	}
 	slices.SortFunc(filled, func(a, b *slot) int { return cmp.Compare(a.number, b.number) })
-	if hasSlotVolumes(p.service) || p.group != nil && p.group.slotVolumes {
+	labels := p.service.Spec.Labels
+	hasReplicaNames := api.HasComposeRules(labels) && labels[api.AutoscaleLabel] == ""
+	if hasReplicaNames || hasSlotVolumes(p.service) || p.group != nil && p.group.slotVolumes {
 		return filled[len(filled)-n:]
 	}
 	perNode := map[string]int{}

@@ -50,7 +50,10 @@ func (a *area) watchLinks(ctx context.Context, r *play.Run) {
 // checkConnectionDraining checks that no host sends new connections to a container that gets its stop signal. The
 // leader does not wait for nodes that are down or unreachable, and no task waits for longer than drainingTimeout.
 func (a *area) checkConnectionDraining(r *play.Run, t *task, c engine.Container) {
-	_, isStored := a.state.Tasks.Get(t.ID)
+	stored, isStored := a.state.Tasks.Get(t.ID)
+	if isStored && api.Before(stored.Status.State, swarm.TaskStateRunning) {
+		return // A task that is not ready gets clients only for lack of a ready one, and is stopped without draining.
+	}
 	losesPackets := r.Facts.HeldSince(t.toldToStop.Add(-gossipMemory), play.Fact{Kind: play.Fault, Host: allHosts})
 	if !isStored || time.Since(t.toldToStop) >= drainingTimeout || losesPackets || stopWasDeclared(r, t) || leaseMayHaveEnded(r, t) {
 		return
