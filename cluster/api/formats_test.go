@@ -49,6 +49,10 @@ func TestFormats(t *testing.T) {
 			string(KindStackVariables), string(KindStackSources), string(VariableDeployed), string(VariablePending), string(VariableUnused),
 			KeptSecretData, variableReference, StoppedByFileLabel,
 		},
+		"backup-target": new(FullBackupTarget), "backup-status": new(FullBackupStatus), "restore": new(Restore),
+		"restore-words": []RestorePhase{
+			RestorePhase(KindFullBackupTarget), RestorePhase(KindRestore), RestoreNodes, RestoreData, RestoreStarting, RestoreEnded,
+		},
 		"data-version":        new(DataVersion),
 		"more-receiver-words": []ReceiverType{ReceiverDiscord, ReceiverTeams, ReceiverHeartbeat},
 		"s3-addressing-words": []S3Addressing{S3PathStyle, S3VirtualHosted},

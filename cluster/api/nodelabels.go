@@ -20,6 +20,9 @@ const (
 	RemoveAfterLabel = SettingPrefix + "remove-after"
 	// PublicAddrLabel is the IP address at which clients reach a node. Behind a cloud's 1:1 NAT, the node cannot see it.
 	PublicAddrLabel = SettingPrefix + "public-addr"
+	// StandInLabel makes a node meet all placement constraints, except those on the platform. A restore sets it if
+	// one node takes the place of several.
+	StandInLabel = SettingPrefix + "stand-in"
 )
 
 // minRemoveAfter is the minimum value of RemoveAfterLabel. It is longer than a restart of the daemon takes.
@@ -40,6 +43,7 @@ var nodeSettings = []nodeSetting{
 	{PublicAddrLabel, "an IP address, such as 203.0.113.7", func(v string) bool { return readPublicAddr(v).IsValid() }},
 	{RelayLabel, "true or false", trueOrFalse},
 	{RemoveAfterLabel, "a duration of 10s or more, such as 1h", func(v string) bool { return readRemoveAfter(v) > 0 }},
+	{StandInLabel, "true or false", trueOrFalse},
 	{StayLabel, "true or false", trueOrFalse},
 }
 
@@ -112,4 +116,10 @@ func readPublicAddr(v string) netip.Addr {
 		return netip.Addr{}
 	}
 	return addr.Unmap()
+}
+
+// StandsIn reports whether the node has StandInLabel.
+func (n *Node) StandsIn() bool {
+	value, isSet := n.Spec.Labels[StandInLabel]
+	return isSet && parse.IsTrue(value)
 }

@@ -75,6 +75,7 @@ const (
 	ReasonNetworkInUse         ReasonCode = "NetworkInUse"         // The network cannot be removed. Kind says what uses it. Fields: Kind.
 	ReasonVolumeInUse          ReasonCode = "VolumeInUse"          // A container on the node uses the volume. Fields: Name.
 	ReasonVolumeShrunk         ReasonCode = "VolumeShrunk"         // A node of release 0.4.0 refuses to replicate a volume that has shrunk. Fields: Name.
+	ReasonTargetFull           ReasonCode = "TargetFull"           // A backup target has refused a write, probably because it is full.
 	ReasonNotManager           ReasonCode = "NotManager"           // The node is not a manager, or cannot serve as one at the moment.
 	ReasonNoAdvertiseAddress   ReasonCode = "NoAdvertiseAddress"   // The node cannot choose an IP address to advertise: the request must name one.
 	ReasonNodeNotConnected     ReasonCode = "NodeNotConnected"     // The node has no connection to the leader. Fields: Name.

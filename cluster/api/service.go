@@ -80,6 +80,8 @@ type Service struct {
 	Homes []string `json:",omitempty"`
 	// Hold is set while the service's tasks must not be updated to the current revision yet.
 	Hold *Hold `json:",omitempty"`
+	// AwaitsRestore keeps new tasks from starting while a restore has not got to the service yet.
+	AwaitsRestore bool `json:",omitempty"`
 	// Unprepared lists the IDs of revisions that never ran, because the command that had to run before their
 	// rollout did not succeed.
 	Unprepared []string `json:",omitempty"`

@@ -58,6 +58,11 @@ type Volume struct {
 	// from a backup. No task starts and no data is deleted until the nodes have reported which data they
 	// have.
 	Unverified bool `json:",omitempty"`
+	// Awaited is true while the volume's data has yet to come from a backup. No task starts until a restore has
+	// arrived, or a user has chosen other data.
+	Awaited bool `json:",omitempty"`
+	// RestoredBy is the VolumeOperation.Restoration of the last restore that has arrived.
+	RestoredBy string `json:",omitempty"`
 	// Conflict lists conflicting versions of the volume's data. Tasks do not run until a user chooses one of
 	// the versions.
 	Conflict []FoundData `json:",omitempty"`
@@ -289,8 +294,15 @@ type VolumeOperation struct {
 	With []string `json:",omitempty"`
 	// Implied is true if the volume is restored because the user has named another member of its group.
 	Implied bool `json:",omitempty"`
-	// Hostnames are the hostnames under which the data of a restore was written. They are set when the tasks begin to stop.
+	// Hostnames are the hostnames under which the data of a restore was written. They apply once the tasks stop.
 	Hostnames []DataHostname `json:",omitempty"`
+	// Restoration connects the restores that belong together, although they may be on several nodes.
+	Restoration string `json:",omitempty"`
+	// Held keeps a restore in the copying phase. Downloaded is set once its data is complete.
+	Held       bool `json:",omitempty"`
+	Downloaded bool `json:",omitempty"`
+	// Discard moves the data that a restore replaces to the trash, instead of setting it aside.
+	Discard bool `json:",omitempty"`
 }
 
 // OperationKind is the type of a volume operation.

@@ -23,6 +23,10 @@ type BackupPlan struct {
 	Scope     BackupScope    `json:",omitempty"`
 	// Exclude names the members of the volume's group that are not backed up with the volume.
 	Exclude []string `json:",omitempty"`
+	// RandomKey says that Passphrase cannot be guessed, so that a new repository needs no slow key derivation.
+	RandomKey bool `json:",omitempty"`
+	// Folder is the folder of the target that has the repositories. It must exist already.
+	Folder string `json:",omitempty"`
 }
 
 // IsDirectory reports whether the backup target is a directory path, which may refer to a different local
@@ -253,4 +257,6 @@ type VolumeSnapshot struct {
 	Hostnames []DataHostname `json:",omitempty"`
 	// HostPath is the directory or file that was backed up, if it was not a volume.
 	HostPath string `json:",omitempty"`
+	// File is the name of the only file in the backup, if the host path is not a directory.
+	File string `json:",omitempty"`
 }

@@ -94,6 +94,8 @@ type VolumeJob struct {
 	Until time.Time `json:",omitzero"`
 	// Restored is set if the data that becomes the volume was restored from a backup instead of replicated.
 	Restored bool `json:",omitempty"`
+	// Discard moves the data that an activation replaces to the trash, instead of setting it aside.
+	Discard bool `json:",omitempty"`
 	// Undelete is the name of the Docker volume that holds deleted data to recover. The job restores the
 	// volume from that data instead of from a backup.
 	Undelete string `json:",omitempty"`
@@ -129,6 +131,8 @@ type JobVolume struct {
 	Data DataIdentity `json:",omitzero"`
 	// HostPath is set for data of the type DataHostPath.
 	HostPath string `json:",omitempty"`
+	// Within is set if a restore also replaces a host path that contains HostPath. It is the outermost such path.
+	Within string `json:",omitempty"`
 	// Folder is the ProjectFolder for JobAdoptFiles.
 	Folder string `json:",omitempty"`
 	// Hostnames is stored with backups and in the trash, which outlive the volume's record.
@@ -156,6 +160,8 @@ const (
 	JobAdoptFiles   JobKind = "adopt-files"   // turn a folder of written project files into the volume
 	JobWatchPath    JobKind = "watch-path"    // wait until the digest of a host path is not the job's Version
 	JobConfirmPath  JobKind = "confirm-path"  // accept that a host path is no longer on its former disk
+	JobBackUpImage  JobKind = "backup-image"  // back up the image whose ID is the volume's name
+	JobRestoreImage JobKind = "restore-image" // put an image from a backup into the node's content store
 )
 
 // ShrunkMarker is part of the error with which release 0.4.0 refuses the transfer of a volume that has shrunk.

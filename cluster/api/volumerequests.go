@@ -37,6 +37,8 @@ type VolumeStatus struct {
 	OutcomeNotes []Note           `json:",omitempty"` // Use AllOutcomeNotes to read this field.
 	Backup       *BackupStatus    `json:",omitempty"`
 	Backups      []BackupStatus   `json:",omitempty"` // Use AllBackups to read this field.
+	// FullBackupAt is the time of the volume's newest snapshot in a full backup.
+	FullBackupAt time.Time `json:",omitzero"`
 	// Starting is set from the end of a move, failover or restore until a task runs with the data.
 	Starting  bool      `json:",omitempty"`
 	CreatedAt time.Time `json:",omitzero"`
@@ -55,6 +57,7 @@ const (
 	VolumeStateMissing  = "missing"  // the volume's home node (primary) has lost the data
 	VolumeStateConflict = "conflict" // a user must choose which node's data to keep
 	VolumeStateHung     = "hung"     // the volume's file system does not respond on its home node
+	VolumeStateAwaited  = "awaited"  // the data has yet to be restored from a backup
 )
 
 // CopyStatus is the status of a volume replica as it is reported to clients.

@@ -21,6 +21,7 @@ const (
 	CopyLimitLabel    = CopiesLabel + ".limit"
 	FailoverLabel     = CopiesLabel + ".failover"
 	PauseLabel        = SettingPrefix + "pause"
+	BackupLabel       = SettingPrefix + "backup"
 	BeforeBackupLabel = SettingPrefix + "backup.before"
 	AfterBackupLabel  = SettingPrefix + "backup.after"
 	ShrinkLabel       = SettingPrefix + "may-shrink"
@@ -67,6 +68,8 @@ type VolumeSettings struct {
 	NoPause bool
 	// Overlap lets a task start while the task that it replaces is still writing to the volume.
 	Overlap bool
+	// NoBackup leaves the volume out of full backups.
+	NoBackup bool
 	// Before and After are shell commands that run inside a task before and after a backup.
 	Before, After string
 	// MayShrink is true if no earlier replica or backup is kept when the volume becomes empty or much smaller.
@@ -79,7 +82,7 @@ type VolumeSettings struct {
 func VolumeSettingLabels() []string {
 	return []string{
 		HomeLabel, CopiesLabel, CopyEveryLabel, CopyLimitLabel, FailoverLabel, PauseLabel,
-		BeforeBackupLabel, AfterBackupLabel, VolumeOverlapLabel, ShrinkLabel, TrashLabel,
+		BackupLabel, BeforeBackupLabel, AfterBackupLabel, VolumeOverlapLabel, ShrinkLabel, TrashLabel,
 	}
 }
 
@@ -165,6 +168,13 @@ func (s *VolumeSettings) read(label, value string) (err error) {
 		if s.MayShrink, err = parse.Bool(value); err != nil {
 			return errors.New("must be true or false")
 		}
+		return nil
+	case BackupLabel:
+		on, err := parse.Bool(value)
+		if err != nil {
+			return errors.New("must be true or false")
+		}
+		s.NoBackup = !on
 		return nil
 	case TrashLabel:
 		d, err := parseTrashTime(value)

@@ -109,6 +109,8 @@ var kinds = []Kind{
 	newKind(api.KindStackSources, func(v *View) *Table[*api.StackSources] { return &v.StackSources },
 		uniqueKey(ByName, func(o *api.StackSources) string { return o.Stack }),
 	).since(api.Version05),
+	newKind(api.KindFullBackupTarget, func(v *View) *Table[*api.FullBackupTarget] { return &v.FullBackupTargets }).since(api.Version05),
+	newKind(api.KindRestore, func(v *View) *Table[*api.Restore] { return &v.Restores }).since(api.Version05),
 }
 
 // Kind describes a kind of stored object.

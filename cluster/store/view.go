@@ -81,6 +81,9 @@ type View struct {
 	Deployments      Table[*api.StoredDeployment]
 	DeploymentLogs   Table[*api.DeploymentLog]
 
+	FullBackupTargets Table[*api.FullBackupTarget]
+	Restores          Table[*api.Restore]
+
 	DataVersions Table[*api.DataVersion]
 
 	own kindSet // the tables that this snapshot (View) does not share with any other snapshot, and may therefore modify

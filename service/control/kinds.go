@@ -253,6 +253,22 @@ var kindRules = byType(
 		notLogged:       true,
 		endsWithPreview: true,
 	}),
+	rulesFor(rules[*api.FullBackupTarget]{
+		owner:   wholeCluster[*api.FullBackupTarget],
+		visible: hidden[*api.FullBackupTarget],
+		logAs:   func(t *api.FullBackupTarget) (name, stack string) { return t.Plan.Target.URL, "" },
+		changes: func(_ *store.View, a, b *api.FullBackupTarget) []string {
+			return factChanges(fullBackupFacts(a), fullBackupFacts(b))
+		},
+	}),
+	rulesFor(rules[*api.Restore]{
+		owner:   wholeCluster[*api.Restore],
+		visible: hidden[*api.Restore],
+		logAs:   func(r *api.Restore) (name, stack string) { return r.Status.Target, r.Status.Stack },
+		changes: func(_ *store.View, a, b *api.Restore) []string {
+			return factChanges(restoreFacts(a), restoreFacts(b))
+		},
+	}),
 	rulesFor(rules[*api.DataVersion]{
 		owner:     derived[*api.DataVersion],
 		visible:   hidden[*api.DataVersion],

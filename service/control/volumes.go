@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/containerd/errdefs"
@@ -55,4 +56,22 @@ func volumeFacts(v *store.View, vol *api.Volume) []fact {
 		}
 	}
 	return []fact{{"home", home}, {"state", string(vol.State)}, {"operation", operation}, {"backup every", schedule}}
+}
+
+// fullBackupFacts returns the fields of a target for full backups that the audit log shows.
+func fullBackupFacts(t *api.FullBackupTarget) []fact {
+	var operation, schedule string
+	every := t.Plan.Every
+	if t.Run != nil {
+		operation = "backup"
+		every = cmp.Or(t.Run.Request.Every, every)
+	}
+	if every > 0 {
+		schedule = every.String()
+	}
+	return []fact{{"operation", operation}, {"backup every", schedule}}
+}
+
+func restoreFacts(r *api.Restore) []fact {
+	return []fact{{"backup", r.Status.Backup}, {"of stack", r.Request.Stack}, {"phase", string(r.Status.Phase)}}
 }

@@ -24,7 +24,8 @@ func OfVolume(s api.VolumeStatus, now time.Time) api.Condition {
 
 // VolumeAvailable reports whether tasks can use the data on a volume's home node.
 func VolumeAvailable(s api.VolumeStatus) bool {
-	return s.State != "down" && s.State != api.VolumeStateMissing && s.State != api.VolumeStateConflict && s.State != api.VolumeStateHung
+	unavailable := []string{"down", api.VolumeStateMissing, api.VolumeStateConflict, api.VolumeStateHung, api.VolumeStateAwaited}
+	return !slices.Contains(unavailable, s.State)
 }
 
 // UsableCopies counts the complete volume replicas and the volume itself, as far as they are available.

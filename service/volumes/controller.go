@@ -196,7 +196,20 @@ func (c *Controller) report(p *planner, u *Use) {
 // Progress returns how many bytes the current phase of a volume operation has transferred.
 func (c *Controller) Progress(op *api.VolumeOperation) uint64 {
 	if crew := c.runner.Load(); crew != nil {
+		if op.Kind == api.OperationRestore {
+			return crew.progress(key(op.ID, string(op.Phase))) + c.downloaded(op.ID)
+		}
 		return crew.progress(key(op.ID, string(op.Phase)))
 	}
 	return 0
+}
+
+// downloaded returns the size of the members of a restore that are complete, and so have no job anymore.
+func (c *Controller) downloaded(id string) (bytes uint64) {
+	for vol := range c.store.View().Volumes.All() {
+		if op := vol.Operation; op != nil && op.ID == id && op.Downloaded {
+			bytes += op.Sent
+		}
+	}
+	return bytes
 }

@@ -40,6 +40,9 @@ func (u *Use) changeHome(nodeID string, until time.Time, moved bool) {
 // addFormer records a node as a former home node: the data that it has under the volume's name is no longer
 // the volume's current data.
 func (u *Use) addFormer(nodeID string, until time.Time, moved bool) {
+	if u.IsHostPath() {
+		return // The files stay where they are.
+	}
 	v := u.Edit()
 	for u.hasAside(nodeID, until) {
 		until = until.Add(time.Second)

@@ -8,7 +8,7 @@ import (
 	"shoal/cluster/api"
 )
 
-// A host path belongs to its node's administrator. shoal writes nothing in or beside it, so it has no generations, no
+// A host path belongs to its node's administrator. Only a restore writes in or beside it, so it has no generations, no
 // replicas and no trash. Its record only says where the services run, and which backups it has.
 
 // maintainHostPath plans the routine work for a host path.
@@ -33,6 +33,7 @@ func (p *planner) maintainHostPath(u *Use) {
 		p.backUp(u)
 		p.releaseHostPath(u)
 	}
+	p.dropUnusedDownloads(u)
 	if u.stored != nil && len(u.Users) == 0 && u.State != api.VolumeRemoving {
 		p.release(u)
 	}
@@ -172,6 +173,7 @@ func (s *Survey) SetHostHome(u *Use, nodeID string, f api.VolumeFacts) {
 	s.setHostHome(u, nodeID, f.HasData)
 	u.Elsewhere = nil
 	u.Left = api.LeftPath{}
+	u.Awaited = false
 	s.updateElsewhere(u)
 }
 

@@ -167,6 +167,7 @@ func (u *Use) decided(now time.Time) {
 	u.setLost("", now)
 	v.Unverified = false
 	v.Conflict = nil
+	v.Awaited = false
 }
 
 // find determines the location of a volume's data from the answers of the nodes.

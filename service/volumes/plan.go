@@ -105,9 +105,14 @@ func plan(v *store.View, results map[string]result, now, leading time.Time, newI
 	for i, data := range p.together {
 		var g Group
 		for _, u := range data {
-			if u.IsHostPath() {
+			switch isRelocating := u.Operation != nil && u.Operation.Kind != api.OperationBackup; {
+			case isRelocating:
+				g = append(g, u)
+			case u.Awaited && u.State != api.VolumeRemoving:
+				p.awaitRestore(u)
+			case u.IsHostPath():
 				p.maintainHostPath(u)
-			} else {
+			default:
 				g = append(g, u)
 			}
 		}
@@ -297,6 +302,7 @@ func (g Group) jobVolumes() (out []api.JobVolume) {
 		v := api.JobVolume{Name: u.Name, Labels: u.Labels, Data: u.Data, Hostnames: u.Hostnames, ScheduledTo: u.ScheduledTo()}
 		if u.IsHostPath() {
 			v.HostPath = u.HostPath
+			v.Within = g.outermostAround(u)
 		}
 		out = append(out, v)
 	}

@@ -166,9 +166,11 @@ func (g Group) enter(phase api.OperationPhase, now time.Time) {
 func (u *Use) arrive(now, until time.Time, replaced ...api.DataIdentity) {
 	Group{u}.enter(api.PhaseArriving, now)
 	op := u.Operation // enter has cloned the operation, so it is safe to modify
-	if op.Kind == api.OperationRestore {
+	switch {
+	case u.IsHostPath():
+	case op.Kind == api.OperationRestore:
 		op.Data = u.Data.NextLine(now, u.knownData(nil)...)
-	} else {
+	default:
 		op.Data = u.Data.Next(now, replaced...)
 	}
 	u.changeHome(op.To, until, op.Kind == api.OperationMove)
@@ -184,6 +186,7 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 			return
 		}
 		job := api.VolumeJob{Kind: api.JobActivate, Volumes: g.jobVolumes(), Until: op.Since, Restored: op.Kind == api.OperationRestore, Undelete: op.Undelete}
+		job.Discard = op.Discard
 		for i, u := range g {
 			job.Volumes[i].Data = u.Operation.Data
 		}
@@ -225,7 +228,7 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 func (p *planner) oldHomeHasData(g Group, op *api.VolumeOperation, from string) bool {
 	hasAll := true
 	for _, u := range g {
-		facts, _ := p.ask(from, u.Name, askAgain, "go back", op.ID)
+		facts, _ := p.ask(from, u.InspectName(), askAgain, "go back", op.ID)
 		f, answered := facts[from]
 		// LossAtHome only detects a recreated volume on the current home node.
 		isRecreated := u.Created && !f.HasData && f.Data.IsUnset()
@@ -262,7 +265,13 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 				v.Copies[i].TriedAt = time.Time{} // update the replicas at once, or the next failover would bring their old data back
 			}
 		}
-		if slices.Contains(aside, u.Name) {
+		if op.Kind == api.OperationRestore {
+			v.RestoredBy = op.Restoration
+		}
+		switch {
+		case u.IsHostPath():
+			text += p.restoredHostPath(u, aside)
+		case slices.Contains(aside, u.Name):
 			h := api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)}
 			v.AddFormer(h)
 			text += "; the data that was there before is in volume " + h.Aside

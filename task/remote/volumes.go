@@ -71,6 +71,7 @@ type jobReport struct {
 	Result *api.JobResult `json:",omitempty"`
 	Error  string         `json:",omitempty"`
 	Repeat bool           `json:",omitempty"` // the error may be temporary, so a retry may succeed
+	Reason *api.Reason    `json:",omitempty"`
 }
 
 // volumeJob runs a volume job. The job is canceled when the leader stops waiting for it.
@@ -80,7 +81,7 @@ func (n *Node) volumeJob(ctx context.Context, job api.VolumeJob, w io.Writer) er
 	go func() {
 		r, err := n.Volumes.Run(ctx, job, &bytes)
 		if err != nil {
-			last <- jobReport{Error: err.Error(), Repeat: errdefs.IsUnavailable(err)}
+			last <- jobReport{Error: err.Error(), Repeat: errdefs.IsUnavailable(err), Reason: api.ErrorReason(err)}
 			return
 		}
 		last <- jobReport{Result: &r}
@@ -123,7 +124,7 @@ func (n *Nodes) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJ
 		case r.Repeat:
 			return api.JobResult{}, errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("node %s: %s", name, r.Error))
 		case r.Error != "":
-			return api.JobResult{}, errors.New("node " + name + ": " + r.Error)
+			return api.JobResult{}, api.WithSentReason(errors.New("node "+name+": "+r.Error), r.Reason)
 		}
 		progress(r.Bytes)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"sync"
 	"sync/atomic"
 
@@ -127,6 +128,9 @@ func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uin
 	case api.JobRestore:
 		return a.restore(ctx, job, progress)
 	case api.JobDropCopy:
+		if v.HostPath != "" {
+			return r, os.RemoveAll(a.stagingOf(v.HostPath).dir)
+		}
 		return r, a.dropCopy(ctx, job)
 	case api.JobKeepAsCopy:
 		return a.convertToReplica(ctx, job)

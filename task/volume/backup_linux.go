@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/docker/go-units"
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
@@ -50,7 +51,25 @@ func (a *Agent) openTarget(ctx context.Context, job api.VolumeJob) (*target.Targ
 	if errors.Is(err, target.ErrHostKey) {
 		err = fmt.Errorf("%w; if the change is expected, pass the new key with --ssh-host-key", err)
 	}
-	return store, err
+	if err != nil || job.Backup.Folder == "" {
+		return store, err
+	}
+	if err := enterFolder(ctx, store, job.Backup); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return store, nil
+}
+
+// enterFolder limits a target to the folder of a plan. The leader has created that folder, so a node that does not
+// find it sees another directory than the leader.
+func enterFolder(ctx context.Context, store *target.Target, plan *api.BackupPlan) error {
+	store.Enter(plan.Folder)
+	found, err := store.List(ctx, ".")
+	if err == nil && len(found) == 0 {
+		return fmt.Errorf("%s is another directory on this node than on the leader: mount the same directory on all nodes, or use SSH or S3",
+			plan.Target.URL)
+	}
+	return err
 }
 
 func (a *Agent) openRepository(
@@ -60,12 +79,14 @@ func (a *Agent) openRepository(
 		return nil, err
 	}
 	defer a.opening.release()
+	saves := job.Kind == api.JobBackup || job.Kind == api.JobBackUpImage
 	options := backup.Options{
 		Volume:     name,
 		Passphrase: job.Backup.Passphrase,
+		RandomKey:  job.Backup.RandomKey,
 		ClusterID:  job.ClusterID,
-		Write:      job.Kind == api.JobBackup || job.Kind == api.JobRemoveBackup,
-		MustExist:  job.Kind != api.JobBackup,
+		Write:      saves || job.Kind == api.JobRemoveBackup,
+		MustExist:  !saves,
 		TakeOver:   job.TakeOver,
 		Requesters: requesters,
 	}
@@ -98,21 +119,57 @@ func (a *Agent) listBackups(ctx context.Context, job api.VolumeJob) (r api.JobRe
 	return r, err
 }
 
-// restore restores a backup into a temporary volume next to the real volume. A later call to activate makes
+// restore restores a backup into a temporary place next to the volume or host path. A later call to activate makes
 // the restored data the volume's data.
 func (a *Agent) restore(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
-	name := job.Volumes[0].Name
 	repository, store, err := a.open(ctx, job, job.Source)
 	if err != nil {
 		return r, err
 	}
 	defer store.Close()
+	// The list of backups is only used for checks and warnings, so a failure to read another backup must not prevent
+	// the restore.
+	list, err := repository.List(ctx)
+	if err != nil {
+		a.Log.Warn("cannot compare the backup with earlier ones", zap.String("volume", job.Source), zap.Error(err))
+	}
+	id := cmp.Or(job.Snapshot, backup.Latest)
+	read := func(dir string) (api.VolumeSnapshot, error) {
+		if need, free := uint64(list.Find(id).Bytes), freeSpace(dir); need > free {
+			return api.VolumeSnapshot{}, fmt.Errorf("the disk is too full to restore %s: the backup has %s, and %s are free",
+				job.Source, units.HumanSize(float64(need)), units.HumanSize(float64(free)))
+		}
+		from, stats, err := repository.Restore(ctx, id, dir, backup.ReadOptions{
+			Limit:    int64(job.Limit),
+			Progress: func(s backup.Stats) { progress.Store(uint64(s.Processed)) },
+			Partial:  job.Partial,
+		})
+		if errors.Is(err, backup.ErrPartlyReadable) && job.Backup.Folder == "" {
+			err = fmt.Errorf("%w; add --partial to restore the rest, or choose another backup with --backup", err)
+		}
+		r.Snapshots = []api.VolumeSnapshot{list.Describe(from)}
+		r.Missing = stats.Damage.Summary(maxNamedFiles)
+		return r.Snapshots[0], err
+	}
+	if v := job.Volumes[0]; v.HostPath != "" {
+		err = a.stageHostPath(v, job.Version, read)
+	} else {
+		err = a.stageVolume(ctx, v.Name, job.Version, read)
+	}
+	return r, err
+}
+
+// snapshotReader restores a snapshot into an empty directory.
+type snapshotReader func(dir string) (api.VolumeSnapshot, error)
+
+// stageVolume fills the temporary volume of a restore, and marks it as complete.
+func (a *Agent) stageVolume(ctx context.Context, name, version string, read snapshotReader) (err error) {
 	if err := a.Engine.RemoveVolume(ctx, restorePrefix+name); err != nil {
-		return r, err
+		return err
 	}
 	to, err := a.createFor(ctx, restorePrefix, name)
 	if err != nil {
-		return r, err
+		return err
 	}
 	defer func() {
 		if err != nil {
@@ -122,26 +179,10 @@ func (a *Agent) restore(ctx context.Context, job api.VolumeJob, progress *atomic
 	}()
 	data := filepath.Join(to.Dir, dataDir)
 	if err := os.Mkdir(data, 0o700); err != nil {
-		return r, err
+		return err
 	}
-	// The list of backups is only used to add a warning, so a failure to read another backup must not prevent
-	// the restore.
-	list, err := repository.List(ctx)
-	if err != nil {
-		a.Log.Warn("cannot compare the backup with earlier ones", zap.String("volume", job.Source), zap.Error(err))
+	if _, err := read(data); err != nil {
+		return err
 	}
-	from, stats, err := repository.Restore(ctx, cmp.Or(job.Snapshot, backup.Latest), data, backup.ReadOptions{
-		Limit:    int64(job.Limit),
-		Progress: func(s backup.Stats) { progress.Store(uint64(s.Transferred)) },
-		Partial:  job.Partial,
-	})
-	if errors.Is(err, backup.ErrPartlyReadable) {
-		return r, fmt.Errorf("%w; add --partial to restore the rest, or choose another backup with --backup", err)
-	}
-	if err != nil {
-		return r, err
-	}
-	r.Snapshots = []api.VolumeSnapshot{list.Describe(from)}
-	r.Missing = stats.Damage.Summary(maxNamedFiles)
-	return r, atomicfile.Write(filepath.Join(to.Dir, versionFile), []byte(job.Version), 0o600)
+	return atomicfile.Write(filepath.Join(to.Dir, versionFile), []byte(version), 0o600)
 }

@@ -52,6 +52,7 @@ func (a *Agent) hostPathSource(ctx context.Context, hostPath string) (source bac
 		return source, err
 	case info.Mode().IsRegular():
 		source.dir, source.file = filepath.Split(resolved)
+		source.labels[backup.FileLabel] = source.file
 		return source, nil
 	case !info.IsDir():
 		return source, fmt.Errorf("host path %s is not a directory or a regular file", hostPath)

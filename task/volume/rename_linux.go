@@ -37,7 +37,15 @@ type arrival struct {
 // is set aside.
 func (a *Agent) activate(ctx context.Context, job api.VolumeJob) (r api.JobResult, err error) {
 	var due []arrival
+	var hostPaths []api.JobVolume
 	for _, v := range job.Volumes { // check all volumes before changing any
+		if v.HostPath != "" {
+			if err := a.checkStagedPath(ctx, v, job.Version); err != nil {
+				return r, err
+			}
+			hostPaths = append(hostPaths, v)
+			continue
+		}
 		if err := a.checkNotInUse(ctx, v.Name); err != nil {
 			return r, err
 		}
@@ -60,10 +68,13 @@ func (a *Agent) activate(ctx context.Context, job api.VolumeJob) (r api.JobResul
 		}
 		due = append(due, next)
 	}
+	if r.Aside, err = a.activateHostPaths(hostPaths, job.Until); err != nil {
+		return r, err
+	}
 	for _, v := range job.Volumes {
 		i := slices.IndexFunc(due, func(d arrival) bool { return d.Name == v.Name })
 		if i >= 0 {
-			if err := a.replace(ctx, due[i], job.Until); err != nil {
+			if err := a.replace(ctx, due[i], job.Until, job.Discard); err != nil {
 				return r, fmt.Errorf("replace the data of volume %s: %w", v.Name, err)
 			}
 		}
@@ -117,7 +128,12 @@ func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (
 	return next, nil
 }
 
-func (a *Agent) replace(ctx context.Context, next arrival, occasion time.Time) error {
+func (a *Agent) replace(ctx context.Context, next arrival, occasion time.Time, discard bool) error {
+	if discard {
+		if err := a.discard(ctx, next.JobVolume); err != nil {
+			return err
+		}
+	}
 	if _, err := a.setAside(ctx, next.JobVolume, occasion); err != nil {
 		return err
 	}
@@ -138,6 +154,15 @@ func (a *Agent) replace(ctx context.Context, next arrival, occasion time.Time) e
 		return err
 	}
 	return own.finishArrival(next.Data)
+}
+
+// discard moves the data that a restore replaces to the trash.
+func (a *Agent) discard(ctx context.Context, v api.JobVolume) error {
+	own, ok, err := a.find(ctx, v.Name)
+	if err != nil || !ok || !own.hasData() {
+		return err
+	}
+	return a.toTrash(ctx, v, "a restore has replaced the data", own.Dir, own.moveDataTo)
 }
 
 // finishArrival stores the identity of the data that has just become the volume.

@@ -15,12 +15,13 @@ import (
 
 // retention removes old backups before or after a new backup, and records what it removed.
 type retention struct {
-	repository *backup.Repository
-	keep       int  // the number of backups to keep; 0 keeps all
-	confirm    bool // a user has confirmed the data of the new backup
-	mayShrink  bool
-	holdTime   time.Duration // how long the last backup before the volume shrank is kept
-	limit      int64
+	repository   *backup.Repository
+	keep         int  // the number of backups to keep; 0 keeps all
+	confirm      bool // a user has confirmed the data of the new backup
+	mayShrink    bool
+	holdTime     time.Duration // how long the last backup before the volume shrank is kept
+	limit        int64
+	isFullBackup bool // The leader prunes such backups, and gives its own advice.
 
 	report   api.RepositoryReport
 	warnings []string
@@ -29,13 +30,14 @@ type retention struct {
 func newRetention(repository *backup.Repository, job api.VolumeJob) *retention {
 	settings, _ := api.ReadVolumeSettings(job.Volumes[0].Labels)
 	return &retention{
-		repository: repository,
-		keep:       job.Backup.Keep,
-		confirm:    job.ConfirmPrune,
-		mayShrink:  settings.MayShrink,
-		holdTime:   settings.Trash,
-		limit:      int64(job.Limit),
-		report:     api.RepositoryReport{ID: repository.ID(), Spelling: repository.PassphraseIndex()},
+		repository:   repository,
+		keep:         job.Backup.Keep,
+		confirm:      job.ConfirmPrune,
+		mayShrink:    settings.MayShrink,
+		holdTime:     settings.Trash,
+		limit:        int64(job.Limit),
+		isFullBackup: job.Backup.Folder != "",
+		report:       api.RepositoryReport{ID: repository.ID(), Spelling: repository.PassphraseIndex()},
 	}
 }
 
@@ -57,7 +59,11 @@ func (r *retention) withRoom(ctx context.Context, save func() (sent int64, err e
 		err = fmt.Errorf("%w, although backup %s was removed to make room", err, strings.Join(r.report.Removed, ", "))
 	}
 	if backup.MayBeFull(err) {
-		return fmt.Errorf(`%w; if the target is full, repeat the backup with a lower --keep, or remove backups with "shoal volume backup-rm"`, err)
+		if r.isFullBackup {
+			return api.WithCode(err, api.ReasonTargetFull)
+		}
+		err = fmt.Errorf(`%w; if the target is full, repeat the backup with a lower --keep, or remove backups with "shoal volume backup-rm"`, err)
+		return api.WithCode(err, api.ReasonTargetFull)
 	}
 	return err
 }

@@ -102,7 +102,7 @@ func (p *placementView) stableHostname(v *store.View, t *task, pin pin) string {
 // restoredHostnames returns the hostnames of the data that restores are about to put into a task's volumes.
 func (p pin) restoredHostnames() (all []api.DataHostname) {
 	for _, vol := range p.volumes {
-		if vol.Operation != nil {
+		if vol.Operation != nil && vol.Operation.Phase != api.PhaseCopying {
 			all = append(all, vol.Operation.Hostnames...)
 		}
 	}

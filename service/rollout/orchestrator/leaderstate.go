@@ -355,7 +355,7 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 		group:      t.groupOf(v, s, now),
 		recovered:  t.recovered,
 	}
-	if s != nil && (RequestsHomes(s) || HasData(v) || in.group != nil) {
+	if s != nil && (RequestsHomes(s) || HasData(v) || in.group != nil || s.AwaitsRestore) {
 		in.pins = func(spec *swarm.ServiceSpec, slot int) pin { return pinOf(v, s, spec, slot) }
 	}
 	for r := range v.Revisions.By(store.ByService, id) {

@@ -207,6 +207,8 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 	switch withSidecars := p.placing.nodeOfSidecars(t); {
 	case isSidecar(&p.revision(t).Spec):
 		s.nodeID, err = pl.placeSidecar(p, t, pin)
+	case p.service != nil && p.service.AwaitsRestore:
+		err = pin.refusal()
 	case t.Home != "":
 		s.nodeID = t.Home
 		s.generic, err = pl.pass.PlaceOn(t.Task)

@@ -39,12 +39,18 @@ type pin struct {
 	groupConstraints []scheduler.Constraint
 }
 
+// awaitsRestore is the reason why the tasks of a service with api.Service.AwaitsRestore wait.
+const awaitsRestore = "the service starts when its data and its dependencies have been restored"
+
 // pinOf returns the constraints that the volumes of a service revision and of its sidecars put on the tasks in a slot.
 func pinOf(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) pin {
 	p := ownPin(v, s, spec, slot)
 	if !isSidecar(spec) {
 		p.addSidecarVolumes(v, s, slot)
 		p.followGroup(v, s)
+	}
+	if s != nil && s.AwaitsRestore {
+		p.wait, p.why, p.nodeID = true, awaitsRestore, ""
 	}
 	return p
 }
@@ -90,6 +96,10 @@ func (p *pin) add(v *store.View, vol *api.Volume) {
 	switch {
 	case vol.State == api.VolumeRemoving:
 		waitFor("is being removed")
+	case vol.Awaited && op == nil:
+		waitFor("has yet to be restored from its backup; \"shoal volume ls\" shows the options")
+	case vol.Awaited && op.Phase == api.PhaseCopying:
+		waitFor("is being restored")
 	case len(vol.Conflict) > 0 && (op == nil || op.Phase == api.PhaseCopying):
 		waitFor("needs a decision: %s", cmp.Or(vol.Problem, "its data has diverged"))
 		p.hold = true

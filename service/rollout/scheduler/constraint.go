@@ -72,7 +72,7 @@ func (c Constraint) Allows(n *api.Node) bool {
 	default:
 		equal = strings.EqualFold(c.Value, has)
 	}
-	return equal != c.Not
+	return equal != c.Not || n.StandsIn() && !strings.HasPrefix(strings.ToLower(c.Field), "node.platform.")
 }
 
 // Allow reports whether a node meets all constraints.

@@ -78,3 +78,16 @@ func WrittenSpec(v *store.View, s *api.Service, spec swarm.ServiceSpec) swarm.Se
 
 // Status returns the number of running and desired tasks of a service.
 func Status(v *store.View, s *api.Service) *swarm.ServiceStatus { return serviceStatus(v, s) }
+
+// SetAwaitsRestore keeps services from starting new tasks, or allows it again. It skips services that do not exist.
+func SetAwaitsRestore(ctx context.Context, state *store.Store, serviceIDs []string, awaits bool) error {
+	return state.UpdateEach(ctx, serviceIDs, func(tx *store.Tx, id string) error {
+		s, exists := tx.Services.Get(id)
+		if !exists || s.AwaitsRestore == awaits {
+			return nil
+		}
+		s = api.Clone(s)
+		s.AwaitsRestore = awaits
+		return tx.Put(s)
+	})
+}

@@ -157,6 +157,11 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		}
 	}
 	s.Backup, s.Backups = backupStatus(survey, u)
+	for t := range survey.View().FullBackupTargets.All() {
+		if at := t.Data[u.Name]; at.After(s.FullBackupAt) {
+			s.FullBackupAt = at
+		}
+	}
 	s.Warnings = slices.Concat(unprotectedWarnings(u), hostPathWarnings(survey, u), survey.FileWarnings(u))
 	if u.State == api.VolumeShared && u.HostPath != "" && !u.IsHostPath() {
 		s.State, s.PerNode = statePerNode, true
@@ -167,6 +172,8 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		if op.Phase == api.PhaseArriving && u.Problem != "" {
 			s.Problem += "; " + stuckTransferAdvice(u.Name)
 		}
+	case u.Awaited && u.State != api.VolumeRemoving:
+		s.State, s.Problem = api.VolumeStateAwaited, awaitedProblem(u)
 	case len(u.Conflict) > 0:
 		s.State = api.VolumeStateConflict
 	case u.State != api.VolumeReady:
@@ -181,6 +188,15 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		markHung(&s)
 	}
 	return s
+}
+
+// awaitedProblem says why the tasks of a volume wait for a restore, and what a user can do.
+func awaitedProblem(u *volumes.Use) string {
+	text := "its data has yet to be restored from a backup"
+	if o := u.Outcome; o != nil && o.Failed && o.Kind == api.OperationRestore {
+		text = "its restore has failed: " + o.Text
+	}
+	return text + `; repeat the restore, or start empty with "shoal volume update --force --home NODE ` + u.Name + `"`
 }
 
 // operationStates maps each kind of volume operation to the state that the volume shows during the operation.

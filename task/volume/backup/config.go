@@ -42,7 +42,11 @@ type protected struct {
 }
 
 func newConfig(o Options) (config, *keys, error) {
-	defer debug.FreeOSMemory() // Release scrypt's memory, which an idle daemon would otherwise keep for minutes.
+	if o.RandomKey {
+		o.WorkFactor = 1
+	} else {
+		defer debug.FreeOSMemory() // Release scrypt's memory, which an idle daemon would otherwise keep for minutes.
+	}
 	polynomial, err := chunker.RandomPolynomial()
 	if err != nil {
 		return config{}, nil, err
@@ -68,7 +72,9 @@ func newConfig(o Options) (config, *keys, error) {
 }
 
 func (c config) unlock(o Options) (*keys, error) {
-	defer debug.FreeOSMemory()
+	if !o.RandomKey {
+		defer debug.FreeOSMemory()
+	}
 	identity, err := age.NewScryptIdentity(o.Passphrase.Reveal())
 	if err != nil {
 		return nil, err

@@ -21,6 +21,9 @@ const (
 // HostPathLabel is the directory or file of a snapshot that was not read from a volume.
 const HostPathLabel = "host-path"
 
+// FileLabel is the name of the only file in a snapshot, if its host path is not a directory.
+const FileLabel = "file"
+
 // HostnamesLabel has the hostnames under which the data of a snapshot was written, as a JSON list of api.DataHostname.
 const HostnamesLabel = "hostnames"
 

@@ -68,7 +68,9 @@ type Options struct {
 	// Requesters limits Prune to the snapshots that were made for these volumes; see RequesterLabel. The default is Volume.
 	Requesters []string
 
-	// WorkFactor replaces the scrypt work factor of a new repository. Only tests set it, to save time.
+	// RandomKey says that Passphrase cannot be guessed. A new repository then opens without a slow key derivation.
+	RandomKey bool
+	// WorkFactor replaces the default scrypt work factor of a new repository.
 	WorkFactor int
 	packSize   int // overridden with a small value in tests
 }

@@ -189,11 +189,22 @@ func (r *Repository) Snapshots(ctx context.Context) ([]Snapshot, error) {
 	return list.Snapshots, err
 }
 
+// Find returns the snapshot with an ID, which may be Latest. It returns the zero value if there is none.
+func (l Listing) Find(id string) Snapshot {
+	for _, s := range slices.Backward(l.Snapshots) {
+		if s.ID == id || id == Latest {
+			return s
+		}
+	}
+	return Snapshot{}
+}
+
 // Describe converts a snapshot to its API representation.
 func (l Listing) Describe(s Snapshot) api.VolumeSnapshot {
 	out := api.VolumeSnapshot{ID: s.ID, At: s.Time, Bytes: uint64(s.Bytes), Files: uint64(s.Files), Added: uint64(s.Added)}
 	out.Shrunk = l.describeShrink(s)
 	out.HostPath = s.Labels[HostPathLabel]
+	out.File = s.Labels[FileLabel]
 	out.Moment = s.Labels[MomentLabel]
 	out.With = slices.Collect(strings.FieldsSeq(s.Labels[WithLabel]))
 	out.Without = slices.Collect(strings.FieldsSeq(s.Labels[WithoutLabel]))

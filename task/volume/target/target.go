@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 	"time"
 )
 
@@ -41,6 +42,18 @@ type Target struct {
 	url     string
 	backend backend
 	retries retryPolicy
+	folder  string // folder is the prefix of all names; see Enter.
+}
+
+// Enter makes all names relative to a folder of the target. It must be called before the target is used concurrently.
+func (t *Target) Enter(folder string) { t.folder = folder + "/" }
+
+// locate returns the name that an object or a folder has in the backend. It does not clean the name, which is checked later.
+func (t *Target) locate(name string) string {
+	if name == "." && t.folder != "" {
+		return strings.TrimSuffix(t.folder, "/")
+	}
+	return t.folder + name
 }
 
 // Open connects to a backup target, and checks that its directory or bucket exists. Open never creates the
@@ -76,6 +89,7 @@ func (t *Target) Close() error { return t.backend.close() }
 // may leave a temporary object, whose name begins with a dot, in the same folder. Put may still read data
 // after it has returned, so the caller must not modify data.
 func (t *Target) Put(ctx context.Context, name string, data []byte) error {
+	name = t.locate(name)
 	_, err := call(ctx, t, "write", name, int64(len(data)), func(ctx context.Context) (any, error) {
 		return nil, t.backend.put(ctx, name, data)
 	})
@@ -85,6 +99,7 @@ func (t *Target) Put(ctx context.Context, name string, data []byte) error {
 // Get returns length bytes of an object starting at offset, or fewer if the object is shorter. It returns
 // fs.ErrNotExist if the object does not exist.
 func (t *Target) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	name = t.locate(name)
 	return call(ctx, t, "read", name, length, func(ctx context.Context) ([]byte, error) {
 		if offset < 0 || length <= 0 {
 			return nil, fmt.Errorf("invalid range of %d bytes at %d", length, offset)
@@ -95,6 +110,7 @@ func (t *Target) Get(ctx context.Context, name string, offset, length int64) ([]
 
 // List returns the entries of a folder in no particular order. A missing folder is treated as empty.
 func (t *Target) List(ctx context.Context, folder string) ([]Object, error) {
+	folder = t.locate(folder)
 	return call(ctx, t, "list", folder, 0, func(ctx context.Context) ([]Object, error) {
 		return t.backend.list(ctx, folder)
 	})
@@ -102,6 +118,7 @@ func (t *Target) List(ctx context.Context, folder string) ([]Object, error) {
 
 // Delete removes an object, if it exists.
 func (t *Target) Delete(ctx context.Context, name string) error {
+	name = t.locate(name)
 	_, err := call(ctx, t, "remove", name, 0, func(ctx context.Context) (any, error) {
 		return nil, t.backend.delete(ctx, name)
 	})
