@@ -53,6 +53,12 @@ type DeploymentOptions struct {
 	Timeout       time.Duration  `json:",omitempty"`
 	IfIndex       *uint64        `json:",omitempty"`
 	Rollback      RollbackPolicy `json:",omitempty"`
+	// Points replaces the policy in the labels of the stack's services.
+	Points PointPolicy `json:",omitempty"`
+	// FromPoint is the ID of the restore point whose data a rollback restores.
+	FromPoint string `json:",omitempty"`
+	// CopyData makes a preview environment start from a copy of the data of its original stack.
+	CopyData bool `json:",omitempty"`
 }
 
 // RollbackPolicy says whether all services that a failed deployment has changed return to the previous release.

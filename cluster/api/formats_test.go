@@ -53,6 +53,12 @@ func TestFormats(t *testing.T) {
 		"restore-words": []RestorePhase{
 			RestorePhase(KindFullBackupTarget), RestorePhase(KindRestore), RestoreNodes, RestoreData, RestoreStarting, RestoreEnded,
 		},
+		"restore-point": new(RestorePoint), "point-status": new(PointStatus), "point-request": new(PointRequest),
+		"point-result": new(PointResult), "point-restore": new(PointRestore),
+		"point-words": []string{
+			string(KindRestorePoint), string(PointReading), string(PointStoring), string(PointComplete), string(PointRemoving),
+			string(JobListPoints), string(JobRemovePoint), string(RestorePrepare), string(RestoreCommit), PointsVolume, RestoringDataLabel, IsolationLabel,
+		},
 		"data-version":        new(DataVersion),
 		"more-receiver-words": []ReceiverType{ReceiverDiscord, ReceiverTeams, ReceiverHeartbeat},
 		"s3-addressing-words": []S3Addressing{S3PathStyle, S3VirtualHosted},

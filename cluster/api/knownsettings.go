@@ -253,6 +253,19 @@ var KnownSettings = []Setting{
 		Tasks:   Replaced, Log: LogValue,
 	},
 	{
+		Label: OutboundLabel, Value: "true or false",
+		Meaning: "with false, tasks can open connections only to the tasks on their own networks",
+		read:    func(v string, _ *Settings) error { _, err := parse.Bool(v); return err },
+		Tasks:   Replaced, Log: LogValue, Since: Version05,
+	},
+	{
+		Label: RestorePointsLabel, Value: "auto, always or never",
+		Meaning: "whether deployments of the service's stack save its data before a migration or a new image; " +
+			"auto by default for Compose projects, and never for other stacks",
+		read: func(v string, _ *Settings) error { _, err := ParsePointPolicy(v); return err },
+		Log:  LogValue, Since: Version05,
+	},
+	{
 		Label: ProjectFilesLabel, Value: "a list of mounts in JSON, which shoal up writes",
 		Meaning: "mounts files and directories of a Compose project, which are stored in secrets of the service; do not edit this label",
 		read:    readProjectFiles,

@@ -70,6 +70,7 @@ const (
 	ReasonNoReleases           ReasonCode = "NoReleases"           // The stack has no releases, or does not exist. Fields: Name.
 	ReasonSuperseded           ReasonCode = "Superseded"           // A later deployment, rollback or removal has taken over the stack. Fields: Name.
 	ReasonCanceled             ReasonCode = "Canceled"             // A user has canceled the deployment of the stack. Fields: Name.
+	ReasonNoRoomForPoint       ReasonCode = "NoRoomForPoint"       // A node does not have enough free disk space for a restore point.
 	ReasonNotFromGit           ReasonCode = "NotFromGit"           // The stack is not deployed from git, or does not exist. Fields: Name.
 	ReasonOutOfSequence        ReasonCode = "OutOfSequence"        // The object has changed since the caller read it: read it again, and retry.
 	ReasonNetworkInUse         ReasonCode = "NetworkInUse"         // The network cannot be removed. Kind says what uses it. Fields: Kind.

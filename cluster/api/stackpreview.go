@@ -20,6 +20,8 @@ type StackPreview struct {
 	Limits QuotaLimits
 	// Volumes lists the names of all volumes that the preview's services have used.
 	Volumes []string `json:",omitempty"`
+	// HasData is true once a deployment has asked for a copy of the original stack's data. The preview then stays isolated.
+	HasData bool `json:",omitempty"`
 }
 
 // Kind implements Object.
@@ -47,6 +49,8 @@ type StackPreviewRequest struct {
 	Of, Name string
 	TTL      time.Duration `json:",omitempty"` // A TTL of 0 keeps the previous TTL.
 	Volumes  []string      `json:",omitempty"`
+	// WithData announces that the deployment copies the original stack's data.
+	WithData bool `json:",omitempty"`
 }
 
 // maxPreviewName is the maximum length of a preview's name. It leaves room for the stack name and service

@@ -120,6 +120,11 @@ type VolumeJob struct {
 	With []BackupMember `json:",omitempty"`
 	// Without names the members that belong in the backup, but cannot be saved.
 	Without []string `json:",omitempty"`
+	// Point is the ID of a restore point. A backup with a Point returns once the volumes were read, and the node stores
+	// the data afterwards. The node must support Version05.
+	Point string `json:",omitempty"`
+	// PointBytes is the size of all the point's volumes on the node, or 0 if it is not known.
+	PointBytes uint64 `json:",omitempty"`
 }
 
 // JobVolume is a volume that a VolumeJob operates on.
@@ -162,6 +167,8 @@ const (
 	JobConfirmPath  JobKind = "confirm-path"  // accept that a host path is no longer on its former disk
 	JobBackUpImage  JobKind = "backup-image"  // back up the image whose ID is the volume's name
 	JobRestoreImage JobKind = "restore-image" // put an image from a backup into the node's content store
+	JobListPoints   JobKind = "list-points"   // list the restore points of volumes, after the job's Point was stored or has failed
+	JobRemovePoint  JobKind = "remove-point"  // remove the job's Point of the volumes
 )
 
 // ShrunkMarker is part of the error with which release 0.4.0 refuses the transfer of a volume that has shrunk.
@@ -201,6 +208,8 @@ type JobResult struct {
 	With []MemberResult `json:",omitempty"`
 	// DataElsewhere is set after the backup of an empty volume. It names the other volumes of the same containers that have data.
 	DataElsewhere []string `json:",omitempty"`
+	// Points is the result of JobListPoints.
+	Points []NodePoint `json:",omitempty"`
 }
 
 // RepositoryReport describes what a job found and changed in the repository at a backup target.

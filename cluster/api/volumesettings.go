@@ -76,13 +76,15 @@ type VolumeSettings struct {
 	MayShrink bool
 	// Trash is how long nodes keep the volume's data in the trash after shoal no longer needs it.
 	Trash time.Duration
+	// NoPoints leaves the volume out of the restore points of its stack.
+	NoPoints bool
 }
 
 // VolumeSettingLabels returns the names of the volume labels that shoal interprets.
 func VolumeSettingLabels() []string {
 	return []string{
 		HomeLabel, CopiesLabel, CopyEveryLabel, CopyLimitLabel, FailoverLabel, PauseLabel,
-		BackupLabel, BeforeBackupLabel, AfterBackupLabel, VolumeOverlapLabel, ShrinkLabel, TrashLabel,
+		BackupLabel, BeforeBackupLabel, AfterBackupLabel, VolumeOverlapLabel, ShrinkLabel, TrashLabel, RestorePointsLabel,
 	}
 }
 
@@ -175,6 +177,12 @@ func (s *VolumeSettings) read(label, value string) (err error) {
 			return errors.New("must be true or false")
 		}
 		s.NoBackup = !on
+		return nil
+	case RestorePointsLabel:
+		if value != string(PointsNever) {
+			return errors.New("must be never on a volume: put other values under the labels of a service")
+		}
+		s.NoPoints = true
 		return nil
 	case TrashLabel:
 		d, err := parseTrashTime(value)

@@ -111,6 +111,10 @@ var kinds = []Kind{
 	).since(api.Version05),
 	newKind(api.KindFullBackupTarget, func(v *View) *Table[*api.FullBackupTarget] { return &v.FullBackupTargets }).since(api.Version05),
 	newKind(api.KindRestore, func(v *View) *Table[*api.Restore] { return &v.Restores }).since(api.Version05),
+	newKind(api.KindRestorePoint, func(v *View) *Table[*api.RestorePoint] { return &v.RestorePoints },
+		uniqueKey(ByName, func(p *api.RestorePoint) string { return p.Deployment }),
+		oneKey(ByStack, func(p *api.RestorePoint) string { return p.Stack }),
+	).since(api.Version05),
 }
 
 // Kind describes a kind of stored object.

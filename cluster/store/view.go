@@ -83,6 +83,7 @@ type View struct {
 
 	FullBackupTargets Table[*api.FullBackupTarget]
 	Restores          Table[*api.Restore]
+	RestorePoints     Table[*api.RestorePoint]
 
 	DataVersions Table[*api.DataVersion]
 

@@ -301,6 +301,11 @@ var kindRules = byType(
 		visible:   hidden[*api.DeploymentLog],
 		notLogged: true,
 	}),
+	rulesFor(rules[*api.RestorePoint]{
+		owner:     derived[*api.RestorePoint],
+		visible:   hidden[*api.RestorePoint],
+		notLogged: true,
+	}),
 )
 
 // derived is the access rule for objects that the cluster derives from other objects. API callers cannot

@@ -1,0 +1,32 @@
+package api
+
+import "shoal/cluster/lib/parse"
+
+const (
+	// OutboundLabel with the value false keeps the tasks of a service from opening connections to anything but the tasks on
+	// their own networks.
+	OutboundLabel = SettingPrefix + "outbound"
+	// IsolationLabel marks a service of an isolated copy of a stack. Package service/stacks/isolation reads and writes it.
+	IsolationLabel = "com.shoal.isolation"
+)
+
+// BlocksOutbound reports whether the labels of a service forbid outbound connections.
+func BlocksOutbound(labels map[string]string) bool {
+	value, isSet := labels[OutboundLabel]
+	if !isSet {
+		return false
+	}
+	isAllowed, err := parse.Bool(value)
+	return err != nil || !isAllowed
+}
+
+// Allowance is something that an isolated copy of a stack may do only after a user has allowed it.
+type Allowance string
+
+// The values of Allowance.
+const (
+	AllowRoutes    Allowance = "routes"
+	AllowPorts     Allowance = "ports"
+	AllowSchedules Allowance = "schedules"
+	AllowOutbound  Allowance = "outbound"
+)
