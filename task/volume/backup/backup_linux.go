@@ -27,6 +27,9 @@ type BackupOptions struct {
 	Labels   map[string]string
 	// File limits the backup to the entry of this name in the directory.
 	File string
+	// StoreLater and Captured are as in tree.Options.
+	StoreLater bool
+	Captured   func(pause time.Duration)
 	// BeforeCommit is called when all data has been sent. If it returns an error, no snapshot is stored.
 	BeforeCommit func() error
 }
@@ -95,6 +98,8 @@ func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err erro
 		Busy:            o.Busy,
 		File:            o.File,
 		SpoolDir:        o.SpoolDir,
+		StoreLater:      o.StoreLater,
+		Captured:        o.Captured,
 		SkipUnsupported: true,
 	})
 	if err := u.finish(cmp.Or(err, b.splitter.wait())); err != nil {

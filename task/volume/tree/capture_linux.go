@@ -39,6 +39,11 @@ type Options struct {
 	// SpoolDir is the directory that temporarily holds the changes read during the pause. For reflinks to
 	// work, it must be on the same mount as the captured directory.
 	SpoolDir string
+	// StoreLater delays all calls of Store until the directory was captured. That takes as little time as copying the
+	// changes, but SpoolDir needs space for them. It has no effect without Pause.
+	StoreLater bool
+	// Captured, if set, is called as soon as the directory may change without affecting the snapshot.
+	Captured func(pause time.Duration)
 	// SkipUnsupported skips entries and extended attributes that exceed the limits, and lists them in
 	// Snapshot.Warnings. Without this option, the capture fails with ErrUnsupported. It must not be set if
 	// the copy is going to replace the directory.
@@ -74,28 +79,52 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 	defer d.Close()
 	d.only = o.File
 	c := capture{Options: o, dir: d, files: o.Known, reliable: hasReliableStamps(d.fds[0]), live: o.Pause != nil || o.Busy}
-	var s *spool
-	if o.Pause != nil {
-		if s, err = newSpool(o.SpoolDir); err != nil {
+	if o.Pause == nil {
+		if _, err := c.storeLive(ctx); err != nil {
 			return Snapshot{}, err
 		}
-		defer s.file.Close()
+		if c.live {
+			c.files = withoutOrphans(c.files)
+		}
+		return c.captured(c.files, 0), nil
 	}
+	if c.spool, err = newSpool(o.SpoolDir); err != nil {
+		return Snapshot{}, err
+	}
+	defer c.spool.file.Close()
+	c.spooled = map[string]*Content{}
+	isCaughtUp := false
+	if !o.StoreLater {
+		isCaughtUp, err = c.storeLive(ctx)
+	}
+	if err == nil && !isCaughtUp {
+		err = c.spoolLive(ctx)
+	}
+	if err != nil {
+		return Snapshot{}, err
+	}
+	return c.finish(ctx)
+}
+
+// storeLive stores the changes in one or more passes. It reports whether the last pass has found few changes.
+func (c *capture) storeLive(ctx context.Context) (isCaughtUp bool, _ error) {
 	for before := int64(math.MaxInt64); ; before, c.stored = c.stored, 0 {
 		if err := c.pass(ctx, c.compareAndStore); err != nil {
-			return Snapshot{}, err
+			return false, err
 		}
-		if !c.live {
-			return Snapshot{Files: c.files, Warnings: c.skipped.List()}, nil
+		isCaughtUp = !c.live || c.stored <= smallPass
+		if isCaughtUp || c.stored > before/2 {
+			return isCaughtUp, nil
 		}
-		if c.stored > smallPass && c.stored <= before/2 {
-			continue
-		}
-		if o.Pause == nil {
-			return Snapshot{Files: withoutOrphans(c.files), Warnings: c.skipped.List()}, nil
-		}
-		return c.finish(ctx, s)
 	}
+}
+
+// captured returns the snapshot, and announces it.
+func (c *capture) captured(files []File, pause time.Duration) Snapshot {
+	if c.Captured != nil {
+		c.Captured(pause)
+	}
+	return Snapshot{Files: files, Pause: pause, Warnings: c.skipped.List()}
 }
 
 // withoutOrphans removes the files whose parent directory disappeared during a live pass, and the hard links
@@ -125,43 +154,13 @@ type capture struct {
 	live     bool      // writers are running
 	stored   int64     // the bytes stored in the current pass
 	skipped  *Warnings // what was skipped in the current pass
+	spool    *spool
+	// spooled has the content that waits in the spool, by path.
+	spooled map[string]*Content
 }
 
 // contentFunc sets the extents of a regular file, either immediately or after the pass.
 type contentFunc func(context.Context, *File, *Content) error
-
-// finish runs the final pass while the writers are paused, and stores the changes after they have resumed.
-func (c *capture) finish(ctx context.Context, s *spool) (Snapshot, error) {
-	resume, err := c.Pause(ctx)
-	if err != nil {
-		return Snapshot{}, fmt.Errorf("pause the writers of %s: %w", c.dir.path, err)
-	}
-	start := time.Now()
-	c.live = false
-	var later []func() error
-	err = c.pass(ctx, func(ctx context.Context, f *File, content *Content) error {
-		if s.clone(content) {
-			later = append(later, func() error { return c.compareAndStore(ctx, f, content) })
-			return nil
-		}
-		later = append(later, func() error { return c.store(ctx, f, content) })
-		if err := content.compare(ctx); err != nil {
-			return err
-		}
-		return c.dir.fail("capture", f.Path, s.copy(ctx, content))
-	})
-	if resumeErr := resume(); resumeErr != nil {
-		err = errors.Join(fmt.Errorf("the containers that write to %s did not stay paused: %w", c.dir.path, resumeErr), err)
-	}
-	pause := time.Since(start)
-	for ; err == nil && len(later) > 0; later = later[1:] {
-		err = later[0]()
-	}
-	if err != nil {
-		return Snapshot{}, err
-	}
-	return Snapshot{Files: c.files, Pause: pause, Warnings: c.skipped.List()}, nil
-}
 
 // pass scans the directory once and brings the file list c.files up to date. It reads only the files whose
 // inode, size or timestamps have changed.
@@ -266,6 +265,7 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 	trusted := c.reliable && idle > 0 && complete
 	if content != nil {
 		trusted = trusted && (hasNoWriter(fd) || c.live && idle > directWriteTime && exposeWriters(fd))
+		content.isTrusted = trusted
 		if content.data, err = dataRanges(fd, f.Size); err != nil {
 			return c.dir.fail("find the holes of", f.Path, err)
 		}
@@ -285,7 +285,7 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 }
 
 func (c *capture) compareAndStore(ctx context.Context, f *File, content *Content) error {
-	if err := content.compare(ctx); err != nil {
+	if err := content.compare(ctx, content.Known); err != nil {
 		return err
 	}
 	return c.store(ctx, f, content)

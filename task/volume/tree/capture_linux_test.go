@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -85,7 +86,7 @@ func TestReflinksKeepThePausedState(t *testing.T) {
 		SpoolDir: base,
 		Pause:    pauseWith(func() { write(1); want = treetest.Describe(t, src) }, func() { write(3) }),
 		Store: func(ctx context.Context, c *Content) ([]Extent, error) {
-			if c.spooled != nil {
+			if c.blocks != nil {
 				t.Errorf("%s was copied", c.Path)
 			}
 			return m.store(ctx, c)
@@ -94,6 +95,45 @@ func TestReflinksKeepThePausedState(t *testing.T) {
 	must(t, err)
 	m.restore(t, dst, s.Files)
 	treetest.Same(t, dst, want)
+}
+
+func TestStoreLaterStoresEachChangeOnceAfterTheCapture(t *testing.T) {
+	src, dst, m := t.TempDir(), t.TempDir(), newMemory()
+	const size = 40 * blockSize
+	must(t, os.WriteFile(src+"/table", treetest.Bytes(1, size), 0o600))
+	first, err := Capture(t.Context(), src, Options{Store: m.store})
+	must(t, err)
+	table, err := os.OpenFile(src+"/table", os.O_WRONLY, 0)
+	must(t, err)
+	defer func() { _ = table.Close() }()
+	write := func(seed byte, offsets ...int64) {
+		for _, offset := range offsets {
+			_, err := table.WriteAt(treetest.Bytes(seed, 100), offset)
+			must(t, err)
+		}
+	}
+	write(2, 0, 3*blockSize-50)
+	var want []string
+	isCaptured := false
+	m.bytes = 0
+	s, err := Capture(t.Context(), src, Options{
+		Known: first.Files, SpoolDir: t.TempDir(), StoreLater: true,
+		// The pause finds a spooled block that has changed again, a change of another extent, and a longer file.
+		Pause:    pauseWith(func() { write(3, 10, 20*blockSize, size); want = treetest.Describe(t, src) }, func() {}),
+		Captured: func(time.Duration) { isCaptured = true; write(4, 0, 20*blockSize, 30*blockSize) },
+		Store: func(ctx context.Context, c *Content) ([]Extent, error) {
+			if !isCaptured {
+				t.Errorf("%s was stored before the capture had ended", c.Path)
+			}
+			return m.store(ctx, c)
+		},
+	})
+	must(t, err)
+	m.restore(t, dst, s.Files)
+	treetest.Same(t, dst, want)
+	if m.bytes > 4*10_000+100 {
+		t.Errorf("%d bytes were stored for changes in four extents", m.bytes)
+	}
 }
 
 func TestCaptureIsTheTreeDuringThePause(t *testing.T) {
@@ -106,7 +146,8 @@ func TestCaptureIsTheTreeDuringThePause(t *testing.T) {
 		for range 3 {
 			var want []string
 			treetest.Mutate(t, src)
-			s, err := Capture(t.Context(), src, Options{Known: known, Store: m.store, SpoolDir: base, Pause: pauseWith(
+			later := rapid.Bool().Draw(t, "StoreLater")
+			s, err := Capture(t.Context(), src, Options{Known: known, Store: m.store, SpoolDir: base, StoreLater: later, Pause: pauseWith(
 				func() { treetest.Mutate(t, src); want = treetest.Describe(t, src) },
 				func() { treetest.Mutate(t, src) },
 			)})

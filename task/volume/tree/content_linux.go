@@ -34,21 +34,23 @@ type Content struct {
 	Kept    []Extent // extents of Known that are unchanged in the file; must not be modified
 	Changed []Range  // data ranges of the file that the Kept extents do not cover
 
-	data    []Range // ranges of the file that hold data, excluding sparse holes
-	source  *os.File
-	base    int64   // offset in source at which the file's data begins
-	spooled []int64 // offset of each Changed range in source, if source holds only those ranges
+	data   []Range // ranges of the file that hold data, excluding sparse holes
+	source *os.File
+	base   int64   // offset in source at which the file's data begins
+	blocks []block // where the Changed ranges are in source, if source holds only those ranges
+	// isCompared is set once Kept and Changed are known. isTrusted is set if every later change alters the file's stamp.
+	isCompared, isTrusted bool
 }
 
 // Open returns a reader for the data of the range Changed[i]. The reader always returns the full length of
 // the range. If the file has shrunk in the meantime, the data is padded with zeros, and a later pass corrects
 // the result.
 func (c *Content) Open(i int) io.Reader {
-	at := c.base + c.Changed[i].Offset
-	if c.spooled != nil {
-		at = c.spooled[i]
+	r := c.Changed[i]
+	if c.blocks != nil {
+		return io.NewSectionReader(spooledFile{c.source, c.blocks}, r.Offset, r.Length)
 	}
-	return io.NewSectionReader(padded{c.source}, at, c.Changed[i].Length)
+	return io.NewSectionReader(padded{c.source}, c.base+r.Offset, r.Length)
 }
 
 // padded is a file reader that returns zeros for reads past the end of the file.
@@ -86,10 +88,10 @@ func dataRanges(fd int, size int64) ([]Range, error) {
 	return data, nil
 }
 
-// compare hashes the file's current data at each known extent. It sets Kept to the unchanged extents and
+// compare hashes the file's current data at the given extents of Known. It sets Kept to the unchanged extents and
 // Changed to the remaining data ranges.
-func (c *Content) compare(ctx context.Context) error {
-	kept := Within(c.Known, c.data)
+func (c *Content) compare(ctx context.Context, candidates []Extent) error {
+	kept := Within(candidates, c.data)
 	// If the file has grown, do not keep its last known extent, which was cut short by the old end of the
 	// file. Otherwise a growing file would gain one short extent with every capture.
 	if n := len(kept); n > 0 && kept[n-1] == c.Known[len(c.Known)-1] && kept[n-1].End() < c.data[len(c.data)-1].End() {
@@ -103,6 +105,15 @@ func (c *Content) compare(ctx context.Context) error {
 		}
 		batches, rest = append(batches, rest[:n]), rest[n:]
 	}
+	err := eachBatch(ctx, batches, c.clearChanged)
+	c.Kept = slices.DeleteFunc(kept, func(e Extent) bool { return e.Length == 0 })
+	c.Changed = Subtract(c.data, Ranges(c.Kept))
+	c.isCompared = true
+	return err
+}
+
+// eachBatch calls do for the batches of a file on several goroutines.
+func eachBatch[T any](ctx context.Context, batches []T, do func(T) error) error {
 	// Each goroutine takes 8 MiB of consecutive batches, so that disk reads stay sequential.
 	const run = 32
 	var group errgroup.Group
@@ -111,7 +122,7 @@ func (c *Content) compare(ctx context.Context) error {
 		group.Go(func() error {
 			for at := int(taken.Add(run)) - run; at < len(batches) && ctx.Err() == nil; at = int(taken.Add(run)) - run {
 				for _, batch := range batches[at:min(at+run, len(batches))] {
-					if err := c.clearChanged(batch); err != nil {
+					if err := do(batch); err != nil {
 						return err
 					}
 				}
@@ -119,10 +130,7 @@ func (c *Content) compare(ctx context.Context) error {
 			return context.Cause(ctx)
 		})
 	}
-	err := group.Wait()
-	c.Kept = slices.DeleteFunc(kept, func(e Extent) bool { return e.Length == 0 })
-	c.Changed = Subtract(c.data, Ranges(c.Kept))
-	return err
+	return group.Wait()
 }
 
 // clearChanged sets an extent in batch to the zero value if the file's data no longer matches the extent's hash.

@@ -1,0 +1,100 @@
+package tree
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// This file has the passes of a capture that write to the spool instead of storing data. They run at the speed of the
+// local disk, so few changes are left for the pause even if storing is slower than the writers.
+
+// slowSpoolPass is how long a live pass into the spool may take without being followed by another one. After a shorter
+// pass, the pause takes its time to compare the files, and not to copy the changes.
+const slowSpoolPass = 3 * time.Second
+
+// spoolLive copies changes into the spool while the writers run.
+func (c *capture) spoolLive(ctx context.Context) error {
+	for before := time.Duration(math.MaxInt64); ; {
+		start := time.Now()
+		if err := c.pass(ctx, c.toSpool); err != nil {
+			return err
+		}
+		took := time.Since(start)
+		if took <= slowSpoolPass || took > before/2 {
+			return nil
+		}
+		before = took
+	}
+}
+
+// finish runs the final pass while the writers are paused, and stores the spooled changes after they have resumed.
+func (c *capture) finish(ctx context.Context) (Snapshot, error) {
+	resume, err := c.Pause(ctx)
+	if err != nil {
+		return Snapshot{}, fmt.Errorf("pause the writers of %s: %w", c.dir.path, err)
+	}
+	start := time.Now()
+	c.live = false
+	err = c.pass(ctx, c.toSpool)
+	if resumeErr := resume(); resumeErr != nil {
+		err = errors.Join(fmt.Errorf("the containers that write to %s did not stay paused: %w", c.dir.path, resumeErr), err)
+	}
+	if err != nil {
+		return Snapshot{}, err
+	}
+	s := c.captured(c.files, time.Since(start))
+	return s, c.storeSpooled(ctx)
+}
+
+// toSpool keeps the content of a file in the spool. Until it is stored, the file keeps the extents that it had.
+func (c *capture) toSpool(ctx context.Context, f *File, content *Content) error {
+	earlier := c.spooled[f.Path]
+	c.spooled[f.Path] = content
+	f.Extents = content.Known
+	if c.live && !content.isTrusted && c.spool.canClone(content) {
+		// The pause has to clone the file anyway, and cloning must first write the dirty pages.
+		_ = unix.SyncFileRange(int(content.source.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) // An error only makes the pause longer.
+		delete(c.spooled, f.Path)
+		return nil
+	}
+	if c.spool.clone(content) {
+		return nil
+	}
+	candidates := content.Known
+	var blocks []block
+	if earlier != nil && earlier.isCompared {
+		blocks = earlier.blocks
+		// Extents that have changed before are not compared again, so that each byte is read only once.
+		if len(candidates) > 0 {
+			candidates = earlier.Kept
+		}
+	}
+	if err := content.compare(ctx, candidates); err != nil {
+		return err
+	}
+	return c.dir.fail("capture", f.Path, c.spool.copy(ctx, content, blocks))
+}
+
+func (c *capture) storeSpooled(ctx context.Context) error {
+	for i := range c.files {
+		f := &c.files[i]
+		content := c.spooled[f.Path]
+		if content == nil || f.Kind != Regular {
+			continue
+		}
+		delete(c.spooled, f.Path)
+		store := c.compareAndStore
+		if content.isCompared {
+			store = c.store
+		}
+		if err := store(ctx, f, content); err != nil {
+			return err
+		}
+	}
+	return nil
+}
