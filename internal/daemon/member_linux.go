@@ -353,6 +353,7 @@ func (a *assembly) work() []func(context.Context) error {
 		l.images.Run,
 		a.builder.Run,
 		a.volumes.RunTrash,
+		a.volumes.RunPoints,
 		l.attachments.RetryStarts,
 		func(ctx context.Context) error {
 			// Record which services may already have clients on this node before the node sends its first

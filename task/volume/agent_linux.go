@@ -71,12 +71,20 @@ type Agent struct {
 	trashing     sync.RWMutex // read-locked while volume data is being moved to the trash
 	trashChanged notify.Chan
 	usedPercent  func(dir string) float64
+
+	// commandLocks has a lock for each volume whose backup commands are in effect.
+	commandLocks locks
+	points       points
+	spaceAt      func(dir string) diskSpace
 }
 
 // New returns an Agent.
 func New(c Config) *Agent {
 	c.Log = c.Log.Named("volumes")
-	return &Agent{Config: c, pausing: newContextMutex(), opening: newContextMutex(), trashChanged: notify.NewChan(), usedPercent: usedPercent}
+	a := &Agent{Config: c, pausing: newContextMutex(), opening: newContextMutex(), trashChanged: notify.NewChan(), usedPercent: usedPercent}
+	a.points = points{background: make(chan func(context.Context)), changed: notify.NewChan(), saves: map[*pointSave]bool{}}
+	a.spaceAt = spaceAt
+	return a
 }
 
 // Run runs a volume job and adds the number of transferred bytes to progress.
@@ -84,6 +92,13 @@ func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uin
 	if len(job.Volumes) == 0 {
 		return r, fmt.Errorf("job %s has no volume", job.Kind)
 	}
+	if isPointJob(job) {
+		return a.runPointJob(ctx, job, progress)
+	}
+	return a.runJob(ctx, job, progress)
+}
+
+func (a *Agent) runJob(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
 	if err := a.Disks.Mounts.Check(hostPathsOf(job)...); err != nil {
 		return r, err
 	}
@@ -91,7 +106,7 @@ func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uin
 	case api.JobSend:
 		return a.send(ctx, job, progress)
 	case api.JobBackup:
-		return a.backUp(ctx, job, progress)
+		return a.backUp(ctx, job, &groupCapture{agent: a, progress: progress})
 	case api.JobWatchPath:
 		return r, a.watchPath(ctx, job.Volumes[0].HostPath, job.Version)
 	case api.JobConfirmPath:

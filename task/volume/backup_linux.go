@@ -42,6 +42,9 @@ func (a *Agent) open(ctx context.Context, job api.VolumeJob, name string) (*back
 }
 
 func (a *Agent) openTarget(ctx context.Context, job api.VolumeJob) (*target.Target, error) {
+	if job.Backup.IsForPoints() {
+		return a.openPoints(ctx)
+	}
 	if job.Backup.IsDirectory() {
 		if err := a.Disks.Mounts.Wake(ctx, job.Backup.Target.URL); err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -25,11 +26,22 @@ type groupCapture struct {
 	read     moment
 	// wanted names all members that belong in the backup, including those that cannot be saved.
 	wanted []string
+
+	// point is the ID of the restore point that the snapshots belong to, if any.
+	point      string
+	storeLater bool
+	// onCaptured, if set, may get a preliminary result once all members have been read.
+	onCaptured func(api.JobResult)
 }
 
 // save stores the snapshots, and sets the error of each member that has none. If the group is too large for the target
 // or for one pause, the first member is saved alone.
 func (c *groupCapture) save(ctx context.Context, members []*backupMember) {
+	if c.point != "" {
+		// A second attempt could read data that the deployment has already changed.
+		c.attempt(ctx, members)
+		return
+	}
 	own, others := members[0], members[1:]
 	own.err = own.old.withRoom(ctx, func() (int64, error) {
 		c.attempt(ctx, members)
@@ -68,12 +80,14 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 		}
 	}
 	pause := c.agent.pauser(paused, &c.read)
+	captured := c.announcer(members)
 	momentID := api.NewID()
 	own := members[0]
 	ownDone := make(chan struct{})
 	var others sync.WaitGroup
 	for _, m := range members[1:] {
 		options := c.optionsFor(m, momentID, names)
+		options.Captured = captured
 		options.BeforeCommit = func() error {
 			<-ownDone
 			return own.err
@@ -84,7 +98,9 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 			}
 		})
 	}
-	own.store(ctx, c.optionsFor(own, momentID, names), pause)
+	options := c.optionsFor(own, momentID, names)
+	options.Captured = captured
+	own.store(ctx, options, pause)
 	close(ownDone)
 	if own.err != nil {
 		cancel()
@@ -92,9 +108,39 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 	others.Wait()
 }
 
+// announcer returns a function that each member calls when it has been read. The last call passes a result to onCaptured.
+func (c *groupCapture) announcer(members []*backupMember) func(pause time.Duration) {
+	// The deployment must wait for a post-backup command, which may release a lock in a task that it is about to replace.
+	hasAfter := func(m *backupMember) bool {
+		return slices.ContainsFunc(m.commands, func(c backupCommands) bool { return c.after != "" })
+	}
+	if c.onCaptured == nil || len(members) < len(c.wanted) || slices.ContainsFunc(members, hasAfter) {
+		return nil
+	}
+	early := api.JobResult{Snapshots: []api.VolumeSnapshot{{}}}
+	for _, m := range members[1:] {
+		early.With = append(early.With, api.MemberResult{Name: m.Name})
+	}
+	var mu sync.Mutex
+	left := len(members)
+	return func(pause time.Duration) {
+		mu.Lock()
+		defer mu.Unlock()
+		early.Paused = max(early.Paused, pause)
+		left--
+		if left == 0 {
+			early.Age = c.read.age()
+			c.onCaptured(early)
+		}
+	}
+}
+
 func (c *groupCapture) optionsFor(m *backupMember, momentID string, group []string) backup.BackupOptions {
 	labels := map[string]string{}
 	maps.Copy(labels, m.source.labels)
+	if c.point != "" {
+		labels[pointLabel] = c.point
+	}
 	if len(group) > 1 {
 		others := slices.DeleteFunc(slices.Clone(group), func(name string) bool { return name == m.Name })
 		labels[backup.MomentLabel] = momentID
@@ -111,12 +157,13 @@ func (c *groupCapture) optionsFor(m *backupMember, momentID string, group []stri
 	}
 	var counted atomic.Int64
 	return backup.BackupOptions{
-		Busy:     !m.job.Pause,
-		File:     m.source.file,
-		SpoolDir: m.source.spoolDir,
-		Node:     c.agent.hostname(),
-		Labels:   labels,
-		Progress: func(s backup.Stats) { c.progress.Add(uint64(s.Transferred - counted.Swap(s.Transferred))) },
+		Busy:       !m.job.Pause,
+		File:       m.source.file,
+		SpoolDir:   m.source.spoolDir,
+		StoreLater: c.storeLater,
+		Node:       c.agent.hostname(),
+		Labels:     labels,
+		Progress:   func(s backup.Stats) { c.progress.Add(uint64(s.Transferred - counted.Swap(s.Transferred))) },
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -57,7 +56,7 @@ func withoutFailed(all []*backupMember) []*backupMember {
 // backUp backs up a volume and the other members of its group. Only a failure of the job's own volume fails the job.
 // Old backups are removed only after the new backup is complete and, if requested, verified. The exception is a backup
 // target that has no space for the new backup.
-func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
+func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, capture *groupCapture) (r api.JobResult, err error) {
 	store, err := a.openTarget(ctx, job)
 	if err != nil {
 		return r, err
@@ -77,8 +76,11 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, progress *atomic.
 		if own.err != nil {
 			return r, own.err
 		}
+		if m.err != nil && capture.point != "" {
+			return r, fmt.Errorf("volume %s: %w", m.Name, m.err)
+		}
 	}
-	capture := groupCapture{agent: a, progress: progress, wanted: wanted}
+	capture.wanted = wanted
 	a.runWithBackupCommands(ctx, withoutFailed(members), func() { capture.save(ctx, withoutFailed(members)) })
 	if own.err == nil && len(wanted) > 1 {
 		shareHolds(ctx, withoutFailed(members), lastSharedSnapshots(ctx, members, job.Without))

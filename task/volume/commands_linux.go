@@ -48,6 +48,20 @@ func (a *Agent) commands(ctx context.Context, name string) (all []backupCommands
 // that several members have run once. A failed pre-backup command fails its member, and nothing is saved if that is the
 // first member. A failed post-backup command does not affect the backup, so it is reported as a warning.
 func (a *Agent) runWithBackupCommands(ctx context.Context, members []*backupMember, save func()) {
+	// The post-backup command of one backup must not undo what another backup still relies on.
+	var commanded []string
+	for _, m := range members {
+		if len(m.commands) > 0 {
+			commanded = append(commanded, m.Name)
+		}
+	}
+	slices.Sort(commanded)
+	unlock, err := a.commandLocks.takeAll(ctx, commanded)
+	if err != nil {
+		members[0].err = err
+		return
+	}
+	defer unlock()
 	// A post-backup command may release a lock, so it waits for an engine that has stalled under the load of the backup.
 	cleanup := breaker.Bypass(context.WithoutCancel(ctx))
 	results := map[backupCommands]error{}

@@ -71,6 +71,25 @@ func (l *locks) take(ctx context.Context, name string, yields bool) (context.Con
 	}, nil
 }
 
+// takeAll locks several volumes, whose names must be sorted.
+func (l *locks) takeAll(ctx context.Context, names []string) (func(), error) {
+	var taken []func()
+	unlockAll := func() {
+		for _, unlock := range taken {
+			unlock()
+		}
+	}
+	for _, name := range names {
+		_, unlock, err := l.take(ctx, name, false)
+		if err != nil {
+			unlockAll()
+			return nil, err
+		}
+		taken = append(taken, unlock)
+	}
+	return unlockAll, nil
+}
+
 // namedBarriers is a set of synchronization barriers, identified by name.
 type namedBarriers struct {
 	mu   sync.Mutex

@@ -48,6 +48,9 @@ func (p *rolloutPlanner) stopService() {
 	if api.Job(p.service.Spec.Mode) {
 		room = math.MaxInt // Jobs have no update settings, so all tasks stop at once.
 	}
+	if p.service.Spec.Labels[api.RestoringDataLabel] != "" {
+		room = math.MaxInt // The whole stack is down until the last task has stopped.
+	}
 	var rest []*slot
 	winding := false
 	for _, s := range p.slots {

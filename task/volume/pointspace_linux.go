@@ -1,0 +1,190 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/docker/go-units"
+	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/poll"
+	"shoal/task/volume/backup"
+)
+
+// Restore points give way before a disk fills. Each node decides that itself, so that it works without a leader, too.
+
+const (
+	// Restore points leave a tenth of their disk free, or maxPointReserve of a large disk.
+	maxPointReserve = 10_000_000_000
+	// pointCheckEvery is how often a node with restore points looks at its free space.
+	pointCheckEvery = 5 * time.Second
+	// restoreGrace is how long points stay after a restore has read one. The space that a rollback takes for one volume
+	// must not cost it the point of the next volume.
+	restoreGrace = 30 * time.Second
+)
+
+// diskSpace is the size of a file system and its free space, in bytes.
+type diskSpace struct{ size, free uint64 }
+
+func spaceAt(dir string) diskSpace {
+	var disk unix.Statfs_t
+	if unix.Statfs(dir, &disk) != nil {
+		return diskSpace{}
+	}
+	usable := disk.Blocks - disk.Bfree + disk.Bavail
+	return diskSpace{size: usable * uint64(disk.Bsize), free: disk.Bavail * uint64(disk.Bsize)}
+}
+
+func (s diskSpace) reserve() uint64 { return min(s.size/10, maxPointReserve) }
+
+func (s diskSpace) fits(bytes uint64) bool { return s.free >= bytes+s.reserve() }
+
+func (s diskSpace) tooSmallFor(bytes uint64) error {
+	size := func(n uint64) string { return units.HumanSizeWithPrecision(float64(n), 3) }
+	err := fmt.Errorf("not enough disk space: the data has %s, %s are free, and %s must stay free", size(bytes), size(s.free), size(s.reserve()))
+	return api.WithReason(err, api.Reason{Code: api.ReasonNoRoomForPoint})
+}
+
+// noteRestore keeps the points from giving way, until a while after the returned function is called.
+func (p *points) noteRestore() (ended func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.restores++
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.restores--
+		p.lastRestore = time.Now()
+	}
+}
+
+func (p *points) isRestoring() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.restores > 0 || time.Since(p.lastRestore) < restoreGrace
+}
+
+// RunPoints stores restore points in the background, and removes them when the disk gets full, until ctx is canceled. It
+// is idle while the node has no points.
+func (a *Agent) RunPoints(ctx context.Context) error {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { a.watchPointSpace(ctx) })
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case work := <-a.points.background:
+			running.Go(func() { work(ctx) })
+		}
+	}
+}
+
+func (a *Agent) watchPointSpace(ctx context.Context) {
+	for {
+		dir, err := a.tidyPoints(ctx)
+		if err != nil {
+			a.Log.Debug("cannot look at the restore points", zap.Error(err))
+		}
+		for isDue := false; !isDue; {
+			var check <-chan time.Time
+			switch {
+			case err != nil:
+				check = poll.Next(trashRetry)
+			case dir != "":
+				check = poll.Next(pointCheckEvery)
+			}
+			select {
+			case <-ctx.Done():
+				return
+			case <-a.points.changed:
+				isDue = true
+			case <-check:
+				isDue = err != nil || !a.spaceAt(dir).fits(0)
+			}
+		}
+	}
+}
+
+// tidyPoints removes points while the disk is too full, and api.PointsVolume once it is empty. It returns the volume's
+// directory if the volume remains.
+func (a *Agent) tidyPoints(ctx context.Context) (dir string, _ error) {
+	v, exists, err := a.find(ctx, api.PointsVolume)
+	if err != nil || !exists {
+		return "", err
+	}
+	for isLeft := true; isLeft && !a.spaceAt(v.Dir).fits(0) && !a.points.isRestoring(); {
+		if isLeft, err = a.giveWay(ctx, v.Dir); err != nil {
+			return v.Dir, err
+		}
+	}
+	if !a.points.inUse.TryLock() {
+		return v.Dir, nil
+	}
+	defer a.points.inUse.Unlock()
+	if v.hasData() {
+		return v.Dir, nil
+	}
+	return "", a.Engine.RemoveVolume(ctx, api.PointsVolume)
+}
+
+// giveWay stops the points that are being stored, or else removes the oldest point. It reports whether points remain.
+func (a *Agent) giveWay(ctx context.Context, dir string) (isLeft bool, _ error) {
+	for _, save := range a.points.savesOf("", nil) {
+		if !save.isDone() {
+			save.cancel(api.WithReason(errors.New("the disk has become too full"), api.Reason{Code: api.ReasonNoRoomForPoint}))
+			return true, save.wait(ctx)
+		}
+	}
+	volumes, err := repositoriesIn(dir)
+	if err != nil {
+		return false, err
+	}
+	var oldest backup.Snapshot
+	for _, name := range volumes {
+		// A repository that cannot be read goes with the last point.
+		_ = a.withPoints(ctx, name, func(_ *backup.Repository, all []backup.Snapshot) error {
+			if len(all) > 0 && (oldest.ID == "" || all[0].Time.Before(oldest.Time)) {
+				oldest = all[0]
+			}
+			return nil
+		})
+	}
+	if oldest.ID == "" {
+		return false, a.removeRepositories(ctx, dir, volumes)
+	}
+	point := oldest.Labels[pointLabel]
+	a.Log.Warn("removing a restore point, because the disk is almost full", zap.String("point", point), zap.Time("made", oldest.Time))
+	for _, name := range volumes {
+		if err := a.removeFromRepository(ctx, dir, name, point); err == nil {
+			continue
+		}
+		// Removing a part of a repository takes a little space, which the disk may not have.
+		if err := a.removeRepositories(ctx, dir, []string{name}); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+func (a *Agent) removeRepositories(ctx context.Context, dir string, volumes []string) error {
+	unlock, err := a.points.repositories.takeAll(ctx, volumes)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	for _, name := range volumes {
+		err = errors.Join(err, ctx.Err())
+		if err == nil {
+			err = os.RemoveAll(filepath.Join(dir, name))
+		}
+	}
+	return err
+}
