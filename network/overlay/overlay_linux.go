@@ -40,6 +40,8 @@ type Overlay struct {
 	done     bool     // the kernel matches want
 	named    []string // the bridge names from the engine's last successful listing
 	verified bool     // the last comparison of the nftables tables with the kernel had no error
+	// confined is State.Confined as the firewall enforces it.
+	confined []netip.Addr
 	// forwardChecked is nil if the iptables rules must be listed again.
 	forwardChecked *forwardCheck
 	// underlayRules is nil until OpenUnderlay is called.
@@ -119,10 +121,13 @@ func (o *Overlay) Set(ctx context.Context, state *api.NodeState) error {
 	return errors.Join(o.clients.set(restricted), o.six.restrict(restricted.ipv6(state.Networks)), o.set(ctx, s))
 }
 
-// Closed returns an error if the task at an IP address restricts its clients but this node cannot enforce the
-// restriction. Such a task must not start. For an IPv6 address, Closed also ensures that the IPv6 firewall
+// Closed returns an error if the task at an IP address restricts its clients or its outbound connections, but this
+// node cannot enforce the restriction. Such a task must not start. For an IPv6 address, Closed also ensures that the IPv6 firewall
 // exists.
 func (o *Overlay) Closed(task netip.Addr) error {
+	if err := o.checkConfined(task); err != nil {
+		return err
+	}
 	if !task.Is6() {
 		return o.clients.closed(task)
 	}
@@ -201,6 +206,7 @@ func (o *Overlay) converge(ctx context.Context, routes bool) (err error) {
 		return unusable(err)
 	}
 	ipv6, err6 := o.six.converge(*o.want, bridges) // Continue after an IPv6 error, because IPv4 works without IPv6.
+	o.confined = slices.DeleteFunc(slices.Clone(o.want.Confined), func(a netip.Addr) bool { return a.Is6() && err6 != nil })
 	if err := netkit.Sysctl("1", "net", "ipv4", "ip_forward"); err != nil {
 		return unusable(err)
 	}

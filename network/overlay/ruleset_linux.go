@@ -77,9 +77,10 @@ func ruleset(s State, bridges []string) *netkit.Ruleset {
 	if s.HidesClients {
 		clients = engineClients(f, s.Host)
 	}
+	confinedSets, confinedChains := outboundRules(s)
 	return &netkit.Ruleset{
 		Table: tableName,
-		Sets: slices.Concat(daemonSets(f, s.Daemons), []netkit.Set{
+		Sets: slices.Concat(daemonSets(f, s.Daemons), confinedSets, []netkit.Set{
 			{Name: setSubnets, Key: f.AddrType(), Interval: true, Elements: netkit.Subnets(s.subnets(all))},
 			{Name: mapNetworks, Key: f.AddrType(), Data: nftables.TypeVerdict, Interval: true, Elements: networks},
 			{Name: mapNumbers, Key: f.AddrType(), Data: nftables.TypeMark, Interval: true, Elements: numbers},
@@ -96,7 +97,7 @@ func ruleset(s State, bridges []string) *netkit.Ruleset {
 			{Name: mapEntries, Key: nftables.TypeEtherAddr, Data: nftables.TypeMark, Elements: entries},
 		}),
 		Chains: slices.Concat(within, arrive, antiSpoofChains(f), isolationChains(f), forwardChains(f), inputChains(f), postroutingChains(f), clients,
-			ownClients(f, s.Host), routerChains(s)),
+			ownClients(f, s.Host), routerChains(s), confinedChains),
 	}
 }
 

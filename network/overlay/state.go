@@ -36,6 +36,8 @@ type State struct {
 	// Shared lists the subnets that lie inside a larger range that this host also uses, such as its LAN. In
 	// these subnets, the host owns only the addresses of its own containers.
 	Shared []netip.Prefix
+	// Confined lists the addresses, of both IP versions, of the tasks that may not open outbound connections.
+	Confined []netip.Addr
 }
 
 // Daemons holds the listen ports of the cluster's daemons, which containers must not be able to reach.
@@ -141,6 +143,7 @@ func Compile(state *api.NodeState) State {
 		Host:          state.Node.ReplyAddr(),
 		HidesClients:  engineDropsReplies(state.Node),
 		PrivateSource: state.PrivateSource,
+		Confined:      confinedAddresses(state),
 	}
 	for _, n := range state.Networks {
 		net := Network{ID: n.ID, Internal: n.Spec.Internal, Ingress: n.Spec.Ingress, Encrypted: n.Encrypted()}
@@ -428,7 +431,7 @@ func (s State) clientsEncrypted() bool {
 // that the firewall depends on, and all other configuration except the routes to tasks.
 func equal(a, b State) bool {
 	return a.Family == b.Family && a.Host == b.Host && a.HidesClients == b.HidesClients && a.Daemons.Own == b.Daemons.Own && slices.Equal(a.Daemons.Peers, b.Daemons.Peers) &&
-		a.PrivateSource == b.PrivateSource &&
+		a.PrivateSource == b.PrivateSource && slices.Equal(a.Confined, b.Confined) &&
 		slices.Equal(a.Shared, b.Shared) && a.Keys.Private == b.Keys.Private && slices.Equal(a.Keys.Own, b.Keys.Own) &&
 		a.Tunnel.Local == b.Tunnel.Local && a.Tunnel.Second == b.Tunnel.Second && a.Tunnel.Former == b.Tunnel.Former && a.Tunnel.Port == b.Tunnel.Port && slices.Equal(a.Tunnel.Peers, b.Tunnel.Peers) &&
 		slices.EqualFunc(a.Networks, b.Networks, sameNetwork) &&

@@ -33,6 +33,8 @@ func resolveNetworks(tx *store.Tx, spec *swarm.ServiceSpec) error {
 			return control.Invalid("Service cannot be explicitly attached to the ingress network %q", n.Spec.Name)
 		case own && len(a.Aliases) > 0:
 			return control.Invalid("network %s has no DNS service discovery: alias %s works only on networks of the cluster", n.Spec.Name, a.Aliases[0])
+		case n.Driver() != api.OverlayDriver && api.BlocksOutbound(spec.Labels):
+			return control.Invalid("label %s=false: works only on overlay networks, and network %s has the driver %s", api.OutboundLabel, n.Spec.Name, n.Driver())
 		case seen[n.ID]:
 			return control.Invalid("network %s is given more than once", n.Spec.Name)
 		}
@@ -42,10 +44,27 @@ func resolveNetworks(tx *store.Tx, spec *swarm.ServiceSpec) error {
 		}
 		spec.TaskTemplate.Networks[i].Target = n.ID
 	}
+	if err := validateNoOutbound(spec); err != nil {
+		return err
+	}
 	if seen[api.HostNetwork] {
 		return validateHostNetwork(spec)
 	}
 	return nil
+}
+
+// validateNoOutbound refuses to block the outbound connections of tasks that the engine would attach to its own bridge.
+func validateNoOutbound(spec *swarm.ServiceSpec) error {
+	hasNetwork := len(spec.TaskTemplate.Networks) > 0 || api.OnIngress(spec.Labels) || api.SharesOf(spec.Labels).Network
+	if spec.EndpointSpec != nil {
+		for _, p := range spec.EndpointSpec.Ports {
+			hasNetwork = hasNetwork || p.PublishMode != swarm.PortConfigPublishModeHost
+		}
+	}
+	if hasNetwork || !api.BlocksOutbound(spec.Labels) || spec.Labels[api.NetworkModeLabel] != "" {
+		return nil
+	}
+	return control.Invalid("label %s=false: attach the service to an overlay network, or use %s=none", api.OutboundLabel, api.NetworkModeLabel)
 }
 
 // validateNoNetwork refuses everything that would give a network to a service that asks for none.
