@@ -164,6 +164,8 @@ type change struct {
 	rebuild  bool // the set definitions or the chains with a hook differ, so the whole table must be rewritten
 	add, del []string
 	elems    map[string]*elementChange
+	// isCleanup marks a step that deletes what the step before it has made unreachable.
+	isCleanup bool
 }
 
 type elementChange struct{ add, del []Element }
@@ -211,6 +213,7 @@ func (c *change) steps(want *Ruleset) []*change {
 			last.elems[s.Name] = later
 		}
 	}
+	last.isCleanup = !middle.empty()
 	return slices.DeleteFunc([]*change{first, middle, last}, (*change).empty)
 }
 

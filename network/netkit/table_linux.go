@@ -261,6 +261,9 @@ func (t *Table) write(c *change, want *observed) error {
 	}
 	t.live = nil
 	for _, step := range c.steps(t.want) {
+		if step.isCleanup {
+			awaitPacketsInFlight()
+		}
 		if err := t.commit(step); err != nil {
 			t.close() // The socket may still hold unread replies.
 			return err
@@ -284,6 +287,17 @@ func (t *Table) write(c *change, want *observed) error {
 	}
 	t.live = want
 	return nil
+}
+
+// membarrierGlobal is the kernel's MEMBARRIER_CMD_GLOBAL.
+const membarrierGlobal = 1
+
+// awaitPacketsInFlight returns when every packet that the kernel was processing has left its hook. A commit does not
+// wait for that, and a packet can stall between two lookups for longer than two commits take, for example while a
+// hypervisor runs another machine. Hooks run in RCU read-side sections, and this command waits for an RCU grace period,
+// which takes some milliseconds.
+func awaitPacketsInFlight() {
+	_, _, _ = unix.Syscall(unix.SYS_MEMBARRIER, membarrierGlobal, 0, 0) // A kernel with nohz_full refuses the command.
 }
 
 // commit writes a change in one transaction, and then adds the rules that need raw encoding.
