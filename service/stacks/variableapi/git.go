@@ -97,8 +97,24 @@ func ReplacedByGitFlags(v *store.View, spec *api.GitSpec) (names []string) {
 func RemoveGitFlags(tx *store.Tx, stack string) error {
 	stored := Of(&tx.View, stack)
 	next := api.WithoutGitFlags(stored)
-	if _, isFromGit := tx.GitStacks.One(store.ByName, stack); isFromGit || len(next) == len(stored) {
+	if deploysFromGit(&tx.View, stack) || len(next) == len(stored) {
 		return nil
 	}
 	return put(tx, stack, next)
+}
+
+func deploysFromGit(v *store.View, stack string) bool {
+	_, ok := v.GitStacks.One(store.ByName, stack)
+	return ok
+}
+
+// withoutFormerGitFlags drops the variables of git flags that a deployment has not used, once the stack no longer deploys
+// from git. Until then, a change of another variable needs them to keep the services' values.
+func withoutFormerGitFlags(v *store.View, stack string, variables, used []api.Variable) []api.Variable {
+	if deploysFromGit(v, stack) {
+		return variables
+	}
+	return slices.DeleteFunc(slices.Clone(variables), func(variable api.Variable) bool {
+		return variable.FromGitFlag && !hasValue(used, variable)
+	})
 }

@@ -25,7 +25,9 @@ func Inputs(c *control.Control, stack string) (api.StackInputs, error) {
 		return inputs, nil
 	}
 	for _, variable := range Of(v, stack) {
-		inputs.Variables = append(inputs.Variables, variable.Name)
+		if !variable.FromGitFlag || deploysFromGit(v, stack) {
+			inputs.Variables = append(inputs.Variables, variable.Name)
+		}
 	}
 	sources := keptSources(v, stack)
 	for _, f := range sources.EnvFiles {

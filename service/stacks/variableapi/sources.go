@@ -53,6 +53,7 @@ func RecordSources(ctx context.Context, c *control.Control, stack string, sent *
 		if leavesOutService(&tx.View, stack, selected) {
 			sources.Variables = stillDeployed(sources, last)
 		}
+		variables = withoutFormerGitFlags(&tx.View, stack, variables, sources.Variables)
 		if !specs.Same(stored, variables) {
 			if err := put(tx, stack, variables); err != nil {
 				return err
