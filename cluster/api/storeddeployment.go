@@ -1,6 +1,10 @@
 package api
 
-import "shoal/cluster/lib/secret"
+import (
+	"time"
+
+	"shoal/cluster/lib/secret"
+)
 
 // The kinds in which managers store deployments. Package service/stacks/deployments reads and writes them.
 const (
@@ -33,8 +37,12 @@ type StoredDeployment struct {
 	CanceledBy *Submitter `json:",omitempty"`
 	// Watched has the revision that the deployment has given to each service, by the service's ID. It is set after a success.
 	Watched map[string]string `json:",omitempty"`
+	// Earlier lists the watches of earlier deployments that had not ended when this deployment was submitted.
+	Earlier []EarlierWatch `json:",omitempty"`
 	// Crash is set if a watched service has kept crashing.
 	Crash *DeploymentError `json:",omitempty"`
+	// CrashedRelease is the ID of the release that has made the crashing tasks, if that is an earlier deployment's release.
+	CrashedRelease string `json:",omitempty"`
 }
 
 // Kind implements Object.
@@ -59,3 +67,14 @@ type DeploymentLog struct {
 
 // Kind implements Object.
 func (*DeploymentLog) Kind() Kind { return KindDeploymentLog }
+
+// EarlierWatch is the watch of a successful deployment, which a later deployment continues for the services that it has
+// not changed.
+type EarlierWatch struct {
+	// Release is the ID of the release that fails if the services crash.
+	Release string
+	// Services is as StoredDeployment.Watched. Only crashes after Version count, until five minutes after EndedAt.
+	Services map[string]string
+	Version  uint64
+	EndedAt  time.Time
+}

@@ -280,3 +280,22 @@ func TestRecoveryEndsDeployments(t *testing.T) {
 	s.must(s.deployer.Rollback(t.Context(), "shop", 0, deploy.Options{}))
 	s.wantImages("api=app:1 migrate=app:1 web=app:1")
 }
+
+func TestALaterDeploymentContinuesTheWatch(t *testing.T) {
+	for name, web := range map[string]string{"no change": "app:2", "another service": "app:3"} {
+		t.Run(name, func(t *testing.T) {
+			s := newLedShop(t)
+			s.succeed(1, wholeStack)
+			s.succeed(2, wholeStack)
+			s.must(s.submit(strings.Replace(migratingApp(2), `web: {image: "app:2"`, `web: {image: "`+web+`"`, 1))())
+
+			wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "rolled back to release 1")
+			s.wantImages("api=app:1 migrate=app:2 web=app:1")
+			for _, r := range s.history() {
+				if r.Number == 2 && r.Result != api.ReleaseFailed {
+					t.Errorf("release 2 is %s", r.Result)
+				}
+			}
+		})
+	}
+}

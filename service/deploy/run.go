@@ -29,8 +29,8 @@ type Job struct {
 	Elapsed time.Duration
 	// Abort, if set, fails the deployment without further steps, because it was canceled or its tasks have crashed.
 	Abort *api.DeploymentError
-	// Confirmed is set if tasks have crashed after a deployment that made no release. It is the ID of the release that the
-	// deployment has completed, and that is reverted in its place.
+	// Confirmed is set if tasks of an earlier release have crashed: one that the deployment has completed, or whose watch it
+	// has continued. It is the ID of that release, which is reverted, too.
 	Confirmed string
 	// IsLastAttempt makes a temporary error of the cluster fail the deployment.
 	IsLastAttempt bool

@@ -124,10 +124,7 @@ func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcom
 	caller := control.CallerOf(*cmp.Or(d.CanceledBy, &d.Submitter))
 	switch {
 	case d.Crash != nil:
-		job.Abort, caller.OnBehalf = d.Crash, true
-		if confirmed := confirmedBy(e.c.View(), d); confirmed != nil {
-			job.Confirmed = confirmed.Release.ID
-		}
+		job.Abort, job.Confirmed, caller.OnBehalf = d.Crash, d.CrashedRelease, true
 		if !rollsBackAfterCrash(e.c.View(), d) {
 			job.Request.Options.Rollback = api.RollbackNever
 		}
@@ -212,7 +209,7 @@ func (e *execution) storeOutcome(ctx context.Context, outcome deploy.Outcome) er
 			return err
 		}
 		d.Watched = newRevisions(&tx.View, d)
-		if s.Result != api.ReleaseSucceeded || s.RollbackTo != 0 || len(d.Watched) == 0 {
+		if s.Result != api.ReleaseSucceeded || s.RollbackTo != 0 || len(d.Watched)+len(d.Earlier) == 0 {
 			return deployments.Finish(tx, d, e.c.Now())
 		}
 		s.Phase = api.DeploymentWatching

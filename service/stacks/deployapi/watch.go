@@ -19,37 +19,9 @@ import (
 	"shoal/service/stacks/releases"
 )
 
-// WatchFor is how long after its success a deployment still fails if its tasks keep crashing.
-const WatchFor = 5 * time.Minute
-
-// completedBy returns the IDs of a deployment and of those that it has superseded, because it completes their updates.
-func completedBy(v *store.View, d *api.StoredDeployment) (ids []string) {
-	for _, earlier := range slices.Backward(deployments.Of(v, d.Status.Stack)) {
-		if earlier.ID != d.ID && earlier.Status.Result != api.ReleaseSuperseded {
-			break
-		}
-		ids = append(ids, earlier.Status.ID)
-	}
-	return ids
-}
-
-// confirmedBy returns the release that a successful deployment has completed without making a release itself, or nil.
-func confirmedBy(v *store.View, d *api.StoredDeployment) *api.StoredRelease {
-	if d.Status.Release != 0 {
-		return nil
-	}
-	ids := completedBy(v, d)
-	for _, r := range slices.Backward(releases.Of(v, d.Status.Stack)) {
-		if r.Release.ID != d.Status.ID && slices.Contains(ids, r.Release.ID) {
-			return r
-		}
-	}
-	return nil
-}
-
 // newRevisions returns the revisions with which a deployment has given new tasks to services, by the service's ID.
 func newRevisions(v *store.View, d *api.StoredDeployment) map[string]string {
-	ids := completedBy(v, d)
+	ids := deployments.CompletedBy(v, d)
 	revisions := map[string]string{}
 	for s := range v.Services.By(store.ByStack, d.Status.Stack) {
 		madeTasks := func(r api.Rollout) bool {
@@ -62,12 +34,19 @@ func newRevisions(v *store.View, d *api.StoredDeployment) map[string]string {
 	return revisions
 }
 
-// watch finishes a successful deployment after WatchFor, or fails it if its tasks crash.
+// watch finishes a successful deployment when its watches have ended, or fails it if its tasks crash.
 func watch(ctx context.Context, c *control.Control, d *api.StoredDeployment) error {
 	feed := c.Watch(api.KindTask)
 	defer feed.Close()
+	watches := deployments.Watches(c.View(), d, c.Now())
+	if len(watches) == 0 {
+		return finish(ctx, c, d.ID)
+	}
+	isWatched := func(service string) bool {
+		return slices.ContainsFunc(watches, func(w api.EarlierWatch) bool { return w.Services[service] != "" })
+	}
 	// The limit matters if the clock was set back.
-	end := time.NewTimer(min(WatchFor, d.Status.EndedAt.Add(WatchFor).Sub(c.Now())))
+	end := time.NewTimer(min(deployments.WatchFor, watches[len(watches)-1].EndedAt.Add(deployments.WatchFor).Sub(c.Now())))
 	defer end.Stop()
 	var recheck <-chan time.Time
 	for mayHaveCrashed := false; ; {
@@ -82,38 +61,43 @@ func watch(ctx context.Context, c *control.Control, d *api.StoredDeployment) err
 			dirty, all := feed.Take()
 			mayHaveCrashed = all || slices.ContainsFunc(dirty, func(change store.Dirty) bool {
 				t, ok := c.View().Tasks.Get(change.ID)
-				return ok && api.Terminal(t.Status.State) && d.Watched[t.ServiceID] != ""
+				return ok && api.Terminal(t.Status.State) && isWatched(t.ServiceID)
 			})
 		}
-		// A leader that takes over after the end of the watch must not count later crashes.
-		if !mayHaveCrashed || c.Now().Sub(d.Status.EndedAt) >= WatchFor {
+		if !mayHaveCrashed {
 			continue
 		}
-		crash, again := findCrash(c.View(), d, c.Now())
-		if crash != nil {
-			return failLater(ctx, c, d.ID, crash)
+		var next time.Time
+		for _, w := range deployments.Watches(c.View(), d, c.Now()) {
+			crash, again := findCrash(c.View(), d.Status.Stack, w, c.Now())
+			if crash != nil {
+				return failLater(ctx, c, d.ID, w.Release, crash)
+			}
+			if next.IsZero() || !again.IsZero() && again.Before(next) {
+				next = again
+			}
 		}
-		if !again.IsZero() {
-			recheck = time.After(again.Sub(c.Now()))
+		if !next.IsZero() {
+			recheck = time.After(next.Sub(c.Now()))
 		}
 	}
 }
 
 // findCrash returns the error for a watched service that keeps crashing, or nil. If again is not zero, the result may
 // change at that time although no task changes.
-func findCrash(v *store.View, d *api.StoredDeployment, now time.Time) (crash *api.DeploymentError, again time.Time) {
-	after := releases.Dependencies(v, d.Status.Stack)
-	for _, id := range slices.Sorted(maps.Keys(d.Watched)) {
+func findCrash(v *store.View, stack string, w api.EarlierWatch, now time.Time) (crash *api.DeploymentError, again time.Time) {
+	after := releases.Dependencies(v, stack)
+	for _, id := range slices.Sorted(maps.Keys(w.Services)) {
 		s, ok := v.Services.Get(id)
-		if !ok || s.Revision != d.Watched[id] {
-			continue // A user has changed the service since.
+		if !ok || s.Revision != w.Services[id] {
+			continue // A user or a later deployment has changed the service since.
 		}
 		query := health.CrashQuery{StoredService: withTasks(v, s), Revision: s.Revision, NodeDown: func(id string) bool {
 			n, ok := v.Nodes.Get(id)
 			return !ok || n.Status.State != swarm.NodeStateReady
 		}}
 		// The deployment has succeeded in spite of the crashes that it has seen.
-		query.Tasks = slices.DeleteFunc(query.Tasks, func(t *api.Task) bool { return t.Version <= d.Version })
+		query.Tasks = slices.DeleteFunc(query.Tasks, func(t *api.Task) bool { return t.Version <= w.Version })
 		for _, name := range releases.Needs(after, s.Spec.Name) {
 			if other, ok := v.Services.One(store.ByName, name); ok {
 				query.Dependencies = append(query.Dependencies, withTasks(v, other))
@@ -136,7 +120,7 @@ func withTasks(v *store.View, s *api.Service) health.StoredService {
 
 func crashError(s *api.Service, last *api.Task) *api.DeploymentError {
 	reason := fmt.Sprintf("its new tasks have crashed twice within %.0f minutes after the deployment: %s",
-		WatchFor.Minutes(), cmp.Or(last.Status.Err, "exited with code 0"))
+		deployments.WatchFor.Minutes(), cmp.Or(last.Status.Err, "exited with code 0"))
 	return &api.DeploymentError{
 		Result:   api.ReleaseFailed,
 		Services: []api.FailedService{{Name: s.Spec.Name, Result: api.ReleaseFailed, Reason: reason, TaskID: last.ID}},
@@ -144,8 +128,8 @@ func crashError(s *api.Service, last *api.Task) *api.DeploymentError {
 	}
 }
 
-// failLater lets a watched deployment run again, to mark its release as failed and to revert it.
-func failLater(ctx context.Context, c *control.Control, id string, crash *api.DeploymentError) error {
+// failLater lets a watched deployment run again, to mark a release as failed and to revert it.
+func failLater(ctx context.Context, c *control.Control, id, release string, crash *api.DeploymentError) error {
 	return c.Store.Update(ctx, func(tx *store.Tx) error {
 		d, ok := tx.Deployments.Get(id)
 		if !ok || d.Status.Phase != api.DeploymentWatching {
@@ -154,8 +138,12 @@ func failLater(ctx context.Context, c *control.Control, id string, crash *api.De
 		d = api.Clone(d)
 		d.Crash = crash
 		d.Status.Phase, d.Status.Result, d.Status.FailedLater = api.DeploymentRollingBack, api.ReleaseDeploying, true
-		if confirmed := confirmedBy(&tx.View, d); confirmed != nil {
-			failed := *confirmed
+		for _, r := range releases.Of(&tx.View, d.Status.Stack) {
+			if r.Release.ID != release || release == d.Status.ID {
+				continue // The run records the result of its own release.
+			}
+			d.CrashedRelease = release
+			failed := *r
 			failed.Result, failed.Confirmed = api.ReleaseFailed, false
 			failed.Problem = fmt.Sprintf("service %s has crashed twice after the deployment", crash.Services[0].Name)
 			if err := releases.Put(tx, &failed); err != nil {

@@ -57,6 +57,9 @@ func Submit(ctx context.Context, s *store.Store, sub Submission) (status api.Dep
 		if next.Number, err = sub.takeOver(tx); err != nil {
 			return err
 		}
+		if last := Last(&tx.View, sub.Stack); last != nil && sub.Request.RollbackTo == 0 {
+			next.Earlier = Watches(&tx.View, last, sub.Now)
+		}
 		if next.Sequence, err = sub.endEarlier(tx); err != nil {
 			return err
 		}
