@@ -3,6 +3,7 @@ package lb
 import (
 	"cmp"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -27,6 +28,10 @@ type HTTPService struct {
 	// New field. Canary is nil if the service has no canary.
 	Canary *api.Canary   `json:",omitempty"`
 	New    []HTTPBackend `json:",omitempty"`
+	// Revision, Maintenance and Pages are as in api.Endpoint.
+	Revision    uint64               `json:",omitempty"`
+	Maintenance *api.HTTPMaintenance `json:",omitempty"`
+	Pages       *api.HTTPPages       `json:",omitempty"`
 }
 
 // HTTPBackend is a task that answers HTTP requests.
@@ -39,6 +44,8 @@ type HTTPBackend struct {
 	// Far is set if other backends are preferred because they are in this node's zone, or replace this one. It then gets
 	// only the requests that the preferred backends cannot serve, and clients that have its sticky cookie.
 	Far bool `json:",omitempty"`
+	// Revision is the number of the task's revision, or 0 if the leader does not report it.
+	Revision uint64 `json:",omitempty"`
 }
 
 // WebPort is a service that publishes port 80 or 443.
@@ -56,6 +63,7 @@ func (n entry) httpService(e, canary *api.Endpoint, ingress string) HTTPService 
 		Backends: n.httpBackends(e, ingress, fit), Sleeper: sleeper(e),
 	}
 	s.Recovery, s.FormerPort = e.Recovery, e.FormerHTTPPort
+	s.Revision, s.Maintenance, s.Pages = e.Revision, e.Maintenance, e.Pages
 	if s.Recovery == api.RecoveryNone && len(s.Backends) == 0 && len(e.Backends) > 0 {
 		// This node has stopped sending traffic to the tasks' nodes because they are unreachable. The
 		// managers need a moment longer to declare those nodes down.
@@ -74,7 +82,7 @@ func (n entry) httpBackends(e *api.Endpoint, ingress string, fit test) (out []HT
 		b := &e.Backends[i]
 		if a := n.addr(b, ingress); a.IsValid() && fit(b) {
 			isFar := !isActive(b) || zone != "" && b.Zone != zone
-			out = append(out, HTTPBackend{Task: b.TaskID, Addr: a, Port: b.Exposed, Far: isFar})
+			out = append(out, HTTPBackend{Task: b.TaskID, Addr: a, Port: b.Exposed, Far: isFar, Revision: b.Revision})
 		}
 	}
 	slices.SortFunc(out, func(a, b HTTPBackend) int { return strings.Compare(a.Task, b.Task) })
@@ -104,7 +112,8 @@ func compareWebPorts(a, b WebPort) int {
 func sameHTTP(a, b HTTPService) bool {
 	return a.Service.Equal(&b.Service) && slices.Equal(a.Backends, b.Backends) && a.Sleeper.equal(b.Sleeper) && a.Recovery == b.Recovery &&
 		slices.Equal(a.New, b.New) && sameValue(a.Canary, b.Canary) && sameValue(a.FormerPort, b.FormerPort) &&
-		a.PrivateSource == b.PrivateSource
+		a.PrivateSource == b.PrivateSource && a.Revision == b.Revision &&
+		reflect.DeepEqual(a.Maintenance, b.Maintenance) && reflect.DeepEqual(a.Pages, b.Pages)
 }
 
 func sameValue[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }

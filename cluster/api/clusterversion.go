@@ -59,20 +59,40 @@ func parseClusterVersion(text string) (ClusterVersion, bool) {
 	return NewClusterVersion(int(major), int(minor)), true
 }
 
-// NewestSetting returns the setting among the labels that needs the highest cluster version. known is KnownSettings or
-// ClusterSettings. The result is the zero Setting if every supported release knows all the labels.
+// NewestSetting returns the setting among the labels that needs the highest cluster version. known is KnownSettings,
+// RouteSettings or ClusterSettings. The result is the zero Setting if every supported release knows all the labels.
 func NewestSetting(known []Setting, labels map[string]string) (newest Setting) {
 	for i := range known {
-		if s := &known[i]; s.Since > newest.Since && labels[s.Label] != "" {
-			newest = *s
+		if s := &known[i]; s.Since > newest.Since {
+			if label := s.usedLabel(labels); label != "" {
+				newest = *s
+				newest.Label = label
+			}
 		}
 	}
 	return newest
 }
 
+// usedLabel returns the label that sets the setting, or "". A Label that ends with a dot is a prefix.
+func (s *Setting) usedLabel(labels map[string]string) (used string) {
+	if labels[s.Label] != "" {
+		return s.Label
+	}
+	if !strings.HasSuffix(s.Label, ".") {
+		return ""
+	}
+	for label := range labels {
+		if strings.HasPrefix(label, s.Label) {
+			used = max(used, label)
+		}
+	}
+	return used
+}
+
 // ClusterSettings lists the labels of the cluster that not every supported release knows.
 var ClusterSettings = []Setting{
 	{Label: PrivateSourceLabel, Flag: "--http-private-source", Since: Version05},
+	{Label: DomainLabel, Flag: "--domain", Since: Version05},
 	{Label: OfflineSecretsLabel, Flag: "--offline-secrets", Since: Version05},
 }
 

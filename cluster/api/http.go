@@ -156,6 +156,8 @@ type HTTPRoute struct {
 	Problem      string             `json:",omitempty"`
 	// Reason is set if Problem says that the service's tasks do not serve the route.
 	Reason *Reason `json:",omitempty"`
+	// Maintenance is set while the reverse proxy answers in place of the tasks.
+	Maintenance *HTTPMaintenance `json:",omitempty"`
 }
 
 // RouteCertificate is the TLS certificate for one of a route's domains.

@@ -174,6 +174,11 @@ type Endpoint struct {
 	WebPorts []uint16 `json:",omitempty"`
 	// HTTP holds the labels that configure the built-in reverse proxy; see HTTPLabels.
 	HTTP map[string]string `json:",omitempty"`
+	// Revision is the number of the revision that the service's tasks should run. It is set only together with HTTP.
+	Revision uint64 `json:",omitempty"`
+	// Maintenance is set while the built-in reverse proxy answers in place of the tasks.
+	Maintenance *HTTPMaintenance `json:",omitempty"`
+	Pages       *HTTPPages       `json:",omitempty"`
 	// FormerHTTPPort is RouteChange.FormerPort of the service.
 	FormerHTTPPort *uint16 `json:",omitempty"`
 	// FormerPorts is PortChange.Former of the service.

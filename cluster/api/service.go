@@ -40,6 +40,8 @@ type Service struct {
 	// WroteTraefik is set if the user set the label shoal.http=traefik. Otherwise the managers added the
 	// label, and it should be hidden from clients that compare the service with their Compose file.
 	WroteTraefik bool `json:",omitempty"`
+	// Maintenance is set by "shoal http maintenance on". It is not part of the spec, so deployments and rollbacks keep it.
+	Maintenance *HTTPMaintenance `json:",omitempty"`
 	// Scaled is the autoscaler's most recent change to the number of replicas, or nil if it has made no change.
 	Scaled *ScaleStep `json:",omitempty"`
 	// FileReplicas is the number of replicas that the most recently deployed Compose file specified for an

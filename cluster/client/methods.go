@@ -336,6 +336,18 @@ func (c *Client) HTTPRootCertificate(ctx context.Context) (endpoint.Certificate,
 	return Call(ctx, c, endpoint.HTTPRootCertificate, "", endpoint.None{}, endpoint.None{})
 }
 
+// BeginHTTPMaintenance makes the built-in reverse proxy answer the requests of a stack or service with status 503.
+func (c *Client) BeginHTTPMaintenance(ctx context.Context, name string, request api.HTTPMaintenance) error {
+	_, err := Call(ctx, c, endpoint.BeginHTTPMaintenance, name, endpoint.None{}, request)
+	return err
+}
+
+// EndHTTPMaintenance lets the requests of a stack or service reach its tasks again.
+func (c *Client) EndHTTPMaintenance(ctx context.Context, name string) error {
+	_, err := Call(ctx, c, endpoint.EndHTTPMaintenance, name, endpoint.None{}, endpoint.None{})
+	return err
+}
+
 // RotateNetworkKeys makes all nodes replace their keys for encrypted networks, one node at a time.
 func (c *Client) RotateNetworkKeys(ctx context.Context) error {
 	_, err := Call(ctx, c, endpoint.RotateNetworkKeys, "", endpoint.None{}, endpoint.None{})

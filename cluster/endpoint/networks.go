@@ -30,6 +30,22 @@ var (
 		RunsOn:      Leader,
 		AllowsStale: true,
 	})
+	BeginHTTPMaintenance = declare[None, api.HTTPMaintenance, None](Spec{
+		Name:    "BeginHTTPMaintenance",
+		Summary: "makes the built-in reverse proxy answer the requests of a stack or service with status 503",
+		Method:  http.MethodPost,
+		Path:    "/shoal/http/maintenance/{name}",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
+	EndHTTPMaintenance = declare[None, None, None](Spec{
+		Name:    "EndHTTPMaintenance",
+		Summary: "lets the requests of a stack or service reach its tasks again",
+		Method:  http.MethodDelete,
+		Path:    "/shoal/http/maintenance/{name}",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
 	RotateNetworkKeys = declare[None, None, None](Spec{
 		Name:    "RotateNetworkKeys",
 		Summary: "makes all nodes replace their keys for encrypted networks, one node at a time",

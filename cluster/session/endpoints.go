@@ -362,6 +362,9 @@ func headOf(s *api.Service, v *store.View, hasBackends bool) (head []byte, to au
 	if len(e.HTTP) > 0 || !hasBackends && api.PublishesIngress(&s.Spec) {
 		e.Recovery = recoveryOf(s.ID, v)
 	}
+	if len(e.HTTP) > 0 {
+		addSite(e, s, v)
+	}
 	if s.RouteChange != nil {
 		e.FormerHTTPPort = s.RouteChange.FormerPort
 	}

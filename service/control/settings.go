@@ -41,6 +41,7 @@ func ClusterSettingLabels() []string {
 		TraefikLabels,
 		api.TrustedProxiesLabel,
 		api.PrivateSourceLabel,
+		api.DomainLabel,
 		api.OIDCLabel,
 		BackupEvery,
 		api.ImageGCLabel,
@@ -106,6 +107,10 @@ func ValidateClusterLabels(labels map[string]string) error {
 	}
 	if _, err := api.ParseFloatingAddresses(labels[api.AddressesLabel]); err != nil {
 		return Invalid("label %s (--address): %v", api.AddressesLabel, err)
+	}
+	if v := labels[api.DomainLabel]; api.CheckConsole(v) != nil {
+		return Invalid("label %s=%s (--domain): must be a domain such as apps.example.com: in lower case, "+
+			"without *., https://, port and path", api.DomainLabel, v)
 	}
 	if err := api.CheckConsole(labels[api.ConsoleLabel]); err != nil {
 		return Invalid("label %s=%s (--ui): %v", api.ConsoleLabel, labels[api.ConsoleLabel], err)

@@ -10,12 +10,12 @@ import (
 )
 
 // RequireSettings returns an error if labels have a new value for a setting that needs a higher cluster version. known
-// is api.KnownSettings or api.ClusterSettings. A value that is already in old stays allowed, so that an older node that
+// is one of the lists that api.NewestSetting takes. A value that is already in old stays allowed, so that an older node that
 // has joined since does not block other changes.
 func RequireSettings(v *store.View, known []api.Setting, labels, old map[string]string) error {
 	changed := map[string]string{}
 	for name, value := range labels {
-		if value != old[name] {
+		if had, ok := old[name]; !ok || value != had {
 			changed[name] = value
 		}
 	}
@@ -52,8 +52,13 @@ func newerUse(v *store.View, version api.ClusterVersion) (use string, since api.
 		}
 	}
 	for service := range v.Services.All() {
-		if s := api.NewestSetting(api.KnownSettings, service.Spec.Labels); s.Since > version {
-			return "service " + service.Spec.Name + " has " + s.Name(), s.Since
+		for _, known := range [][]api.Setting{api.KnownSettings, api.RouteSettings} {
+			if s := api.NewestSetting(known, service.Spec.Labels); s.Since > version {
+				return "service " + service.Spec.Name + " has " + s.Name(), s.Since
+			}
+		}
+		if service.Maintenance != nil {
+			return "service " + service.Spec.Name + " is in maintenance mode", api.Version05
 		}
 	}
 	return "", 0

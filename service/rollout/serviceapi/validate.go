@@ -441,6 +441,9 @@ func allowSettings(v *store.View, spec, old *swarm.ServiceSpec) error {
 	if err := control.RequireSettings(v, api.KnownSettings, spec.Labels, had); err != nil {
 		return err
 	}
+	if err := control.RequireSettings(v, api.RouteSettings, spec.Labels, had); err != nil {
+		return err
+	}
 	guarded := func(s api.Setting) bool { return s.Guarded }
 	wanted := api.SelectSettings(spec.Labels, guarded)
 	if old != nil && reflect.DeepEqual(wanted, api.SelectSettings(old.Labels, guarded)) {
