@@ -186,6 +186,7 @@ type CORS struct {
 type Compress struct {
 	Except, Only []string // the content types to exclude from compression, and the only content types to compress
 	MinBytes     int      // the minimum response size to compress; 0 means 1024
+	Zstd         bool     // if true, clients that accept zstd get that instead of gzip
 }
 
 // BasicAuth requires clients to authenticate as one of the listed users with HTTP basic authentication.

@@ -33,13 +33,21 @@ type options struct {
 	body      int64
 
 	forwardAuth *ForwardAuth
+
+	compress     bool
+	rateLimit    *RateLimit
+	headers      map[string]string // the response headers
+	redirectFrom []string
+	autoDomain   string
 }
 
 // Settings returns the descriptions of all labels under shoal.http.
-func Settings() []Setting {
+func Settings() []Setting { return append(routingSettings(), siteSettings()...) }
+
+func routingSettings() []Setting {
 	return []Setting{
 		{
-			hostLabel, "domains, each with an optional path, such as app.example.com,example.com/api,*.example.org",
+			hostLabel, "domains, each with an optional path, such as app.example.com,example.com/api,*.example.org, or auto",
 			"route requests for these domains and paths to the service's tasks; " +
 				"to use a different task port for one entry, append the port, as in admin.example.com to port 9000",
 			nil,

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"shoal/cluster/api"
 )
 
 // readShoal returns the routes that a service's shoal.http labels define.
@@ -28,7 +30,7 @@ func readShoal(s *Service) ([]*Route, []Problem) {
 		return nil, nil
 	}
 	for _, setting := range Settings() {
-		if !left[setting.Label] {
+		if !left[setting.Label] || setting.Label == HeaderSetting {
 			continue
 		}
 		delete(left, setting.Label)
@@ -45,9 +47,23 @@ func readShoal(s *Service) ([]*Route, []Problem) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(left)) {
-		fail(name, errors.New(unknownSetting(name)))
+		header, isHeader := strings.CutPrefix(name, api.HeaderLabelPrefix)
+		if !isHeader {
+			fail(name, errors.New(unknownSetting(name)))
+		} else if err := o.readHeader(header, s.Labels[name]); err != nil {
+			fail(name, err)
+		}
 	}
 	addresses := splitList(s.Labels[hostLabel])
+	for i, a := range addresses {
+		switch {
+		case !api.IsAutoEntry(a):
+		case o.autoDomain != "":
+			addresses[i] = o.autoDomain + strings.TrimPrefix(a, api.AutoHost)
+		default: // Release 0.4.0 takes the word for a host name, so it stays valid.
+			problems = append(problems, Problem{Label: hostLabel, Ignored: true, Text: noClusterDomain})
+		}
+	}
 	if len(addresses) == 0 && len(problems) == 0 {
 		fail(hostLabel, errors.New("the label lists no host: use a value such as shoal.http=app.example.com"))
 	}
@@ -66,7 +82,11 @@ func readShoal(s *Service) ([]*Route, []Problem) {
 		}
 		routes = append(routes, r)
 	}
-	return routes, problems
+	redirects, err := o.redirects(routes)
+	if err != nil {
+		fail(api.RedirectFromLabel, err)
+	}
+	return append(routes, redirects...), problems
 }
 
 // at returns the route for one entry of the shoal.http label, such as "app.example.com/api to port 8080".
@@ -126,9 +146,12 @@ func (o *options) at(address string) (*Route, error) {
 }
 
 func (o *options) middleware(path string) []Middleware {
-	var all []Middleware
+	all := o.headerMiddleware() // It comes first, so that refusals get the headers, too.
 	if o.allow != nil {
 		all = append(all, Middleware{Name: "shoal.http.allow", AllowFrom: o.allow})
+	}
+	if o.rateLimit != nil { // It comes before authentication, so that it limits the guessing of passwords.
+		all = append(all, Middleware{Name: api.RateLimitLabel, RateLimit: o.rateLimit})
 	}
 	if o.auth != nil {
 		all = append(all, Middleware{Name: "shoal.http.auth", BasicAuth: &BasicAuth{Users: o.auth.Users, Remove: o.stripAuth}})
@@ -141,6 +164,9 @@ func (o *options) middleware(path string) []Middleware {
 	}
 	if o.strip && path != "" {
 		all = append(all, Middleware{Name: "shoal.http.strip", StripPrefix: []string{"/" + path}})
+	}
+	if o.compress {
+		all = append(all, Middleware{Name: api.CompressLabel, Compress: &Compress{Zstd: true}})
 	}
 	return all
 }
