@@ -2,13 +2,10 @@ package router
 
 import (
 	"errors"
-	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
-	"time"
 
 	"shoal/lb/route"
 )
@@ -36,7 +33,9 @@ func (s *handler) answer(x *exchange, resp *http.Response, buffered func() int) 
 	if c, ok := resp.Header["Connection"]; ok {
 		for _, v := range c {
 			for name := range strings.SplitSeq(v, ",") {
-				resp.Header.Del(strings.TrimSpace(name))
+				if name = strings.TrimSpace(name); name != "keep-alive" { // That header is left out below.
+					resp.Header.Del(name)
+				}
 			}
 		}
 	}
@@ -59,7 +58,7 @@ func (s *handler) answer(x *exchange, resp *http.Response, buffered func() int) 
 	x.WriteHeader(resp.StatusCode)
 	if resp.ContentLength != 0 && x.r.Method != http.MethodHead {
 		s.copyBody(x, resp, buffered)
-		x.gzip.close() // The compressed body must end before the trailers.
+		x.compression.close() // The compressed body must end before the trailers.
 	}
 	if len(resp.Trailer) == 0 {
 		return
@@ -98,55 +97,6 @@ func (s *handler) copyBody(x *exchange, resp *http.Response, buffered func() int
 			panic(http.ErrAbortHandler) // Abort the response so that the client notices that it is incomplete.
 		}
 	}
-}
-
-// halfOpenTime is how long a WebSocket may stay open after one side has closed it.
-const halfOpenTime = 10 * time.Second
-
-// switchProtocols copies data between the client and the task after a protocol upgrade, until they close the
-// connection.
-func (s *handler) switchProtocols(x *exchange, resp *http.Response) error {
-	task, ok := resp.Body.(io.ReadWriteCloser)
-	if !ok || !strings.EqualFold(resp.Header.Get("Upgrade"), x.upgrade) {
-		_ = resp.Body.Close()
-		return fmt.Errorf("the client requested protocol %q, but the task switched to %q", x.upgrade, resp.Header.Get("Upgrade"))
-	}
-	defer task.Close()
-	conn, rw, err := http.NewResponseController(x.ResponseWriter).Hijack()
-	if err != nil {
-		return fmt.Errorf("switch protocols: %w", err)
-	}
-	defer conn.Close()
-	x.status = resp.StatusCode
-	for i := len(x.hooks) - 1; i >= 0; i-- {
-		x.hooks[i](resp.StatusCode, resp.Header)
-	}
-	resp.Body = nil  // Response.Write would otherwise read the body.
-	resp.Status = "" // Drop the status text from the task, because Response.Write does not validate it.
-	if err := errors.Join(resp.Write(rw), rw.Flush()); err != nil {
-		return nil // The client disconnected.
-	}
-	var both sync.WaitGroup
-	both.Go(func() {
-		_, _ = io.Copy(task, rw.Reader)
-		s.closeWrite(x, task)
-	})
-	n, _ := io.Copy(conn, task)
-	x.bytes = n
-	s.closeWrite(x, conn)
-	both.Wait()
-	return nil
-}
-
-// closeWrite closes one direction of a connection. For a WebSocket, it also limits how long the other direction stays open.
-func (s *handler) closeWrite(x *exchange, to io.Closer) {
-	if w, ok := to.(interface{ CloseWrite() error }); ok && w.CloseWrite() == nil {
-		if c, ok := to.(net.Conn); ok && strings.EqualFold(x.upgrade, "websocket") {
-			_ = c.SetReadDeadline(time.Now().Add(halfOpenTime))
-		}
-		return
-	}
-	_ = to.Close()
 }
 
 // setStickyCookie sets the sticky session cookie that ties a client to a task.

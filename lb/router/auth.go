@@ -40,7 +40,7 @@ func basicAuth(a route.BasicAuth) step {
 		}
 		if !ok || !known.match(hash, password) || !exists {
 			x.Header().Set("WWW-Authenticate", ask)
-			x.refuse(http.StatusUnauthorized, "401: this URL requires a user name and a password.")
+			x.refuse(http.StatusUnauthorized, "This URL requires a user name and a password.")
 			return true
 		}
 		x.user = user

@@ -36,6 +36,13 @@ type backend struct {
 	scheme route.Scheme
 	cookie string // The sticky cookie value, which identifies the task without revealing its ID.
 
+	version version
+	// lastPage is the time of the last page of the service's old version, in Unix nanoseconds. All tasks of a service
+	// share it, because a page and its assets may have different routes.
+	lastPage *atomic.Int64
+	// staysUntil is set if the task is the last one of its version, and keeps serving assets after its removal.
+	staysUntil time.Time
+
 	open      atomic.Int64 // The number of requests whose responses are not complete.
 	unhealthy atomic.Bool  // The task is failing its health check.
 	// warming is set for the first task after an outage, until that task passes its first health check.
@@ -143,17 +150,23 @@ func (b *backend) dial(control func(network, address string, c syscall.RawConn) 
 	return nil, dialError{err}
 }
 
+func (b *backend) dialForTransport(context.Context, string, string) (net.Conn, error) {
+	c, err := b.dial(nil)
+	if err != nil || b.scheme == route.H2C { // In HTTP/2, an early answer ends only its own stream.
+		return c, err
+	}
+	return newUploadConn(c), nil
+}
+
 // transport returns the net/http transport for this task.
 func (b *backend) transport() *http.Transport {
 	b.once.Do(func() {
 		t := &http.Transport{
-			DialContext:            func(context.Context, string, string) (net.Conn, error) { return b.dial(nil) },
+			DialContext:            b.dialForTransport,
 			MaxIdleConnsPerHost:    maxIdle,
 			IdleConnTimeout:        idleTime,
 			DisableCompression:     true,
-			WriteBufferSize:        16 << 10,
 			MaxResponseHeaderBytes: maxHead,
-			ReadBufferSize:         16 << 10,
 			TLSHandshakeTimeout:    10 * time.Second,
 			// The task decides whether it wants the request body. If it does not respond in time, the body is
 			// sent anyway.

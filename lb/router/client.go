@@ -19,6 +19,7 @@ type client struct {
 	text   string
 	site   string // The key for rate limits: see siteOf.
 	secure bool
+	conn   *conn // It is set only if http.Server serves the connection.
 	// These header values are shared between requests and must not be modified.
 	ip, proto, port []string
 	hosts           atomic.Pointer[hostHeaders]
@@ -55,10 +56,13 @@ func withClient(ctx context.Context, c *client) context.Context {
 func withConn(ctx context.Context, c net.Conn) context.Context {
 	find := func() *client {
 		from := c.RemoteAddr().String() // Call this first, because it reads the PROXY protocol header.
-		if one := connBelow(c); !isTLS(c) && one != nil && one.preface != nil && one.preface.secure {
-			return newClient(from, true, "443")
+		secure, port, below := isTLS(c), portOf(c.LocalAddr()), connBelow(c)
+		if !secure && below != nil && below.preface != nil && below.preface.secure {
+			secure, port = true, "443"
 		}
-		return newClient(from, isTLS(c), portOf(c.LocalAddr()))
+		found := newClient(from, secure, port)
+		found.conn = below
+		return found
 	}
 	if behindProxy(c) {
 		return context.WithValue(ctx, clientKey{}, sync.OnceValue(find))

@@ -6,14 +6,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"io"
 	"net"
 	"net/http"
 	"os"
-	"strings"
 	"time"
-
-	"golang.org/x/net/http/httpguts"
 )
 
 // This file is the fast path for HTTP/1.1. Most requests are small and arrive in a single read, so one
@@ -30,10 +26,9 @@ const (
 // clientConn is a client's HTTP/1.1 connection that is served by the fast path instead of http.Server.
 type clientConn struct {
 	*frontend
-	conn   net.Conn
-	secure *tls.ConnectionState
-	from   string
-	ctx    *connContext // The context of requests, canceled when the client disconnects.
+	conn net.Conn
+	base *http.Request // It has the fields that all requests of the connection share.
+	ctx  *connContext  // The context of requests, canceled when the client disconnects.
 
 	read   []byte
 	have   int  // The number of valid bytes in read.
@@ -45,22 +40,22 @@ type clientConn struct {
 
 // scratch holds the buffers that a clientConn needs only during a request.
 type scratch struct {
-	source bytes.Reader
-	in     *bufio.Reader
+	parser requestParser
 	reply
 }
 
 func newScratch() *scratch {
 	return &scratch{
-		in:    bufio.NewReaderSize(nil, requestSize),
 		reply: reply{out: bufio.NewWriterSize(nil, 4<<10), header: http.Header{}, small: make([]byte, 0, smallReply)},
 	}
 }
 
 func newClientConn(f *frontend, to net.Conn, secure *tls.ConnectionState) *clientConn {
-	c := &clientConn{frontend: f, conn: to, secure: secure, from: to.RemoteAddr().String(), read: make([]byte, requestSize), watched: make(chan int, 1)}
+	from := to.RemoteAddr().String()
+	c := &clientConn{frontend: f, conn: to, read: make([]byte, requestSize), watched: make(chan int, 1)}
 	ctx := context.WithValue(context.Background(), http.ServerContextKey, f.server) // httputil.ReverseProxy expects this value.
-	c.ctx = newConnContext(withClient(ctx, newClient(c.from, secure != nil, portOf(to.LocalAddr()))))
+	c.ctx = newConnContext(withClient(ctx, newClient(from, secure != nil, portOf(to.LocalAddr()))))
+	c.base = (&http.Request{RemoteAddr: from, TLS: secure}).WithContext(c.ctx)
 	c.watch = time.AfterFunc(time.Hour, c.watchDisconnect)
 	c.watch.Stop()
 	return c
@@ -100,7 +95,7 @@ func (c *clientConn) next() (more bool, err error) {
 	}
 	select {
 	case <-c.passOn:
-		return false, errNeedsHTTPServer
+		return false, errUnusual
 	default:
 	}
 	more = c.answer(t, r)
@@ -119,25 +114,12 @@ func (c *clientConn) drop(size int) {
 	c.have = copy(c.read, rest)
 }
 
-// errNeedsHTTPServer means that a request must be served by http.Server instead of the fast path.
-var errNeedsHTTPServer = errors.New("the fast path does not support this request")
-
 // request returns the next request and its size.
 func (c *clientConn) request(t *scratch) (r *http.Request, size int, err error) {
 	for first := true; ; first = false {
-		t.source.Reset(c.read[:c.have])
-		t.in.Reset(&t.source)
-		r, err := http.ReadRequest(t.in)
-		if err == nil {
-			// The parser decides where the headers end, and the body begins.
-			rest := t.source.Len() + t.in.Buffered()
-			if r.ContentLength > int64(rest) || !simple(r) {
-				return nil, 0, errNeedsHTTPServer
-			}
-			return r.WithContext(c.ctx), c.have - rest + int(r.ContentLength), nil
-		}
-		if !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) || c.have == len(c.read) {
-			return nil, 0, errNeedsHTTPServer
+		r, size, err := t.parser.parse(c.read[:c.have], c.base)
+		if !errors.Is(err, errIncomplete) || c.have == len(c.read) {
+			return r, size, err
 		}
 		if first {
 			_ = c.conn.SetReadDeadline(time.Now().Add(c.server.ReadHeaderTimeout))
@@ -150,37 +132,9 @@ func (c *clientConn) request(t *scratch) (r *http.Request, size int, err error) 
 	}
 }
 
-// simple reports whether the fast path can serve a request and http.Server would also accept it.
-func simple(r *http.Request) bool {
-	if r.ProtoMajor != 1 || r.ProtoMinor != 1 || r.Method == http.MethodHead || !strings.HasPrefix(r.RequestURI, "/") ||
-		r.ContentLength < 0 || len(r.TransferEncoding) > 0 || r.Host == "" || !httpguts.ValidHostHeader(r.Host) {
-		return false
-	}
-	for name, values := range r.Header {
-		switch name {
-		case "Expect", "Upgrade", "Http2-Settings":
-			return false
-		case "Connection":
-			if len(values) != 1 || !strings.EqualFold(values[0], "close") && !strings.EqualFold(values[0], "keep-alive") {
-				return false
-			}
-		}
-		if !httpguts.ValidHeaderFieldName(name) {
-			return false
-		}
-		for _, v := range values {
-			if !httpguts.ValidHeaderFieldValue(v) {
-				return false
-			}
-		}
-	}
-	return true
-}
-
 // answer calls the handler for a request. It returns false if the connection must be closed.
 func (c *clientConn) answer(t *scratch, r *http.Request) (more bool) {
 	t.reply.begin(c.conn, r.Close)
-	r.RemoteAddr, r.TLS = c.from, c.secure
 	c.conns.state(c.conn, http.StateActive)
 	_ = c.conn.SetReadDeadline(time.Time{}) // The disconnect watcher must be able to block in Read.
 	c.watch.Reset(watchAfter)
@@ -189,7 +143,6 @@ func (c *clientConn) answer(t *scratch, r *http.Request) (more bool) {
 			_ = t.out.Flush()
 			more = false
 		}
-		_ = r.Body.Close() // Otherwise a late reader would get data of the next request that reuses these buffers.
 		if !c.watch.Stop() {
 			_ = c.conn.SetReadDeadline(time.Unix(1, 0))
 			c.have += <-c.watched

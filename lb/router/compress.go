@@ -1,6 +1,7 @@
 package router
 
 import (
+	"io"
 	"mime"
 	"net/http"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
 
 	"shoal/lb/route"
 )
@@ -23,10 +25,38 @@ var incompressible = []string{
 	"application/x-7z-compressed", "application/pdf", "application/octet-stream", "application/grpc", "application/wasm+gzip",
 }
 
-// compression compresses a response, if that is possible.
+// encoder is the writer of a compression format.
+type encoder interface {
+	io.WriteCloser
+	Flush() error
+	Reset(io.Writer)
+}
+
+// encoding is a compression format, with a pool of its encoders.
+type encoding struct {
+	name     string
+	encoders sync.Pool
+}
+
+// zstdWindow limits the memory of each response that is being compressed. Few pages repeat text from further back.
+const zstdWindow = 256 << 10
+
+// The options are valid, so creating an encoder cannot fail.
+var (
+	gzipEncoding = &encoding{name: "gzip", encoders: sync.Pool{New: func() any {
+		w, _ := gzip.NewWriterLevel(nil, gzip.DefaultCompression)
+		return w
+	}}}
+	zstdEncoding = &encoding{name: "zstd", encoders: sync.Pool{New: func() any {
+		w, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindow), zstd.WithLowerEncoderMem(true))
+		return w
+	}}}
+)
+
+// compression compresses a response.
 type compression struct {
-	writers *sync.Pool
-	to      *gzip.Writer // nil if the response is not compressed.
+	encoding *encoding
+	to       encoder // nil if the response is not compressed.
 }
 
 // raw writes the compressed bytes to the client.
@@ -42,12 +72,7 @@ func compress(c route.Compress) step {
 	if c.MinBytes <= 0 {
 		c.MinBytes = defaultMinBytes
 	}
-	writers := &sync.Pool{New: func() any {
-		w, _ := gzip.NewWriterLevel(nil, gzip.DefaultCompression) // This cannot fail, because the compression level is valid.
-		return w
-	}}
 	return func(x *exchange) bool {
-		z := &compression{writers: writers}
 		x.hooks = append(x.hooks, func(status int, h http.Header) {
 			if !compressible(c, status, h) {
 				return
@@ -55,27 +80,30 @@ func compress(c route.Compress) step {
 			if !slices.Contains(h["Vary"], "Accept-Encoding") {
 				h.Add("Vary", "Accept-Encoding")
 			}
-			if x.r.Method == http.MethodHead || !acceptsGzip(x.r.Header["Accept-Encoding"]) {
+			accepted, format := x.r.Header["Accept-Encoding"], gzipEncoding
+			if c.Zstd && acceptsEncoding(accepted, zstdEncoding) {
+				format = zstdEncoding
+			}
+			if x.r.Method == http.MethodHead || !acceptsEncoding(accepted, format) {
 				return
 			}
-			h.Set("Content-Encoding", "gzip")
+			h.Set("Content-Encoding", format.name)
 			h.Del("Content-Length")
 			h.Del("Accept-Ranges")
 			if tag := h.Get("Etag"); tag != "" && !strings.HasPrefix(tag, "W/") {
 				h.Set("Etag", "W/"+tag) // The compressed bytes differ from the original, so the ETag must be weak.
 			}
-			z.to = writers.Get().(*gzip.Writer)
-			z.to.Reset(raw{x})
+			x.compression = compression{encoding: format, to: format.encoders.Get().(encoder)}
+			x.compression.to.Reset(raw{x})
 		})
-		x.gzip = z
 		return false
 	}
 }
 
 func (z *compression) close() {
-	if z != nil && z.to != nil {
+	if z.to != nil {
 		_ = z.to.Close() // The client may have disconnected.
-		z.writers.Put(z.to)
+		z.encoding.encoders.Put(z.to)
 		z.to = nil
 	}
 }
@@ -98,12 +126,12 @@ func compressible(c route.Compress, status int, h http.Header) bool {
 	return !slices.Contains(c.Except, kind) && !slices.ContainsFunc(incompressible, func(p string) bool { return strings.HasPrefix(kind, p) })
 }
 
-// acceptsGzip reports whether the Accept-Encoding header allows gzip.
-func acceptsGzip(values []string) bool {
+// acceptsEncoding reports whether the Accept-Encoding header allows a format. A client that sends "*" is only expected to know gzip.
+func acceptsEncoding(values []string, format *encoding) bool {
 	for _, v := range values {
 		for one := range strings.SplitSeq(v, ",") {
 			name, q, _ := strings.Cut(one, ";")
-			if name = strings.TrimSpace(name); !strings.EqualFold(name, "gzip") && name != "*" {
+			if name = strings.TrimSpace(name); !strings.EqualFold(name, format.name) && (name != "*" || format != gzipEncoding) {
 				continue
 			}
 			q = strings.TrimPrefix(strings.ReplaceAll(q, " ", ""), "q=")

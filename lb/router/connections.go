@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,6 +30,8 @@ type conn struct {
 	passed     bool     // http.Server has taken over the connection.
 	read       []byte   // The bytes that were read before http.Server took over.
 	preface    *preface // nil unless the connection comes from a trusted proxy.
+	// mayBeUploading is set from the start of a request with a body until the connection is idle again.
+	mayBeUploading atomic.Bool
 }
 
 func newConnections(most int) *connections {
@@ -125,13 +128,25 @@ func (c *conn) markActive() {
 }
 
 // Close implements net.Conn.
-func (c *conn) Close() error {
+func (c *conn) Close() (err error) {
 	c.once.Do(func() {
 		c.of.mu.Lock()
 		c.markActive()
 		c.of.mu.Unlock()
-		c.of.leave()
+		if !c.mayBeUploading.Load() {
+			err = c.release()
+			return
+		}
+		go func() {
+			c.discardUpload()
+			_ = c.release()
+		}()
 	})
+	return err
+}
+
+func (c *conn) release() error {
+	defer c.of.leave()
 	return c.TCPConn.Close()
 }
 
@@ -180,6 +195,7 @@ func (c *connections) state(of net.Conn, s http.ConnState) {
 		one.markActive()
 		return
 	}
+	one.mayBeUploading.Store(false)
 	c.markIdle(one)
 	c.place.Signal()
 }

@@ -2,7 +2,6 @@ package router
 
 import (
 	"net/http"
-	"strings"
 	"time"
 )
 
@@ -42,11 +41,16 @@ type exchange struct {
 	toCanary bool     // A canary task handles the request.
 	backend  *backend // The task that got the request, or nil if none did.
 
+	members *members // The tasks of the route when backend was chosen.
+	// otherVersion is the task that gets the request if backend does not have the URL, or nil.
+	otherVersion    *backend
+	isInMaintenance bool
+
 	status int
 	bytes  int64
 	// hooks modify the response headers. They run in reverse order.
-	hooks []func(status int, h http.Header)
-	gzip  *compression
+	hooks       []func(status int, h http.Header)
+	compression compression
 }
 
 // WriteHeader implements http.ResponseWriter.
@@ -70,8 +74,8 @@ func (x *exchange) Write(p []byte) (int, error) {
 	if x.status == 0 {
 		x.WriteHeader(http.StatusOK)
 	}
-	if x.gzip != nil && x.gzip.to != nil {
-		return x.gzip.to.Write(p)
+	if x.compression.to != nil {
+		return x.compression.to.Write(p)
 	}
 	n, err := x.ResponseWriter.Write(p)
 	x.bytes += int64(n)
@@ -80,8 +84,8 @@ func (x *exchange) Write(p []byte) (int, error) {
 
 // Flush implements http.Flusher.
 func (x *exchange) Flush() {
-	if x.gzip != nil && x.gzip.to != nil {
-		_ = x.gzip.to.Flush() // If the flush fails, the next Write fails too.
+	if x.compression.to != nil {
+		_ = x.compression.to.Flush() // If the flush fails, the next Write fails too.
 	}
 	if f, ok := x.ResponseWriter.(http.Flusher); ok {
 		f.Flush()
@@ -90,16 +94,3 @@ func (x *exchange) Flush() {
 
 // Unwrap lets http.ResponseController reach the underlying writer.
 func (x *exchange) Unwrap() http.ResponseWriter { return x.ResponseWriter }
-
-// refuse sends an error response with a short plain text body.
-func (x *exchange) refuse(status int, text string) {
-	x.problem = text
-	h := x.Header()
-	h.Set("Content-Type", "text/plain; charset=utf-8")
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Cache-Control", "no-store")
-	x.WriteHeader(status)
-	if x.r.Method != http.MethodHead {
-		_, _ = x.Write([]byte(strings.TrimSuffix(text, "\n") + "\n")) // The client may have disconnected.
-	}
-}

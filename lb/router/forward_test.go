@@ -298,7 +298,7 @@ func TestKeptConnectionClosed(t *testing.T) {
 	if served.Load() != 200 {
 		t.Errorf("200 requests were served %d times", served.Load())
 	}
-	e.want(t, 502, "service web", "POST", "/crash", "x")
+	e.wantProblem(t, 502, "service web", "POST", "/crash", "x")
 	if served.Load() != 201 {
 		t.Error("a request that the task got was sent again")
 	}
@@ -325,9 +325,9 @@ func TestRetryElsewhere(t *testing.T) {
 		t.Errorf("%+v: the circuit should leave the dead task out", count)
 	}
 	e.set(t, dead.Addr().String())
-	e.want(t, 502, "service web accepts connections", "GET", "/", "")
+	e.wantProblem(t, 502, "service web accepts connections", "GET", "/", "")
 	e.set(t)
-	e.want(t, 503, "service web has no running task", "GET", "/", "")
+	e.wantProblem(t, 503, "service web has no running task", "GET", "/", "")
 }
 
 // TestNoRoute checks that the error response for a request without a matching route reveals no names.

@@ -39,14 +39,14 @@ func forwardAuth(a *route.ForwardAuth, outside http.RoundTripper) step {
 	}
 	return func(x *exchange) bool {
 		if err != nil {
-			x.refuse(http.StatusServiceUnavailable, "503: authentication for this URL is not available, because its forward auth labels are invalid.")
+			x.fail(http.StatusServiceUnavailable, "authentication for this URL is not available, because its forward auth labels are invalid.")
 			return true
 		}
 		var body []byte
 		if a.Body > 0 {
 			var tooMuch error // A separate variable, because err is shared by all requests.
 			if body, tooMuch = x.readBody(a.Body); tooMuch != nil {
-				x.refuse(http.StatusRequestEntityTooLarge, "413: the request is too large.")
+				x.refuse(http.StatusRequestEntityTooLarge, "The request is too large.")
 				return true
 			}
 		}
@@ -60,14 +60,14 @@ func forwardAuth(a *route.ForwardAuth, outside http.RoundTripper) step {
 			}
 			askOutside(q, x.of, outside, to.Host)
 		case server == nil:
-			q.refuse(http.StatusServiceUnavailable, "503: the authentication server "+to.Hostname()+" for this URL is not a "+
+			q.fail(http.StatusServiceUnavailable, "the authentication server "+to.Hostname()+" for this URL is not a "+
 				"service with HTTP routes.")
 		default:
 			q.table, q.of, q.target = x.table, x.of, server
 			x.of.forward(q)
 		}
 		if !v.passes() {
-			x.problem = q.problem
+			x.problem, x.isInMaintenance = q.problem, q.isInMaintenance
 			return true
 		}
 		x.user = cmp.Or(v.header.Get(a.UserHeader), x.user)
@@ -217,7 +217,7 @@ func (v *authResponse) addCookies(x *exchange, names []string) {
 // askOutside sends a request to an authentication server that is not a service of the cluster.
 func askOutside(q *exchange, s *handler, t http.RoundTripper, host string) {
 	if err := checkRequest(q.r, host); err != nil {
-		q.refuse(http.StatusBadRequest, "400: the request cannot be sent to the authentication server "+host+": "+err.Error()+".")
+		q.refuse(http.StatusBadRequest, "The request cannot be sent to the authentication server: "+err.Error()+".")
 		return
 	}
 	resp, err := t.RoundTrip(q.r)
@@ -225,7 +225,7 @@ func askOutside(q *exchange, s *handler, t http.RoundTripper, host string) {
 		if q.r.Context().Err() != nil {
 			panic(http.ErrAbortHandler) // The client disconnected.
 		}
-		q.refuse(http.StatusBadGateway, "502: the authentication server "+host+" for this URL does not respond.")
+		q.fail(http.StatusBadGateway, "the authentication server "+host+" for this URL does not respond.")
 		return
 	}
 	s.answer(q, resp, nil)

@@ -63,9 +63,9 @@ func TestForwardAuth(t *testing.T) {
 		s.ID, s.Name, s.Labels = "id-gate", "sso_gate", map[string]string{"shoal.http": "auth.test"}
 		retire(e.tables.update(update{Set: []lb.HTTPService{s}}))
 	}
-	e.want(t, 503, "the authentication server gate for this URL is not a service", "GET", "/", "")
+	e.wantProblem(t, 503, "the authentication server gate for this URL is not a service", "GET", "/", "")
 	servers()
-	e.want(t, 503, "service sso_gate has no running task", "GET", "/", "")
+	e.wantProblem(t, 503, "service sso_gate has no running task", "GET", "/", "")
 	servers("127.0.0.1:1") // The port in the forward-auth URL is used, not the port given here.
 
 	resp := e.want(t, 302, "log in: gate:"+port, "POST", "/a?b=c", "text", "Remote-User: ann")
@@ -86,7 +86,7 @@ func TestForwardAuth(t *testing.T) {
 		t.Errorf("the task sees what the client says of itself, or too much: %s", got)
 	}
 	servers() // The authentication server's task is gone.
-	e.want(t, 503, "service sso_gate has no running task", "GET", "/", "", "Cookie: user=ann")
+	e.wantProblem(t, 503, "service sso_gate has no running task", "GET", "/", "", "Cookie: user=ann")
 }
 
 // TestForwardAuthOutside checks that the authentication server may be outside the cluster, but that labels
@@ -96,7 +96,7 @@ func TestForwardAuthOutside(t *testing.T) {
 	auth := task(t, func(w http.ResponseWriter, r *http.Request) { asked.Add(1); gate(w, r) })
 	a := &route.ForwardAuth{Address: "http://" + auth, ResponseHeaders: []string{"remote-user"}, RequestHeaders: []string{"Cookie"}}
 	e := newEdge(t, route.Route{Middleware: []route.Middleware{{ForwardAuth: a}}}, task(t, echoHeaders))
-	e.want(t, 502, "does not respond", "GET", "/", "", "Cookie: user=ann")
+	e.wantProblem(t, 502, "does not respond", "GET", "/", "", "Cookie: user=ann")
 	if asked.Load() != 0 {
 		t.Error("the router asked an address of its host")
 	}
@@ -146,9 +146,9 @@ func TestForwardAuthOptions(t *testing.T) {
 	}
 	roots := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: auth.Certificate().Raw}))
 	with(route.ForwardAuth{})
-	e.want(t, 502, "does not respond", "GET", "/", "")
+	e.wantProblem(t, 502, "does not respond", "GET", "/", "")
 	with(route.ForwardAuth{Roots: "nonsense"})
-	e.want(t, 502, "does not respond", "GET", "/", "")
+	e.wantProblem(t, 502, "does not respond", "GET", "/", "")
 	for want, a := range map[string]route.ForwardAuth{
 		"/login?GET":                 {Roots: roots},
 		"/login?POST":                {Insecure: true, KeepMethod: true},

@@ -49,6 +49,9 @@ func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close")
 	}
 	near := clientOf(r)
+	if r.ContentLength != 0 && r.ProtoMajor == 1 && near.conn != nil {
+		near.conn.mayBeUploading.Store(true)
+	}
 	c := s.proxies.client(r, near)
 	if c != near {
 		r.RemoteAddr = c.from // Routing rules can match on the client's IP address.
@@ -112,7 +115,7 @@ func (s *handler) succeed(next http.HandlerFunc) {
 
 // finish counts and logs a request, also one that was aborted by a panic.
 func (s *handler) finish(x *exchange) {
-	x.gzip.close()
+	x.compression.close()
 	took := time.Since(x.start)
 	x.target.count.open.Add(-1)
 	if x.passed {
@@ -132,8 +135,7 @@ func (s *handler) unrouted(w http.ResponseWriter, r *http.Request, t *table, c *
 		return
 	}
 	connlimit.IgnoreBody(w, r)
-	w.Header().Set("Cache-Control", "no-store") // The service may be deployed later, so the 404 must not be cached.
-	http.Error(w, "404: no service of this cluster has a route for this URL.", http.StatusNotFound)
+	notice{status: http.StatusNotFound, message: "There is no site at this URL."}.write(w, r)
 }
 
 // toHTTPS redirects a plain HTTP request to the same URL with HTTPS.

@@ -177,6 +177,30 @@ func (e *edge) want(t testing.TB, status int, text string, method, path, body st
 	return resp
 }
 
+// wantProblem checks that a request fails, and that only the access log says why.
+func (e *edge) wantProblem(t testing.TB, status int, problem string, method, path, body string, headers ...string) {
+	t.Helper()
+	e.want(t, status, "This site cannot answer right now. Please try again in a moment.\n", method, path, body, headers...)
+	e.awaitProblem(t, problem)
+}
+
+// awaitProblem reads the access log until an entry has a problem with the text.
+func (e *edge) awaitProblem(t testing.TB, text string) {
+	t.Helper()
+	var seen []string
+	for {
+		select {
+		case entry := <-e.log.queue:
+			if strings.Contains(entry.Problem, text) {
+				return
+			}
+			seen = append(seen, entry.Problem)
+		case <-time.After(15 * time.Second):
+			t.Fatalf("the access log has the problems %q, want %q", seen, text)
+		}
+	}
+}
+
 // eventually waits for a condition.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()

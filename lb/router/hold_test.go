@@ -107,15 +107,16 @@ func TestHoldEnds(t *testing.T) {
 	leave()
 	e.awaitHeld(t, 1)
 	e.recovering(t, api.RecoveryNone)
-	wantResult(t, stopped, "503 503: service web has no running task")
+	wantResult(t, stopped, "503 ")
+	e.awaitProblem(t, "service web has no running task")
 
 	e = newEdge(t, route.Route{Timeout: 50 * time.Millisecond})
 	e.recovering(t, api.RecoveryStarting)
-	e.want(t, 504, "within 50ms", "GET", "/", "")
+	e.wantProblem(t, 504, "within 50ms", "GET", "/", "")
 
 	e = newEdge(t, route.Route{}, task(t, countsBody))
 	e.recovering(t, api.RecoveryPossible)
-	e.want(t, 503, "has no running task", "GET", "/", "")
+	e.wantProblem(t, 503, "has no running task", "GET", "/", "")
 }
 
 // TestHoldTime checks that a request that has been held for holdTime is not held any longer, even if a task
@@ -134,7 +135,7 @@ func TestHeldRequestsAreLimited(t *testing.T) {
 	e.recovering(t, api.RecoveryStarting)
 	first, second := e.post(t.Context(), 0), e.post(t.Context(), 0)
 	e.awaitHeld(t, 2)
-	e.want(t, 503, "too many requests are waiting", "GET", "/", "")
+	e.wantProblem(t, 503, "too many requests are waiting", "GET", "/", "")
 	e.set(t, task(t, countsBody))
 	wantResult(t, first, "200")
 	wantResult(t, second, "200")

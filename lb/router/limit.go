@@ -41,7 +41,7 @@ func (l *limiter) step(x *exchange) bool {
 	switch {
 	case !ok:
 		x.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(min(delay, time.Hour).Seconds()))))
-		x.refuse(http.StatusTooManyRequests, "429: too many requests.")
+		x.refuse(http.StatusTooManyRequests, "Too many requests.")
 		return true
 	case delay > 0:
 		select {

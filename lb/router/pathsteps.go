@@ -107,7 +107,7 @@ func refuseEscapes(list []string) step {
 		path := strings.ToUpper(x.r.URL.EscapedPath())
 		for _, escape := range list {
 			if strings.Contains(path, escape) {
-				x.refuse(http.StatusBadRequest, "400: the path contains "+escape+", which this route does not allow.")
+				x.refuse(http.StatusBadRequest, "The path contains "+escape+", which this route does not allow.")
 				return true
 			}
 		}

@@ -19,6 +19,8 @@ import (
 type pool struct {
 	route *route.Route // the route from the first routing table that used this pool
 	now   atomic.Pointer[members]
+	// lastPage is as in backend.
+	lastPage *atomic.Int64
 }
 
 // members is an immutable snapshot of the tasks in a pool.
@@ -37,6 +39,14 @@ type members struct {
 	// recoveryDeadline.
 	expectedUntil time.Time
 	privateSource bool // see lb.HTTPService
+
+	maintenance *api.HTTPMaintenance
+	pages       api.HTTPPages
+
+	revision    uint64   // the service's current revision
+	hasOutdated bool     // some tasks have another revision
+	former      *backend // the last task of the previous version, which was removed; read it with formerTask
+	isMixed     bool     // the tasks have several versions
 }
 
 // group is a set of tasks that requests are load-balanced across. Nearby tasks appear in both lists.
@@ -49,8 +59,8 @@ func (g *group) add(b *backend, far bool) {
 	}
 }
 
-func newPool(r *route.Route) *pool {
-	p := &pool{route: r}
+func newPool(r *route.Route, lastPage *atomic.Int64) *pool {
+	p := &pool{route: r, lastPage: lastPage}
 	p.now.Store(&members{changed: make(chan struct{})})
 	return p
 }
@@ -68,6 +78,10 @@ func (p *pool) set(s lb.HTTPService, port uint16) (left []*backend) {
 	if s.Canary != nil {
 		now.canary = s.Canary
 	}
+	now.maintenance = s.Maintenance
+	if s.Pages != nil {
+		now.pages = *s.Pages
+	}
 	for i, t := range slices.Concat(s.Backends, s.New) {
 		var former uint16
 		if s.FormerPort != nil {
@@ -80,9 +94,11 @@ func (p *pool) set(s lb.HTTPService, port uint16) (left []*backend) {
 		}
 		b := old[t.Task]
 		isKnown := b != nil && b.at == at
-		if !isKnown || was.privateSource != now.privateSource {
+		runs := version{revision: t.Revision, isCanary: i >= len(s.Backends)}
+		if !isKnown || was.privateSource != now.privateSource || b.version != runs {
 			isUnhealthy := isKnown && b.unhealthy.Load()
 			b = newBackend(t.Task, at, p.route.Scheme)
+			b.version, b.lastPage = runs, p.lastPage
 			b.unhealthy.Store(isUnhealthy)
 			b.formerPort.Store(uint32(former))
 			if p.route.Health != nil {
@@ -102,11 +118,12 @@ func (p *pool) set(s lb.HTTPService, port uint16) (left []*backend) {
 			now.fresh.add(b, t.Far)
 		}
 	}
-	p.now.Store(now)
-	close(was.changed)
 	for _, b := range old {
 		left = append(left, b)
 	}
+	now.setVersions(was, s.Revision, left)
+	p.now.Store(now)
+	close(was.changed)
 	return left
 }
 
@@ -243,9 +260,15 @@ func (c *circuit) worked() {
 func retire(left []*backend) {
 	var all sync.WaitGroup
 	for _, b := range left {
+		if time.Now().Before(b.staysUntil) {
+			all.Go(func() {
+				b.awaitAssets()
+				b.leave()
+				b.waitUntilSent()
+			})
+			continue
+		}
 		b.leave()
-	}
-	for _, b := range left {
 		if b.sending.Load() > 0 {
 			all.Go(b.waitUntilSent)
 		}

@@ -95,6 +95,7 @@ func (s *servedURLs) record(method, uri string, status int) bool {
 func (x *exchange) countResponse(at time.Time) {
 	switch {
 	case x.status == 0: // The client has disconnected.
+	case x.isInMaintenance:
 	case x.backend != nil:
 		regression := x.target.served.record(x.r.Method, x.uri, x.status)
 		x.target.recent.add(at, x.status, regression)

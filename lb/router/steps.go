@@ -1,7 +1,6 @@
 package router
 
 import (
-	"fmt"
 	"net/http"
 	"net/netip"
 	"regexp"
@@ -158,9 +157,9 @@ func allowFrom(a route.AllowFrom) step {
 			return false
 		}
 		if a.Status == 0 {
-			x.refuse(http.StatusForbidden, "403: your IP address is not allowed to access service "+x.target.service+".")
+			x.refuse(http.StatusForbidden, "Your IP address is not allowed to access this site.")
 		} else {
-			x.refuse(a.Status, fmt.Sprintf("%d: %s.", a.Status, http.StatusText(a.Status)))
+			x.refuse(a.Status, http.StatusText(a.Status)+".")
 		}
 		return true
 	}
@@ -187,7 +186,7 @@ func (x *exchange) key(by route.ClientKey) string {
 func maxBody(most int64) step {
 	return func(x *exchange) bool {
 		if x.r.ContentLength > most {
-			x.refuse(http.StatusRequestEntityTooLarge, "413: the request is too large.")
+			x.refuse(http.StatusRequestEntityTooLarge, "The request is too large.")
 			return true
 		}
 		if x.r.ContentLength != 0 {

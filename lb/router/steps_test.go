@@ -385,7 +385,7 @@ func TestHealth(t *testing.T) {
 		e.want(t, 200, "well", "GET", "/", "")
 	}
 	e.set(t, sick)
-	e.want(t, 503, "passes its health check", "GET", "/", "")
+	e.wantProblem(t, 503, "passes its health check", "GET", "/", "")
 }
 
 // TestHealthRedirects checks that a health check follows a redirect only if it points to the same task.

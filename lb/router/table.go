@@ -3,6 +3,7 @@ package router
 import (
 	"cmp"
 	"hash/maphash"
+	"maps"
 	"net/http"
 	"net/netip"
 	"reflect"
@@ -74,10 +75,12 @@ type tables struct {
 	services map[string]lb.HTTPService
 	subnets  atomic.Pointer[[]netip.Prefix] // the subnets of the cluster's networks
 	now      atomic.Pointer[table]
+	// lastPages has backend.lastPage by the ID of the service.
+	lastPages map[string]*atomic.Int64
 }
 
 func newTables(compile func([]route.Service) routes) *tables {
-	t := &tables{compile: compile, services: map[string]lb.HTTPService{}}
+	t := &tables{compile: compile, services: map[string]lb.HTTPService{}, lastPages: map[string]*atomic.Int64{}}
 	t.now.Store(&table{routes: compile(nil)})
 	return t
 }
@@ -117,13 +120,14 @@ func (t *tables) fill(to *target) (left []*backend) {
 	if len(to.Also) == 0 {
 		return to.pool.set(s, to.Port)
 	}
-	all := lb.HTTPService{Service: s.Service, PrivateSource: s.PrivateSource}
+	all := lb.HTTPService{Service: s.Service, PrivateSource: s.PrivateSource, Maintenance: s.Maintenance, Pages: s.Pages}
 	for _, server := range to.Servers() {
 		of := t.services[server.Service]
 		at := func(tasks []lb.HTTPBackend) []lb.HTTPBackend {
 			tasks = slices.Clone(tasks)
 			for i := range tasks {
 				tasks[i].Port = cmp.Or(server.Port, tasks[i].Port)
+				tasks[i].Revision = 0 // The revisions of different services say nothing about each other.
 			}
 			return tasks
 		}
@@ -180,6 +184,7 @@ func (t *tables) rebuild(u update) (left []*backend) {
 	}
 	left = append(left, t.setAuthServers(now, was, all, changed)...)
 	t.now.Store(now)
+	maps.DeleteFunc(t.lastPages, func(service string, _ *atomic.Int64) bool { return len(now.of[service]) == 0 })
 	for key, old := range was.byKey {
 		if to := now.byKey[key]; to == nil || to.pool != old.pool {
 			left = append(left, old.pool.end()...)
@@ -241,7 +246,10 @@ func (t *tables) target(r *route.Route, key targetKey, was *table) *target {
 	to.recent, to.served = old.recent, old.served
 	to.pool = old.pool
 	if to.pool == nil || !samePool(old.Route, r) {
-		to.pool = newPool(r)
+		if t.lastPages[r.Service] == nil {
+			t.lastPages[r.Service] = new(atomic.Int64)
+		}
+		to.pool = newPool(r, t.lastPages[r.Service])
 	}
 	to.limits = map[string]*limiter{}
 	mayAsk := func(a *route.ForwardAuth, at netip.Addr) bool { return t.mayAsk(r, a, at) }

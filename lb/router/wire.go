@@ -48,6 +48,8 @@ type wire struct {
 	left int64  // number of bytes that may still be read
 	sent uint64 // total bytes sent over all requests on this connection
 	used time.Time
+
+	parser responseParser
 }
 
 // Read implements io.Reader for the buffered reader w.in and enforces the size limit for response headers.
@@ -173,6 +175,17 @@ func (w *wire) write(r *http.Request, host string, body []byte) error {
 // response, each of them is passed to the callback named "early".
 func (w *wire) read(r *http.Request, early func(*http.Response)) (*http.Response, error) {
 	w.left = maxHead
+	if _, err := w.in.Peek(1); err != nil {
+		return nil, err
+	}
+	if r.Method != http.MethodHead {
+		arrived, _ := w.in.Peek(w.in.Buffered())
+		if resp, size, err := w.parser.parse(arrived, w.in); err == nil {
+			w.left = math.MaxInt64
+			_, err = w.in.Discard(size)
+			return resp, err
+		}
+	}
 	for {
 		resp, err := http.ReadResponse(w.in, r)
 		switch {
