@@ -30,6 +30,7 @@ func HTTPCommands() []command.Spec {
 			Flags: flags.Set{}, Run: runCA,
 			Examples: routeCAExamples,
 		},
+		maintenanceCommand(),
 	}
 }
 
@@ -55,6 +56,9 @@ func routeTable(found []api.HTTPRoute) format.Table {
 		problems := []string{}
 		if r.Problem != "" {
 			problems = append(problems, r.Problem)
+		}
+		if r.Maintenance != nil {
+			problems = append(problems, "in maintenance mode")
 		}
 		if r.HTTP {
 			ports = append(ports, "80")

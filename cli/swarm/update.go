@@ -13,6 +13,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/cluster/api"
 	"shoal/service/deploy"
 )
 
@@ -33,6 +34,8 @@ func updateFlags() flags.Set {
 		flags.Duration("cert-expiry", "Validity period for node certificates (ns|us|ms|s|m|h)").WithDefault("2160h0m0s"),
 		defaultIPv6Flag(),
 		flags.Duration("dispatcher-heartbeat", "Dispatcher heartbeat period (ns|us|ms|s|m|h)").WithDefault("5s"),
+		flags.Text("domain", "", "Domain below which services with shoal.http=auto get their URLs, such as apps.example.com; "+
+			"it needs a wildcard DNS record"),
 		externalCAFlag(),
 		privateSourceFlag(),
 		flags.Text("http-trusted-proxies", "", "Proxies in front of the built-in reverse proxy that are trusted to report the "+
@@ -152,6 +155,9 @@ func applyUpdateFlags(in command.Input, spec *swarm.Spec) error {
 	}
 	if err := setLogDriver(in.Set, &spec.TaskDefaults); err != nil {
 		return err
+	}
+	if in.Changed("domain") {
+		setLabel(spec, api.DomainLabel, in.Text("domain"))
 	}
 	if in.Changed("http-trusted-proxies") {
 		setLabel(spec, "shoal.http.trusted-proxies", in.Text("http-trusted-proxies"))

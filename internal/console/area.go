@@ -35,6 +35,7 @@ func (s *console) areas() []area {
 		webhookArea(),
 		alertArea(),
 		dnsProviderArea(),
+		httpMaintenanceArea(),
 		{actions: map[string]action{"dismiss": {run: s.missed.dismiss}}},
 		s.paletteArea(),
 	}

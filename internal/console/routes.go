@@ -70,6 +70,9 @@ func newRouteRow(r api.HTTPRoute, now time.Time) routeRow {
 	if r.Problem != "" {
 		out.Condition, out.Problems = api.Failing, append(out.Problems, r.Problem)
 	}
+	if r.Maintenance != nil {
+		out.Condition, out.Problems = api.Warned, append(out.Problems, "in maintenance mode")
+	}
 	for _, c := range r.Certificates {
 		problem := c.Problem
 		if !c.Until.After(now) {

@@ -15,7 +15,7 @@ import (
 //   - the number of replicas, unless the Compose file sets it
 //   - the counter of forced updates, unless the caller has raised it
 //   - the digests of mounted images and of the images of lifecycle hooks
-//   - the label that managers add to a service that has Traefik labels
+//   - the labels that managers add to a service that has Traefik labels, or asks for a domain
 //
 // The returned note tells the user if the kept number of replicas differs from the default.
 func Keep(next, had swarm.ServiceSpec) (_ swarm.ServiceSpec, note string) {
@@ -25,6 +25,10 @@ func Keep(next, had swarm.ServiceSpec) (_ swarm.ServiceSpec, note string) {
 	if next.Labels[api.HTTPLabel] == "" && had.Labels[api.HTTPLabel] == api.HTTPTraefik && api.ForTraefik(next.Labels) {
 		next.Labels = maps.Clone(next.Labels)
 		next.Labels[api.HTTPLabel] = api.HTTPTraefik
+	}
+	if domain := had.Labels[api.AutoDomainLabel]; domain != "" && next.Labels[api.AutoDomainLabel] == "" && api.AsksForDomain(next.Labels) {
+		next.Labels = maps.Clone(next.Labels)
+		next.Labels[api.AutoDomainLabel] = domain
 	}
 	if next.Labels[api.AutoscaleLabel] != "" {
 		return keepScaled(next, had)

@@ -34,9 +34,16 @@ func (c *previewConverter) routes(s *swarm.ServiceSpec) {
 	if label == "" || label == api.HTTPTraefik {
 		return
 	}
+	// These domains belong to the original stack.
+	delete(s.Labels, api.RedirectFromLabel)
+	delete(s.Labels, api.AutoDomainLabel)
 	var addresses []string
 	for address := range strings.SplitSeq(label, ",") {
 		address = strings.TrimSpace(address)
+		if api.IsAutoEntry(address) { // The managers derive the domain from the service's name, which is the preview's own.
+			addresses = append(addresses, address)
+			continue
+		}
 		end := strings.IndexAny(address+"/", "/ \t\n")
 		if host := c.host(address[:end]); host != "" {
 			addresses, c.hosts = append(addresses, host+address[end:]), append(c.hosts, host)

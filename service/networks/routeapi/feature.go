@@ -23,6 +23,8 @@ func Feature(domains *Hosts, certificates *acme.Manager, publisher *acme.Publish
 		Endpoints: []feature.Handler{
 			feature.Show(endpoint.HTTPRoutes, HTTPRoutes),
 			feature.Handle(endpoint.HTTPRootCertificate, handleRoot),
+			feature.SetFor(endpoint.BeginHTTPMaintenance, BeginMaintenance),
+			feature.Act(endpoint.EndHTTPMaintenance, EndMaintenance),
 			feature.Handle(endpoint.NodeProxyStatus, proxyStatus),
 			feature.Show(endpoint.DNSProviders, DNSProviders),
 			feature.Set(endpoint.SetDNSProvider, SetDNSProvider),

@@ -50,6 +50,8 @@ func HTTPRoutes(c *control.Control) []api.HTTPRoute {
 		switch {
 		case taken != nil:
 			one.Problem = "not served: " + api.OwnRouter(taken.Spec.Name, taken.WebPorts()[0])
+		case s.Maintenance != nil && !r.OnlyRedirects():
+			one.Maintenance = s.Maintenance
 		case one.Tasks == 0 && s.Wake() == nil:
 			one.Problem = "no task serves"
 		default:

@@ -21,10 +21,11 @@ import (
 // own Traefik may read it and may support more options.
 
 // Normalize is like specs.Normalize. It also marks the service so that the built-in reverse proxy reads its
-// Traefik labels, unless Traefik itself runs in the cluster. old is the existing service, or nil for a new
-// service.
+// Traefik labels, unless Traefik itself runs in the cluster, and gives it a domain if it asks for one. old is the
+// existing service, or nil for a new service.
 func Normalize(v *store.View, in swarm.ServiceSpec, old *api.Service) swarm.ServiceSpec {
 	s := specs.Normalize(in)
+	setAutoDomain(v, &s)
 	is := api.ForTraefik(s.Labels)
 	switch now := s.Labels[api.HTTPLabel]; {
 	case now == api.HTTPTraefik && !is:

@@ -332,6 +332,9 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	if err := fillEndpoint(&tx.View, s, old, ch.answers.ports); err != nil {
 		return err
 	}
+	if err := routeapi.CheckPages(&tx.View, s, old); err != nil {
+		return err
+	}
 	return routeapi.CheckFree(c, &tx.View, s, old)
 }
 
@@ -375,6 +378,7 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 		starts = recordUpdate(s, old, ch.Rollback, w, now)
 	default:
 		orchestrator.RecordCreation(s, now.UTC())
+		s.Maintenance = routeapi.StackMaintenance(&tx.View, s.Spec.Labels[api.StackLabel])
 		if api.Job(s.Spec.Mode) {
 			s.JobStatus = &swarm.JobStatus{LastExecution: now.UTC()}
 		}

@@ -83,6 +83,9 @@ func watchEndpoints(r *play.Run) {
 func reachLabels(r *play.Run, object api.Object) {
 	reach := func(prefix string, labels map[string]string) {
 		for label := range labels {
+			if strings.HasPrefix(label, api.HeaderLabelPrefix) {
+				label = route.HeaderSetting
+			}
 			if strings.HasPrefix(label, api.SettingPrefix) {
 				r.Reach(prefix + label)
 			}

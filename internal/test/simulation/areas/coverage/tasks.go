@@ -21,6 +21,7 @@ func taskActions() []action {
 		{"try-logs", 1, nil, tryLogs},
 		{"try-tools", 0, nil, tryTools},
 		{"try-route", 2, drawRoute, tryRoute},
+		{"try-site", 1, nil, trySite},
 		{"try-route-errors", 1, nil, tryRouteErrors},
 	}
 }

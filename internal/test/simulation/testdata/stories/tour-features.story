@@ -12,6 +12,7 @@ try-logs
 try-route port=80 scheme=http tls=internal sticky=true health=/health allow=198.18.0.0/16 strip=true timeout=30s max-body=10m
 try-route forward-auth=http://192.168.255.1:9091/verify auth=ann:$2y$05$aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa strip-auth=true
 try-route-errors
+try-site
 try-registry
 try-image-volumes
 try-lost-image

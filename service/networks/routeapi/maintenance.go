@@ -1,0 +1,127 @@
+package routeapi
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"reflect"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/control"
+)
+
+// These limits keep the setting small, because every node gets it for each service.
+const (
+	maxMessage = 2000
+	maxAllowed = 100
+)
+
+// BeginMaintenance puts a stack or a service into maintenance mode, or replaces the settings of that mode.
+func BeginMaintenance(ctx context.Context, c *control.Control, name string, m api.HTTPMaintenance) error {
+	switch {
+	case len(m.Message) > maxMessage:
+		return control.Invalid("the message has %d bytes: the limit is %d", len(m.Message), maxMessage)
+	case m.RetryAfter < 0:
+		return control.Invalid("invalid RetryAfter %d: must not be negative", m.RetryAfter)
+	case len(m.Allow) > maxAllowed:
+		return control.Invalid("the list of allowed clients has %d entries: the limit is %d", len(m.Allow), maxAllowed)
+	case slices.Contains(m.Allow, netip.Prefix{}):
+		return control.Invalid("the list of allowed clients has an empty entry: use subnets such as 192.0.2.7/32")
+	}
+	if err := c.View().RequireVersion(api.Version05, "maintenance mode"); err != nil {
+		return err
+	}
+	services, isStack, err := findServices(c, name)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(services, func(s *api.Service) bool { return api.RoutesHTTP(s.Spec.Labels) }) {
+		return errdefs.ErrFailedPrecondition.WithMessage(name + " has no HTTP routes, and maintenance mode does not close published ports")
+	}
+	m.IsForStack = isStack
+	return setMaintenance(ctx, c, services, &m)
+}
+
+// EndMaintenance ends the maintenance mode of a stack or a service.
+func EndMaintenance(ctx context.Context, c *control.Control, name string) error {
+	services, _, err := findServices(c, name)
+	if err != nil {
+		return err
+	}
+	return setMaintenance(ctx, c, services, nil)
+}
+
+// findServices returns the services of the stack with a name, or else the service with that name or ID.
+func findServices(c *control.Control, name string) (services []*api.Service, isStack bool, err error) {
+	v := c.Visible()
+	if services = slices.Collect(v.Services.By(store.ByStack, name)); len(services) > 0 {
+		return services, true, nil
+	}
+	s, ok := v.Services.One(store.ByName, name)
+	if !ok {
+		s, ok = v.Services.Get(name)
+	}
+	if !ok {
+		return nil, false, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no such stack or service: %.200s", name))
+	}
+	return []*api.Service{s}, false, nil
+}
+
+// setMaintenance writes each service on its own, because a large stack does not fit into one Raft entry.
+func setMaintenance(ctx context.Context, c *control.Control, services []*api.Service, m *api.HTTPMaintenance) error {
+	for _, found := range services {
+		err := c.Update(ctx, func(tx *store.Tx) error {
+			s, ok := tx.Services.Get(found.ID)
+			if !ok || reflect.DeepEqual(s.Maintenance, m) {
+				return nil
+			}
+			s = api.Clone(s)
+			s.Maintenance = m
+			return tx.Put(s)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// StackMaintenance returns the maintenance mode for a new service of a stack, or nil.
+func StackMaintenance(v *store.View, stack string) *api.HTTPMaintenance {
+	if stack == "" {
+		return nil
+	}
+	for s := range v.Services.By(store.ByStack, stack) {
+		if s.Maintenance != nil && s.Maintenance.IsForStack {
+			return s.Maintenance
+		}
+	}
+	return nil
+}
+
+// CheckPages refuses labels for error and maintenance pages that name no usable config. old is nil for a new service.
+func CheckPages(v *store.View, s, old *api.Service) error {
+	for _, label := range []string{api.ErrorPageLabel, api.MaintenancePageLabel} {
+		value := s.Spec.Labels[label]
+		if value == "" {
+			continue
+		}
+		ref := api.PageConfig(&s.Spec, label)
+		// Routes stay when a rollback returns to tasks that did not have the config yet. The default page is shown then.
+		if ref == nil && (old == nil || old.Spec.Labels[label] != value) {
+			return control.Invalid("label %s=%s: the service has no config with this name or target path: "+
+				"add the page to the service's configs", label, value)
+		}
+		if ref == nil {
+			continue
+		}
+		if config, ok := v.Configs.Get(ref.ConfigID); ok && config.Size > api.MaxPageSize {
+			return control.Invalid("label %s=%s: the config has %d bytes, and the limit for a page is %d", label, value, config.Size, api.MaxPageSize)
+		}
+	}
+	return nil
+}
