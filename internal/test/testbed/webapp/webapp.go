@@ -82,6 +82,8 @@ func (a *App) Handler() http.Handler {
 	mux.HandleFunc("/", a.report)
 	mux.HandleFunc("/slow", a.slow)
 	mux.HandleFunc("/bytes", a.bytes)
+	mux.HandleFunc("/page", page)
+	mux.HandleFunc("/upgrade", upgrade)
 	mux.HandleFunc("/stream", a.stream)
 	mux.HandleFunc("/health", a.health)
 	mux.HandleFunc("/health/fail", func(w http.ResponseWriter, r *http.Request) { a.sick.Store(true); a.report(w, r) })
