@@ -19,18 +19,43 @@ type ToolTarget struct {
 	Warnings   []string `json:",omitempty"`
 }
 
-// ToolRequest asks a node to run a tool on one of its tasks. Exactly one of Forward, Copy, Debug and Import is set.
+// ToolRequest asks a node to run a tool on one of its tasks. Exactly one of Forward, Copy, Debug, Signal, Processes
+// and Import is set.
 type ToolRequest struct {
 	TaskID  string
 	Forward *ForwardOptions `json:",omitempty"`
 	Copy    *CopyOptions    `json:",omitempty"`
 	Debug   *DebugOptions   `json:",omitempty"`
+	// Signal and Processes act on the processes of the task's container.
+	Signal    *SignalOptions  `json:",omitempty"`
+	Processes *ProcessOptions `json:",omitempty"`
 	// Import creates a volume from the archive in the stream. It needs no task.
 	Import *JobVolume `json:",omitempty"`
 	// RegistryAuths and PullLimit apply to the image of a debug container.
 	RegistryAuths []secret.Value `json:",omitempty"`
 	PullLimit     *OutboundLimit `json:",omitempty"`
 }
+
+// SignalOptions describe a signal for the main process of a task.
+type SignalOptions struct {
+	// Signal is a number, or a name such as HUP or SIGHUP. The engine knows which signals exist.
+	Signal string
+}
+
+// Validate checks the options of a client.
+func (o SignalOptions) Validate() error {
+	const longestName = len("SIGRTMIN+15")
+	if o.Signal == "" || len(o.Signal) > longestName {
+		return fmt.Errorf("invalid Signal %q: must be the name or number of a signal", o.Signal)
+	}
+	return nil
+}
+
+// ProcessOptions ask for the processes of a task. They have no arguments for ps, which could show environment variables.
+type ProcessOptions struct{}
+
+// Validate checks the options of a client.
+func (ProcessOptions) Validate() error { return nil }
 
 // ForwardOptions describe one TCP connection to a task.
 type ForwardOptions struct{ Port uint16 }

@@ -648,6 +648,16 @@ func (c *Client) CopyFiles(ctx context.Context, id string, params endpoint.ToolP
 	return Open(ctx, c, endpoint.CopyFiles, id, params, body)
 }
 
+// SignalTask sends a signal to the main process of a task; both bodies are streams of frames.
+func (c *Client) SignalTask(ctx context.Context, id string, params endpoint.ToolParams, body io.Reader) (*http.Response, error) {
+	return Open(ctx, c, endpoint.SignalTask, id, params, body)
+}
+
+// TaskProcesses lists the processes of a task as the JSON of Docker's top; both bodies are streams of frames.
+func (c *Client) TaskProcesses(ctx context.Context, id string, params endpoint.ToolParams, body io.Reader) (*http.Response, error) {
+	return Open(ctx, c, endpoint.TaskProcesses, id, params, body)
+}
+
 // Debug runs a container in the namespaces of a task; both bodies are streams of frames.
 func (c *Client) Debug(ctx context.Context, id string, params endpoint.ToolParams, body io.Reader) (*http.Response, error) {
 	return Open(ctx, c, endpoint.Debug, id, params, body)

@@ -6,7 +6,7 @@ import (
 	"shoal/cluster/access"
 )
 
-// ToolParams are the parameters of PortForward, CopyFiles and Debug.
+// ToolParams are the parameters of the task tools.
 type ToolParams struct {
 	// DryRun only checks that the service or task exists, and that the caller may use the tool on it. The request and the
 	// response have no body.
@@ -34,6 +34,26 @@ var (
 		Rights:        May(access.Exec, access.Services),
 		RunsOn:        LeaderDuplex,
 		AllowsStale:   true,
+		RequestMedia:  MediaExec,
+		ResponseMedia: MediaExec,
+	})
+	SignalTask = declare[ToolParams, Stream, Stream](Spec{
+		Name:          "SignalTask",
+		Summary:       "sends a signal to the main process of a task; both bodies are streams of frames",
+		Method:        http.MethodPost,
+		Path:          "/shoal/tasks/{id}/signal",
+		Rights:        May(access.Exec, access.Services),
+		RunsOn:        LeaderDuplex,
+		RequestMedia:  MediaExec,
+		ResponseMedia: MediaExec,
+	})
+	TaskProcesses = declare[ToolParams, Stream, Stream](Spec{
+		Name:          "TaskProcesses",
+		Summary:       "lists the processes of a task as the JSON of Docker's top; both bodies are streams of frames",
+		Method:        http.MethodPost,
+		Path:          "/shoal/tasks/{id}/processes",
+		Rights:        May(access.Exec, access.Services),
+		RunsOn:        LeaderDuplex,
 		RequestMedia:  MediaExec,
 		ResponseMedia: MediaExec,
 	})

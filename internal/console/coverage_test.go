@@ -21,6 +21,7 @@ var notInConsole = map[string][]string{
 		"Metrics", "ScrapeTargets", "CallWebhook", "RecordWebhookCall", "NodeLogs", "AddScanReport", "NodeProxyStatus", "ManagerAddresses",
 	},
 	"it reads or writes files, keys or ports on the user's machine": {
+		"SignalTask", "TaskProcesses",
 		"PortForward", "CopyFiles", "CreateClientCert", "SaveBackup", "RecordBackup", "SetRole", "SetPolicy", "StackOrigin",
 		"StageUpgrade", "UpgradeNodes",
 	},

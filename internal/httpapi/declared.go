@@ -49,6 +49,8 @@ func (s *server) serverRoutes() routeTable {
 
 		bindTool(s, endpoint.PortForward.Spec, portForwardTool),
 		bindTool(s, endpoint.CopyFiles.Spec, copyTool),
+		bindTool(s, endpoint.SignalTask.Spec, signalTool),
+		bindTool(s, endpoint.TaskProcesses.Spec, processesTool),
 		bindTool(s, endpoint.Debug.Spec, debugTool),
 		bindRaw(endpoint.ImportVolume.Spec, s.importVolume),
 	}

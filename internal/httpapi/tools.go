@@ -39,7 +39,9 @@ type tool struct {
 	action string // action names the tool in the audit log.
 	// needsHealthyTask and needsOnlyTask apply if the user names a service instead of a task.
 	needsHealthyTask, needsOnlyTask bool
-	prepare                         func(*api.Task) (toolUse, error)
+	// needsTaskNow is set for a tool that must not wait for a task, because it would reach the replacement.
+	needsTaskNow bool
+	prepare      func(*api.Task) (toolUse, error)
 }
 
 // toolUse is a tool's request for one task.
@@ -72,6 +74,18 @@ func copyTool(_ *request, _ serviceapi.Target, o api.CopyOptions) tool {
 	}
 	return tool{action: "copy", needsOnlyTask: true, prepare: func(*api.Task) (toolUse, error) {
 		return toolUse{request: api.ToolRequest{Copy: &o}, facts: []string{fact}}, nil
+	}}
+}
+
+func signalTool(_ *request, _ serviceapi.Target, o api.SignalOptions) tool {
+	return tool{action: "signal", needsOnlyTask: true, needsTaskNow: true, prepare: func(*api.Task) (toolUse, error) {
+		return toolUse{request: api.ToolRequest{Signal: &o}, facts: []string{"signal " + o.Signal}}, nil
+	}}
+}
+
+func processesTool(_ *request, _ serviceapi.Target, o api.ProcessOptions) tool {
+	return tool{action: "top", needsOnlyTask: true, needsTaskNow: true, prepare: func(*api.Task) (toolUse, error) {
+		return toolUse{request: api.ToolRequest{Processes: &o}}, nil
 	}}
 }
 
@@ -124,7 +138,7 @@ func bindTool[Options interface{ Validate() error }](s *server, e *endpoint.Spec
 
 // serveTool runs a tool on the best task of a target. It waits if a task is expected soon.
 func (s *server) serveTool(w http.ResponseWriter, r *request, target serviceapi.Target, t tool) (err error) {
-	if r.isStale { // No new task can appear without a quorum.
+	if r.isStale || t.needsTaskNow { // No new task can appear without a quorum.
 		_, err = s.tryTasks(w, r, target, t)
 		return err
 	}

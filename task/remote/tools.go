@@ -60,6 +60,10 @@ func (n *Node) tool(ctx context.Context, r api.ToolRequest, in io.ReadCloser, w 
 		return run.stream.Finish(0, run.forward(ctx, conn))
 	case r.Copy != nil:
 		return run.stream.Finish(0, run.copy(ctx, *r.Copy))
+	case r.Signal != nil:
+		return run.stream.Finish(0, task.Signal(ctx, r.Signal.Signal))
+	case r.Processes != nil:
+		return run.stream.Finish(0, task.WriteProcesses(ctx, run.stream))
 	case r.Debug != nil:
 		return run.stream.Finish(run.debug(ctx, r))
 	}
