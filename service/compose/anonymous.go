@@ -22,6 +22,11 @@ const labelImageVolume = api.ImageVolumeLabel
 // for an anonymous volume of a Compose file, or for a VOLUME instruction of an image.
 const labelAnonymousVolume = "com.shoal.anonymous-volume"
 
+// IsAnonymousVolume reports whether the labels of a volume say that the Compose files give it no name.
+func IsAnonymousVolume(labels map[string]string) bool {
+	return labels[labelAnonymousVolume] != "" || labels[labelImageVolume] != ""
+}
+
 // everySlot gives each replica of a service its own volume.
 const everySlot = "{{.Task.Slot}}"
 

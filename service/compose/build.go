@@ -31,6 +31,8 @@ type Build struct {
 	Platforms     []string
 	Secrets       map[string]secret.Bytes // keyed by the ID of the build secret
 	NoCache, Pull bool
+	// Again builds the image even if its inputs have not changed, because the cache of builds has newer layers.
+	Again bool `json:",omitempty"`
 
 	// Ignored is the warning that the build section is ignored. It is set if the service is built only with --build, and
 	// otherwise runs the image that it names.

@@ -264,7 +264,7 @@ func (p *Project) escapeForYAML(v any) any {
 			v = strings.ReplaceAll(v, "$", "$$")
 		}
 		if strings.Contains(v, "\n") && strings.TrimLeft(v, " \t\n") != v {
-			return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Style: yaml.DoubleQuotedStyle, Value: v}
+			return quotedText(v)
 		}
 		return v
 	case []any:
@@ -277,6 +277,14 @@ func (p *Project) escapeForYAML(v any) any {
 		}
 	}
 	return v
+}
+
+// quotedText is a string that YAML must write in double quotes.
+type quotedText string
+
+// MarshalYAML implements yaml.Marshaler.
+func (t quotedText) MarshalYAML() (any, error) {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Style: yaml.DoubleQuotedStyle, Value: string(t)}, nil
 }
 
 // nestedMap returns the nested map at a path of keys, or nil if the path does not exist.

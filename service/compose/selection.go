@@ -78,27 +78,41 @@ func (p *Project) keepSelected(stack *Stack) {
 		}
 		selected[todo[0]] = true
 	}
-	var kept []Service
-	for _, s := range stack.Services {
-		if !selected[s.Key] {
-			stack.Unselected = append(stack.Unselected, s.Spec.Name)
-			if s.Build != nil {
-				s.Build.Unselected = true
-				stack.Inactive = append(stack.Inactive, s)
-			}
-			continue
-		}
-		s.After = slices.DeleteFunc(s.After, func(d Dependency) bool { return !selected[d.Key] })
-		kept = append(kept, s)
-	}
-	stack.IsPartial = len(kept) < len(stack.Services)
-	stack.Services = kept
+	stack.Unselect(func(s Service) bool { return !selected[s.Key] })
 }
 
 // KeyOf returns the Key of the service that has the given name in the Compose files. The two differ for names that the
 // cluster does not accept.
 func (s *Stack) KeyOf(written string) string {
 	return validName(written, maxName-len(scope(s.Name, "")))
+}
+
+// ServiceName returns the name in the cluster of the service that has the given name in the Compose files.
+func ServiceName(stack, written string) string {
+	return scope(stack, (&Stack{Name: stack}).KeyOf(written))
+}
+
+// Unselect leaves the services that match as they are in the cluster. Other services do not wait for them.
+func (s *Stack) Unselect(matches func(Service) bool) {
+	var kept []Service
+	left := map[string]bool{}
+	for _, service := range s.Services {
+		if !matches(service) {
+			kept = append(kept, service)
+			continue
+		}
+		left[service.Key] = true
+		s.IsPartial = true
+		s.Unselected = append(s.Unselected, service.Spec.Name)
+		if service.Build != nil {
+			service.Build.Unselected = true
+			s.Inactive = append(s.Inactive, service)
+		}
+	}
+	for i := range kept {
+		kept[i].After = slices.DeleteFunc(kept[i].After, func(d Dependency) bool { return left[d.Key] })
+	}
+	s.Services = kept
 }
 
 // Defines reports whether the Compose files define a service with this name, even if it is not selected.

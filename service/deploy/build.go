@@ -122,7 +122,7 @@ func (b *imageBuild) link() {
 // relies on the leader's answer and not on the service's label, because anyone who may update the service can
 // write that label.
 func (b *imageBuild) current() bool {
-	return b.had != nil && b.plan.Inputs == b.inputs && b.plan.Held && !b.NoCache && !b.Pull
+	return b.had != nil && b.plan.Inputs == b.inputs && b.plan.Held && !b.NoCache && !b.Pull && !b.Again
 }
 
 // use sets a built image in the service's spec.
@@ -355,7 +355,7 @@ func (d *deployment) buildImage(ctx context.Context, b *imageBuild) (err error) 
 		return nil
 	}
 	inputs := b.inputs
-	if b.NoCache || b.Pull {
+	if b.NoCache || b.Pull || b.Again {
 		inputs += "+" + r.Tag
 	}
 	b.use(r.Image(), inputs, receipts)
