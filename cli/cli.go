@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -73,13 +74,19 @@ type invocation struct {
 	*command.CLI
 	app    App
 	leaves map[*cli.Command]command.Spec
+	// groupFlags has the flags that come between the name of a group and its subcommand.
+	// inherited has the same flags for each of these subcommands.
+	groupFlags, inherited map[*cli.Command]flags.Set
 }
 
 // exitUsage is Docker's exit code for a command line that cannot be parsed.
 const exitUsage = 125
 
 func (a App) newInvocation(ctx context.Context, in io.Reader, out, errs io.Writer) *invocation {
-	return &invocation{CLI: command.New(ctx, a.Build, in, out, errs), app: a, leaves: map[*cli.Command]command.Spec{}}
+	return &invocation{
+		CLI: command.New(ctx, a.Build, in, out, errs), app: a,
+		leaves: map[*cli.Command]command.Spec{}, groupFlags: map[*cli.Command]flags.Set{}, inherited: map[*cli.Command]flags.Set{},
+	}
 }
 
 // run finds the command, expands its flags to their long form, and then lets urfave/cli parse the values and
@@ -98,12 +105,18 @@ func (s *invocation) run(ctx context.Context, args []string) error {
 	root := s.commandTree(func(group string) bool { return len(line.Args) > 0 && line.Args[0] == group })
 	argv := append([]string{"shoal"}, line.Flags...)
 	if len(line.Args) > 0 || len(line.Flags) == 0 {
-		cmd, rest := find(root, line.Args)
+		cmd, rest, err := s.find(root, line.Args)
+		if err != nil {
+			return usageError(cmd, err)
+		}
 		l, runs := s.leaves[cmd]
 		if !runs {
-			root = s.commands() // Help texts and suggestions need all commands.
-			cmd, rest = find(root, line.Args)
+			root = s.commands()                    // Help texts and suggestions need all commands.
+			cmd, rest, _ = s.find(root, line.Args) // The first call has reported any error.
 			return s.group(root, cmd, rest)
+		}
+		if l.AnyFlags {
+			rest = append([]string{"--"}, rest...)
 		}
 		sorted, err := l.Flags.Parse(rest, !l.Verbatim)
 		if err != nil {
@@ -160,16 +173,37 @@ func (s *invocation) group(root, cmd *cli.Command, rest []string) error {
 	return unknownCommand(root, cmd, rest[0])
 }
 
-// find follows the arguments down the command tree, and returns the last command and the remaining arguments.
-func find(root *cli.Command, args []string) (*cli.Command, []string) {
+// find follows the arguments down the command tree, and returns the last command and the remaining arguments. It sets
+// the flags of the groups on the way.
+func (s *invocation) find(c *cli.Command, args []string) (_ *cli.Command, rest []string, _ error) {
 	for len(args) > 0 {
-		next := root.Command(args[0])
+		next := c.Command(args[0])
 		if next == nil {
 			break
 		}
-		root, args = next, args[1:]
+		c, args = next, args[1:]
+		set := s.groupFlags[c]
+		if set == nil {
+			continue
+		}
+		line, err := set.Parse(args, false)
+		if err != nil || line.Help {
+			return c, nil, err
+		}
+		if err := set.Assign(line.Flags...); err != nil {
+			return c, nil, err
+		}
+		args = line.Args
 	}
-	return root, args
+	return c, args, nil
+}
+
+// flagsOf returns the flags of a command or a group.
+func (s *invocation) flagsOf(c *cli.Command) flags.Set {
+	if c.Name == "shoal" {
+		return s.Global
+	}
+	return slices.Concat(s.leaves[c].Flags, s.groupFlags[c])
 }
 
 // exitStatus returns the exit code for an error, and the error message in Docker's format.

@@ -11,6 +11,7 @@ import (
 	"shoal/cli/access"
 	"shoal/cli/alert"
 	"shoal/cli/command"
+	"shoal/cli/compose"
 	"shoal/cli/file"
 	"shoal/cli/flags"
 	"shoal/cli/hook"
@@ -42,6 +43,12 @@ func (s *invocation) commandTree(isNeeded func(group string) bool) *cli.Command 
 		}
 		return s.commandGroup(name, usage, leaves())
 	}
+	composeGroup := group("compose", "Run Docker Compose's commands on the cluster", compose.Commands)
+	composeGroup.ArgsUsage = "[OPTIONS] COMMAND"
+	s.groupFlags[composeGroup] = compose.Flags()
+	for _, c := range composeGroup.Subcommands {
+		s.inherited[c] = s.groupFlags[composeGroup]
+	}
 	return &cli.Command{
 		Name: "shoal", HelpName: "shoal", Usage: "Run services on a cluster of Docker engines",
 		Subcommands: []*cli.Command{
@@ -69,6 +76,7 @@ func (s *invocation) commandTree(isNeeded func(group string) bool) *cli.Command 
 			s.newCommand("shoal", node.DFCommand()),
 			s.newCommand("shoal", access.AuditCommand()),
 			group("notify", "Manage alert receivers", alert.Commands),
+			composeGroup,
 			s.newCommand("shoal", stack.UpCommand()),
 			s.newCommand("shoal", stack.DownCommand()),
 			s.newCommand("shoal", stack.PSCommand()),
@@ -141,7 +149,11 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 		if isAboutOneDaemon(strings.TrimPrefix(path, "shoal ")) {
 			s.StayAtHost()
 		}
-		err := l.Run(cc.Context, s.CLI, command.Input{Set: l.Flags, Args: args})
+		in := command.Input{Set: l.Flags.Inherit(s.inherited[c]), Args: args}
+		if l.Targets != nil {
+			stack.ExpandServiceNames(cc.Context, s.CLI, l.Targets(in))
+		}
+		err := l.Run(cc.Context, s.CLI, in)
 		if err == nil {
 			s.RefreshManagers(cc.Context)
 		}

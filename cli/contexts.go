@@ -43,7 +43,7 @@ var (
 func isLocalOnlyCommand(name string) bool {
 	words := strings.Fields(name)
 	return slices.Contains([]string{"completion", "daemon", "login", "logout", "man", "system"}, words[1]) || name == "shoal stack config" ||
-		name == "shoal stack publish"
+		name == "shoal stack publish" || name == "shoal compose config" || name == "shoal compose version"
 }
 
 // listTimeout is how long a list command waits for each cluster to respond.

@@ -143,7 +143,10 @@ func checkNames(s *invocation, root *cli.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	c, rest := find(root, line.Args)
+	c, rest, err := s.find(root, line.Args)
+	if err != nil || s.leaves[c].AnyFlags {
+		return err
+	}
 	spec, runs := s.leaves[c]
 	if !runs && len(rest) > 0 && rest[0] != "help" && commandName.MatchString(rest[0]) {
 		return fmt.Errorf("unknown command %q", rest[0])

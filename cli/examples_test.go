@@ -112,7 +112,10 @@ func parseCall(t *testing.T, args []string) (command.Spec, error) {
 	if err != nil {
 		return command.Spec{}, err
 	}
-	c, rest := find(s.commands(), args)
+	c, rest, err := s.find(s.commands(), args)
+	if err != nil {
+		return command.Spec{}, err
+	}
 	spec, runs := s.leaves[c]
 	if !runs {
 		return spec, fmt.Errorf("unknown command %q", args)

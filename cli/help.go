@@ -20,7 +20,7 @@ func synopsis(c *cli.Command) string {
 	switch {
 	case c.Name == "shoal":
 		text += " [OPTIONS] COMMAND"
-	case len(c.Subcommands) > 0:
+	case len(c.Subcommands) > 0 && c.ArgsUsage == "":
 		text += " COMMAND"
 	case len(c.Flags) > 0:
 		text += " [OPTIONS]"
@@ -46,10 +46,9 @@ func (s *invocation) help(c *cli.Command) error {
 		fmt.Fprintln(w)
 	}
 	writeCommands(w, c, textWidth)
-	set := s.leaves[c].Flags
-	heading := "Options"
+	set, heading := s.flagsOf(c), "Options"
 	if c.Name == "shoal" {
-		set, heading = s.Global, "Global Options"
+		heading = "Global Options"
 	}
 	if len(set) > 0 {
 		fmt.Fprintf(w, "\n%s:\n", heading)
@@ -64,7 +63,7 @@ func (s *invocation) help(c *cli.Command) error {
 }
 
 // everydayCommands come first in the top-level help, in this order.
-var everydayCommands = []string{"up", "down", "deploy", "ps", "logs", "exec", "run", "cp", "port-forward", "debug", "explain", "top", "ui", "doctor"}
+var everydayCommands = []string{"compose", "up", "down", "deploy", "ps", "logs", "exec", "run", "cp", "port-forward", "debug", "explain", "top", "ui", "doctor"}
 
 // commandSection is a list of commands with a heading.
 type commandSection struct {
@@ -82,9 +81,11 @@ func commandSections(c *cli.Command) []commandSection {
 	}
 	byName := func(a, b *cli.Command) int { return strings.Compare(a.Name, b.Name) }
 	for _, sub := range slices.SortedFunc(slices.Values(c.VisibleCommands()), byName) {
-		if len(sub.Subcommands) > 0 {
+		switch {
+		case slices.Contains(everyday, sub):
+		case len(sub.Subcommands) > 0:
 			groups = append(groups, sub)
-		} else if !slices.Contains(everyday, sub) {
+		default:
 			others = append(others, sub)
 		}
 	}

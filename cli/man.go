@@ -49,9 +49,9 @@ func (s *invocation) manual(c *cli.Command) string {
 	fmt.Fprintf(&b, ".TH \"%s\" 1 \"%s\" \"shoal %s\"\n", strings.ToUpper(pageName(c)), day, s.Build.Version)
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roff(pageName(c)), roff(c.Usage))
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n%s\n", roff(synopsis(c)))
-	set, heading := s.leaves[c].Flags, "OPTIONS"
+	set, heading := s.flagsOf(c), "OPTIONS"
 	if c.Name == "shoal" {
-		set, heading = s.Global, "GLOBAL OPTIONS"
+		heading = "GLOBAL OPTIONS"
 	}
 	if len(set) > 0 {
 		fmt.Fprintf(&b, ".SH %s\n", heading)

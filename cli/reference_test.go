@@ -47,6 +47,9 @@ func writeReference(w io.Writer, s *invocation, c *cli.Command, level string) {
 	spec, runs := s.leaves[c]
 	if !runs {
 		fmt.Fprintf(w, "\n%s", commandTable(c))
+		if set := s.groupFlags[c]; set != nil {
+			fmt.Fprintf(w, "\nUsage: `%s`\n\n%s", synopsis(c), flagTable(set))
+		}
 		for _, sub := range inHelpOrder(c) {
 			writeReference(w, s, sub, level+"#")
 		}

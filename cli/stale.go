@@ -6,6 +6,7 @@ package cli
 var staleCommands = []string{
 	"ps", "explain", "df", "audit",
 	"logs", "exec", "cp", "port-forward",
+	"compose ps", "compose ls", "compose logs", "compose exec", "compose cp", "compose port", "compose images",
 	"node ls", "node inspect", "node ps",
 	"service ls", "service inspect", "service ps", "service logs", "service explain", "service history", "service runs",
 	"stack ls", "stack ps", "stack services", "stack status", "stack history",

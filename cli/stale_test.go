@@ -7,9 +7,10 @@ import (
 )
 
 func TestStaleCommandsExist(t *testing.T) {
-	root := App{}.newInvocation(t.Context(), nil, io.Discard, io.Discard).commands()
+	s := App{}.newInvocation(t.Context(), nil, io.Discard, io.Discard)
+	root := s.commands()
 	for _, name := range staleCommands {
-		if found, _ := find(root, strings.Fields(name)); found.HelpName != "shoal "+name {
+		if found, _, _ := s.find(root, strings.Fields(name)); found.HelpName != "shoal "+name {
 			t.Errorf("there is no command %q", name)
 		}
 	}

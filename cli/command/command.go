@@ -19,14 +19,37 @@ type Spec struct {
 	// Verbatim stops flag parsing at the first positional argument. The remaining arguments belong to the
 	// program that the user wants to run, not to shoal.
 	Verbatim bool
+	// AnyFlags passes all words on as arguments, even those that look like flags.
+	AnyFlags bool
 	// Flagged makes the command print its help if no flag is given, because it would have nothing to do.
 	Flagged bool
 	// Examples are shown in the help and the man page. Every command that is not hidden must have one.
 	Examples []Example
 	// Hidden leaves a command that only programs run out of the help, the completion and the man pages.
 	Hidden bool
-	Run    func(ctx context.Context, cli *CLI, in Input) error
+	// Targets returns the words of a command line that may name a service. In a project folder, they are replaced with
+	// the full names.
+	Targets func(in Input) []Target
+	Run     func(ctx context.Context, cli *CLI, in Input) error
 }
+
+// Target is a word of a command line that starts with a name, such as web, web.2 or web:/etc/hosts.
+type Target struct {
+	Name string
+	// Rename replaces the name in the command line.
+	Rename func(name string)
+}
+
+// AllArguments is the Targets of a command whose arguments are all names.
+func AllArguments(in Input) (targets []Target) {
+	for i, arg := range in.Args {
+		targets = append(targets, Target{Name: arg, Rename: func(name string) { in.Args[i] = name }})
+	}
+	return targets
+}
+
+// FirstArgument is the Targets of a command whose first argument is a name.
+func FirstArgument(in Input) []Target { return AllArguments(in)[:min(1, len(in.Args))] }
 
 // Example shows one use of a command.
 type Example struct {

@@ -1,5 +1,10 @@
 package flags
 
+import (
+	"slices"
+	"strings"
+)
+
 // Set holds the flags of one command, with the values that the user gave.
 type Set []*Flag
 
@@ -75,4 +80,32 @@ func (s Set) Err() error {
 		}
 	}
 	return nil
+}
+
+// Assign gives the flags their values, which have the form of Line.Flags.
+func (s Set) Assign(values ...string) error {
+	for _, text := range values {
+		name, value, _ := strings.Cut(strings.TrimPrefix(text, "--"), "=")
+		if err := (*target)(s.Lookup(name)).Set(value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Without returns the flags except for those with the given long names.
+func (s Set) Without(longs ...string) Set {
+	return slices.DeleteFunc(slices.Clone(s), func(f *Flag) bool { return slices.Contains(longs, f.Long) })
+}
+
+// Inherit returns the flags of a command together with those of its group. Of two flags with the same name, it keeps the
+// command's, unless the user gave only the group's.
+func (s Set) Inherit(group Set) Set {
+	all := s
+	for _, f := range group {
+		if own := s.Lookup(f.Long); own == nil || f.changed && !own.changed {
+			all = append(all.Without(f.Long), f)
+		}
+	}
+	return all
 }

@@ -38,7 +38,7 @@ const (
 func TopCommand() command.Spec {
 	return command.Spec{
 		Name: "top", Args: "[SERVICE]", Usage: "Show live resource usage of services, a service's tasks, or nodes",
-		Arity: command.Arity{Min: 0, Max: 1}, Run: runTop,
+		Targets: command.FirstArgument, Arity: command.Arity{Min: 0, Max: 1}, Run: runTop,
 		Flags: flags.Set{
 			flags.Text("format", "", format.Usage),
 			flags.Bool("no-stream", "", "Disable streaming and only pull the first result"),

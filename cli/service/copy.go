@@ -24,7 +24,7 @@ import (
 func CopyCommand() command.Spec {
 	return command.Spec{
 		Name: "cp", Args: "[TASK:]SOURCE [TASK:]DESTINATION", Usage: "Copy files between this machine and a task on any node",
-		Arity: command.Two, Run: runCopy,
+		Arity: command.Two, Run: runCopy, Targets: copyTargets,
 		Flags: flags.Set{
 			flags.Bool("archive", "a", "Keep the user and group IDs of the files"),
 			flags.Bool("follow-link", "L", "Copy the target if SOURCE is a symbolic link"),
@@ -36,6 +36,15 @@ func CopyCommand() command.Spec {
 			{Purpose: "Write a directory to standard output as a tar archive", Command: "shoal cp web.1:/etc/nginx - > nginx.tar"},
 		},
 	}
+}
+
+func copyTargets(in command.Input) (targets []command.Target) {
+	for i, arg := range in.Args {
+		if task, path := splitCopyArgument(arg); task != "" {
+			targets = append(targets, command.Target{Name: task, Rename: func(name string) { in.Args[i] = name + ":" + path }})
+		}
+	}
+	return targets
 }
 
 // splitCopyArgument splits TASK:PATH. The task is empty for a local path.

@@ -23,7 +23,7 @@ const defaultDebugImage = "busybox"
 func DebugCommand() command.Spec {
 	return command.Spec{
 		Name: "debug", Args: "SERVICE|TASK [-- COMMAND [ARG...]]", Usage: "Run a tool container that shares a task's network and processes",
-		Arity: command.AtLeastOne, Run: runDebug,
+		Arity: command.AtLeastOne, Run: runDebug, Targets: command.FirstArgument,
 		Flags: flags.Set{
 			flags.List("env", "e", "Set environment variables"),
 			flags.List("env-file", "", "Read in a file of environment variables"),

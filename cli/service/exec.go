@@ -29,7 +29,7 @@ const exitInterrupted = 130
 func ExecCommand() command.Spec {
 	return command.Spec{
 		Name: "exec", Args: "SERVICE|TASK [--] COMMAND [ARG...]", Usage: "Execute a command in a running task on any node",
-		Arity: command.Arity{Min: 2, Max: -1}, Verbatim: true, Run: runExec,
+		Arity: command.Arity{Min: 2, Max: -1}, Verbatim: true, Run: runExec, Targets: command.FirstArgument,
 		Flags: flags.Set{
 			flags.Bool("detach", "d", "Detached mode: run command in the background"),
 			flags.List("env", "e", "Set environment variables"),
@@ -59,12 +59,20 @@ func runExec(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if options.Env, err = spec.Environment(in.Set); err != nil {
 		return err
 	}
+	if !options.Stdin && !options.Detach {
+		defer warnOfUnreadInput(cli)
+	}
+	return Exec(ctx, cli, in.Args[0], options)
+}
+
+// Exec runs a command in a task, and connects it to the streams of cli. It returns the command's exit code as an error.
+func Exec(ctx context.Context, cli *command.CLI, task string, options api.ExecOptions) error {
 	x := &execution{CLI: cli, options: options}
 	x.fd, x.terminal = term.GetFdInfo(cli.In)
 	if options.TTY && options.Stdin && !x.terminal {
 		return errors.New("the input device is not a TTY")
 	}
-	return x.run(ctx, in.Args[0])
+	return x.run(ctx, task)
 }
 
 // execCommandLine returns the command in the arguments that follow the task.

@@ -29,7 +29,7 @@ func ExplainCommand() command.Spec {
 			flags.Text("from", "", "Source service of the connection to check; use with --to instead of an argument"),
 			flags.Text("to", "", "Destination service of the connection to check; use with --from"),
 		},
-		Arity: command.Arity{Min: 0, Max: 1}, Run: runExplain,
+		Targets: command.FirstArgument, Arity: command.Arity{Min: 0, Max: 1}, Run: runExplain,
 		Examples: explainExamples,
 	}
 }

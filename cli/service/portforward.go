@@ -28,7 +28,7 @@ const defaultForwardAddress = "127.0.0.1"
 func PortForwardCommand() command.Spec {
 	return command.Spec{
 		Name: "port-forward", Args: "SERVICE|TASK [LOCAL:]REMOTE...", Usage: "Forward local TCP ports to a task on any node",
-		Arity: command.Arity{Min: 2, Max: -1}, Run: runPortForward,
+		Targets: command.FirstArgument, Arity: command.Arity{Min: 2, Max: -1}, Run: runPortForward,
 		Flags: flags.Set{flags.Text("address", "", `Local IP address to listen on (default "`+defaultForwardAddress+`")`)},
 		Examples: []command.Example{
 			{Purpose: "Reach a database at 127.0.0.1:5432", Command: "shoal port-forward shop_db 5432"},

@@ -27,7 +27,7 @@ func RunCommand() command.Spec {
 	return command.Spec{
 		Name: "run", Args: "--like SERVICE [COMMAND] [ARG...]", Usage: "Run a one-off command in a new container with the same " +
 			"configuration as a service",
-		Arity: command.AnyNumber, Verbatim: true, Run: runLike,
+		Arity: command.AnyNumber, Verbatim: true, Run: runLike, Targets: likeTarget,
 		Flags: flags.Set{
 			flags.Text("entrypoint", "", "Overwrite the entrypoint of the service and its image"),
 			flags.List("env", "e", "Set environment variables"),
@@ -42,6 +42,11 @@ func RunCommand() command.Spec {
 		},
 		Examples: oneOffExamples,
 	}
+}
+
+func likeTarget(in command.Input) []command.Target {
+	rename := func(name string) { _ = in.Assign("--like=" + name) } // The flag accepts any text.
+	return []command.Target{{Name: in.Text("like"), Rename: rename}}
 }
 
 func runLike(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -68,6 +73,15 @@ func runContainer(ctx context.Context, cli *command.CLI, in command.Input) (err 
 	if options.Env, err = spec.Environment(in.Set); err != nil {
 		return err
 	}
+	if !options.Stdin {
+		defer warnOfUnreadInput(cli)
+	}
+	return Run(ctx, cli, name, options)
+}
+
+// Run runs a one-off command in a new container of a service, and connects it to the streams of cli. It returns the
+// command's exit code as an error.
+func Run(ctx context.Context, cli *command.CLI, name string, options api.RunOptions) error {
 	r := &containerRun{execution: execution{CLI: cli, options: api.ExecOptions{TTY: options.TTY, Stdin: options.Stdin}}}
 	r.fd, r.terminal = term.GetFdInfo(cli.In)
 	if options.TTY && options.Stdin && !r.terminal {

@@ -26,7 +26,7 @@ import (
 func LogsCommand() command.Spec {
 	return command.Spec{
 		Name: "logs", Args: "[STACK|SERVICE|TASK...]", Usage: "Show and search the logs of stacks, services and tasks, including removed tasks",
-		Arity: command.AnyNumber, Run: runSearchLogs,
+		Arity: command.AnyNumber, Run: runSearchLogs, Targets: command.AllArguments,
 		Flags: flags.Set{
 			flags.Bool("follow", "f", "Follow log output"),
 			flags.Var("format", "", "string", "Output format: text, or json for one object per line", flags.OneOf([]string{"text", "json"})),

@@ -24,24 +24,44 @@ func startStopCommands() []command.Spec {
 }
 
 func runRestart(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return changeAll(ctx, cli, in, true, manage.Client.Restart)
+	return Restart.Apply(ctx, cli, in.Args, stateOptions(in))
 }
 
 func runStart(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return changeAll(ctx, cli, in, false, manage.Client.Start)
+	return Start.Apply(ctx, cli, in.Args, stateOptions(in))
 }
 
 func runStop(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return changeAll(ctx, cli, in, false, manage.Client.Stop)
+	return Stop.Apply(ctx, cli, in.Args, stateOptions(in))
 }
 
-// stateChange is a method that starts, stops or restarts a service.
-type stateChange func(m manage.Client, ctx context.Context, name string) (made manage.Change, nothing string, err error)
+// StateChange starts, stops or restarts services.
+type StateChange struct {
+	change func(m manage.Client, ctx context.Context, name string) (made manage.Change, nothing string, err error)
+	// startsRun is true if the change starts a new run of a job.
+	startsRun bool
+}
 
-// changeAll updates the services and waits for them to converge. If the change function returns a reason why
-// a service needs no update, changeAll prints the reason instead. The runs parameter is true
-// if the change starts a new run of a job.
-func changeAll(ctx context.Context, cli *command.CLI, in command.Input, runs bool, change stateChange) error {
+// The values of StateChange.
+var (
+	Restart = StateChange{change: manage.Client.Restart, startsRun: true}
+	Start   = StateChange{change: manage.Client.Start}
+	Stop    = StateChange{change: manage.Client.Stop}
+)
+
+// StateOptions say what StateChange.Apply waits for and prints.
+type StateOptions struct {
+	Detach bool
+	// Quiet hides the progress, and NoNames the names of the changed services.
+	Quiet, NoNames bool
+}
+
+func stateOptions(in command.Input) StateOptions {
+	return StateOptions{Detach: in.Bool("detach"), Quiet: in.Bool("quiet")}
+}
+
+// Apply changes services, and waits for them to converge. If a service needs no update, Apply prints the reason instead.
+func (c StateChange) Apply(ctx context.Context, cli *command.CLI, names []string, options StateOptions) error {
 	m, err := cli.Manage()
 	if err != nil {
 		return err
@@ -53,10 +73,10 @@ func changeAll(ctx context.Context, cli *command.CLI, in command.Input, runs boo
 	}
 	var waitFor []changed
 	var failed []error
-	for _, name := range in.Args {
-		made, nothing, err := change(m, ctx, name)
+	for _, name := range names {
+		made, nothing, err := c.change(m, ctx, name)
 		var run uint64
-		if err == nil && nothing == "" && runs {
+		if err == nil && nothing == "" && c.startsRun {
 			run, err = startedRun(ctx, cli, made.Service)
 		}
 		switch {
@@ -74,16 +94,18 @@ func changeAll(ctx context.Context, cli *command.CLI, in command.Input, runs boo
 				fmt.Fprintf(cli.Err, "%s %s\n", name, nothing)
 			}
 		default:
-			fmt.Fprintln(cli.Out, name)
+			if !options.NoNames {
+				fmt.Fprintln(cli.Out, name)
+			}
 			waitFor = append(waitFor, changed{made, name, run})
 		}
 	}
-	if in.Bool("detach") {
+	if options.Detach {
 		return errors.Join(failed...)
 	}
-	for _, c := range waitFor {
-		if err := waitForRun(ctx, cli, c.made, c.name, c.run, in.Bool("quiet")); err != nil {
-			failed = append(failed, fmt.Errorf("%s: %w", c.name, err))
+	for _, w := range waitFor {
+		if err := waitForRun(ctx, cli, w.made, w.name, w.run, options.Quiet); err != nil {
+			failed = append(failed, fmt.Errorf("%s: %w", w.name, err))
 		}
 	}
 	return errors.Join(failed...)

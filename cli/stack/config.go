@@ -32,11 +32,7 @@ func runConfig(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	if in.Bool("variables") {
-		all, err := compose.Variables(files.input)
-		if err != nil {
-			return err
-		}
-		return cli.PrintTable(variableTable(all), in.Text("format"))
+		return PrintVariables(cli, files.input, in.Text("format"))
 	}
 	project, err := compose.Load(ctx, files.input)
 	if err != nil {

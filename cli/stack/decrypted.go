@@ -32,6 +32,12 @@ func hidingDecrypted(run runFunc, printsData func(command.Input) bool) runFunc {
 	}
 }
 
+// HidingDecrypted wraps a command of a Compose project, so that decrypted values are redacted from its errors, and from
+// its output unless that is data for a program.
+func HidingDecrypted(run runFunc, printsData bool) runFunc {
+	return hidingDecrypted(run, func(in command.Input) bool { return printsData || withFormat(in) })
+}
+
 // withMaskedErrors calls run, and redacts the values that the cluster provides from the returned error. A plan hides them,
 // too. The rest of the output stays readable, because such values are often domains or the tags of images.
 func withMaskedErrors(cli *command.CLI, public string, run func() error) error {

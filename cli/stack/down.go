@@ -27,16 +27,39 @@ func DownCommand() command.Spec {
 	return command.Spec{
 		Name: "down", Usage: "Remove the services, networks, secrets and configs of the Compose project in this folder",
 		Arity: command.None, Run: hidingDecrypted(runDown, never),
-		Flags: projectFlags(
+		Flags: projectFlags(append(volumeFlags(),
 			flags.Bool("remove-orphans", "", "Accepted as in docker compose: all services of the project are always removed"),
-			flags.Bool("volumes", "v", "Also move the project's volumes to the trash; external volumes, mounted directories and backups are kept"),
-			flags.Bool("purge", "", "With --volumes, delete the data permanently instead of moving it to the trash"),
-		),
+		)...),
 		Examples: downExamples,
 	}
 }
 
+// DownFlags returns the flags that Down reads, apart from SelectionFlags.
+func DownFlags() flags.Set { return append(volumeFlags(), waitingFlags()...) }
+
+func volumeFlags() flags.Set {
+	return flags.Set{
+		flags.Bool("volumes", "v", "Also move the project's volumes to the trash; external volumes, mounted directories and backups are kept"),
+		flags.Bool("purge", "", "With --volumes, delete the data permanently instead of moving it to the trash"),
+	}
+}
+
+// Removal says what Down removes. The zero value removes the whole project.
+type Removal struct {
+	// Services, if it is not nil, limits the removal to the services with these full names, and to the volumes that only
+	// they use. OnlyAnonymous then keeps the named volumes.
+	Services      []string
+	OnlyAnonymous bool
+	// Before is optional. It is called when all checks have passed.
+	Before func() error
+}
+
 func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
+	return Down(ctx, cli, in, Removal{})
+}
+
+// Down removes a project or some of its services, and waits until their tasks have stopped.
+func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal) error {
 	switch {
 	case in.Bool("purge") && !in.Bool("volumes"):
 		return errors.New("--purge requires --volumes")
@@ -74,6 +97,14 @@ func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
 		if err := cmp.Or(files.clusterErr, err); err != nil {
 			return fmt.Errorf("%w\nNothing was removed, because --volumes needs the Compose files to tell which volumes are external", err)
 		}
+	}
+	if what.Before != nil {
+		if err := what.Before(); err != nil {
+			return err
+		}
+	}
+	if what.Services != nil {
+		return removeServices(ctx, cli, in, what, volumes)
 	}
 	if err := removeProject(ctx, cli, in, claim.stack); err != nil {
 		return err

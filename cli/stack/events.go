@@ -19,6 +19,8 @@ type printer struct {
 	// quiet hides progress and the output of successful builds. detach hides only the progress of tasks.
 	quiet, detach  bool
 	warnsOfOrphans bool
+	// applying, if it is not nil, is called when the command begins to change the cluster.
+	applying func()
 	// ask is nil if the user cannot be asked.
 	ask func(context.Context, api.Question) (api.Answer, error)
 
@@ -71,6 +73,9 @@ func (p *printer) show(event deploy.Event) {
 		p.build = nil
 	case deploy.Applying:
 		p.began = true
+		if p.applying != nil {
+			p.applying()
+		}
 		if p.warnsOfOrphans {
 			warnOfOrphans(p.cli, e.Plan)
 		}

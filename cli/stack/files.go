@@ -102,6 +102,8 @@ type stackFiles struct {
 	confirm func([]api.Question) error
 	// clusterErr is the reason why the cluster could not be asked for its values.
 	clusterErr error
+	// outline is set by load.
+	outline []compose.ServiceOutline
 }
 
 // stackOf returns the Compose files and the stack name that a command's arguments and flags specify.
@@ -258,6 +260,7 @@ func (f *stackFiles) load(ctx context.Context, name string) (*compose.Stack, err
 	if err != nil {
 		return nil, err
 	}
+	f.outline = project.Outline()
 	stack, err := project.Stack(name)
 	if f.clusterErr != nil && err == nil && stack.Refused() == nil {
 		return nil, cmp.Or(requireManager(ctx, f.cli), f.clusterErr)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -19,11 +20,11 @@ import (
 	"shoal/service/deploy"
 )
 
-// This file has what "shoal up" and "shoal down" share: finding the project, and checking that its stack is its own.
+// This file has what all commands of a Compose project share: finding the project, and checking that its stack is its own.
 
-// projectFlags returns the flags that select a Compose project. They have the names that docker compose uses.
-func projectFlags(more ...*flags.Flag) flags.Set {
-	return append(flags.Set{
+// SelectionFlags returns the flags that select a Compose project. They have the names that docker compose uses.
+func SelectionFlags() flags.Set {
+	return flags.Set{
 		decryptFlag(),
 		flags.List("env-file", "", "Read variables from this file instead of .env"),
 		flags.List("file", "f", `Path to a Compose file, or "-" to read from stdin`).WithDefault("compose.yaml and compose.override.yaml"),
@@ -32,11 +33,21 @@ func projectFlags(more ...*flags.Flag) flags.Set {
 		flags.List("profile", "", "Enable a Compose profile"),
 		flags.Text("project-directory", "", "Base directory of relative paths").WithDefault("the directory of the first Compose file"),
 		flags.Var("project-name", "p", "string", "Name of the project and its stack", projectName).WithDefault("the directory's name"),
+	}
+}
+
+// projectFlags returns the flags that "shoal up" and "shoal down" share, and more.
+func projectFlags(more ...*flags.Flag) flags.Set {
+	return slices.Concat(SelectionFlags(), waitingFlags(), more,
+		flags.Set{flags.Var("timeout", "", "duration", "Same as --wait-timeout", secondsOrDuration)})
+}
+
+func waitingFlags() flags.Set {
+	return flags.Set{
 		flags.Bool("quiet", "q", "Suppress progress output"),
-		flags.Var("timeout", "", "duration", "Same as --wait-timeout", secondsOrDuration),
 		flags.Var("wait-timeout", "", "duration", "Stop waiting after this duration or number of seconds, with exit code 4", secondsOrDuration).
 			WithDefault("none"),
-	}, more...)
+	}
 }
 
 func projectName(name string) (string, error) { return name, compose.CheckProjectName(name) }

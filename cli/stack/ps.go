@@ -23,7 +23,7 @@ import (
 func PSCommand() command.Spec {
 	return command.Spec{
 		Name: "ps", Args: "[STACK|SERVICE...]", Usage: "List stacks and services with their health, and the reason for each problem",
-		Arity: command.AnyNumber, Run: runPS,
+		Arity: command.AnyNumber, Run: runPS, Targets: command.AllArguments,
 		Flags: flags.Set{
 			flags.Text("format", "", format.Usage),
 			command.NoTruncFlag(),

@@ -22,30 +22,39 @@ func UpCommand() command.Spec {
 	return command.Spec{
 		Name: "up", Args: "[SERVICE...]", Usage: "Build and deploy the Compose project in this folder, and wait until it runs",
 		Arity: command.AnyNumber, Run: hidingDecrypted(runUp, withFormat),
-		Flags: projectFlags(
-			secretCommandsFlag(),
+		Flags: projectFlags(append(deploymentFlags(),
 			flags.Bool("build", "", "Accepted as in docker compose: changed images are always built"),
 			flags.Bool("detach", "d", "Accepted as in docker compose: services always run in the background"),
 			flags.Bool("wait", "", "Accepted as in docker compose: the command always waits for the services"),
-			flags.Bool("dry-run", "", `Show what would change, as "stack plan" does, and change nothing`),
-			flags.Bool("force-recreate", "", "Replace the tasks of the selected services even if nothing has changed"),
-			flags.Text("format", "", `Format the output of --dry-run: "json" or a Go template`),
-			flags.Uint("if-index", "Deploy only if the stack and the nodes are unchanged since --dry-run printed this index"),
-			flags.Bool("no-build", "", "Do not build images; services keep the image that was last built for them"),
-			flags.Bool("no-cache", "", "Do not use cache when building images"),
-			flags.Bool("no-deps", "", "Do not deploy the services that the named services depend on"),
-			flags.Bool("prune", "", "Same as --remove-orphans").Hide(),
-			flags.Var("pull", "", "string", `When to look for newer images and base images in the registry ("always", "missing", "never")`,
-				flags.OneOf([]string{"always", "missing", "never"})).WithDefault(`"missing"`),
-			flags.Bool("remove-orphans", "", "Remove the project's services that the Compose files do not define"),
-			retryImagesFlag(),
-			flags.Many("scale", "", "list", "Set the number of replicas of a service: SERVICE=NUMBER", parseScale),
-			ttlFlag(),
-			command.YesFlag(),
-			flags.Bool("with-registry-auth", "", `Store your "docker login" credentials with all services; with =false, store no credentials`).
-				WithDefault("only for images that the cluster cannot pull otherwise"),
-		),
+		)...),
 		Examples: upExamples,
+	}
+}
+
+// UpFlags returns the flags that Up reads, apart from SelectionFlags.
+func UpFlags() flags.Set { return append(deploymentFlags(), waitingFlags()...) }
+
+// deploymentFlags returns the flags that "shoal up" and "shoal compose up" share.
+func deploymentFlags() flags.Set {
+	return flags.Set{
+		secretCommandsFlag(),
+		flags.Bool("dry-run", "", `Show what would change, as "stack plan" does, and change nothing`),
+		flags.Bool("force-recreate", "", "Replace the tasks of the selected services even if nothing has changed"),
+		flags.Text("format", "", `Format the output of --dry-run: "json" or a Go template`),
+		flags.Uint("if-index", "Deploy only if the stack and the nodes are unchanged since --dry-run printed this index"),
+		flags.Bool("no-build", "", "Do not build images; services keep the image that was last built for them"),
+		flags.Bool("no-cache", "", "Do not use cache when building images"),
+		flags.Bool("no-deps", "", "Do not deploy the services that the named services depend on"),
+		flags.Bool("prune", "", "Same as --remove-orphans").Hide(),
+		flags.Var("pull", "", "string", `When to look for newer images and base images in the registry ("always", "missing", "never")`,
+			flags.OneOf([]string{"always", "missing", "never"})).WithDefault(`"missing"`),
+		flags.Bool("remove-orphans", "", "Remove the project's services that the Compose files do not define"),
+		retryImagesFlag(),
+		flags.Many("scale", "", "list", "Set the number of replicas of a service: SERVICE=NUMBER", parseScale),
+		ttlFlag(),
+		command.YesFlag(),
+		flags.Bool("with-registry-auth", "", `Store your "docker login" credentials with all services; with =false, store no credentials`).
+			WithDefault("only for images that the cluster cannot pull otherwise"),
 	}
 }
 
@@ -82,7 +91,33 @@ func checkUpFlags(in command.Input) error {
 	return nil
 }
 
+// Deployment is a project that is about to be deployed.
+type Deployment struct {
+	Stack *compose.Stack
+	// Outline has all services of the Compose files, not only the selected ones.
+	Outline  []compose.ServiceOutline
+	Options  deploy.Options
+	Deployer deploy.Deployer
+}
+
+// UpHooks adapt Up to a command. All fields are optional.
+type UpHooks struct {
+	// Edit may change the stack after it has passed the checks. If it leaves no service, nothing is deployed.
+	Edit func(Deployment) error
+	// Applying is called when the images are built, and the cluster begins to change.
+	Applying func()
+	// NoProgress hides the progress of tasks, and NoEndpoints the final list of ports and routes.
+	NoProgress, NoEndpoints bool
+	// NoRelease keeps mistakes in the files out of the stack's history, for a command that no rollback would follow.
+	NoRelease bool
+}
+
 func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
+	return Up(ctx, cli, in, UpHooks{})
+}
+
+// Up builds and deploys a project, and waits until it runs. The arguments name services.
+func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) error {
 	if err := checkUpFlags(in); err != nil {
 		return err
 	}
@@ -101,6 +136,9 @@ func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err == nil {
 		stack, err = files.load(ctx, claim.stack)
 	}
+	if err != nil && hooks.NoRelease {
+		return err
+	}
 	if err != nil {
 		return reportUpFailure(ctx, cli, in, claim, err)
 	}
@@ -115,13 +153,22 @@ func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return reportUpFailure(ctx, cli, in, claim, err)
 	}
 	options.RegistryAuth = projectRegistryAuth(cli, in, stack)
+	out := &printer{
+		cli: cli, quiet: in.Bool("quiet"), detach: hooks.NoProgress, ask: cli.Asker(in), warnsOfOrphans: true, applying: hooks.Applying,
+	}
+	prepared, err := usePrepared(ctx, cli, in, stack)
+	if err == nil && hooks.Edit != nil {
+		err = hooks.Edit(Deployment{Stack: stack, Outline: files.outline, Options: options, Deployer: out.deployer()})
+	}
+	if err != nil || len(stack.Services) == 0 {
+		return err
+	}
 	if in.Bool("dry-run") {
 		return showPlan(ctx, cli, in, stack, options, func(plan *deploy.Plan) *format.Page {
 			warnOfOrphans(cli, plan)
 			return upPlanPage(plan)
 		})
 	}
-	out := &printer{cli: cli, quiet: in.Bool("quiet"), ask: cli.Asker(in), warnsOfOrphans: true}
 	if !out.quiet {
 		fmt.Fprintf(cli.Out, "Deploying stack %s from %s\n", stack.Name, strings.Join(project.Files, ", "))
 	}
@@ -129,7 +176,8 @@ func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err := out.result(out.deployer().Deploy(ctx, stack, options)); err != nil {
 		return err
 	}
-	if out.quiet || ctx.Err() != nil {
+	prepared.deployed(cli, in, stack)
+	if out.quiet || hooks.NoEndpoints || ctx.Err() != nil {
 		return nil
 	}
 	return printEndpoints(ctx, cli, stack.Name)

@@ -1,0 +1,126 @@
+package compose
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"os"
+	"slices"
+
+	"go.yaml.in/yaml/v4"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cli/stack"
+	"shoal/cluster/lib/format"
+	"shoal/service/compose"
+)
+
+func configCommand() command.Spec {
+	return command.Spec{
+		Name: "config", Args: "[SERVICE...]", Usage: "Check the Compose files, and print them merged and interpolated",
+		Aliases: []string{"convert"}, Arity: command.AnyNumber, Run: runConfig,
+		Flags: withRefusedFlags("config",
+			flags.Bool("environment", "", "Print the variables for interpolation"),
+			flags.Var("format", "", "string", `Format the output ("yaml", "json")`, flags.OneOf([]string{"yaml", "json"})),
+			flags.Bool("images", "", "Print the image names"),
+			flags.Bool("networks", "", "Print the network names"),
+			flags.Bool("no-interpolate", "", "Do not interpolate variables"),
+			flags.Text("output", "o", "Write to a file instead of standard output"),
+			flags.Bool("profiles", "", "Print the profile names"),
+			flags.Bool("quiet", "q", "Only check the files"),
+			flags.Bool("services", "", "Print the service names"),
+			flags.Bool("variables", "", "List the variables that the files use, with their defaults"),
+			flags.Bool("volumes", "", "Print the volume names"),
+			ignored("no-normalize"), ignored("no-consistency"),
+		),
+		Examples: []command.Example{example("Print the merged project", "config"), example("List the services of a profile", "--profile debug config --services")},
+	}
+}
+
+func runConfig(ctx context.Context, cli *command.CLI, in command.Input) error {
+	project, input, err := stack.LoadProject(ctx, cli, in)
+	if err != nil {
+		return err
+	}
+	if in.Bool("variables") {
+		return stack.PrintVariables(cli, input, map[string]string{"json": "json"}[in.Text("format")])
+	}
+	services := outlinesOf(project.Outline(), in.Args, true)
+	file, err := project.Canonical(input.Name, services)
+	if err != nil {
+		return err
+	}
+	cli.Warn(project.Warnings)
+	if names, isList := configList(in, project, input.Name, services, file); isList {
+		return printLines(cli, names)
+	}
+	text, err := encodeConfig(file, in.Text("format"))
+	switch {
+	case err != nil || in.Bool("quiet"):
+		return err
+	case in.Text("output") != "":
+		return os.WriteFile(in.Text("output"), text, 0o600) // The variables may have passwords.
+	}
+	_, err = format.ForPrograms(cli.Out).Write(text)
+	return err
+}
+
+// configList returns the lines for a flag such as --services.
+func configList(
+	in command.Input, project *compose.Project, name string, services []compose.ServiceOutline, file map[string]any,
+) (lines []string, isList bool) {
+	for _, section := range []string{"services", "volumes", "networks"} {
+		if in.Bool(section) {
+			objects, _ := file[section].(map[string]any)
+			return slices.Sorted(maps.Keys(objects)), true
+		}
+	}
+	switch {
+	case in.Bool("images"):
+		for _, s := range services {
+			lines = append(lines, cmp.Or(s.Image, name+"-"+s.Key))
+		}
+		return lines, true
+	case in.Bool("profiles"):
+		for _, s := range project.Outline() {
+			lines = append(lines, s.Profiles...)
+		}
+	case in.Bool("environment"):
+		for name, value := range project.Environment() {
+			lines = append(lines, name+"="+value)
+		}
+	default:
+		return nil, false
+	}
+	slices.Sort(lines)
+	return slices.Compact(lines), true
+}
+
+func encodeConfig(file map[string]any, how string) ([]byte, error) {
+	var text bytes.Buffer
+	if how == "json" {
+		encoder := json.NewEncoder(&text)
+		encoder.SetEscapeHTML(false)
+		encoder.SetIndent("", "  ")
+		err := encoder.Encode(file)
+		return text.Bytes(), err
+	}
+	encoder := yaml.NewEncoder(&text)
+	encoder.SetIndent(2)
+	// Each section is encoded alone, because a map would be sorted by name.
+	order := []string{"name", "services", "networks", "volumes", "secrets", "configs"}
+	others := filter(slices.Sorted(maps.Keys(file)), func(key string) bool { return !slices.Contains(order, key) })
+	root := &yaml.Node{Kind: yaml.MappingNode}
+	for _, key := range filter(append(order, others...), func(key string) bool { return file[key] != nil }) {
+		value := new(yaml.Node)
+		if err := value.Encode(file[key]); err != nil {
+			return nil, err
+		}
+		root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, value)
+	}
+	err := cmp.Or(encoder.Encode(root), encoder.Close())
+	return text.Bytes(), err
+}

@@ -1,0 +1,106 @@
+package compose
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cli/stack"
+)
+
+func downCommand() command.Spec {
+	return command.Spec{
+		Name: "down", Args: "[SERVICE...]", Usage: "Stop and remove services, and with the last one the project's networks, secrets and configs",
+		Arity: command.AnyNumber, Run: runDown,
+		Flags: append(stack.DownFlags(),
+			timeoutFlag(),
+			flags.Bool("remove-orphans", "", "Also remove the services that the Compose files do not define"),
+			flags.Var("rmi", "", "string", "", flags.OneOf([]string{"local", "all"})).Hide(),
+		),
+		Examples: []command.Example{
+			example("Remove the project, and keep its volumes", "down"),
+			example("Remove one service, and the services that depend on it", "down worker"),
+		},
+	}
+}
+
+func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
+	p, services, err := openServices(ctx, cli, in, in.Args)
+	if err != nil {
+		return err
+	}
+	if in.Changed("rmi") {
+		cli.Warnf("--rmi is ignored: each node removes the images that it no longer needs")
+	}
+	removesOrphans := in.Bool("remove-orphans") || !in.Changed("remove-orphans") && p.RemovesOrphans
+	if len(in.Args) > 0 {
+		services = p.withRelated(services, p.dependsOn)
+	}
+	services = filter(p.services, func(s *deployed) bool {
+		return slices.Contains(services, s) || removesOrphans && p.isOrphan(s) || len(in.Args) == 0 && s.isOnlyForRun()
+	})
+	removal := stack.Removal{Before: func() error { return p.stopInOrder(ctx, in, services) }}
+	kept := filter(p.services, func(s *deployed) bool { return !slices.Contains(services, s) })
+	if len(kept) > 0 || len(in.Args) > 0 {
+		removal.Services = fullNames(services)
+	}
+	if len(kept) > 0 && len(in.Args) == 0 {
+		cli.Warnf(`these services are orphans or belong to other profiles, and stay with the project's networks: %s; "shoal down" removes everything`,
+			strings.Join(fullNames(kept), ", "))
+	}
+	return asComposeError(ctx, stack.Down(ctx, cli, forStack(in, nil), removal))
+}
+
+// stopInOrder stops the services that must have exited before their removal, which stops all others at the same time.
+func (p *project) stopInOrder(ctx context.Context, in command.Input, services []*deployed) error {
+	services = filter(services, (*deployed).isActive)
+	if len(services) > 0 && !in.Changed("timeout") {
+		services = slices.Concat(p.startOrder(services)[1:]...)
+	}
+	if err := p.stop(ctx, in, services); err != nil && ctx.Err() == nil {
+		p.cli.Warnf("cannot stop the services in order: %s", p.cli.Explain(err)) // A token may only allow removing services.
+	}
+	return ctx.Err()
+}
+
+func removeCommand() command.Spec {
+	return command.Spec{
+		Name: "rm", Args: "[SERVICE...]", Usage: "Remove services that are stopped or have exited", Arity: command.AnyNumber, Run: runRemove,
+		Flags: flags.Set{
+			flags.Bool("force", "f", "Do not ask for confirmation"),
+			flags.Bool("stop", "s", "Also stop and remove running services"),
+			flags.Bool("volumes", "v", "Also move the anonymous volumes of the services to the trash"),
+			flags.Bool("all", "a", "").Hide(),
+		},
+		Examples: []command.Example{example("Stop and remove a service without a question", "rm -sf worker")},
+	}
+}
+
+func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
+	p, services, err := openServices(ctx, cli, in, in.Args)
+	if err != nil {
+		return err
+	}
+	if !in.Bool("stop") {
+		services = filter(services, func(s *deployed) bool { return s.isStopped() || s.hasExited() })
+	}
+	if len(services) == 0 {
+		fmt.Fprintln(cli.Out, "No stopped containers")
+		return nil
+	}
+	if !in.Bool("force") {
+		cli.Out = cli.Err // The question must show even with --progress quiet. The caller restores the stream.
+		question := "Going to remove " + strings.Join(fullNames(services), ", ") + ". Are you sure?"
+		if yes, err := command.Interruptible(ctx, func() (bool, error) { return cli.Confirm(question) }); !yes {
+			return asComposeError(ctx, err)
+		}
+	}
+	return asComposeError(ctx, stack.Down(ctx, cli, forStack(in, nil), stack.Removal{
+		Services:      fullNames(services),
+		OnlyAnonymous: true,
+		Before:        func() error { return p.stopInOrder(ctx, in, services) },
+	}))
+}

@@ -1,0 +1,189 @@
+package compose
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/distribution/reference"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cli/registry"
+	"shoal/cli/stack"
+	"shoal/cluster/endpoint"
+	"shoal/service/compose"
+)
+
+// This file has the commands that prepare images for the next "up". Neither changes a service.
+
+func buildCommand() command.Spec {
+	return command.Spec{
+		Name: "build", Args: "[SERVICE...]", Usage: `Build images on the nodes, for the next "up" or "run"`, Arity: command.AnyNumber, Run: runBuild,
+		Flags: withRefusedFlags("build", pick([]string{"no-cache", "quiet", "allow-secret-commands"},
+			flags.List("build-arg", "", "Set a build argument until the next build: NAME=VALUE, or NAME to take the value from your environment"),
+			flags.Bool("pull", "", "Look for newer base images"),
+			flags.Bool("with-dependencies", "", "Also build the services that the named services depend on"),
+			ignored("parallel"), ignored("compress"), ignored("force-rm"), ignored("no-rm"), ignoredValue("memory", "m"),
+			flags.Text("progress", "", "").Hide(),
+		)...),
+		Examples: []command.Example{example("Build with newer base images", "build --pull web")},
+	}
+}
+
+func runBuild(ctx context.Context, cli *command.CLI, in command.Input) error {
+	pairs, err := variables(in, "build-arg")
+	if err != nil {
+		return err
+	}
+	note := stack.BuiltImage{Args: map[string]string{}, IsFresh: in.Bool("pull") || in.Bool("no-cache")}
+	for _, pair := range pairs {
+		name, value, _ := strings.Cut(pair, "=")
+		note.Args[name] = value
+	}
+	selection := withFlag(command.Input{Set: in.Without("pull"), Args: in.Args}, "build")
+	if !in.Bool("with-dependencies") {
+		selection = withFlag(selection, "no-deps")
+	}
+	return asComposeError(ctx, stack.Up(ctx, cli, selection, stack.UpHooks{NoRelease: true, Edit: func(d stack.Deployment) error {
+		d.Options.Build.Pull = in.Bool("pull")
+		err := build(ctx, cli, d, note)
+		d.Stack.Services = nil
+		return err
+	}}))
+}
+
+func build(ctx context.Context, cli *command.CLI, d stack.Deployment, note stack.BuiltImage) error {
+	prepared, err := stack.ReadPrepared(cli, d.Stack.Name)
+	if err != nil {
+		return err
+	}
+	services := filter(d.Stack.Services, func(s compose.Service) bool { return s.Build != nil })
+	if len(services) == 0 {
+		cli.Warnf("no services to build")
+		return nil
+	}
+	for _, s := range services {
+		stack.AddBuildArgs(s.Build, note.Args)
+		own := note
+		own.IsFresh = note.IsFresh || prepared.Built[s.Spec.Name].IsFresh
+		delete(prepared.Built, s.Spec.Name)
+		if own.IsFresh || len(own.Args) > 0 {
+			prepared.Built[s.Spec.Name] = own
+		}
+	}
+	if _, err := d.Deployer.Build(ctx, d.Stack, d.Options); err != nil {
+		return err
+	}
+	return prepared.Save()
+}
+
+func pullCommand() command.Spec {
+	return command.Spec{
+		Name: "pull", Args: "[SERVICE...]", Usage: `Look for newer images, for the next "up" or "run"`, Arity: command.AnyNumber, Run: runPull,
+		Flags: flags.Set{
+			flags.Bool("ignore-pull-failures", "", "Warn about images that cannot be pulled, and succeed"),
+			flags.Bool("include-deps", "", "Also pull the services that the named services depend on"),
+			flags.Var("policy", "", "string", `With "missing", skip the services that run their image already`, flags.OneOf([]string{"missing", "always"})),
+			flags.Bool("quiet", "q", "Suppress progress output"),
+			ignored("ignore-buildable"), ignored("parallel"), ignored("no-parallel"),
+		},
+		Examples: []command.Example{{Purpose: "Update an application", Command: "shoal compose pull && shoal compose up -d"}},
+	}
+}
+
+func runPull(ctx context.Context, cli *command.CLI, in command.Input) error {
+	p, _, err := openServices(ctx, cli, in, in.Args)
+	if err != nil {
+		return err
+	}
+	if p.Outline == nil {
+		return errors.New(`"pull" needs the Compose files: check them with "shoal compose config"`)
+	}
+	prepared, err := stack.ReadPrepared(cli, p.Stack)
+	if err != nil {
+		return err
+	}
+	var failed error
+	for _, o := range outlinesOf(p.Outline, in.Args, in.Bool("include-deps")) {
+		result, err := p.pull(ctx, o, in.Text("policy"), prepared)
+		switch {
+		case err == nil:
+			fmt.Fprintf(cli.Out, "%s: %s\n", o.Key, result)
+		case in.Bool("ignore-pull-failures"):
+			cli.Warnf("%s: cannot pull %s: %s", o.Key, o.Image, cli.Explain(err))
+		default:
+			failed = errors.Join(failed, fmt.Errorf("%s: cannot pull %s: %w", o.Key, o.Image, err))
+		}
+	}
+	return asComposeError(ctx, errors.Join(failed, prepared.Save()))
+}
+
+// outlinesOf returns the named services, or those of the enabled profiles.
+func outlinesOf(all []compose.ServiceOutline, names []string, withDependencies bool) []compose.ServiceOutline {
+	names = slices.Clone(names)
+	for i := 0; withDependencies && i < len(names); i++ {
+		for _, o := range filter(all, func(o compose.ServiceOutline) bool { return o.Key == names[i] }) {
+			for _, d := range filter(o.After, func(d compose.Dependency) bool { return !slices.Contains(names, d.Key) }) {
+				names = append(names, d.Key)
+			}
+		}
+	}
+	return filter(all, func(o compose.ServiceOutline) bool {
+		return slices.Contains(names, o.Key) || len(names) == 0 && o.Enabled
+	})
+}
+
+// pull looks up the image of a service, and has a node download it. It returns the result for the user.
+func (p *project) pull(ctx context.Context, o compose.ServiceOutline, policy string, prepared *stack.Prepared) (string, error) {
+	s := p.find(o.Key)
+	hasTag := s != nil && s.Spec.Labels[compose.LabelImage] == o.Image
+	switch {
+	case o.HasBuild || slices.ContainsFunc(p.Outline, func(other compose.ServiceOutline) bool { return other.HasBuild && other.Image == o.Image }):
+		return "skipped, because its image is built", nil
+	case o.Pull == compose.PullNever:
+		return "skipped, because its pull_policy is never", nil
+	case hasTag && policy == "missing":
+		return "skipped, because the service has its image", nil
+	}
+	pinned, err := p.lookUp(ctx, o.Image)
+	if err != nil || s == nil {
+		return "found " + pinned, err
+	}
+	delete(prepared.Pulled, s.Spec.Name)
+	running := s.Spec.TaskTemplate.ContainerSpec.Image
+	if digestOf(running) == digestOf(pinned) {
+		return o.Image + " is up to date", nil
+	}
+	// The download only saves time later. It can fail where "up" succeeds, which may bring new credentials.
+	switch result, err := p.cli.Cluster().PullForService(ctx, s.ID, endpoint.PullRequest{Image: pinned}); {
+	case err != nil:
+		p.cli.Warnf("%s: the nodes have not downloaded the image yet: %s", o.Key, p.cli.Explain(err))
+	case result.Error != "":
+		p.cli.Warnf("%s: the nodes have not downloaded the image yet: %s", o.Key, result.Error)
+	}
+	prepared.Pulled[s.Spec.Name] = stack.PulledImage{Written: o.Image, From: running, To: pinned}
+	return "pulled " + pinned + `, which the next "up" deploys`, nil
+}
+
+// lookUp returns an image with the digest that it has in its registry.
+func (p *project) lookUp(ctx context.Context, image string) (string, error) {
+	named, err := reference.ParseNormalizedNamed(image)
+	if err != nil {
+		return "", err
+	}
+	image = reference.FamiliarString(reference.TagNameOnly(named))
+	auth, _ := registry.Auth(ctx, image) // Public images, and those for which the cluster has a login, need no credentials.
+	found, err := p.cli.Client.DistributionInspect(ctx, image, auth)
+	if err != nil || digestOf(image) != "" {
+		return image, err
+	}
+	return image + "@" + found.Descriptor.Digest.String(), nil
+}
+
+func digestOf(image string) string {
+	_, digest, _ := strings.Cut(image, "@")
+	return digest
+}

@@ -1,0 +1,193 @@
+package compose
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cli/service"
+	"shoal/cli/spec"
+	"shoal/cli/stack"
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/deploy"
+)
+
+func runCommand() command.Spec {
+	shared := pick([]string{
+		"build", "no-deps", "pull", "quiet", "quiet-build", "quiet-pull", "remove-orphans", "yes", "allow-secret-commands",
+	})
+	return command.Spec{
+		Name: "run", Args: "SERVICE [COMMAND] [ARG...]", Usage: "Start the dependencies of a service, and run a one-off command in a new container",
+		Arity: command.AtLeastOne, Verbatim: true, Run: runOneOff,
+		Flags: withRefusedFlags("run", processFlags(append(shared,
+			flags.Text("entrypoint", "", "Override the entrypoint of the service and its image"),
+			flags.List("env-from-file", "", "Read environment variables from a file"),
+			flags.Bool("rm", "", "Remove the container when it exits (this always happens, even without the flag)"),
+			ignoredValue("name", ""), ignoredValue("label", "l"),
+		)...)...),
+		Examples: []command.Example{example("Migrate a database with the current files and image", "run --rm web ./manage.py migrate")},
+	}
+}
+
+func runOneOff(ctx context.Context, cli *command.CLI, in command.Input) error {
+	options, err := runOptions(cli, in)
+	if err != nil {
+		return err
+	}
+	if in.AnyChanged("name", "label") {
+		cli.Warnf("--name and --label are ignored: the cluster names and labels the container, and removes it when it exits")
+	}
+	r := &oneOff{key: in.Args[0], upRun: upRun{cli: cli, in: command.Input{Set: in.Set, Args: in.Args[:1]}}}
+	restore := showProgress(cli, in)
+	err = r.deploy(ctx, stack.UpHooks{
+		NoEndpoints: true,
+		NoRelease:   true,
+		Edit:        func(d stack.Deployment) error { return r.prepare(ctx, d) },
+	})
+	restore()
+	if err != nil {
+		return asComposeError(ctx, err)
+	}
+	if r.wanted != nil {
+		options = withChanges(options, r.deployed, *r.wanted)
+	}
+	return service.Run(ctx, cli, r.project.fullName(r.key), options)
+}
+
+func runOptions(cli *command.CLI, in command.Input) (api.RunOptions, error) {
+	options := api.RunOptions{Cmd: commandOf(in), User: in.Text("user"), Dir: in.Text("workdir"), Stdin: passesInput(in), TTY: wantsTTY(cli, in)}
+	for _, path := range in.List("env-from-file") {
+		env, err := spec.ReadEnvFile(path)
+		if err != nil {
+			return options, fmt.Errorf("--env-from-file: %w", err)
+		}
+		options.Env = overrideEnv(options.Env, env)
+	}
+	env, err := variables(in, "env")
+	options.Env = overrideEnv(options.Env, env)
+	if err != nil || !in.Changed("entrypoint") {
+		return options, err
+	}
+	var words []string
+	if text := in.Text("entrypoint"); text != "" {
+		if words, err = api.Words(text); err != nil {
+			return options, fmt.Errorf("--entrypoint %q: %w", text, err)
+		}
+	}
+	return withEntrypoint(options, words), nil
+}
+
+// withEntrypoint replaces the entrypoint and the command of the service. The API takes only the first word as the entrypoint.
+func withEntrypoint(options api.RunOptions, words []string) api.RunOptions {
+	options.Entrypoint = new("")
+	if len(words) > 0 {
+		options.Entrypoint, options.Cmd = &words[0], slices.Concat(words[1:], options.Cmd)
+	}
+	return options
+}
+
+func variableName(pair string) string {
+	name, _, _ := strings.Cut(pair, "=")
+	return name
+}
+
+func overrideEnv(env, overrides []string) []string {
+	for _, pair := range overrides {
+		env = append(filter(env, func(old string) bool { return variableName(old) != variableName(pair) }), pair)
+	}
+	return env
+}
+
+// oneOff prepares the cluster for "compose run". The cluster runs a one-off command with the spec of a service, so a
+// service that does not exist is created stopped. An existing service must not change: it may be serving the old
+// release, while the command migrates the data for the new one.
+type oneOff struct {
+	upRun
+	key string
+	// For an existing service, deployed is its container, and wanted is the container that the Compose files describe now.
+	deployed swarm.ContainerSpec
+	wanted   *swarm.ContainerSpec
+}
+
+func (r *oneOff) prepare(ctx context.Context, d stack.Deployment) error {
+	isTarget := func(s compose.Service) bool { return s.Spec.Name == r.project.fullName(r.key) }
+	target := &d.Stack.Services[slices.IndexFunc(d.Stack.Services, isTarget)]
+	had := r.before(*target)
+	if had == nil {
+		markStopped(target)
+		target.Spec.Labels[onlyForRunLabel] = "true"
+		deploy.MarkStoppedByFile(d.Stack)
+		return nil
+	}
+	if err := r.compare(ctx, d, had, isTarget); err != nil {
+		return err
+	}
+	d.Stack.Unselect(isTarget)
+	return nil
+}
+
+// compare builds the service's image, and finds out how the service differs from the Compose files.
+func (r *oneOff) compare(ctx context.Context, d stack.Deployment, had *deployed, isTarget func(compose.Service) bool) error {
+	built, err := d.Deployer.Build(ctx, d.Stack, d.Options)
+	if err != nil {
+		return err
+	}
+	built.Unselect(func(s compose.Service) bool { return !isTarget(s) })
+	plan, err := deploy.Deployer{Cluster: d.Deployer.Cluster}.Plan(ctx, built, d.Options)
+	if err != nil {
+		return err
+	}
+	wanted, fields := plan.ServiceChange(had.Spec.Name)
+	r.deployed, r.wanted = *had.Spec.TaskTemplate.ContainerSpec, wanted.TaskTemplate.ContainerSpec
+	if fields = filter(fields, isFixedInRun); len(fields) > 0 {
+		r.cli.Warnf(`the command gets these fields from the deployed service, and not from the changed files: %s; "up -d %s" deploys them`,
+			strings.Join(fields, ", "), r.key)
+	}
+	return nil
+}
+
+// isFixedInRun reports whether a field of a service matters to a one-off command, but cannot differ from the service's.
+func isFixedInRun(field string) bool {
+	top, _, _ := strings.Cut(field, ".")
+	return !slices.Contains([]string{
+		"image", "build", "environment", "command", "entrypoint", "user", "working_dir", "tty", "stdin_open",
+		"ports", "healthcheck", "labels", "logging", "restart", "deploy", "stop_grace_period",
+	}, top)
+}
+
+// withChanges makes a one-off command of the deployed container run like the wanted one. The user's options take precedence.
+func withChanges(options api.RunOptions, deployed, wanted swarm.ContainerSpec) api.RunOptions {
+	if wanted.Image != deployed.Image {
+		options.Image = wanted.Image
+	}
+	if options.User == "" {
+		options.User = wanted.User
+	}
+	if options.Dir == "" {
+		options.Dir = wanted.Dir
+	}
+	var changed []string
+	for _, pair := range deployed.Env {
+		if !slices.Contains(wanted.Env, pair) {
+			changed = append(changed, variableName(pair)) // Engines remove a variable that has no value.
+		}
+	}
+	changed = overrideEnv(changed, filter(wanted.Env, func(pair string) bool { return !slices.Contains(deployed.Env, pair) }))
+	options.Env = overrideEnv(changed, options.Env)
+	if options.Entrypoint != nil {
+		return options
+	}
+	if len(options.Cmd) == 0 {
+		options.Cmd = wanted.Args
+	}
+	if len(wanted.Command) > 0 && !slices.Equal(wanted.Command, deployed.Command) {
+		return withEntrypoint(options, wanted.Command)
+	}
+	return options
+}

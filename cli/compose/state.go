@@ -1,0 +1,277 @@
+package compose
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cli/service"
+	"shoal/cluster/lib/notify"
+)
+
+func stateCommands() []command.Spec {
+	return []command.Spec{
+		{
+			Name: "start", Args: "[SERVICE...]", Usage: "Start stopped services and their dependencies, and wait until they run",
+			Arity: command.AnyNumber, Run: runStart,
+			Flags: flags.Set{
+				ignored("wait"),
+				flags.Uint("wait-timeout", "Stop waiting after this number of seconds"),
+			},
+			Examples: []command.Example{example("Start all services", "start")},
+		},
+		{
+			Name: "stop", Args: "[SERVICE...]", Usage: "Stop services, each before its dependencies",
+			Arity: command.AnyNumber, Run: runStop, Flags: flags.Set{timeoutFlag()},
+			Examples: []command.Example{example("Stop one service", "stop worker")},
+		},
+		{
+			Name: "restart", Args: "[SERVICE...]", Usage: "Replace the containers of services, following their update settings",
+			Arity: command.AnyNumber, Run: runRestart,
+			Flags:    flags.Set{timeoutFlag(), flags.Bool("no-deps", "", `Do not restart the services that depend on them with "restart: true"`)},
+			Examples: []command.Example{example("Restart one service", "restart web")},
+		},
+		{
+			Name: "kill", Args: "[SERVICE...]", Usage: "Stop services at once, or send a signal to their containers",
+			Arity: command.AnyNumber, Run: runKill,
+			Flags: flags.Set{
+				flags.Text("signal", "s", "Signal to send").WithDefault("SIGKILL"),
+				flags.Bool("remove-orphans", "", "Include the services that the Compose files do not define"),
+			},
+			Examples: []command.Example{example("Make all replicas reload their configuration", "kill -s SIGHUP proxy")},
+		},
+	}
+}
+
+func timeoutFlag() *flags.Flag {
+	f := flags.Uint("timeout", "Kill containers that have not stopped after this number of seconds, if stop_grace_period is longer")
+	f.Short = "t"
+	return f
+}
+
+// pollInterval is how often commands read the tasks of a project while they wait.
+const pollInterval = 200 * time.Millisecond
+
+func runStart(ctx context.Context, cli *command.CLI, in command.Input) error {
+	p, services, err := openServices(ctx, cli, in, in.Args)
+	if err != nil {
+		return err
+	}
+	services = filter(services, func(s *deployed) bool { return !s.isOnlyForRun() })
+	for _, name := range in.Args {
+		if !slices.Contains(services, p.find(name)) {
+			return fmt.Errorf(`service %q has no container to start: run "shoal compose up -d %s"`, name, name)
+		}
+	}
+	if len(services) == 0 {
+		return fmt.Errorf(`project %q has no container to start: run "shoal compose up -d"`, p.Stack)
+	}
+	waiting := ctx
+	if seconds := flags.Get[uint64](in.Set, "wait-timeout"); seconds > 0 {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, inSeconds(seconds))
+		defer cancel()
+	}
+	err = p.start(waiting, p.withRelated(services, p.isNeededBy))
+	if err != nil && errors.Is(waiting.Err(), context.DeadlineExceeded) {
+		return errors.New(`not all services run after --wait-timeout: see "shoal ps"`)
+	}
+	return asComposeError(ctx, err)
+}
+
+func inSeconds(n uint64) time.Duration { return time.Duration(min(n, 1<<31)) * time.Second }
+
+// start starts the services that are stopped or have exited, each after its dependencies.
+func (p *project) start(ctx context.Context, services []*deployed) error {
+	for _, stage := range p.startOrder(services) {
+		exited := filter(stage, func(s *deployed) bool { return !s.isStopped() && s.hasExited() })
+		stopped := filter(stage, func(s *deployed) bool { return s.isStopped() && !s.isOnlyForRun() })
+		if err := errors.Join(p.change(ctx, "Starting", service.Restart, exited), p.change(ctx, "Starting", service.Start, stopped)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// change starts, stops or restarts services, and waits for the result.
+func (p *project) change(ctx context.Context, verb string, how service.StateChange, services []*deployed) error {
+	if len(services) == 0 {
+		return nil
+	}
+	fmt.Fprintln(p.cli.Out, verb, strings.Join(fullNames(services), ", "))
+	return how.Apply(ctx, p.cli, fullNames(services), service.StateOptions{Quiet: true, NoNames: true})
+}
+
+func runStop(ctx context.Context, cli *command.CLI, in command.Input) error {
+	p, services, err := openServices(ctx, cli, in, in.Args)
+	if err != nil {
+		return err
+	}
+	return asComposeError(ctx, p.stop(ctx, in, services))
+}
+
+// stop stops services, each before its dependencies. It continues after an error.
+func (p *project) stop(ctx context.Context, in command.Input, services []*deployed) (failed error) {
+	for _, stage := range slices.Backward(p.startOrder(services)) {
+		stage = filter(stage, func(s *deployed) bool { return !s.isStopped() || s.isActive() })
+		done := p.killAfterTimeout(ctx, in, stage)
+		failed = errors.Join(failed, p.change(ctx, "Stopping", service.Stop, stage))
+		done()
+	}
+	return failed
+}
+
+// defaultGracePeriod is the stop_grace_period of a service that sets none.
+const defaultGracePeriod = 10 * time.Second
+
+// killAfterTimeout kills each container of the services that the cluster has been stopping for longer than --timeout, until
+// done is called. The grace period itself is part of a task, and cannot change.
+func (p *project) killAfterTimeout(ctx context.Context, in command.Input, services []*deployed) (done func()) {
+	if !in.Changed("timeout") {
+		return func() {}
+	}
+	timeout := inSeconds(flags.Get[uint64](in.Set, "timeout"))
+	for _, s := range services {
+		if running := s.running(); len(running) > 0 {
+			if grace := *cmp.Or(running[0].spec().StopGracePeriod, new(defaultGracePeriod)); grace < timeout {
+				p.cli.Warnf("service %s is killed after %s, not after --timeout: set a longer stop_grace_period in the Compose file", s.key, grace)
+			}
+		}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		p.view().killStopping(ctx, fullNames(services), timeout)
+	}()
+	return func() {
+		cancel()
+		<-ended
+	}
+}
+
+// view returns a copy of the project that another goroutine can refresh.
+func (p *project) view() *project { return &project{Project: p.Project, cli: p.cli} }
+
+// killStopping ignores errors, because the nodes kill the containers after their grace period in any case.
+func (p *project) killStopping(ctx context.Context, names []string, after time.Duration) {
+	stoppingSince := map[string]time.Time{}
+	for notify.Sleep(ctx, pollInterval) {
+		_ = p.refresh(ctx)
+		for _, s := range p.services {
+			for _, c := range s.tasks {
+				if !slices.Contains(names, s.Spec.Name) || !c.isStopping() {
+					continue
+				}
+				stoppingSince[c.ID] = cmp.Or(stoppingSince[c.ID], time.Now())
+				if time.Since(stoppingSince[c.ID]) >= after {
+					_ = service.Signal(ctx, p.cli, c.ID, "KILL")
+				}
+			}
+		}
+	}
+}
+
+func runRestart(ctx context.Context, cli *command.CLI, in command.Input) error {
+	p, services, err := openServices(ctx, cli, in, in.Args)
+	if err != nil {
+		return err
+	}
+	if !in.Bool("no-deps") {
+		services = p.withRelated(services, p.restartsWith)
+	}
+	// Restarting a scheduled job would run it outside of its schedule.
+	services = filter(services, func(s *deployed) bool {
+		return !s.isOnlyForRun() && (!s.isScheduled() || slices.Contains(in.Args, s.key))
+	})
+	defer p.killAfterTimeout(ctx, in, services)()
+	for _, stage := range p.startOrder(services) {
+		if err := p.change(ctx, "Restarting", service.Restart, stage); err != nil {
+			return asComposeError(ctx, err)
+		}
+	}
+	return nil
+}
+
+func runKill(ctx context.Context, cli *command.CLI, in command.Input) error {
+	p, services, err := openServices(ctx, cli, in, in.Args)
+	if err != nil {
+		return err
+	}
+	if in.Bool("remove-orphans") {
+		services = append(services, filter(p.services, func(s *deployed) bool { return p.isOrphan(s) && !slices.Contains(services, s) })...)
+	}
+	services = filter(services, (*deployed).isActive)
+	if len(services) == 0 {
+		fmt.Fprintln(cli.Out, "no container to kill")
+		return nil
+	}
+	return asComposeError(ctx, p.kill(ctx, services, cmp.Or(in.Text("signal"), "SIGKILL")))
+}
+
+// kill sends a signal to the containers of services. As in Docker, SIGKILL and a container's stop signal leave it stopped.
+func (p *project) kill(ctx context.Context, services []*deployed, signal string) error {
+	var toStop []*deployed
+	var failed error
+	for _, s := range services {
+		if signalName(signal) == "KILL" || signalName(signal) == signalName(cmp.Or(s.containers[0].spec().StopSignal, "TERM")) {
+			toStop = append(toStop, s)
+			continue
+		}
+		for _, c := range s.running() {
+			fmt.Fprintf(p.cli.Out, "Sending %s to %s\n", signal, c.name)
+			if err := service.Signal(ctx, p.cli, c.ID, signal); err != nil {
+				failed = errors.Join(failed, fmt.Errorf("%s: %w", c.name, err))
+			}
+		}
+	}
+	if signalName(signal) != "KILL" {
+		return errors.Join(failed, p.change(ctx, "Stopping", service.Stop, toStop))
+	}
+	// The signal comes first, so that the containers cannot shut down gracefully. A container may have exited by now, and
+	// the stop ends the others in any case.
+	for _, s := range toStop {
+		for _, c := range s.running() {
+			_ = service.Signal(ctx, p.cli, c.ID, signal)
+		}
+		failed = errors.Join(failed, service.Stop.Apply(ctx, p.cli, []string{s.Spec.Name}, service.StateOptions{Detach: true, NoNames: true}))
+		fmt.Fprintln(p.cli.Out, "Killed", s.Spec.Name)
+	}
+	return cmp.Or(failed, p.waitUntil(ctx, func() bool {
+		return !slices.ContainsFunc(toStop, func(s *deployed) bool { return p.find(s.key) != nil && p.find(s.key).isActive() })
+	}))
+}
+
+// waitUntil refreshes the project until a condition is true.
+func (p *project) waitUntil(ctx context.Context, isDone func() bool) error {
+	for {
+		if err := p.poll(ctx); err != nil || isDone() {
+			return err
+		}
+	}
+}
+
+// unreachableTimeout is how long the managers may fail to answer a command that waits, for example during an election.
+const unreachableTimeout = 30 * time.Second
+
+// poll waits for a moment, and refreshes the project.
+func (p *project) poll(ctx context.Context) error {
+	for began := time.Now(); notify.Sleep(ctx, pollInterval); {
+		if err := p.refresh(ctx); ctx.Err() == nil && (err == nil || time.Since(began) > unreachableTimeout) {
+			return err
+		}
+	}
+	return command.ExitError{Code: exitInterrupted}
+}
+
+// signalName returns a signal's name without SIG. It knows the numbers of the signals that usually stop a container.
+func signalName(signal string) string {
+	name := strings.TrimPrefix(strings.ToUpper(signal), "SIG")
+	return cmp.Or(map[string]string{"2": "INT", "3": "QUIT", "9": "KILL", "15": "TERM"}[name], name)
+}

@@ -1,0 +1,60 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cli/command"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/notify"
+	"shoal/service/compose"
+	"shoal/service/deploy"
+)
+
+// removeServices removes some services of a project. The networks, secrets and configs stay for the others.
+func removeServices(ctx context.Context, cli *command.CLI, in command.Input, what Removal, volumes *projectVolumes) error {
+	services, err := stackServices(ctx, cli, volumes.stack)
+	if err != nil {
+		return err
+	}
+	removed := map[string]bool{}
+	for _, s := range services {
+		if !slices.Contains(what.Services, s.Spec.Name) {
+			delete(volumes.services, s.Spec.Name) // Its volumes are in use.
+			continue
+		}
+		if !in.Bool("quiet") {
+			fmt.Fprintf(cli.Out, "Removing service %s\n", s.Spec.Name)
+		}
+		if err := cli.Client.ServiceRemove(ctx, s.ID); err != nil && !errdefs.IsNotFound(err) {
+			return err
+		}
+		removed[s.ID] = true
+	}
+	if err := awaitRemoval(ctx, cli, volumes.stack, removed); err != nil || !in.Bool("volumes") {
+		return err
+	}
+	volumes.all = slices.DeleteFunc(volumes.all, func(v api.VolumeStatus) bool {
+		wasUsed := slices.ContainsFunc(v.Services, func(name string) bool { return volumes.services[name] })
+		return !wasUsed || what.OnlyAnonymous && !compose.IsAnonymousVolume(v.Labels)
+	})
+	return volumes.remove(ctx, cli, endpoint.RemoveVolumeParams{Purge: in.Bool("purge")}, in.Bool("quiet"))
+}
+
+// awaitRemoval waits until the services with the given IDs have no running tasks.
+func awaitRemoval(ctx context.Context, cli *command.CLI, stack string, services map[string]bool) error {
+	remains := func(t api.TaskWithReason) bool { return services[t.ServiceID] && !api.Terminal(t.Status.State) }
+	for {
+		tasks, err := cli.Cluster().TasksWithReasons(ctx, deploy.StackFilter(stack))
+		if err != nil || !slices.ContainsFunc(tasks, remains) {
+			return err
+		}
+		if !notify.Sleep(ctx, command.PollEvery) {
+			return command.ErrInterrupted
+		}
+	}
+}
