@@ -11,6 +11,9 @@ func addSite(e *api.Endpoint, s *api.Service, v *store.View) {
 		e.Revision = r.Number
 	}
 	e.Maintenance = s.Maintenance
+	if isBeingRestored := s.AwaitsRestore || s.Spec.Labels[api.RestoringDataLabel] != ""; isBeingRestored && e.Maintenance == nil {
+		e.Maintenance = &api.HTTPMaintenance{}
+	}
 	pages := api.HTTPPages{Error: pageOf(s, api.ErrorPageLabel, v), Maintenance: pageOf(s, api.MaintenancePageLabel, v)}
 	if pages.Error != nil || pages.Maintenance != nil {
 		e.Pages = &pages

@@ -115,6 +115,7 @@ func TestHTTPRoutes(t *testing.T) {
 	requested(t, h1, h2)
 	guarded(t, bed, roots)
 	strangers(t, bed)
+	publicSite(t, bed, roots)
 
 	var loads []*load
 	for _, h := range bed.Hosts() {
