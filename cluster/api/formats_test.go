@@ -57,7 +57,8 @@ func TestFormats(t *testing.T) {
 		"point-result": new(PointResult), "point-restore": new(PointRestore),
 		"point-words": []string{
 			string(KindRestorePoint), string(PointReading), string(PointStoring), string(PointComplete), string(PointRemoving),
-			string(JobListPoints), string(JobRemovePoint), string(RestorePrepare), string(RestoreCommit), PointsVolume, RestoringDataLabel, IsolationLabel,
+			string(JobListPoints), string(JobRemovePoint), string(RestorePrepare), string(RestoreCommit),
+			string(RestoreCancel), string(PointForUndo), string(PointForPreview), PointsVolume, RestoringDataLabel, IsolationLabel,
 		},
 		"data-version":        new(DataVersion),
 		"more-receiver-words": []ReceiverType{ReceiverDiscord, ReceiverTeams, ReceiverHeartbeat},

@@ -76,6 +76,9 @@ type Dependency struct {
 // Rollback lists the changes needed to roll a stack back to an earlier release.
 type Rollback struct {
 	To Release
+	// DataRelease is the release whose restore point goes with the rollback, or 0. If the user has not chosen the target, it
+	// is the last time that the stack ran the target's services before the deployment that is undone.
+	DataRelease uint64 `json:",omitempty"`
 	// Networks lists the networks that were removed after that release and must be created again.
 	Networks []network.CreateRequest `json:",omitempty"`
 	// Files lists the secrets and configs that are reverted to an earlier version.

@@ -51,16 +51,16 @@ type RestorePoint struct {
 	Meta
 	Stack string
 	// Release is the number of the release that has written the data. It is 0 for a point that only fills a preview.
-	Release uint64 `json:",omitempty"`
+	Release   uint64 `json:",omitempty"`
+	ReleaseID string `json:",omitempty"`
 	// Deployment is the ID of the deployment that has made the point.
 	Deployment string
 	State      PointState
 	Volumes    []PointVolume `json:",omitempty"`
 	// LeftOut describes the stack's data that the point does not have.
 	LeftOut []string `json:",omitempty"`
-	// ReadBy is the ID of the deployment that is restoring the point into the volumes that Filling names.
-	ReadBy  string   `json:",omitempty"`
-	Filling []string `json:",omitempty"`
+	// ReadBy is the ID of the deployment that is restoring the point.
+	ReadBy string `json:",omitempty"`
 }
 
 // Kind implements Object.
@@ -100,6 +100,8 @@ type PointStatus struct {
 	// Paused is the longest time for which containers were paused.
 	Paused  time.Duration `json:",omitempty"`
 	LeftOut []string      `json:",omitempty"`
+	// Storing is true while the nodes are still writing the point to their disks. A rollback waits for that.
+	Storing bool `json:",omitempty"`
 	// Problem says why the point cannot be restored at the moment.
 	Problem string `json:",omitempty"`
 	// Warnings describes what else a rollback to this point changes.
@@ -111,13 +113,22 @@ type PointRequest struct {
 	// Deployment is the ID of the stack's deployment that is in progress.
 	Deployment string
 	Policy     PointPolicy
-	// Durable delays the answer until the nodes have the point on their disks.
-	Durable bool `json:",omitempty"`
-	// ForPreview asks for a point of the original stack, if the request's stack is a preview environment.
-	ForPreview bool `json:",omitempty"`
+	Purpose    PointPurpose `json:",omitempty"`
+	// Volumes names the volumes of the original stack that a preview environment wants.
+	Volumes []string `json:",omitempty"`
 }
 
-// PointResult is the answer to a PointRequest. Both fields are empty if the stack has no data.
+// PointPurpose says why a deployment makes a restore point.
+type PointPurpose string
+
+// The values of PointPurpose.
+const (
+	PointForDeployment PointPurpose = ""
+	PointForUndo       PointPurpose = "undo"    // The point has the data that the deployment is about to replace.
+	PointForPreview    PointPurpose = "preview" // The point has data of the original stack, and only fills the preview.
+)
+
+// PointResult is the answer to a PointRequest. Point and Skipped are empty if the stack has no data.
 type PointResult struct {
 	Point *PointStatus `json:",omitempty"`
 	// Skipped says why no point was made.
@@ -132,6 +143,15 @@ type PointRestore struct {
 	Deployment string
 	Point      string
 	Step       RestoreStep
+	// Into says which volumes of a preview environment get the data.
+	Into []PointCopy `json:",omitempty"`
+}
+
+// PointCopy names a volume of a restore point, and the volume of a preview environment that gets its data.
+type PointCopy struct {
+	From, To string
+	// ProjectPath is the relative path in the Compose project that the volume stands for, if there is one.
+	ProjectPath string `json:",omitempty"`
 }
 
 // RestoreStep is a step of a PointRestore.
@@ -141,6 +161,7 @@ type RestoreStep string
 const (
 	RestorePrepare RestoreStep = "prepare" // The nodes read the point, next to the volumes. Nothing else changes.
 	RestoreCommit  RestoreStep = "commit"  // The data of the point replaces the data of the volumes.
+	RestoreCancel  RestoreStep = "cancel"  // The prepared data is dropped. This fails once data was replaced.
 )
 
 // NodePoint is the part of a restore point that a node has for one volume.

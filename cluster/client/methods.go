@@ -397,6 +397,22 @@ func (c *Client) RemoveNetwork(ctx context.Context, id string) error {
 	return err
 }
 
+// RestorePoints lists the restore points of a stack, the newest first.
+func (c *Client) RestorePoints(ctx context.Context, name string) ([]api.PointStatus, error) {
+	return Call(ctx, c, endpoint.RestorePoints, name, endpoint.None{}, endpoint.None{})
+}
+
+// MakeRestorePoint saves the data of a stack on its nodes, as a step of a deployment.
+func (c *Client) MakeRestorePoint(ctx context.Context, name string, request api.PointRequest) (api.PointResult, error) {
+	return Call(ctx, c, endpoint.MakeRestorePoint, name, endpoint.None{}, request)
+}
+
+// RestoreFromPoint gives a stack the data of a restore point, as a step of a deployment.
+func (c *Client) RestoreFromPoint(ctx context.Context, name string, request api.PointRestore) error {
+	_, err := Call(ctx, c, endpoint.RestoreFromPoint, name, endpoint.None{}, request)
+	return err
+}
+
 // Quotas lists the quotas of stacks with their usage.
 func (c *Client) Quotas(ctx context.Context) ([]api.QuotaStatus, error) {
 	return Call(ctx, c, endpoint.Quotas, "", endpoint.None{}, endpoint.None{})

@@ -50,6 +50,15 @@ func (c *Control) MayPreview(v *store.View, of, stack string) error {
 	return nil
 }
 
+// MayReadData returns an error unless the caller may read the volumes of a stack, as "shoal cp" does. Whoever deploys a
+// preview environment with a copy of them can read them, too.
+func (c *Control) MayReadData(stack string) error {
+	if err := c.May(access.Exec, access.Services, "", stack); err != nil {
+		return fmt.Errorf("%w; a preview with the data of stack %s needs that right", err, stack)
+	}
+	return nil
+}
+
 // beginsPreview reports whether an object is the record of a preview environment of one of the caller's
 // stacks, or the resource quota that the cluster creates for such a preview environment.
 func (c *Control) beginsPreview(v *store.View, o api.Object) bool {
@@ -79,6 +88,9 @@ func onlyInheritsQuota(was, is api.Object) bool {
 // the caller needs permission to change the stack as a preview.
 func (c *Control) authorizePreview(v *store.View, _, s *api.Service) error {
 	stack := orchestrator.StackOf(v, s.Spec.Labels)
+	if p, ok := v.StackPreviews.One(store.ByName, stack); ok && p.HasData && !c.rights.May(access.Exec, access.Services, p.Of) {
+		return c.MayReadData(p.Of)
+	}
 	if !c.rights.KnowsPreview(stack) {
 		now := v.Stack(stack)
 		if now.IsPreview() && !c.rights.MayIn(access.Create, access.Services, now) && !c.rights.MayIn(access.Update, access.Services, now) {
@@ -98,5 +110,9 @@ func previewFacts(p *api.StackPreview) []fact {
 	if !p.Until.IsZero() {
 		until = p.Until.Format(time.RFC3339)
 	}
-	return []fact{{"of", p.Of}, {"until", until}}
+	data := ""
+	if p.HasData {
+		data = "copied"
+	}
+	return []fact{{"of", p.Of}, {"until", until}, {"data", data}}
 }

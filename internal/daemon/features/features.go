@@ -28,6 +28,7 @@ import (
 	"shoal/service/stacks/deployapi"
 	"shoal/service/stacks/gitapi"
 	"shoal/service/stacks/hookapi"
+	"shoal/service/stacks/pointapi"
 	"shoal/service/stacks/releaseapi"
 	"shoal/service/stacks/variableapi"
 	"shoal/service/volumes"
@@ -79,6 +80,7 @@ func All(p Parts) feature.List {
 		buildapi.Feature(),
 		imagecopies.Feature(p.ImageCopies),
 		releaseapi.Feature(),
+		pointapi.Feature(),
 		deployapi.Feature(p.API),
 		variableapi.Feature(),
 		gitapi.Feature(p.Git),

@@ -312,6 +312,9 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	if err := resolveNetworks(tx, &s.Spec); err != nil {
 		return err
 	}
+	if err := checkIsolated(&tx.View, s); err != nil {
+		return err
+	}
 	if err := resolveFiles(tx, &s.Spec); err != nil {
 		return err
 	}

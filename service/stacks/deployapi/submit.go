@@ -88,6 +88,10 @@ func validate(r *api.DeploymentRequest) error {
 		return control.Invalid("Images and After of a deployment are only for automatic image updates: send a Stack")
 	case len(r.Stack) > 0 == (r.RollbackTo != 0):
 		return control.Invalid("a deployment needs either Stack or RollbackTo")
+	case r.Options.FromPoint != "" && r.RollbackTo == 0, r.Options.CopyData && r.RollbackTo != 0:
+		return control.Invalid("Options.FromPoint of a deployment needs RollbackTo, and Options.CopyData needs a Stack")
+	case !control.OneOf(r.Options.Points, "", api.PointsAuto, api.PointsAlways, api.PointsNever):
+		return control.Invalid("Options.Points %.50q of the deployment: must be auto, always, never or empty", r.Options.Points)
 	case len(r.Source) > maxSource:
 		return control.Invalid("Source %.50q of the deployment: must have at most %d bytes", r.Source, maxSource)
 	case deploy.RedactionSize(r.Redaction) > deploy.MaxRedaction:

@@ -56,6 +56,12 @@ func BeginPreview(ctx context.Context, c *control.Control, req api.StackPreviewR
 			return nil
 		}
 		p := api.Clone(old)
+		p.HasData = p.HasData || req.WithData
+		if p.HasData {
+			if err := c.MayReadData(req.Of); err != nil {
+				return err
+			}
+		}
 		p.TTL = cmp.Or(req.TTL, p.TTL)
 		p.Until = c.Now().Add(p.TTL).UTC()
 		p.Volumes = union(p.Volumes, req.Volumes)

@@ -3,6 +3,7 @@ package releaseapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -171,6 +172,7 @@ func (h history) end(ctx context.Context, c *control.Control, r api.Release, aft
 		}
 		changes = slices.Concat(compare(h.stack, was, is), rolledBackChanges(h.view, h.stack, r, nil))
 	}
+	changes = append(dataChanges(h.view, h.stack, r.ID), changes...)
 	if len(changes) == 0 || len(is.Services) == 0 {
 		return api.Release{}, h.endUnchanged(ctx, c, r)
 	}
@@ -180,6 +182,25 @@ func (h history) end(ctx context.Context, c *control.Control, r api.Release, aft
 		return api.Release{}, errors.Join(err, h.endUnchanged(ctx, c, api.Release{Result: api.ReleaseUnfinished}))
 	}
 	return r, nil
+}
+
+// dataChanges describes the data that a deployment has given a stack from a restore point, if it has.
+func dataChanges(v *store.View, stack, deployment string) []change {
+	for p := range v.RestorePoints.By(store.ByStack, stack) {
+		if p.ReadBy != deployment {
+			continue
+		}
+		text := fmt.Sprintf("data of release %d", p.Release)
+		if p.Release == 0 {
+			text = "data of the original stack"
+		}
+		for vol := range v.Volumes.All() {
+			if vol.RestoredBy == deployment {
+				return []change{{"", changed, text}}
+			}
+		}
+	}
+	return nil
 }
 
 // endUnchanged ends a deployment without creating a release. It stores on the previous release the details of

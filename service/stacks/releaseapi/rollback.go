@@ -31,7 +31,8 @@ func PlanRollback(ctx context.Context, c *control.Control, stack string, number 
 		return api.Rollback{}, err
 	}
 	v := c.View()
-	to, err := historyOf(v, stack).target(number)
+	h := historyOf(v, stack)
+	to, err := h.target(number)
 	if err != nil {
 		return api.Rollback{}, err
 	}
@@ -40,7 +41,10 @@ func PlanRollback(ctx context.Context, c *control.Control, stack string, number 
 		return api.Rollback{}, err
 	}
 	plan, gone := planRollback(c, v, stack, was)
-	plan.To = to.Release
+	plan.To, plan.DataRelease = to.Release, number
+	if number == 0 {
+		plan.DataRelease = h.lastRunOf(to, was)
+	}
 	if gone = append(gone, missingImages(ctx, c, was, plan)...); len(gone) > 0 {
 		slices.Sort(gone)
 		return api.Rollback{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
@@ -71,7 +75,7 @@ func planRollback(c *control.Control, v *store.View, stack string, was *releases
 		s := &was.Services[i]
 		var present *api.Service
 		if now := is.Service(s.Name); now != nil && !slices.Contains(plan.Remove, s.Name) {
-			if kinds, _ := compareService(now, s); kinds == 0 {
+			if kinds, _ := compareService(now, s); kinds == 0 && now.Spec.Labels[api.RestoringDataLabel] == "" {
 				plan.Services = append(plan.Services, api.RollbackService{Spec: s.Spec, After: s.After})
 				continue
 			}
@@ -122,7 +126,15 @@ func restoredSpec(c *control.Control, v *store.View, s *releases.Service, presen
 		if spec.Labels[api.ReplacedByLabel] != present.Spec.Labels[api.ReplacedByLabel] {
 			spec.Labels = api.KeepStopped(spec.Labels, s.Spec.Labels)
 		}
+		if present.Spec.Labels[api.RestoringDataLabel] != "" {
+			spec.Labels = api.SetStopped(spec.Labels, spec.Labels[api.StoppedByFileLabel] != "")
+		}
 	}
+	// A release has the label if a rollback with data has failed halfway.
+	if spec.Labels[api.RestoringDataLabel] != "" && present == nil {
+		spec.Labels = api.SetStopped(spec.Labels, false)
+	}
+	delete(spec.Labels, api.RestoringDataLabel)
 	return spec, gone
 }
 

@@ -46,6 +46,25 @@ func defaultTarget(ended []*api.StoredRelease, differs func(*api.StoredRelease) 
 	return nil, nil
 }
 
+// lastRunOf returns the number of the last release, before the newest one, in which the stack had the state of a default
+// target. The revert of a failed deployment is such a release, and its data is newer than that of the target. The result is
+// 0 if the target is the newest release.
+func (h history) lastRunOf(target *api.StoredRelease, state *releases.State) uint64 {
+	all := h.asIfSuperseded()
+	for _, r := range slices.Backward(all[:len(all)-1]) {
+		if r.Number <= target.Number {
+			break
+		}
+		if was, err := releases.StateOf(h.view, r); err == nil && kindsOf(compare(h.stack, state, was))&(followed|changed) == 0 {
+			return r.Number
+		}
+	}
+	if target.Number == all[len(all)-1].Number {
+		return 0
+	}
+	return target.Number
+}
+
 // asIfSuperseded returns the releases as a rollback finds them that supersedes the deployment in progress: that deployment
 // is an unfinished release, even if it has not written anything yet.
 func (h history) asIfSuperseded() []*api.StoredRelease {

@@ -70,7 +70,7 @@ func (r Restoration) Commit(ctx context.Context, c *control.Control) error {
 		g := r.inProgress(survey)
 		for _, u := range g {
 			op := api.Clone(u.Operation)
-			op.Held = false
+			op.Held, op.Discard = false, r.Discard
 			u.Edit().Operation = op
 		}
 		return g, nil

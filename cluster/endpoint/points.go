@@ -1,0 +1,36 @@
+package endpoint
+
+import (
+	"net/http"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+)
+
+// The endpoints for the restore points of stacks. They need cluster version 0.5.
+var (
+	RestorePoints = declare[None, None, []api.PointStatus](Spec{
+		Name:    "RestorePoints",
+		Summary: "lists the restore points of a stack, the newest first",
+		Method:  http.MethodGet,
+		Path:    "/shoal/stacks/{name}/restore-points",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
+	MakeRestorePoint = declare[None, api.PointRequest, api.PointResult](Spec{
+		Name:    "MakeRestorePoint",
+		Summary: "saves the data of a stack on its nodes, as a step of a deployment",
+		Method:  http.MethodPost,
+		Path:    "/shoal/stacks/{name}/restore-points",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
+	RestoreFromPoint = declare[None, api.PointRestore, None](Spec{
+		Name:    "RestoreFromPoint",
+		Summary: "gives a stack the data of a restore point, as a step of a deployment",
+		Method:  http.MethodPost,
+		Path:    "/shoal/stacks/{name}/restore-points/restore",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
+)

@@ -1,0 +1,103 @@
+package pointapi
+
+import (
+	"slices"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/volumes"
+)
+
+// choice is the data that a new point gets.
+type choice struct {
+	volumes volumes.Group
+	leftOut []string
+}
+
+func (c *choice) leaveOut(what string) {
+	if !slices.Contains(c.leftOut, what) {
+		c.leftOut = append(c.leftOut, what)
+	}
+}
+
+func nameOf(u *volumes.Use) string {
+	if u.IsHostPath() {
+		return "host path " + u.HostPath
+	}
+	return "volume " + u.Name
+}
+
+// chooseForStack returns the data that a stack's services write, and that a rollback can replace without harming
+// anything else. Programs on the host may use a host path, too, so only a point that the user has demanded has them.
+func chooseForStack(s *volumes.Survey, stack string, policy api.PointPolicy) (c choice) {
+	isOwn := func(svc *api.Service) bool { return svc.Spec.Labels[api.StackLabel] == stack }
+	for _, u := range s.Volumes {
+		switch {
+		case !slices.ContainsFunc(u.Writers, isOwn):
+		case u.State == api.VolumeShared:
+			if !u.IsHostPath() || api.MayHoldData(u.HostPath) {
+				c.leaveOut(nameOf(u) + " (it has no home node)")
+			}
+		case !u.Created:
+		case u.Settings().NoPoints:
+			c.leaveOut(nameOf(u) + " (" + api.RestorePointsLabel + "=never)")
+		case isSharedWithOthers(s, u, stack):
+			c.leaveOut(nameOf(u) + " (another stack uses it)")
+		case u.IsHostPath() && policy != api.PointsAlways:
+			c.leaveOut(nameOf(u) + " (only with " + api.RestorePointsLabel + "=always)")
+		default:
+			c.volumes = append(c.volumes, u)
+		}
+	}
+	for svc := range s.View().Services.By(store.ByStack, stack) {
+		for _, m := range api.VolumeMounts(svc.ID, &svc.Spec, 1) {
+			if !m.ReadOnly && !m.PerSlot && s.Volume(m.Name) == nil {
+				c.leaveOut("volume " + m.Name + " (it has no home node)")
+			}
+		}
+	}
+	slices.Sort(c.leftOut)
+	return c
+}
+
+// isSharedWithOthers reports whether replacing some data would undo what another stack has written.
+func isSharedWithOthers(s *volumes.Survey, u *volumes.Use, stack string) bool {
+	isForeign := func(svc *api.Service) bool { return svc.Spec.Labels[api.StackLabel] != stack }
+	if owner := u.Labels[api.StackLabel]; owner != "" && owner != stack || slices.ContainsFunc(u.Writers, isForeign) {
+		return true
+	}
+	// Each stack has its own record of a host path. Its readers would keep the directory that is renamed.
+	return u.IsHostPath() && slices.ContainsFunc(s.Volumes, func(o *volumes.Use) bool {
+		if !o.IsHostPath() || o.Home != u.Home {
+			return false
+		}
+		isInside := api.PathContains(u.HostPath, o.HostPath) && slices.ContainsFunc(o.Users, isForeign)
+		return isInside || api.PathContains(o.HostPath, u.HostPath) && slices.ContainsFunc(o.Writers, isForeign)
+	})
+}
+
+// chooseForPreview returns those of the named volumes that a stack mounts, and that have data.
+func chooseForPreview(s *volumes.Survey, stack string, names []string) (c choice) {
+	isOwn := func(svc *api.Service) bool { return svc.Spec.Labels[api.StackLabel] == stack }
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		switch u := s.Volume(name); {
+		case u == nil && api.IsProjectFilesName(name): // No container has written to the files.
+		case u == nil || !slices.ContainsFunc(u.Users, isOwn) || u.IsHostPath() || u.State == api.VolumeShared:
+			c.leaveOut("volume " + name + " (it has no home node)")
+		case u.Created:
+			c.volumes = append(c.volumes, u)
+		}
+	}
+	return c
+}
+
+// chooseForUndo returns the data that restoring a point replaces.
+func chooseForUndo(s *volumes.Survey, restored *api.RestorePoint) (c choice) {
+	for _, part := range restored.Volumes {
+		if u := s.Volume(part.Name); u != nil && u.Created {
+			c.volumes = append(c.volumes, u)
+		}
+	}
+	c.leftOut = restored.LeftOut
+	return c
+}

@@ -1,0 +1,127 @@
+// Package pointapi makes the restore points of stacks, gives stacks their data back, and removes old points.
+package pointapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/store"
+	"shoal/service/control"
+	"shoal/service/control/feature"
+	"shoal/service/stacks/deployments"
+)
+
+// Feature returns the endpoints for restore points, and the job that completes and removes them.
+func Feature() feature.Feature {
+	list := func(ctx context.Context, c *control.Control, in feature.Path) ([]api.PointStatus, error) {
+		return List(ctx, c, in.Ref)
+	}
+	return feature.Feature{
+		Endpoints: []feature.Handler{
+			feature.Handle(endpoint.RestorePoints, list),
+			feature.SubmitFor(endpoint.MakeRestorePoint, Make),
+			feature.SetFor(endpoint.RestoreFromPoint, Restore),
+		},
+		Jobs: []feature.Job{{Name: "restore points", Run: Run}},
+	}
+}
+
+func refuse(format string, args ...any) error {
+	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(format, args...))
+}
+
+// isInProgress reports whether the deployment with an ID has no result yet.
+func isInProgress(v *store.View, id string) bool {
+	d, ok := v.Deployments.One(store.ByName, id)
+	return ok && !d.Status.HasEnded()
+}
+
+// mayTakeStep returns an error unless the caller may deploy a stack, and the deployment with an ID is in progress.
+func mayTakeStep(c *control.Control, stack, deployment string) error {
+	if err := c.May(access.Update, access.Services, "", stack); err != nil {
+		return err
+	}
+	if d := deployments.InProgress(c.View(), stack); d == nil || d.Status.ID != deployment {
+		return refuse("Deployment %.50q is not the deployment of stack %s that is in progress", deployment, stack)
+	}
+	return nil
+}
+
+// originalOf returns the stack whose data a preview environment may copy for the caller.
+func originalOf(c *control.Control, stack string) (*api.StackPreview, error) {
+	p, ok := c.View().StackPreviews.One(store.ByName, stack)
+	if !ok || !p.HasData {
+		return nil, refuse("stack %s is not a preview environment with data: deploy it with --preview and --with-data", stack)
+	}
+	return p, c.MayReadData(p.Of)
+}
+
+var errRemoved = errors.New("the restore point was removed")
+
+// edit changes a stored point, unless the point is being removed. Points are internal data of the managers, so the
+// transaction does not go through the guard that checks client requests.
+func edit(ctx context.Context, c *control.Control, id string, change func(*api.RestorePoint)) error {
+	return c.Store.Update(ctx, func(tx *store.Tx) error {
+		p, ok := tx.RestorePoints.Get(id)
+		if !ok || p.State == api.PointRemoving {
+			return errRemoved
+		}
+		p = api.Clone(p)
+		change(p)
+		return tx.Put(p)
+	})
+}
+
+func markForRemoval(ctx context.Context, c *control.Control, id string) error {
+	err := edit(ctx, c, id, func(p *api.RestorePoint) { p.State = api.PointRemoving })
+	if errors.Is(err, errRemoved) {
+		return nil
+	}
+	return err
+}
+
+// awaitView waits until isDone is true. It looks again after each change of a point.
+func awaitView(ctx context.Context, c *control.Control, isDone func(*store.View) bool) error {
+	feed := c.Watch(api.KindRestorePoint)
+	defer feed.Close()
+	for {
+		if v, _, _ := feed.TakeView(); isDone(v) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-feed.Ready():
+		}
+	}
+}
+
+// jobsByNode returns a job for each node that has a part of some points.
+func jobsByNode(template api.VolumeJob, points ...*api.RestorePoint) map[string]api.VolumeJob {
+	jobs := map[string]api.VolumeJob{}
+	isListed := map[[2]string]bool{}
+	for _, p := range points {
+		for _, part := range p.Volumes {
+			job, exists := jobs[part.NodeID]
+			if !exists {
+				job = template
+			}
+			if key := [2]string{part.NodeID, part.Name}; !isListed[key] {
+				isListed[key] = true
+				job.Volumes = append(job.Volumes, api.JobVolume{Name: part.Name})
+			}
+			jobs[part.NodeID] = job
+		}
+	}
+	return jobs
+}
+
+func runJob(ctx context.Context, c *control.Control, nodeID string, job api.VolumeJob) (api.JobResult, error) {
+	return c.Volumes.RunVolumeJob(ctx, nodeID, job, func(uint64) {})
+}

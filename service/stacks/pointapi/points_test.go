@@ -1,0 +1,230 @@
+package pointapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/control/controltest"
+	"shoal/service/volumes"
+)
+
+// world has the stack shop, whose deployment "d" is in progress, and one node that answers as the test says.
+type world struct {
+	*controltest.World
+	t     *testing.T
+	bytes uint64
+	// refusal is the node's error for backups. held is what it lists.
+	refusal error
+	held    []api.NodePoint
+}
+
+func newWorld(t *testing.T) *world {
+	w := &world{World: controltest.New(t), t: t, bytes: 1000}
+	w.Volumes = w
+	w.Upgraded("node1", true)
+	w.service("shop", "db", "shop_data")
+	w.release(1, api.ReleaseSucceeded)
+	w.Put(&api.StoredDeployment{Meta: api.Meta{ID: api.NewID()}, Status: api.DeploymentStatus{ID: "d", Stack: "shop", Phase: api.DeploymentRunning}})
+	return w
+}
+
+func (w *world) InspectVolumes(_ context.Context, names []string, _ bool, _ ...string) api.VolumeAnswers {
+	answer := api.NodeVolumes{Volumes: map[string]api.VolumeFacts{}, Free: 1 << 40}
+	for _, name := range names {
+		answer.Volumes[name] = api.VolumeFacts{Exists: true, HasData: true, Bytes: &w.bytes}
+	}
+	return api.VolumeAnswers{"node1": answer}
+}
+
+func (w *world) RunVolumeJob(_ context.Context, _ string, job api.VolumeJob, _ func(uint64)) (api.JobResult, error) {
+	if job.Kind == api.JobListPoints {
+		return api.JobResult{Points: w.held}, nil
+	}
+	r := api.JobResult{Snapshots: []api.VolumeSnapshot{{}}}
+	for _, with := range job.With {
+		r.With = append(r.With, api.MemberResult{Name: with.Volume.Name})
+	}
+	return r, w.refusal
+}
+
+// service creates a service that writes volumes, each written as NAME or NAME,LABEL=VALUE. They have their data on node1.
+func (w *world) service(stack, key string, names ...string) {
+	w.Create(controltest.Spec(stack+"_"+key, controltest.InStack(stack), func(s *swarm.ServiceSpec) {
+		for i, text := range names {
+			name, setting, _ := strings.Cut(text, ",")
+			labels := map[string]string{api.HomeLabel: "true"}
+			if label, value, isSet := strings.Cut(setting, "="); isSet {
+				labels[label] = value
+			}
+			m := mount.Mount{Type: mount.TypeVolume, Source: name, Target: fmt.Sprint("/", i), VolumeOptions: &mount.VolumeOptions{Labels: labels}}
+			s.TaskTemplate.ContainerSpec.Mounts = append(s.TaskTemplate.ContainerSpec.Mounts, m)
+		}
+	}))
+	for _, u := range volumes.NewSurvey(w.View()).Volumes {
+		u.Follow()
+		v := api.Clone(u.Volume)
+		if v.ID == "" {
+			v.ID = api.NewID()
+		}
+		v.State, v.Home, v.Created = api.VolumeReady, "node1", true
+		w.Put(v)
+	}
+}
+
+func (w *world) release(number uint64, result api.ReleaseResult) {
+	release := api.Release{ID: fmt.Sprint("r", number), Number: number, Result: result}
+	w.Put(&api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: release})
+}
+
+// point stores a complete point of a release, with the ID "p" and the release's number.
+func (w *world) point(release uint64) *api.RestorePoint {
+	id := fmt.Sprint("p", release)
+	p := &api.RestorePoint{
+		Meta: api.Meta{ID: id}, Stack: "shop", Release: release, ReleaseID: fmt.Sprint("r", release), Deployment: id, State: api.PointComplete,
+		Volumes: []api.PointVolume{{Name: "shop_data", NodeID: "node1", Bytes: 1, Snapshot: "1"}},
+	}
+	w.Put(p)
+	return p
+}
+
+func (w *world) make(policy api.PointPolicy) api.PointResult {
+	w.t.Helper()
+	r, err := Make(w.t.Context(), w.Control, "shop", api.PointRequest{Deployment: "d", Policy: policy})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return r
+}
+
+func (w *world) wantSurplus(ids ...string) {
+	w.t.Helper()
+	var got []string
+	for _, p := range surplus(w.View(), "shop") {
+		got = append(got, p.ID)
+	}
+	if !slices.Equal(got, ids) {
+		w.t.Errorf("the points %v are removed, want %v", got, ids)
+	}
+}
+
+func TestPointHasOnlyTheStacksOwnData(t *testing.T) {
+	w := newWorld(t)
+	w.service("shop", "web", "shop_uploads", "shop_media,"+api.RestorePointsLabel+"=never", "common")
+	w.service("blog", "web", "common", "blog_data")
+	p := w.make(api.PointsAuto).Point
+	if p == nil || p.Release != 1 || !slices.Equal(p.Volumes, []string{"shop_data", "shop_uploads"}) {
+		t.Fatalf("got the point %+v", p)
+	}
+	if want := "volume common (another stack uses it); volume shop_media (shoal.restore-points=never)"; strings.Join(p.LeftOut, "; ") != want {
+		t.Errorf("left out: %q", p.LeftOut)
+	}
+	w.refusal = errors.New("the data may be migrated by now")
+	if again := w.make(api.PointsAuto).Point; again == nil || again.ID != p.ID {
+		t.Errorf("a repeated request got %+v", again)
+	}
+}
+
+func TestSkippedPoints(t *testing.T) {
+	for want, prepare := range map[string]func(*world){
+		"has 5GB of data": func(w *world) { w.bytes = api.MaxAutoPoint + 1 },
+		"disk space": func(w *world) {
+			w.refusal = api.WithCode(errors.New("not enough disk space"), api.ReasonNoRoomForPoint)
+		},
+		"is down": func(w *world) {
+			n, _ := w.View().Nodes.Get("node1")
+			n = api.Clone(n)
+			n.Status.State = swarm.NodeStateDown
+			w.Put(n)
+		},
+	} {
+		w := newWorld(t)
+		w.point(1)
+		prepare(w)
+		if r := w.make(api.PointsAuto); r.Point != nil || !strings.Contains(r.Skipped, want) {
+			t.Errorf("got %+v, want a reason with %q", r, want)
+		}
+		if kept := madePoints(w.View(), "shop"); len(kept) != 1 || kept[0].ID != "p1" {
+			t.Errorf("%s: the stack has the points %v", want, kept)
+		}
+	}
+}
+
+func TestStepsNeedTheDeploymentAndItsRights(t *testing.T) {
+	w := newWorld(t)
+	_, err := Make(t.Context(), w.Control, "shop", api.PointRequest{Deployment: "other", Policy: api.PointsAuto})
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "in progress")
+	_, err = Make(t.Context(), w.Control, "shop", api.PointRequest{Deployment: "d", Policy: "often"})
+	controltest.WantError(t, err, errdefs.IsInvalidArgument, `Policy "often"`)
+	_, err = Make(t.Context(), w.Control, "shop", api.PointRequest{Deployment: "d", Policy: api.PointsAuto, Purpose: api.PointForPreview})
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "not a preview")
+	err = Restore(t.Context(), w.LimitedTo("blog"), "shop", api.PointRestore{Deployment: "d", Point: "p1", Step: api.RestorePrepare})
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "shop")
+
+	w.Put(&api.StackPreview{Meta: api.Meta{ID: api.NewID()}, Stack: "shop--pr", Of: "shop", HasData: true})
+	_, err = originalOf(w.LimitedTo("shop"), "shop--pr")
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "exec")
+}
+
+func TestPreviewGetsDataOnlyIntoItsOwnVolumes(t *testing.T) {
+	w := newWorld(t)
+	w.Put(&api.StackPreview{Meta: api.Meta{ID: api.NewID()}, Stack: "shop--pr", Of: "shop", HasData: true})
+	p := &api.RestorePoint{Stack: "shop--pr", Volumes: []api.PointVolume{{Name: "shop_data"}}}
+	for to, isAllowed := range map[string]bool{"shop--pr_data" + api.PreviewVolumeSuffix: true, "shop_data": false, "shop--pr_data": false} {
+		r := restorer{c: w.Control, stack: p.Stack, step: api.PointRestore{Into: []api.PointCopy{{From: "shop_data", To: to}}}}
+		if _, err := r.restorationOf(p); (err == nil) != isAllowed {
+			t.Errorf("a copy to %s: %v", to, err)
+		}
+	}
+}
+
+func TestFailedAttemptsDoNotPushOutTheLastGoodPoint(t *testing.T) {
+	w := newWorld(t)
+	w.point(1)
+	for number := uint64(2); number <= 4; number++ {
+		w.wantSurplus()
+		w.release(number, api.ReleaseFailed)
+		w.point(number)
+	}
+	w.wantSurplus("p2")
+	w.release(5, api.ReleaseSucceeded)
+	w.point(5)
+	w.wantSurplus("p1", "p2")
+}
+
+func TestPointGoesWithItsReleaseOrVolume(t *testing.T) {
+	w := newWorld(t)
+	w.point(1)
+	w.point(7)
+	w.wantSurplus("p7")
+	v, _ := w.View().Volumes.One(store.ByName, "shop_data")
+	v = api.Clone(v)
+	v.State = api.VolumeRemoving
+	w.Put(v)
+	w.wantSurplus("p1", "p7")
+}
+
+func TestListShowsWhatTheNodesStillHave(t *testing.T) {
+	w := newWorld(t)
+	w.release(2, api.ReleaseSucceeded)
+	w.point(1)
+	w.point(2)
+	w.held = []api.NodePoint{{ID: "p2", Volume: "shop_data", Snapshot: "2"}}
+	points, err := List(t.Context(), w.Control, "shop")
+	if err != nil || len(points) != 1 || points[0].Release != 2 || points[0].Problem != "" {
+		t.Fatalf("got %+v, %v", points, err)
+	}
+	w.service("blog", "web", "shop_data")
+	if points, _ = List(t.Context(), w.Control, "shop"); !strings.Contains(points[0].Problem, "another stack") {
+		t.Errorf("a volume that another stack writes can be rolled back: %+v", points)
+	}
+}

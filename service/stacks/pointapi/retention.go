@@ -1,0 +1,81 @@
+package pointapi
+
+import (
+	"cmp"
+	"slices"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/stacks/releases"
+)
+
+// releaseOf returns the release of a point, or nil. A stack that was removed and deployed again has the same numbers.
+func releaseOf(v *store.View, p *api.RestorePoint) *api.StoredRelease {
+	for _, r := range releases.Of(v, p.Stack) {
+		if r.Number == p.Release && r.Release.ID == p.ReleaseID {
+			return r
+		}
+	}
+	return nil
+}
+
+func compareAge(a, b *api.RestorePoint) int {
+	return cmp.Or(cmp.Compare(a.Release, b.Release), a.CreatedAt.Compare(b.CreatedAt))
+}
+
+// isInUse reports whether a deployment in progress is making or restoring a point.
+func isInUse(v *store.View, p *api.RestorePoint) bool {
+	return isInProgress(v, p.Deployment) || p.ReadBy != ""
+}
+
+// isUseless reports whether no rollback can use a point, or a user has removed the data that it keeps.
+func isUseless(v *store.View, p *api.RestorePoint) bool {
+	return p.State == api.PointReading || releaseOf(v, p) == nil || slices.ContainsFunc(p.Volumes, func(part api.PointVolume) bool {
+		if _, isMember := v.Nodes.Get(part.NodeID); !isMember {
+			return true
+		}
+		// The leader also forgets an empty volume that no service mounts.
+		vol, exists := v.Volumes.One(store.ByName, part.Name)
+		return exists && vol.State == api.VolumeRemoving || !exists && part.Bytes > 0
+	})
+}
+
+// expendable returns the complete points that a stack can do without, the oldest first. The last point of a release
+// that has worked stays, so that repeating a failed migration does not push out the data from before the first attempt.
+func expendable(v *store.View, stack string) []*api.RestorePoint {
+	points := completePoints(v, stack)
+	for i, p := range slices.Backward(points) {
+		if releaseOf(v, p).Worked() {
+			points = slices.Delete(points, i, i+1)
+			break
+		}
+	}
+	return slices.DeleteFunc(points, func(p *api.RestorePoint) bool { return isInUse(v, p) })
+}
+
+func completePoints(v *store.View, stack string) []*api.RestorePoint {
+	return slices.DeleteFunc(madePoints(v, stack), func(p *api.RestorePoint) bool { return p.State != api.PointComplete })
+}
+
+// surplus returns the points of a stack that are to be removed.
+func surplus(v *store.View, stack string) (going []*api.RestorePoint) {
+	for p := range v.RestorePoints.By(store.ByStack, stack) {
+		if p.State != api.PointRemoving && !isInUse(v, p) && isUseless(v, p) {
+			going = append(going, p)
+		}
+	}
+	if len(going) > 0 {
+		return going // The others are counted once these are gone.
+	}
+	complete := completePoints(v, stack)
+	// The limits apply between deployments, because a rollback needs both its old point and a new one.
+	if slices.ContainsFunc(complete, func(p *api.RestorePoint) bool { return isInUse(v, p) }) {
+		return nil
+	}
+	for i, p := range complete {
+		if i+1 < len(complete) && complete[i+1].Release == p.Release {
+			return []*api.RestorePoint{p}
+		}
+	}
+	return expendable(v, stack)[:max(0, len(complete)-api.KeptPoints)]
+}
