@@ -24,6 +24,7 @@ func deployFlags() flags.Set {
 		flags.Bool("quiet", "q", "Suppress progress output"),
 		flags.Var("resolve-image", "", "string", `Query the registry to resolve image digest and supported platforms ("always", "changed", "never")`, resolveMode).
 			WithDefault(`"always"`),
+		restorePointFlag(),
 		retryImagesFlag(),
 		flags.Bool("rollback-on-failure", "", "Return all changed services to the previous release if the deployment fails"),
 		flags.Duration("timeout", "Stop waiting after this time, with exit code 4").WithDefault("none"),
@@ -114,6 +115,8 @@ func optionsOf(cli *command.CLI, in command.Input) deploy.Options {
 		Decrypted:    cli.Decrypted,
 
 		RollBackOnFailure: in.Bool("rollback-on-failure"),
+		Allow:             allowancesOf(in),
+		RestorePoints:     flags.Get[api.PointPolicy](in.Set, "restore-point"),
 	}
 	if in.Bool("with-registry-auth") {
 		options.RegistryAuth = registry.Auth
@@ -163,7 +166,7 @@ func namedStack(in command.Input) string {
 }
 
 func previewFlags() flags.Set {
-	return flags.Set{previewFlag(), ttlFlag()}
+	return flags.Set{previewFlag(), ttlFlag(), withDataFlag(), allowFlag()}
 }
 
 func ttlFlag() *flags.Flag {
@@ -190,11 +193,16 @@ func previewTTL(text string) (time.Duration, error) {
 
 // previewOf returns the preview environment that the flags request, or nil if --preview is not set.
 func previewOf(in command.Input, stack string) (*deploy.Preview, error) {
-	switch {
-	case in.Changed("preview"):
-		return &deploy.Preview{Of: stack, Name: in.Text("preview"), TTL: flags.Get[time.Duration](in.Set, "ttl")}, nil
-	case in.Changed("ttl"):
-		return nil, errors.New("--ttl only applies to preview environments: add --preview NAME")
+	if in.Changed("preview") {
+		return &deploy.Preview{
+			Of: stack, Name: in.Text("preview"), TTL: flags.Get[time.Duration](in.Set, "ttl"),
+			WithData: in.Bool("with-data"),
+		}, nil
+	}
+	for _, flag := range []string{"ttl", "with-data", "allow"} {
+		if in.Changed(flag) {
+			return nil, fmt.Errorf("--%s only applies to preview environments: add --preview NAME", flag)
+		}
 	}
 	return nil, nil
 }

@@ -53,6 +53,10 @@ var (
 	rollbackExamples = []command.Example{
 		{Purpose: "Undo the last deployment", Command: "shoal stack rollback shop"},
 		{Purpose: `Return to a release from "shoal stack history"`, Command: "shoal stack rollback --to 3 shop"},
+		{Purpose: "Undo a bad migration, together with its data", Command: "shoal stack rollback --with-data shop"},
+	}
+	allowExamples = []command.Example{
+		{Purpose: "Serve a preview environment that has real data at its own hosts", Command: "shoal stack allow shop--pr-42 routes"},
 	}
 	deployExamples = []command.Example{
 		{Purpose: "Deploy a stack file", Command: "shoal stack deploy -c stack.yml shop"},

@@ -11,6 +11,6 @@ import (
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
 		"quotas": quotaTable(nil).Headers, "stacks": table(nil, nil, nil).Headers, "plan": new(deploy.Plan),
-		"releases": historyTable(nil, false).Headers, "deployments": deploymentsTable(nil, false).Headers, "variables": variableTable(nil).Headers,
+		"releases": historyTable(nil, nil, false).Headers, "deployments": deploymentsTable(nil, false).Headers, "variables": variableTable(nil).Headers,
 	})
 }

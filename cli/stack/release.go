@@ -32,6 +32,7 @@ func releaseCommands() []command.Spec {
 			Flags: rollbackFlags(), Arity: command.One, Run: runRollback,
 			Examples: rollbackExamples,
 		},
+		allowCommand(),
 	}
 }
 
@@ -42,6 +43,7 @@ func rollbackFlags() flags.Set {
 		flags.Duration("timeout", "Stop waiting after this time, with exit code 4").WithDefault("none"),
 		flags.Var("to", "", "release", `Number of the release to roll back to, as shown by "stack history"`, releaseNumber).
 			WithDefault("the last release that worked before the current one"),
+		flags.Bool("with-data", "", "Also return the stack's volumes to the release's restore point; later writes are undone"),
 		command.YesFlag(),
 	}
 }
@@ -62,7 +64,9 @@ func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error 
 		return err
 	}
 	out := newPrinter(cli, in)
-	return out.result(out.deployer().Rollback(ctx, in.Args[0], flags.Get[uint64](in.Set, "to"), optionsOf(cli, in)))
+	options := optionsOf(cli, in)
+	options.WithData = in.Bool("with-data")
+	return out.result(out.deployer().Rollback(ctx, in.Args[0], flags.Get[uint64](in.Set, "to"), options))
 }
 
 func runHistory(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -76,14 +80,16 @@ func runHistory(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if len(releases) == 0 {
 		return suggest.UnknownStack(in.Args[0], fmt.Errorf("stack %s has no releases: see 'shoal stack ls'", in.Args[0]))
 	}
-	return cli.PrintTable(historyTable(releases, in.Bool("no-trunc")), in.Text("format"))
+	// An older leader has no restore points, and the history is also useful without a quorum.
+	points, _ := cli.Cluster().RestorePoints(ctx, in.Args[0])
+	return cli.PrintTable(historyTable(releases, points, in.Bool("no-trunc")), in.Text("format"))
 }
 
-func historyTable(releases []api.Release, full bool) format.Table {
+func historyTable(releases []api.Release, points []api.PointStatus, full bool) format.Table {
 	t := format.Table{
 		Headers: map[string]string{
 			"Release": "RELEASE", "Created": "CREATED", "Time": "TIME", "Who": "WHO", "Source": "SOURCE", "Result": "RESULT",
-			"Problem": "PROBLEM", "Changes": "CHANGES", "Commit": "COMMIT",
+			"Problem": "PROBLEM", "Changes": "CHANGES", "Commit": "COMMIT", "Data": "DATA",
 		},
 		Default:  "{{.Release}}\t{{.Created}}\t{{.Who}}\t{{.Source}}\t{{.Result}}\t{{.Changes}}",
 		Optional: []string{"Who"}, Wrapped: "Changes",
@@ -94,7 +100,14 @@ func historyTable(releases []api.Release, full bool) format.Table {
 	if full && slices.ContainsFunc(releases, func(r api.Release) bool { return r.Checkout.Commit != "" }) {
 		t.Default += "\t{{.Commit}}"
 	}
+	if len(points) > 0 {
+		t.Default += "\t{{.Data}}"
+	}
 	for _, r := range releases {
+		var point *api.PointStatus
+		if i := slices.IndexFunc(points, func(p api.PointStatus) bool { return p.Release == r.Number }); i >= 0 {
+			point = &points[i]
+		}
 		changes, source := strings.Join(r.Changes, "; "), describeSource(r.Source, r.RollbackTo)
 		if r.Outside && r.Source == "" && r.RollbackTo == 0 {
 			source = "outside stack deploy"
@@ -105,11 +118,24 @@ func historyTable(releases []api.Release, full bool) format.Table {
 		t.Rows = append(t.Rows, format.Row{
 			"Release": r.Number, "Created": units.HumanDuration(time.Since(r.Time)) + " ago", "Time": r.Time.Format(time.RFC3339),
 			"Who": r.Who, "Source": source, "Result": string(r.Result), "Problem": r.Problem, "Changes": changes,
-			"Commit": describeCheckout(r.Checkout, full),
-			"Raw":    format.Raw{"Release": r.Number, "CreatedAt": format.Timestamp(r.Time), "Checkout": r.Checkout},
+			"Commit": describeCheckout(r.Checkout, full), "Data": describeData(point, full),
+			"Raw": format.Raw{"Release": r.Number, "CreatedAt": format.Timestamp(r.Time), "Checkout": r.Checkout, "RestorePoint": point},
 		})
 	}
 	return t
+}
+
+// describeData describes the restore point of a release, which may be nil.
+func describeData(p *api.PointStatus, full bool) string {
+	switch {
+	case p == nil:
+		return ""
+	case p.Problem != "" && full:
+		return "unavailable: " + p.Problem
+	case p.Problem != "":
+		return "unavailable"
+	}
+	return units.HumanSizeWithPrecision(float64(p.Bytes), 3) + ", " + strings.ToLower(units.HumanDuration(time.Since(p.Time))) + " ago"
 }
 
 // describeSource says where a deployment has come from.

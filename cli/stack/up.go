@@ -12,6 +12,7 @@ import (
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/cluster/api"
 	"shoal/cluster/lib/format"
 	"shoal/service/compose"
 	"shoal/service/deploy"
@@ -52,6 +53,9 @@ func deploymentFlags() flags.Set {
 		retryImagesFlag(),
 		flags.Many("scale", "", "list", "Set the number of replicas of a service: SERVICE=NUMBER", parseScale),
 		ttlFlag(),
+		withDataFlag(),
+		allowFlag(),
+		restorePointFlag(),
 		command.YesFlag(),
 		flags.Bool("with-registry-auth", "", `Store your "docker login" credentials with all services; with =false, store no credentials`).
 			WithDefault("only for images that the cluster cannot pull otherwise"),
@@ -224,6 +228,8 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 	if options.IgnoreOrphans, err = project.Switch("COMPOSE_IGNORE_ORPHANS"); err != nil {
 		return options, err
 	}
+	options.RestorePoints = flags.Get[api.PointPolicy](in.Set, "restore-point")
+	options.Allow = allowancesOf(in)
 	options.Preview, err = previewOf(in, project.Name)
 	return options, err
 }

@@ -66,6 +66,8 @@ type Options struct {
 	Build BuildOptions
 	// Preview, if set, deploys the stack as a preview environment of another stack.
 	Preview *Preview
+	// Allow lists what a preview environment with data may do despite its isolation.
+	Allow []api.Allowance
 
 	// IfIndex, if set, is the Index of an earlier deployment plan, which identifies the cluster state that
 	// the plan was based on. Deploy then fails if that state has changed since the plan was made.
@@ -81,6 +83,10 @@ type Options struct {
 	// RollBackOnFailure returns all changed services to the previous release if the deployment fails. A stack with
 	// compose.ComposeSemantics does that anyway, unless the failure action of a failed service is pause or continue.
 	RollBackOnFailure bool
+	// RestorePoints, if set, replaces the policy in the labels of the stack's services.
+	RestorePoints api.PointPolicy
+	// WithData makes a rollback return the stack's data, too, from the restore point of the release.
+	WithData bool
 
 	// NoGitWarning omits the warning that the stack is deployed from git, and that the next commit overwrites it.
 	NoGitWarning bool
@@ -178,7 +184,7 @@ func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deploym
 		if stack.Name != p.Stack() {
 			return nil, fmt.Errorf("a preview must be loaded under its own stack name %s, not as %s", p.Stack(), stack.Name)
 		}
-		run.asPreview = &stackPreview{of: p.Of, name: p.Name, ttl: p.TTL}
+		run.asPreview = &stackPreview{of: p.Of, name: p.Name, ttl: p.TTL, withData: p.WithData, allowed: options.Allow}
 	}
 	run.stack, err = cloneStack(stack)
 	return run, err

@@ -32,9 +32,10 @@ func MarkStoppedByFile(stack *compose.Stack) {
 	}
 }
 
-// isStoppedByHand reports whether a person has stopped a service, and not its file or the service that has replaced it.
+// isStoppedByHand reports whether a person has stopped a service, and not its file or a deployment.
 func isStoppedByHand(spec swarm.ServiceSpec) bool {
-	return isStopped(spec.Labels) && spec.Labels[api.StoppedByFileLabel] == "" && spec.Labels[api.ReplacedByLabel] == ""
+	isByDeployment := spec.Labels[api.ReplacedByLabel] != "" || spec.Labels[api.RestoringDataLabel] != ""
+	return isStopped(spec.Labels) && spec.Labels[api.StoppedByFileLabel] == "" && !isByDeployment
 }
 
 // keepStopped returns the labels for the next spec of a service. An unattended deployment never starts a service that a

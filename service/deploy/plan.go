@@ -41,6 +41,8 @@ type Plan struct {
 	warnings []string
 	// release is the number of the stack release that a rollback restores. It is 0 for an ordinary deployment.
 	release uint64
+	// point is the ID of the restore point whose data a rollback restores, if any.
+	point string
 	// provisional is set if the planned service specs depend on an answer, on an image build or on a preview environment
 	// that does not exist yet. In that case the plan keeps the caller's original, unmodified stack
 	// definition.

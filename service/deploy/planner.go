@@ -38,6 +38,9 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 	}
 	if run.asPreview != nil {
 		c, err := run.asPreview.convert(run.stack)
+		if err == nil {
+			err = run.isolatePreview(ctx, c, run.previewHasData(ctx))
+		}
 		d.warn(c.notes...)
 		if err != nil {
 			return nil, err

@@ -20,6 +20,9 @@ type Preview struct {
 	Of, Name string
 	// TTL is how long the preview stays after its last deployment. 0 keeps the earlier TTL, or the default.
 	TTL time.Duration
+	// WithData replaces the preview's data by a copy of the original stack's data. From then on, the preview is isolated,
+	// except for what Options.Allow lists.
+	WithData bool
 }
 
 // Stack returns the preview environment's stack name. The Compose files must be loaded under this name.
@@ -30,6 +33,8 @@ type stackPreview struct {
 	of, name string
 	ttl      time.Duration // 0 keeps the preview environment's previous TTL
 	volumes  []string
+	withData bool
+	allowed  []api.Allowance
 }
 
 // beginPreview converts the stack to a preview environment if --preview is set, and asks the managers to
@@ -43,6 +48,9 @@ func (d *deployment) beginPreview(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := d.checkCopy(ctx); err != nil {
+		return err
+	}
 	p.volumes = c.volumes
 	made, err := d.askForPreview(ctx)
 	if err != nil {
@@ -50,6 +58,9 @@ func (d *deployment) beginPreview(ctx context.Context) error {
 	}
 	if len(made.Limits.Ports) > 0 {
 		c.dropPorts("the ports in the quota are reserved for the original stack")
+	}
+	if err := d.isolatePreview(ctx, c, made.HasData); err != nil {
+		return err
 	}
 	d.warn(c.notes...)
 	d.emit(PreviewStarted{Preview: made, Hosts: c.hosts})
@@ -89,7 +100,7 @@ const removalPatience = 2 * time.Minute
 
 func (d *deployment) askForPreview(ctx context.Context) (api.StackPreview, error) {
 	p := d.asPreview
-	req := api.StackPreviewRequest{Of: p.of, Name: p.name, TTL: p.ttl, Volumes: p.volumes}
+	req := api.StackPreviewRequest{Of: p.of, Name: p.name, TTL: p.ttl, Volumes: p.volumes, WithData: p.withData}
 	giveUp := time.Now().Add(removalPatience)
 	for told := false; ; told = true {
 		made, err := d.cluster.BeginStackPreview(ctx, req)

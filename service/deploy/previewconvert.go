@@ -253,6 +253,8 @@ func (c *previewConverter) volume(m *mount.Mount) {
 	case external && m.ReadOnly && !c.writes(m.Source):
 		c.note("the preview reads the same external volume %s as the original stack", m.Source)
 		return
+	case external && c.withData:
+		c.note("the preview gets a copy of the external volume %s", m.Source)
 	case external:
 		c.note("the preview gets an empty volume instead of the external volume %s", m.Source)
 	case elsewhere:

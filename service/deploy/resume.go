@@ -21,6 +21,7 @@ type checkpoint struct {
 	// not show the failure afterwards.
 	Failure *api.DeploymentError `json:",omitempty"`
 	Target  revertTarget         `json:",omitzero"`
+	Data    dataProgress         `json:",omitzero"`
 }
 
 // start describes the stack before the first write of a deployment.

@@ -19,7 +19,8 @@ import (
 )
 
 // Rollback returns a stack's services, secrets and configs to an earlier release, and waits like Deploy. If to is 0, it
-// returns to the release that worked last before the current one. Only Detach, Timeout, IfIndex and NoGitWarning of the options apply.
+// returns to the release that worked last before the current one. Only WithData, Detach, Timeout, IfIndex and NoGitWarning of
+// the options apply.
 func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options Options) error {
 	run, err := d.newDeployment(&compose.Stack{Name: stack}, options)
 	if err != nil {
@@ -41,7 +42,11 @@ func (d *deployment) planRollbackTo(ctx context.Context, to uint64) (*Plan, erro
 		return nil, err
 	}
 	d.rollbackTo = target.To.Number
-	return d.planRollback(ctx, target)
+	plan, err := d.planRollback(ctx, target)
+	if err == nil && d.WithData {
+		err = d.planData(ctx, plan, target)
+	}
+	return plan, err
 }
 
 // PlanRollback returns what Rollback would do, as a plan for Apply.

@@ -70,6 +70,8 @@ type runState struct {
 	isRevert bool
 	// isResumed is set if an earlier run has recorded the start.
 	isResumed bool
+	// savedPoint is the ID of the restore point that this run has made.
+	savedPoint string
 	// status is what a watching client has last got.
 	status api.DeploymentStatus
 }
@@ -93,6 +95,13 @@ func (d Deployer) Run(ctx context.Context, job Job) (Outcome, error) {
 	release := run.newRelease()
 	if run.checkpoint.Failure == nil { // After a failure, the open release may be that of the rollback.
 		release = run.beginRelease(ctx)
+	}
+	if job.Abort != nil {
+		if mayAbort, err := run.mayAbort(ctx); run.isInterrupted(ctx, err) {
+			return Outcome{}, cmp.Or(ctx.Err(), err)
+		} else if !mayAbort {
+			job.Abort = nil
+		}
 	}
 	switch failure := cmp.Or(run.checkpoint.Failure, job.Abort); {
 	case run.isInterrupted(ctx, release.err):
@@ -138,10 +147,20 @@ func (s *runState) isInterrupted(ctx context.Context, err error) bool {
 }
 
 func (d *deployment) planAndApply(ctx context.Context) (err error) {
-	if d.IfIndex != nil && !d.start.Recorded {
+	if d.IfIndex != nil && !d.start.Recorded && !d.checkpoint.Data.IsPrepared {
 		if err := d.begin(ctx); err != nil {
 			return err
 		}
+	}
+	defer d.warnIfPointIsLost(ctx)
+	switch {
+	case d.restoresData():
+		err = d.rollBackData(ctx)
+	case d.copiesData():
+		err = d.copyData(ctx)
+	}
+	if err != nil {
+		return err
 	}
 	var plan *Plan
 	switch {
@@ -156,6 +175,9 @@ func (d *deployment) planAndApply(ctx context.Context) (err error) {
 		return err
 	}
 	if err := plan.Refused(); err != nil {
+		return err
+	}
+	if err := d.savePoint(ctx, plan); err != nil {
 		return err
 	}
 	return d.apply(ctx, plan)
@@ -212,6 +234,7 @@ func optionsOf(request *api.DeploymentRequest) Options {
 	options := Options{
 		Number: request.Number, NoGitWarning: true,
 		Prune: o.Prune, IgnoreOrphans: o.IgnoreOrphans, Unattended: o.Unattended, Detach: o.Detach, Timeout: o.Timeout, IfIndex: o.IfIndex,
+		RestorePoints: o.Points,
 	}
 	if request.RegistryAuth != nil {
 		options.RegistryAuth = func(_ context.Context, image string) (string, error) {

@@ -23,6 +23,9 @@ func (d *deployment) launch(ctx context.Context, makePlan func() (*Plan, error))
 	if err != nil {
 		return d.refuse(ctx, err)
 	}
+	if !leaderRuns && (d.WithData || d.asPreview != nil && d.asPreview.withData) {
+		return d.refuse(ctx, fmt.Errorf("--with-data needs cluster version %s, and the right to update services", api.Version05))
+	}
 	if !leaderRuns {
 		return d.runInClient(ctx, makePlan)
 	}
@@ -67,6 +70,9 @@ func (d *deployment) runInClient(ctx context.Context, makePlan func() (*Plan, er
 	}
 	if err == nil {
 		err = d.prepare(ctx, plan)
+	}
+	if err == nil {
+		err = d.savePoint(ctx, plan)
 	}
 	if err == nil {
 		err = d.apply(ctx, plan)
@@ -130,8 +136,12 @@ func (d *deployment) requestFor(plan *Plan) (request api.DeploymentRequest, err 
 		Output: d.Decrypted.Text(d.shown.text),
 		Options: api.DeploymentOptions{
 			Prune: d.Prune, IgnoreOrphans: d.IgnoreOrphans, Unattended: d.Unattended, Detach: d.Detach, Timeout: d.Timeout,
-			IfIndex: d.IfIndex, Rollback: d.policy,
+			IfIndex: d.IfIndex, Rollback: d.policy, Points: d.RestorePoints, FromPoint: plan.point,
 		},
+	}
+	if d.asPreview != nil && d.asPreview.withData {
+		// The earlier release does not belong to the new data, and a failed rehearsal is there to be looked at.
+		request.Options.CopyData, request.Options.Rollback = true, api.RollbackNever
 	}
 	var omitted int
 	if request.Redaction, omitted = redactionOf(d.Decrypted); omitted > 0 {

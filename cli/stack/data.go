@@ -1,0 +1,62 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cluster/api"
+	"shoal/service/stacks/isolation"
+)
+
+// This file has the flags for restore points and for copies of a stack's data, and "stack allow".
+
+func restorePointFlag() *flags.Flag {
+	usage := `Save the stack's data before a migration or a new image ("auto", "always", "never")`
+	return flags.Var("restore-point", "", "string", usage, api.ParsePointPolicy).WithDefault("the label " + api.RestorePointsLabel)
+}
+
+func withDataFlag() *flags.Flag {
+	return flags.Bool("with-data", "", "Start the preview environment from a new copy of the stack's data, and isolate it")
+}
+
+func allowFlag() *flags.Flag {
+	return flags.Many("allow", "", "list", `Allow a preview environment with data "routes", "ports" or "outbound" connections`, parseAllowances)
+}
+
+func parseAllowances(list string) ([]api.Allowance, error) {
+	return isolation.Parse(strings.Split(list, ","))
+}
+
+func allowancesOf(in command.Input) []api.Allowance {
+	return slices.Concat(flags.Get[[][]api.Allowance](in.Set, "allow")...)
+}
+
+func allowCommand() command.Spec {
+	return command.Spec{
+		Name: "allow", Args: "STACK routes|ports|schedules|outbound...",
+		Usage: "Give an isolated copy of a stack its HTTP routes, published ports, schedules or outbound connections",
+		Arity: command.Arity{Min: 2, Max: -1}, Run: runAllow, Examples: allowExamples,
+	}
+}
+
+func runAllow(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if err := validStacks(in.Args[:1]); err != nil {
+		return err
+	}
+	allowed, err := parseAllowances(strings.Join(in.Args[1:], ","))
+	if err != nil {
+		return err
+	}
+	if err := requireManager(ctx, cli); err != nil {
+		return err
+	}
+	hosts, err := newPrinter(cli, in).deployer().Allow(ctx, in.Args[0], allowed)
+	if len(hosts) > 0 {
+		_, _ = fmt.Fprintln(cli.Out, "Its hosts: "+strings.Join(hosts, ", "))
+	}
+	return err
+}

@@ -1,0 +1,107 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/stacks/isolation"
+)
+
+// Allow gives the services of an isolated copy of a stack some of what the isolation has withheld. It does not wait for
+// the services, and returns the hostnames of the new routes.
+func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowance) (hosts []string, err error) {
+	run, err := d.newDeployment(&compose.Stack{Name: stack}, Options{})
+	if err != nil {
+		return nil, err
+	}
+	services, err := run.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(stack)})
+	if err != nil {
+		return nil, err
+	}
+	services = slices.DeleteFunc(services, func(s swarm.Service) bool { return s.Spec.Labels[api.IsolationLabel] == "" })
+	if len(services) == 0 {
+		return nil, fmt.Errorf("stack %s has no isolated services: only a preview with data, or a copy from a backup, has them", stack)
+	}
+	networks, err := run.docker.NetworkList(ctx, network.ListOptions{Filters: StackFilter(stack)})
+	if err != nil {
+		return nil, err
+	}
+	previews, err := run.cluster.StackPreviews(ctx)
+	if err != nil {
+		return nil, err
+	}
+	a := newAllower(run.stack, services, networks)
+	a.isPreview = slices.ContainsFunc(previews, func(p api.StackPreview) bool { return p.Stack == stack })
+	for _, s := range services {
+		d.emit(Writing{Operation: Operation{Verb: VerbUpdate, Object: Object{api.KindService, s.Spec.Name, s.ID}}})
+		err := run.editService(ctx, s.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec { return a.allow(spec, allowed) })
+		if err != nil {
+			return nil, fmt.Errorf("failed to update service %s: %w", s.Spec.Name, err)
+		}
+	}
+	d.warn(a.converter.notes...)
+	return slices.Compact(slices.Sorted(slices.Values(a.hosts))), nil
+}
+
+// allower changes the specs of an isolated copy. A preview's routes and ports are its own already. Those of another copy
+// are the original's, so they are moved as for a preview with the copy's name.
+type allower struct {
+	converter *previewConverter
+	networks  []network.Summary
+	isPreview bool
+	hosts     []string
+}
+
+func newAllower(stack *compose.Stack, services []swarm.Service, networks []network.Summary) *allower {
+	for _, s := range services {
+		isolation.Undo(&s.Spec)
+		stack.Services = append(stack.Services, compose.Service{Spec: s.Spec})
+	}
+	prefix := strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(stack.Name))
+	c := &previewConverter{stackPreview: &stackPreview{of: "copy", name: prefix}, stack: stack, traefik: traefikNames(stack)}
+	return &allower{converter: c, networks: networks}
+}
+
+func (a *allower) isOwnNetwork(target string) bool {
+	return slices.ContainsFunc(a.networks, func(n network.Summary) bool { return n.ID == target || n.Name == target })
+}
+
+func (a *allower) allow(spec swarm.ServiceSpec, allowed []api.Allowance) swarm.ServiceSpec {
+	before, _ := isolation.Allowed(spec.Labels)
+	isNew := func(what api.Allowance) bool { return slices.Contains(allowed, what) && !slices.Contains(before, what) }
+	isolation.Undo(&spec)
+	if isNew(api.AllowRoutes) && !a.isPreview {
+		a.converter.routes(&spec)
+	}
+	if isNew(api.AllowPorts) && !a.isPreview {
+		a.converter.ports(&spec)
+	}
+	for i, attachment := range spec.TaskTemplate.Networks {
+		if !a.isOwnNetwork(attachment.Target) {
+			spec.TaskTemplate.Networks[i].Aliases = nil // The original has the same aliases there.
+		}
+	}
+	if isNew(api.AllowRoutes) {
+		a.hosts = append(a.hosts, routeHosts(spec.Labels[api.HTTPLabel])...)
+	}
+	// The only error is about the host network, which an isolated service does not have.
+	_, _ = isolation.Isolate(&spec, slices.Concat(before, allowed), a.isOwnNetwork)
+	return spec
+}
+
+// routeHosts returns the addresses in the value of api.HTTPLabel.
+func routeHosts(label string) (hosts []string) {
+	for address := range strings.SplitSeq(label, ",") {
+		if address = strings.TrimSpace(address); address != "" && address != api.HTTPTraefik {
+			hosts = append(hosts, address)
+		}
+	}
+	return hosts
+}

@@ -1,0 +1,251 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-units"
+
+	"shoal/cluster/api"
+)
+
+// A rollback with data replaces the data while all services of the stack are stopped, so that no version of the code ever
+// runs with the data of another. The ordinary rollback then starts each service with its earlier spec. From the stop until
+// then, a service has api.RestoringDataLabel.
+
+// dataProgress is the part of a checkpoint that is about replacing a stack's data.
+type dataProgress struct {
+	// IsPrepared is set before the first service is stopped.
+	IsPrepared bool `json:",omitempty"`
+	// IsSaved is set before any data is replaced. A later attempt to save the present data would save the wrong data.
+	IsSaved    bool `json:",omitempty"`
+	IsReplaced bool `json:",omitempty"`
+}
+
+// planData adds the restore point to the plan of a rollback, with the question whether its writes may be undone.
+func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollback) error {
+	points, err := d.cluster.RestorePoints(ctx, d.stack.Name)
+	if errdefs.IsPermissionDenied(err) { // That is how an older leader refuses an unknown path.
+		err = errors.Join(err, errdefs.ErrNotFound)
+	}
+	if err != nil {
+		return olderManagers(err, "restore points")
+	}
+	i := slices.IndexFunc(points, func(p api.PointStatus) bool { return p.Release == target.DataRelease })
+	if i < 0 {
+		return noPoint(d.stack.Name, target, points)
+	}
+	point := points[i]
+	if point.Problem != "" {
+		return fmt.Errorf("the data of release %d of stack %s is not available, and nothing was changed: %s", point.Release, d.stack.Name, point.Problem)
+	}
+	plan.point = point.ID
+	plan.addQuestions(undoQuestion(d.stack.Name, point, time.Now()))
+	return nil
+}
+
+func noPoint(stack string, target api.Rollback, points []api.PointStatus) error {
+	why := fmt.Sprintf("release %d of stack %s has no restore point", target.DataRelease, stack)
+	if target.DataRelease == 0 {
+		why = fmt.Sprintf("the last deployment of stack %s has made no release, so there is no data to return to", stack)
+	}
+	var numbers []string
+	for _, p := range points {
+		numbers = append(numbers, strconv.FormatUint(p.Release, 10))
+	}
+	next := "roll back without --with-data, or restore a backup"
+	if len(numbers) > 0 {
+		next = "choose a release that has data with --to: " + strings.Join(numbers, ", ")
+	}
+	return errdefs.ErrFailedPrecondition.WithMessage(why + ", and nothing was changed: " + next)
+}
+
+func undoQuestion(stack string, p api.PointStatus, now time.Time) api.Question {
+	sentences := []string{fmt.Sprintf("the rollback undoes all writes to %s from %s until now (%s)",
+		strings.Join(p.Volumes, ", "), p.Time.Local().Format("2006-01-02 15:04:05 MST"), strings.ToLower(units.HumanDuration(now.Sub(p.Time))))}
+	if len(p.LeftOut) > 0 {
+		sentences = append(sentences, "This data stays as it is: "+strings.Join(p.LeftOut, ", "))
+	}
+	for _, warning := range p.Warnings {
+		sentences = append(sentences, "The "+warning)
+	}
+	sentences = append(sentences, "All services of stack "+stack+" stop for a moment, and the present data is saved first")
+	return api.Question{Kind: api.QuestionUndoWrites, Subject: p.ID, Text: strings.Join(sentences, ". ")}
+}
+
+func (d *deployment) restoresData() bool {
+	return d.request != nil && d.request.Options.FromPoint != ""
+}
+
+// rollBackData replaces the data of a stack, and leaves its services stopped. After an error, the stack runs as before,
+// unless some data was already replaced.
+func (d *deployment) rollBackData(ctx context.Context) error {
+	if d.checkpoint.Data.IsReplaced {
+		return nil
+	}
+	if !d.checkpoint.Data.IsPrepared {
+		// Nothing may stop for a rollback that the cluster would refuse.
+		plan, err := d.planRollbackTo(ctx, d.rollbackTo)
+		if err == nil {
+			err = plan.Refused()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return d.replaceData(ctx, api.PointRestore{Point: d.request.Options.FromPoint}, d.savePresentData)
+}
+
+// replaceData is where the downtime for replacing data begins. beforeCommit runs while the services are stopped.
+func (d *deployment) replaceData(ctx context.Context, restore api.PointRestore, beforeCommit func(context.Context) error) error {
+	err := d.prepareAndCommit(ctx, restore, beforeCommit)
+	if err == nil {
+		d.checkpoint.Data.IsReplaced = true
+		return d.save(ctx)
+	}
+	if d.isInterrupted(ctx, err) || api.ReasonOf(err).Code == api.ReasonSuperseded {
+		return err
+	}
+	switch keepErr := d.keepData(ctx); {
+	case keepErr == nil:
+		return fmt.Errorf("%w; no data was changed", err)
+	case d.isInterrupted(ctx, keepErr):
+		return keepErr
+	default:
+		return fmt.Errorf("%w; the services stay stopped (%s): fix the cause, and repeat the command", err, d.explain(keepErr))
+	}
+}
+
+func (d *deployment) prepareAndCommit(ctx context.Context, restore api.PointRestore, beforeCommit func(context.Context) error) error {
+	progress := &d.checkpoint.Data
+	restore.Deployment = d.id
+	if !progress.IsPrepared {
+		d.emit(Notice{Text: "Reading the restore point while the services keep running"})
+		restore.Step = api.RestorePrepare
+		if err := d.wrote(d.cluster.RestoreFromPoint(ctx, d.stack.Name, restore)); err != nil {
+			return fmt.Errorf("failed to read the restore point: %w", err)
+		}
+		progress.IsPrepared = true
+		if err := d.save(ctx); err != nil {
+			return err
+		}
+	}
+	if !progress.IsSaved {
+		if err := d.stopForData(ctx); err != nil {
+			return err
+		}
+		if err := beforeCommit(ctx); err != nil {
+			return err
+		}
+		progress.IsSaved = true
+		if err := d.save(ctx); err != nil {
+			return err
+		}
+	}
+	d.emit(Notice{Text: "Replacing the data"})
+	restore.Step = api.RestoreCommit
+	if err := d.cluster.RestoreFromPoint(ctx, d.stack.Name, restore); err != nil {
+		return fmt.Errorf("failed to replace the data: %w", err)
+	}
+	return nil
+}
+
+// stopForData stops all services that could touch the data, and waits until their tasks have exited.
+func (d *deployment) stopForData(ctx context.Context) error {
+	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
+	if err != nil {
+		return err
+	}
+	tasks, err := d.docker.TaskList(ctx, swarm.TaskListOptions{Filters: StackFilter(d.stack.Name)})
+	if err != nil {
+		return err
+	}
+	for _, s := range services {
+		// Starting a job again would run it, which only a preview wants for its new data.
+		if isStopped(s.Spec.Labels) || hasEnded(s, tasks) && !d.copiesData() {
+			continue
+		}
+		d.emit(Notice{Text: "Stopping service " + s.Spec.Name})
+		err := d.editService(ctx, s.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec {
+			spec.Labels = api.SetStopped(spec.Labels, true)
+			spec.Labels[api.RestoringDataLabel] = d.id
+			return spec
+		})
+		if err != nil && !errdefs.IsNotFound(err) {
+			return fmt.Errorf("failed to stop service %s: %w", s.Spec.Name, err)
+		}
+	}
+	for _, s := range services {
+		if err := d.awaitExit(ctx, s.ID, func(swarm.Task) bool { return true }); err != nil && !errdefs.IsNotFound(err) {
+			return fmt.Errorf("failed to stop service %s: %w", s.Spec.Name, err)
+		}
+	}
+	return nil
+}
+
+// hasEnded reports whether a service is a job that will start no further task.
+func hasEnded(s swarm.Service, tasks []swarm.Task) bool {
+	isOnce := api.Job(s.Spec.Mode) && s.Spec.Labels[api.ScheduleLabel] == "" && s.Spec.Labels["swarm.cronjob.schedule"] == ""
+	own := slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool { return t.ServiceID != s.ID })
+	return isOnce && len(own) > 0 && !slices.ContainsFunc(own, func(t swarm.Task) bool { return !api.Terminal(t.Status.State) })
+}
+
+// savePresentData makes the point with which the rollback can be undone. A rollback is often urgent, so it continues
+// without that point: the data that it replaces is then set aside.
+func (d *deployment) savePresentData(ctx context.Context) error {
+	request := api.PointRequest{Deployment: d.id, Policy: api.PointsAlways, Purpose: api.PointForUndo}
+	result, err := d.cluster.MakeRestorePoint(ctx, d.stack.Name, request)
+	switch {
+	case err != nil:
+		return fmt.Errorf("failed to save the present data: %w", err)
+	case result.Point != nil:
+		d.savedPoint = result.Point.ID
+		d.emit(Notice{Text: fmt.Sprintf("Saved the present data: 'shoal stack rollback --with-data --to %d %s' undoes this rollback",
+			result.Point.Release, d.stack.Name)})
+	case result.Skipped != "":
+		d.warn("the present data gets no restore point: " + result.Skipped + `; it is set aside instead: "shoal volume inspect" has ` +
+			`its name, and "shoal volume undelete" brings it back`)
+	}
+	return nil
+}
+
+// keepData ends the replacement of data, and starts the stopped services again. It fails if some data was already replaced.
+func (d *deployment) keepData(ctx context.Context) error {
+	if err := d.cluster.RestoreFromPoint(ctx, d.stack.Name, api.PointRestore{Deployment: d.id, Step: api.RestoreCancel}); err != nil {
+		return err
+	}
+	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
+	for _, s := range services {
+		if s.Spec.Labels[api.RestoringDataLabel] != d.id {
+			continue
+		}
+		d.emit(Notice{Text: "Starting service " + s.Spec.Name + " again"})
+		err = errors.Join(err, d.editService(ctx, s.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec {
+			spec.Labels = api.SetStopped(spec.Labels, false)
+			delete(spec.Labels, api.RestoringDataLabel)
+			return spec
+		}))
+	}
+	return err
+}
+
+// mayAbort prepares the cancellation of a deployment, and reports whether it is still possible. Once data was replaced,
+// only the code that belongs to that data may start.
+func (d *deployment) mayAbort(ctx context.Context) (bool, error) {
+	if !d.restoresData() && !d.copiesData() || d.checkpoint.Failure != nil {
+		return true, nil
+	}
+	err := d.keepData(ctx)
+	if errdefs.IsFailedPrecondition(err) || d.checkpoint.Data.IsReplaced {
+		d.warn("the deployment can no longer be canceled, because it has replaced the data")
+		return false, nil
+	}
+	return true, err
+}
