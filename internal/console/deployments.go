@@ -14,12 +14,12 @@ type deploymentRow struct{ api.DeploymentStatus }
 
 // Color returns the condition whose color represents the deployment's result.
 func (d deploymentRow) Color() api.Condition {
-	return releaseRow{api.Release{Result: d.Result}}.Color()
+	return releaseRow{Release: api.Release{Result: d.Result}}.Color()
 }
 
 // Origin says what was deployed.
 func (d deploymentRow) Origin() string {
-	return releaseRow{api.Release{Source: d.Source, RollbackTo: d.RollbackTo, Checkout: d.Checkout}}.Origin()
+	return releaseRow{Release: api.Release{Source: d.Source, RollbackTo: d.RollbackTo, Checkout: d.Checkout}}.Origin()
 }
 
 // MayCancel reports whether canceling the deployment would have an effect.

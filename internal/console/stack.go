@@ -29,6 +29,11 @@ func (s *console) stackArea() area {
 				plan: planStackRollback, run: s.rollBackStack, next: "stacks/{stack}",
 				ask: "Services, secrets, configs and variables return to that release. The data in volumes is not rolled back.",
 			},
+			"rollback-stack-data": {
+				needs: "update service", label: "Roll back with data", command: "stack rollback --with-data --to {release} {stack}", style: danger,
+				plan: planDataRollback, run: s.rollBackData, next: "stacks/{stack}",
+				ask: "Services, secrets, configs, variables and the data in volumes return to that release.",
+			},
 			"cancel-deployment": {
 				needs: "update service", label: "Cancel deployment", command: "stack cancel {stack}", style: danger,
 				run: cancelDeployment, title: "Cancel the deployment of {stack}?",
@@ -90,8 +95,15 @@ func (s *console) stack(v *visit) (any, error) {
 	if p.Variables, err = v.stackVariables(p.Name); err != nil {
 		return nil, err
 	}
+	points := optionalPart(v, "restore points of "+p.Name, func(ctx context.Context) ([]api.PointStatus, error) {
+		return v.cluster.RestorePoints(ctx, p.Name)
+	})
 	for _, r := range releases {
-		p.Releases = append(p.Releases, releaseRow{r})
+		row := releaseRow{Release: r}
+		if i := slices.IndexFunc(points, func(point api.PointStatus) bool { return point.Release == r.Number }); i >= 0 {
+			row.Point = &points[i]
+		}
+		p.Releases = append(p.Releases, row)
 	}
 	p.Size, p.Health, p.Problems = len(services), health.SummarizeStack(services), problemsOf(services)
 	p.Rows = v.withSparklines(v.serviceRows(services[:min(len(services), servicesPerPage)], all.Nodes))
@@ -136,7 +148,10 @@ func (v *visit) dependencies(stack string, releases []api.Release) map[string][]
 }
 
 // releaseRow is a release in the table on a stack's page.
-type releaseRow struct{ api.Release }
+type releaseRow struct {
+	api.Release
+	Point *api.PointStatus // Point is nil if the release has no restore point.
+}
 
 // Color returns the condition whose color represents the release's result.
 func (r releaseRow) Color() api.Condition {

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -29,13 +30,17 @@ func wholeNumber(form url.Values, field string) (uint64, error) {
 }
 
 // planStackRollback shows the plan of a rollback. Release 0 stands for the last release that worked.
-func planStackRollback(v *visit, c *confirmation) error {
+func planStackRollback(v *visit, c *confirmation) error { return planRollback(v, c, false) }
+
+func planDataRollback(v *visit, c *confirmation) error { return planRollback(v, c, true) }
+
+func planRollback(v *visit, c *confirmation, withData bool) error {
 	stack := c.Fields.Get("stack")
 	to, err := wholeNumber(c.Fields, "release")
 	if err != nil {
 		return err
 	}
-	plan, err := deploy.Deployer{Cluster: v.cluster}.PlanRollback(v.Context(), stack, to, deploy.Options{})
+	plan, err := deploy.Deployer{Cluster: v.cluster}.PlanRollback(v.Context(), stack, to, deploy.Options{WithData: withData})
 	if err != nil {
 		return err
 	}
@@ -47,6 +52,15 @@ func planStackRollback(v *visit, c *confirmation) error {
 	c.Fields.Set("release", strconv.FormatUint(plan.Release(), 10))
 	c.Fields.Set("index", strconv.FormatUint(plan.Index, 10))
 	c.addChanges(plan.Changes...)
+	for _, q := range plan.Questions {
+		if q.Kind == api.QuestionUndoWrites {
+			c.Title = fmt.Sprintf("Roll back %s and its data to release %d?", stack, plan.Release())
+			c.Command = fmt.Sprintf("shoal stack rollback --with-data --to %d %s", plan.Release(), shellWord(stack))
+			c.Fields.Set("point", q.Subject)
+			c.Warnings = append(c.Warnings, strings.ToUpper(q.Text[:1])+q.Text[1:]+".")
+			c.Unchanged = false
+		}
+	}
 	releases, err := v.cluster.Releases(v.Context(), stack)
 	if err != nil {
 		return err
@@ -61,6 +75,14 @@ func planStackRollback(v *visit, c *confirmation) error {
 
 // rollBackStack starts the rollback that the user has confirmed, unless the stack has changed since.
 func (s *console) rollBackStack(ctx context.Context, o *operation) error {
+	return s.startRollback(ctx, o, false)
+}
+
+func (s *console) rollBackData(ctx context.Context, o *operation) error {
+	return s.startRollback(ctx, o, true)
+}
+
+func (s *console) startRollback(ctx context.Context, o *operation, withData bool) error {
 	stack := o.form.Get("stack")
 	to, err := wholeNumber(o.form, "release")
 	if err != nil {
@@ -77,10 +99,24 @@ func (s *console) rollBackStack(ctx context.Context, o *operation) error {
 	// A rollback must not wait for a deployment that is stuck. The leader lets the later one take over.
 	s.runs.forget(runKey(who, stack))
 	err = s.startRun(ctx, runKey(who, stack), func(ctx context.Context, r *run) error {
-		options := deploy.Options{IfIndex: &index, Timeout: deployTimeout, NoGitWarning: true}
-		return deploy.Deployer{Cluster: o.Cluster, OnEvent: r.record}.Rollback(ctx, stack, to, options)
+		options := deploy.Options{IfIndex: &index, Timeout: deployTimeout, NoGitWarning: true, WithData: withData}
+		deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: r.record}
+		if withData {
+			deployer.Ask = confirmsPoint(o.form.Get("point"))
+		}
+		return deployer.Rollback(ctx, stack, to, options)
 	})
 	return o.report("The rollback has started.", err)
+}
+
+// confirmsPoint answers the questions of a rollback whose restore point the user has confirmed.
+func confirmsPoint(id string) func(context.Context, api.Question) (api.Answer, error) {
+	return func(_ context.Context, q api.Question) (api.Answer, error) {
+		if q.Kind == api.QuestionUndoWrites && q.Subject != id {
+			return "", errdefs.ErrConflict.WithMessage("nothing was changed, because the release has another restore point now: start again")
+		}
+		return api.AnswerYes, nil
+	}
 }
 
 func planStackRemoval(v *visit, c *confirmation) error {
