@@ -80,6 +80,7 @@ func experiments() []experiment {
 		{"hostloss", hostloss},
 		{"writes", writes},
 		{"volumes", volumes},
+		{"points", restorePoints},
 	}
 }
 

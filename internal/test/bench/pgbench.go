@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,7 @@ type database struct {
 	debian     testbed.Debian
 	client     *testbed.Host
 	host, port string
+	scale      int            // pgbench's scale factor; pgScale by default
 	runs       int            // number of pgbench runs so far
 	committed  map[[2]int]int // number of successful commits, keyed by pgbench run and client
 }
@@ -60,18 +62,25 @@ func (d *database) initialize(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.client.Run(ctx, d.command("pgbench", "--initialize", "--quiet", fmt.Sprint("--scale=", pgScale))...).Err()
+	return d.client.Run(ctx, d.command("pgbench", "--initialize", "--quiet", fmt.Sprint("--scale=", cmp.Or(d.scale, pgScale)))...).Err()
 }
 
 // underLoad runs pgbench before, during and after an event, and returns the longest time in which no
 // transaction was committed.
 func (d *database) underLoad(ctx context.Context, event func(context.Context) error) (time.Duration, error) {
-	const margin = 2 * time.Second // how long the load runs before and after the event
+	return d.underLoadAfter(ctx, loadMargin, event)
+}
+
+// loadMargin is how long the load runs before and after an event.
+const loadMargin = 2 * time.Second
+
+// underLoadAfter is like underLoad, but the load runs for a given time before the event.
+func (d *database) underLoadAfter(ctx context.Context, lead time.Duration, event func(context.Context) error) (time.Duration, error) {
 	load, stop := context.WithTimeout(ctx, copyTime)
 	defer stop()
 	ended := make(chan error, 1)
 	go func() { ended <- d.load(load) }()
-	err := pause(ctx, margin)
+	err := pause(ctx, lead)
 	begin := time.Now()
 	if err == nil {
 		err = event(ctx)
@@ -80,7 +89,7 @@ func (d *database) underLoad(ctx context.Context, event func(context.Context) er
 		err = testbed.Poll(ctx, convergence, func() error { return d.client.Run(ctx, d.command("pg_isready")...).Err() })
 	}
 	end := time.Now()
-	err = errors.Join(err, pause(ctx, margin))
+	err = errors.Join(err, pause(ctx, loadMargin))
 	stop()
 	if err = errors.Join(err, <-ended); err != nil {
 		return 0, err
@@ -106,7 +115,7 @@ func (d *database) load(ctx context.Context) error {
 		_ = conn.Close()
 		d.runs++
 		cmd := d.client.Command(ctx, d.command("pgbench", "--no-vacuum", "--file", pgDir+"/script", "--time=3600",
-			fmt.Sprint("--client=", pgClients), fmt.Sprint("--scale=", pgScale), "--define=n=0", fmt.Sprint("--define=run=", d.runs),
+			fmt.Sprint("--client=", pgClients), fmt.Sprint("--scale=", cmp.Or(d.scale, pgScale)), "--define=n=0", fmt.Sprint("--define=run=", d.runs),
 			"--log", fmt.Sprintf("--log-prefix=%s/log.%d", pgDir, d.runs))...)
 		// SIGALRM makes pgbench act as if its run time were over, so it finishes writing its log.
 		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGALRM) }

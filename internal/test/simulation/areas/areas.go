@@ -8,6 +8,7 @@ import (
 	"shoal/internal/test/simulation/areas/faults"
 	"shoal/internal/test/simulation/areas/nodes"
 	"shoal/internal/test/simulation/areas/projects"
+	"shoal/internal/test/simulation/areas/restorepoints"
 	"shoal/internal/test/simulation/areas/services"
 	"shoal/internal/test/simulation/areas/sidecars"
 	"shoal/internal/test/simulation/areas/stacks"
@@ -21,6 +22,6 @@ import (
 func All() []play.Area {
 	return []play.Area{
 		crashes.New(), faults.New(), nodes.New(), access.New(), volumes.New(), services.New(), stacks.New(),
-		sidecars.New(), projects.New(), variables.New(), coverage.New(),
+		sidecars.New(), projects.New(), restorepoints.New(), variables.New(), coverage.New(),
 	}
 }

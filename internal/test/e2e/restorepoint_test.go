@@ -1,0 +1,89 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"shoal/internal/test/testbed"
+)
+
+const pointProject = `
+x-quick: &quick
+  stop_grace_period: 0s
+  deploy: {update_config: {monitor: 300ms}}
+services:
+  migrate:
+    image: %[1]s
+    entrypoint: [sh, -c, "echo schema-%[2]d >> /data/rows"]
+    volumes: ["data:/data"]
+  web:
+    <<: *quick
+    image: %[1]s
+    ports: ["8080:80"]
+    volumes: ["data:/data", "./conf:/conf"]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+volumes:
+  data:
+`
+
+// TestRestorePoints follows a Compose project through a bad migration, a rehearsal and a move of its data.
+func TestRestorePoints(t *testing.T) {
+	t.Parallel()
+	bed := swarmOf(t, 1, 1)
+	m := bed.Host(0)
+	project := testbed.NewProject(t, m, "shop")
+	project.Write("conf/settings", "sent\n")
+	up := func(image string, version int, flags ...string) string {
+		t.Helper()
+		project.Write("compose.yaml", fmt.Sprintf(pointProject, image, version))
+		return testbed.Must(t, project.Shoal(append([]string{"up", "--pull", "never"}, flags...)...))
+	}
+	in := func(stack, script string) testbed.Result { return m.Shoal("exec", stack+"_web", "sh", "-c", script) }
+	has := func(stack, want string) {
+		t.Helper()
+		if got := strings.Join(strings.Fields(testbed.Must(t, in(stack, "cat /data/rows /conf/state"))), " "); got != want {
+			t.Fatalf("stack %s has the data %q, want %q", stack, got, want)
+		}
+	}
+	up(testbed.WebV1, 1)
+	testbed.Must(t, in("shop", "echo order-1 >> /data/rows; echo one > /conf/state"))
+	shown(t, func() testbed.Result { return m.Shoal("volume", "ls") }, "shop_conf.files-")
+	contains(t, m.Shoal("stack", "rollback", "--with-data", "--to", "1", "shop").Stderr, "release 1 of stack shop has no restore point")
+
+	contains(t, up(testbed.WebV2, 2), "Saved the data of release 1 as a restore point")
+	testbed.Must(t, in("shop", "echo order-2 >> /data/rows; echo two > /conf/state"))
+	contains(t, testbed.Must(t, m.Shoal("stack", "history", "shop")), "DATA")
+
+	// The preview gets the data, migrates only its copy, and reaches nothing outside.
+	const preview = "shop--trial"
+	up(testbed.WebV2, 3, "--preview", "trial", "--with-data")
+	has(preview, "schema-1 order-1 schema-2 order-2 schema-3 two")
+	has("shop", "schema-1 order-1 schema-2 order-2 two")
+	connect := "nc -w 20 " + m.IP.String() + " 8080 </dev/null"
+	testbed.Must(t, in("shop", connect))
+	if ports := service(t, m, preview+"_web").Endpoint.Ports; len(ports) > 0 {
+		t.Errorf("the preview publishes %v", ports)
+	}
+	testbed.Must(t, m.Shoal("stack", "allow", preview, "ports"))
+	contains(t, up(testbed.WebV2, 3, "--preview", "trial"), "-> 80/tcp")
+	contains(t, in(preview, connect).Stderr, "refused")
+	up(testbed.WebV2, 3, "--preview", "trial", "--allow", "outbound")
+	testbed.Must(t, in(preview, connect))
+	testbed.Must(t, m.Shoal("stack", "rm", preview))
+
+	// The point stays on its node, and the rollback brings the volumes back there.
+	other := m.Name
+	if strings.Contains(testbed.Must(t, m.Shoal("service", "ps", "--format", "{{.Node}}", "shop_web")), other) {
+		other = bed.Host(1).Name
+	}
+	testbed.Must(t, m.Shoal("volume", "move", "shop_data", other))
+	rollback := m.Shoal("stack", "rollback", "--with-data", "shop")
+	testbed.Must(t, rollback)
+	contains(t, rollback.Stderr, "undoes all writes to", "returns from node "+other)
+	has("shop", "schema-1 order-1 one")
+	contains(t, service(t, m, "shop_web").Spec.TaskTemplate.ContainerSpec.Image, testbed.WebV1)
+
+	testbed.Must(t, m.Shoal("stack", "rollback", "--with-data", "--to", "2", "shop"))
+	has("shop", "schema-1 order-1 schema-2 order-2 two")
+}
