@@ -181,8 +181,7 @@ func (b *budget) file(s *source, dir string, scope *budgetScope) error {
 	return nil
 }
 
-// servicesAndJobs returns the services and the jobs of a YAML document. Jobs are included because they are
-// rejected only after the compose-go library has expanded them.
+// servicesAndJobs returns the services and the jobs of a YAML document.
 func servicesAndJobs(doc *yaml.Node) []member {
 	return slices.Concat(members(child(doc, "services")), members(child(doc, "jobs")))
 }

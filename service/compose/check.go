@@ -22,9 +22,13 @@ type finding struct {
 	says    string // describes a problem with a value; if set, it is shown instead of the general note about the Compose field
 	// isUnknown is true if Compose has no such field.
 	isUnknown bool
+	isInJob   bool // isInJob is true if the file has the field under jobs, although path begins with services.
 }
 
 func (f finding) String() string {
+	if f.isInJob {
+		f.path = asJobPath(f.path)
+	}
 	if f.says != "" {
 		return strings.Replace(fmt.Sprintf("%s: %s: %s", f.pos, f.path, f.says), ": : ", ": ", 1)
 	}
@@ -69,8 +73,10 @@ type checker struct {
 	// them as inexact 32-bit floats.
 	cpus map[string]string
 	// merged maps the field path of a list to whether several Compose files contribute entries to that list.
-	merged map[string]bool
-	alone  bool // true if no local files may be read; see Input.Alone
+	merged  map[string]bool
+	jobs    map[string]bool // the names in the top-level field jobs
+	adapted []*source       // the files that pass the adapter before the library reads them
+	alone   bool            // true if no local files may be read; see Input.Alone
 }
 
 func newChecker(semantics Semantics, text func(string) string) *checker {
@@ -78,7 +84,7 @@ func newChecker(semantics Semantics, text func(string) string) *checker {
 		semantics: semantics,
 		table:     newTable(fieldsFor(semantics)), places: map[string]Pos{}, hosts: map[string][]string{},
 		longEnvFiles: map[string][]string{}, bases: map[string][]string{}, text: text,
-		mounts: map[string]writtenMount{}, cpus: map[string]string{}, merged: map[string]bool{},
+		mounts: map[string]writtenMount{}, cpus: map[string]string{}, merged: map[string]bool{}, jobs: map[string]bool{},
 	}
 }
 
@@ -161,7 +167,7 @@ func (c *checker) walk(s *source, n *yaml.Node, path, pattern string) {
 				continue
 			}
 			if c.entry(s, key, value, path, pattern) {
-				c.walk(s, value, join(path, key.Value), c.step(pattern, key.Value))
+				c.walk(s, value, c.childPath(path, key.Value), c.step(pattern, key.Value))
 			}
 		}
 	}
@@ -184,7 +190,7 @@ func (c *checker) step(pattern, key string) string { return c.table.step(pattern
 
 // entry checks one key and value of a YAML mapping, and reports whether the nested entries must be checked too.
 func (c *checker) entry(s *source, key, value *yaml.Node, path, pattern string) bool {
-	p, q := join(path, key.Value), c.step(pattern, key.Value)
+	p, q := c.childPath(path, key.Value), c.step(pattern, key.Value)
 	pos := Pos{s.name, key.Line}
 	if value.Tag == "!reset" { // !reset removes the value that an earlier Compose file set.
 		return false
@@ -199,6 +205,11 @@ func (c *checker) entry(s *source, key, value *yaml.Node, path, pattern string) 
 	if strings.HasPrefix(key.Value, "x-") {
 		return false
 	}
+	if q == "services.*.triggers" && c.isJobPath(p) {
+		c.triggers(s, value, p)
+		return false
+	}
+	c.unquotedValues(s, value, p, q)
 	switch q {
 	case "services.*.env_file[].path":
 		service := finding{path: p}.service()
@@ -290,7 +301,11 @@ func (c *checker) at(path string) Pos {
 // errorAt returns an error that is prefixed with the file, line and path of a field.
 func (c *checker) errorAt(path, text string, args ...any) error {
 	msg := fmt.Sprintf(text, args...)
-	if pos := c.at(path); pos.File != "" {
+	pos := c.at(path)
+	if c.isJobPath(path) {
+		path = asJobPath(path)
+	}
+	if pos.File != "" {
 		return fmt.Errorf("%s: %s: %s", pos, path, msg)
 	}
 	return fmt.Errorf("%s: %s", path, msg)
@@ -314,6 +329,9 @@ func (c *checker) locate(err error) (Pos, error) {
 	slices.SortStableFunc(words, func(a, b string) int { return len(b) - len(a) })
 	for _, word := range words {
 		word = strings.Trim(word, ".")
+		if name, isJob := strings.CutPrefix(word, jobsField+"."); isJob {
+			word = "services." + name
+		}
 		section, _, inside := strings.Cut(word, ".")
 		if !inside || !slices.Contains(sections, section) {
 			continue

@@ -19,7 +19,7 @@ func (c converter) secretData(key string, o types.FileObjectConfig) ([]byte, err
 	if s == nil {
 		return c.data("secrets."+key, o)
 	}
-	source, isMissing := c.secretSource(o)
+	source, isMissing := c.secretSource(key, o)
 	delete(s.dataFrom, key)
 	if o.Environment != "" {
 		s.inSecrets[o.Environment] = true
@@ -40,7 +40,7 @@ func (c converter) secretData(key string, o types.FileObjectConfig) ([]byte, err
 }
 
 // secretSource describes where a secret gets its data from, and reports whether this machine does not have that source.
-func (c converter) secretSource(o types.FileObjectConfig) (source string, isMissing bool) {
+func (c converter) secretSource(key string, o types.FileObjectConfig) (source string, isMissing bool) {
 	s := c.disk.inputs
 	switch {
 	case o.Driver == commandDriver:
@@ -49,7 +49,7 @@ func (c converter) secretSource(o types.FileObjectConfig) (source string, isMiss
 		_, err := os.Stat(o.File)
 		return "the file " + s.key(o.File), errors.Is(err, fs.ErrNotExist)
 	case o.Environment != "":
-		_, isSet := c.env[o.Environment]
+		_, isSet := c.objectVariable("secrets."+key, o.Environment)
 		return variableSource + o.Environment, !isSet
 	}
 	return "", false

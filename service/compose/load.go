@@ -102,6 +102,8 @@ type Project struct {
 	disk            disk
 	commands        *secretCommands
 	env             map[string]string
+	// objectVariables holds the additional variables of the secrets and configs of included files, by field path.
+	objectVariables map[string]map[string]string
 	Warnings        []string
 	// refused is set if the Compose files contain unsupported fields. The project is then converted only to
 	// find further errors.
@@ -166,6 +168,7 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 			if err := p.applySelection(); err != nil {
 				return nil, err
 			}
+			p.disableManualJobs()
 			err = p.findRelativePaths(ctx, details, in, vars)
 			break
 		}
@@ -334,7 +337,8 @@ func load(ctx context.Context, details types.ConfigDetails, in Input, vars subst
 			err = fmt.Errorf("cannot parse the Compose file: %v", r)
 		}
 	}()
-	return loader.LoadWithContext(ctx, details, func(o *loader.Options) {
+	resolvesLabels := false
+	model, err = loader.LoadWithContext(ctx, details, func(o *loader.Options) {
 		o.SetProjectName("stack", true) // The project name is a placeholder, because this package sets the names of objects itself.
 		o.SkipNormalization = true
 		o.SkipConsistencyCheck = true
@@ -360,5 +364,13 @@ func load(ctx context.Context, details types.ConfigDetails, in Input, vars subst
 		for _, set := range more {
 			set(o)
 		}
+		resolvesLabels = !o.SkipResolveLabels
 	})
+	if err != nil || in.Semantics != ComposeSemantics || len(model.AllJobs()) == 0 {
+		return model, err
+	}
+	if err := addJobs(model); err != nil || !resolvesLabels {
+		return model, err
+	}
+	return model.WithServicesLabelsResolved(false) // The library reads only the label files of services.
 }

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -27,6 +28,10 @@ type reader struct {
 	sources []*source
 	dir     string
 	uses    uses
+	// included holds the variables that the file which is being checked has because it is included.
+	included map[string]string
+	// objectVariables is Project.objectVariables.
+	objectVariables map[string]map[string]string
 }
 
 // read reads and checks the Compose files and their variables, without using the compose-go loader. The input must
@@ -36,6 +41,8 @@ func (p *Project) read(in Input, vars substitution) (r *reader, err error) {
 	p.discovery, p.disk = found, found.disk
 	p.disk.warn = p.note
 	r = &reader{in: in, vars: vars, done: map[string]bool{}, parsed: map[string]*source{}, entries: expansion{}, disk: p.disk}
+	p.objectVariables = map[string]map[string]string{}
+	r.objectVariables = p.objectVariables
 	r.sources, r.dir = found.sources, found.Dir
 	p.Warnings = slices.Clone(found.warnings)
 	p.env = maps.Clone(found.env)
@@ -49,7 +56,7 @@ func (p *Project) read(in Input, vars substitution) (r *reader, err error) {
 	}
 	r.in.Withheld = slices.DeleteFunc(slices.Clone(in.Withheld), func(name string) bool { _, set := p.env[name]; return set })
 	p.checker = newChecker(in.Semantics, r.text)
-	p.checker.alone = in.Alone
+	p.checker.alone, p.checker.adapted = in.Alone, r.sources
 	r.checker = p.checker
 	if err := r.checkSize(p.env); err != nil {
 		return nil, err
@@ -62,6 +69,7 @@ func (p *Project) read(in Input, vars substitution) (r *reader, err error) {
 		p.checker.noteLists(s)
 	}
 	r.useVariables()
+	p.checker.markJobFindings()
 	return r, r.entries.check(p.checker.bases)
 }
 
@@ -93,15 +101,12 @@ func (r *reader) check(s *source, dir, base string) error {
 		if n := child(doc, "name"); n != nil {
 			r.projectName = r.text(n.Value)
 		}
-		if err := r.included(child(doc, "include"), dir); err != nil {
+		if err := r.includes(child(doc, "include"), dir); err != nil {
 			return err
 		}
-		services := child(doc, "services")
-		if services == nil || services.Kind != yaml.MappingNode {
-			continue
-		}
-		for i := 0; i+1 < len(services.Content); i += 2 {
-			name, service := services.Content[i].Value, services.Content[i+1]
+		r.noteObjectVariables(doc)
+		for _, m := range servicesAndJobs(doc) {
+			name, service := m.name, m.value
 			r.entries.add(name, service, r.text)
 			r.noteEnvironment(service, base)
 			if err := r.extended(s, name, service, base); err != nil {
@@ -147,7 +152,7 @@ func (r *reader) labelFiles(service string, n *yaml.Node, base string) error {
 	return nil
 }
 
-func (r *reader) included(list *yaml.Node, dir string) error {
+func (r *reader) includes(list *yaml.Node, dir string) error {
 	if list == nil || list.Kind != yaml.SequenceNode {
 		return nil
 	}
@@ -166,45 +171,36 @@ func (r *reader) included(list *yaml.Node, dir string) error {
 				folder = absolute(dir, r.text(p.Value))
 			}
 		}
+		var files []string
 		for _, p := range paths {
-			path := absolute(dir, r.text(p.Value))
-			s, err := r.open(path)
-			if err != nil {
-				return err
-			}
-			if s == nil {
-				continue
-			}
-			if folder == "" {
-				folder = filepath.Dir(path)
-			}
-			r.includedEnvFiles(entry, dir, folder)
-			if err := r.check(s, folder, folder); err != nil {
-				return err
-			}
+			files = append(files, absolute(dir, r.text(p.Value)))
+		}
+		if len(files) == 0 {
+			continue
+		}
+		folder = cmp.Or(folder, filepath.Dir(files[0]))
+		if err := r.checkIncluded(files, folder, r.includedVariables(entry, dir, folder)); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// includedEnvFiles warns if an env file of an included Compose file is encrypted. The compose-go library
-// reads these env files directly, so they are not decrypted.
-func (r *reader) includedEnvFiles(entry *yaml.Node, dir, folder string) {
-	var paths []string
-	for _, n := range listEntries(child(entry, "env_file")) {
-		paths = append(paths, absolute(dir, r.text(n.Value)))
-	}
-	if paths == nil {
-		paths = []string{filepath.Join(folder, ".env")}
-	}
-	if s := r.disk.inputs; s != nil {
-		s.includedEnvFiles = append(s.includedEnvFiles, paths...)
-	}
+// checkIncluded checks the files of one include entry, with their own variables.
+func (r *reader) checkIncluded(paths []string, folder string, variables map[string]string) error {
+	outer := r.included
+	r.included = variables
+	defer func() { r.included = outer }()
 	for _, path := range paths {
-		if data, err := r.disk.read(path); err == nil {
-			r.disk.staysEncrypted(path, data, "env files of an include entry are never decrypted; use --env-file with "+r.disk.keysFlag)
+		s, err := r.open(path)
+		if err == nil && s != nil {
+			err = r.check(s, folder, folder)
+		}
+		if err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
 // extended checks the base service that a service extends. The base service may be in the same Compose file
@@ -286,7 +282,9 @@ func (r *reader) text(s string) string {
 	if r.in.Verbatim {
 		return s
 	}
-	if replaced, err := r.vars.replace(s); err == nil {
+	vars := r.vars
+	vars.lookup = r.lookup
+	if replaced, err := vars.replace(s); err == nil {
 		return replaced
 	}
 	return s

@@ -30,6 +30,7 @@ func (c converter) rewrite() (*types.Project, error) {
 		linked:       map[[2]string]string{},
 	}
 	r.rewriteNetworks()
+	r.reserveFixedAddresses()
 	r.rewriteFiles()
 	keys := slices.Sorted(maps.Keys(c.model.Services))
 	for _, key := range keys {
@@ -71,7 +72,7 @@ func (r *rewriter) rewriteService(key string, s types.ServiceConfig) types.Servi
 	r.rewriteLabels(&s)
 	r.rewriteNetworkMode(path, &s)
 	r.rewritePorts(path, &s)
-	r.checkFixedAddresses(path, s)
+	r.rewriteFixedAddresses(path, &s)
 	resolveOwnNames(key, &s)
 	r.rewriteNamespaces(path, &s)
 	rewriteGPUs(&s)
@@ -127,11 +128,12 @@ func (c converter) finish(out *Stack, written *types.Project) error {
 	}
 	wrong = append(wrong, c.shareVolumes(out))
 	detachNetworks(out)
+	out.addressUsers = c.addressUsers()
 	c.fillEmptyFiles(out)
 	for i := range out.Services {
 		s := &out.Services[i]
 		wrong = append(wrong, c.takeProjectMounts(&s.Spec), c.checkWriters(s, written.Services[s.Key]))
-		s.setUpdateDefaults(hasFixedAddress(written.Services[s.Key]) || c.mayKeepDataInFiles(s.Spec))
+		s.setUpdateDefaults(c.mayOwnAddress(written.Services[s.Key]) || c.mayKeepDataInFiles(s.Spec))
 	}
 	c.stopGroupsFirst(out)
 	out.GroupData()

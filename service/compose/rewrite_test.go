@@ -102,7 +102,7 @@ func TestComposeUpdateDefaults(t *testing.T) {
 		"network_mode: host":                "stop-first",
 		"labels: [shoal.exclusive=true]":    "stop-first",
 		"ports: [{target: 80, mode: host}]": "stop-first",
-		"networks: {default: {ipv4_address: 10.9.0.2}}":                   "stop-first",
+		"networks: {default: {ipv4_address: 10.9.0.2}}":                   "start-first",
 		"deploy: {update_config: {order: stop-first}}":                    "stop-first",
 		"volumes: [/data], deploy: {update_config: {order: start-first}}": "start-first",
 	} {
@@ -110,6 +110,8 @@ func TestComposeUpdateDefaults(t *testing.T) {
 		wantEqual(t, fields, spec.UpdateConfig, &swarm.UpdateConfig{Parallelism: 1, FailureAction: "rollback", Order: order})
 		wantEqual(t, fields, spec.RollbackConfig, &swarm.UpdateConfig{Parallelism: 1, Order: order})
 	}
+	onLAN := asCompose(t, webWith("networks: {lan: {ipv4_address: 10.9.0.2}}")+"networks: {lan: {external: true}}").service("web").Spec
+	wantEqual(t, "a fixed address that the task may have itself", onLAN.UpdateConfig.Order, "stop-first")
 	spec := asCompose(t, webWith("deploy: {update_config: {failure_action: pause}}")).service("web").Spec
 	wantEqual(t, "a chosen failure action", spec.UpdateConfig.FailureAction, "pause")
 }
@@ -284,7 +286,7 @@ func TestComposeRefusals(t *testing.T) {
 		"security_opt: ['no-new-privileges:x']":   "security_opt",
 		"mem_limit: 64m, memswap_limit: 32m":      "memswap_limit",
 		"cpus: 1, cpu_quota: 50000":               "cpu_quota",
-		"networks: {default: {ipv4_address: 10.9.0.2}}, environment: [DNS=10.9.0.2#53]": "networks.default.ipv4_address",
+		"networks: {default: {ipv6_address: 'fd00::2'}}, environment: ['DNS=fd00::2']": "networks.default.ipv6_address",
 	} {
 		if _, err := convertAs(t, ComposeSemantics, webWith(fields)); err == nil || !strings.Contains(err.Error(), ":3: services.web."+field+": ") {
 			t.Errorf("%s: %v", fields, err)

@@ -3,8 +3,6 @@ package compose
 import (
 	"cmp"
 	"maps"
-	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -165,49 +163,6 @@ func (r *rewriter) rewritePorts(path string, s *types.ServiceConfig) {
 		}
 	}
 	s.Ports = ports
-}
-
-func hasFixedAddress(s types.ServiceConfig) bool { return len(fixedAddresses(s)) > 0 }
-
-// fixedAddresses returns the IP addresses that a service asks for, keyed by their field paths below the service.
-func fixedAddresses(s types.ServiceConfig) map[string]string {
-	all := map[string]string{}
-	for key, config := range s.Networks {
-		all[".networks."+key+".ipv4_address"] = copied(config).Ipv4Address
-		all[".networks."+key+".ipv6_address"] = copied(config).Ipv6Address
-	}
-	maps.DeleteFunc(all, func(_, address string) bool { return address == "" })
-	return all
-}
-
-// checkFixedAddresses refuses a fixed IP address that a service connects to. The cluster assigns another address, so
-// the connection would fail, or reach the wrong task.
-func (r *rewriter) checkFixedAddresses(path string, s types.ServiceConfig) {
-	addresses := fixedAddresses(s)
-	for _, field := range slices.Sorted(maps.Keys(addresses)) {
-		address, _ := netip.ParseAddr(addresses[field])
-		if user := r.addressUsers[address]; user != "" {
-			r.refuse(path+field, "service %s uses the address %s, but the cluster assigns the IP addresses of tasks: "+
-				"use the name %s instead", user, address, s.Name)
-		}
-	}
-}
-
-var possibleAddress = regexp.MustCompile(`\d+(\.\d+){3}|[0-9a-fA-F]*(:[0-9a-fA-F]*){2,}`)
-
-// addressUsers returns the IP addresses that services may connect to, each with one service that names it.
-func (p *Project) addressUsers() map[netip.Addr]string {
-	users := map[netip.Addr]string{}
-	for _, key := range slices.Sorted(maps.Keys(p.model.Services)) {
-		s := p.model.Services[key]
-		texts := slices.Concat(s.Command, s.Entrypoint, []string(s.DNS), s.ExtraHosts.AsList("="), environ(s.Environment))
-		for _, text := range possibleAddress.FindAllString(strings.Join(texts, " "), -1) {
-			if address, err := netip.ParseAddr(text); err == nil {
-				users[address] = key
-			}
-		}
-	}
-	return users
 }
 
 // detachNetworks removes the services with network_mode: none from the default network, and that network from the

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -64,6 +65,8 @@ type Stack struct {
 	// places holds the position of each object in the Compose files, keyed by kind and name.
 	places  map[string]Pos
 	refused []error
+	// addressUsers maps each IP address in the settings of a service to that service.
+	addressUsers map[netip.Addr]string
 	// converter is set until AttachFiles has run, if services mount relative paths.
 	converter converter
 }
@@ -411,7 +414,7 @@ func (c converter) data(path string, o types.FileObjectConfig) ([]byte, error) {
 		}
 		return c.plainObject(path, o.File, data)
 	case o.Environment != "":
-		value, ok := c.env[o.Environment]
+		value, ok := c.objectVariable(path, o.Environment)
 		if !ok {
 			return nil, c.checker.errorAt(path+".environment", "the variable %s is not set", o.Environment)
 		}

@@ -399,12 +399,16 @@ func newTable(fields []Field) table {
 			}
 		}
 	}
+	t.parent[jobsField], t.named[jobsField] = true, true
 	t.refuseOtherHookFields()
 	return t
 }
 
 // step returns the field path of a key that is nested in the field with the path pattern.
 func (t table) step(pattern, key string) string {
+	if pattern == jobsField {
+		return "services.*" // A job has the fields of a service.
+	}
 	if t.named[pattern] {
 		key = "*"
 	}

@@ -6,6 +6,7 @@ import (
 
 // composeFields holds the rows that replace those of Fields under ComposeSemantics. Each path is also in Fields.
 var composeFields = []Field{
+	{"jobs", Honored, "[each becomes a service](#jobs) in the mode replicated-job"},
 	{"services.*.annotations", Warned, "services do not support annotations; use labels"},
 	{"services.*.attach", Honored, "has no effect, as with docker compose up -d"},
 	{"services.*.blkio_config", Warned, "disk I/O cannot be limited for services"},
@@ -49,8 +50,8 @@ var composeFields = []Field{
 	{"services.*.memswap_limit", Honored, "converted to the label shoal.memory-swap"},
 	{"services.*.network_mode", Honored, "none, host, or the name of a network; services with bridge share an overlay network of their own; " +
 		"service: makes a sidecar; container: is refused"},
-	{"services.*.networks.*.ipv4_address", Warned, "the cluster assigns the IP addresses of tasks; connect to the service by its name"},
-	{"services.*.networks.*.ipv6_address", Warned, "the cluster assigns the IP addresses of tasks; connect to the service by its name"},
+	{"services.*.networks.*.ipv4_address", Honored, "[the service's virtual IP](#fixed-ip-addresses)"},
+	{"services.*.networks.*.ipv6_address", Warned, "the cluster assigns the IPv6 addresses of tasks; connect to the service by its name"},
 	{"services.*.networks.*.mac_address", Warned, "MAC addresses are assigned by the cluster"},
 	{"services.*.oom_kill_disable", Warned, "the kernel kills a task that exceeds its memory limit"},
 	{"services.*.pid", Honored, "host is converted to the label shoal.host-namespaces, if the swarm allows it; " +

@@ -32,8 +32,12 @@ func (p *Project) VolumeNames(stack string) (own, external []string) {
 // IsImageVolume reports whether a volume with these labels stands for a VOLUME instruction of an image.
 func IsImageVolume(labels map[string]string) bool { return labels[labelImageVolume] != "" }
 
-// IsSlotVolume reports whether a mount's source is a template that gives this name to the volume of some slot.
+// IsSlotVolume reports whether a mount's source is a template that gives this name to the volume of some slot. An
+// anonymous volume also counts after it was renewed.
 func IsSlotVolume(source, name string) bool {
+	if name = withoutGeneration(name); name == source {
+		return true
+	}
 	prefix, suffix, isTemplate := strings.Cut(source, everySlot)
 	slot, hasPrefix := strings.CutPrefix(name, prefix)
 	slot, hasSuffix := strings.CutSuffix(slot, suffix)
