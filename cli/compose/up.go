@@ -18,7 +18,7 @@ import (
 // deployFlags returns the flags of all commands that deploy services. They include every flag of "shoal up".
 func deployFlags(more ...*flags.Flag) flags.Set {
 	return slices.Concat(stack.UpFlags(), more, flags.Set{
-		flags.Bool("build", "", `Do not keep the arguments of "compose build --build-arg"; changed images are always built`),
+		flags.Bool("build", "", `Build images even if their files have not changed, and without the arguments of "compose build --build-arg"`),
 		ignored("quiet-pull"), ignored("quiet-build"),
 	})
 }

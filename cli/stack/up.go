@@ -24,7 +24,7 @@ func UpCommand() command.Spec {
 		Name: "up", Args: "[SERVICE...]", Usage: "Build and deploy the Compose project in this folder, and wait until it runs",
 		Arity: command.AnyNumber, Run: hidingDecrypted(runUp, withFormat),
 		Flags: projectFlags(append(deploymentFlags(),
-			flags.Bool("build", "", "Accepted as in docker compose: changed images are always built"),
+			flags.Bool("build", "", "Build images even if their files have not changed, to use changed base images"),
 			flags.Bool("detach", "d", "Accepted as in docker compose: services always run in the background"),
 			flags.Bool("wait", "", "Accepted as in docker compose: the command always waits for the services"),
 		)...),
@@ -50,6 +50,7 @@ func deploymentFlags() flags.Set {
 		flags.Var("pull", "", "string", `When to look for newer images and base images in the registry ("always", "missing", "never")`,
 			flags.OneOf([]string{"always", "missing", "never"})).WithDefault(`"missing"`),
 		flags.Bool("remove-orphans", "", "Remove the project's services that the Compose files do not define"),
+		flags.Bool("renew-anon-volumes", "V", "Give the selected services new anonymous volumes, filled from their images; the old volumes are kept"),
 		retryImagesFlag(),
 		flags.Many("scale", "", "list", "Set the number of replicas of a service: SERVICE=NUMBER", parseScale),
 		ttlFlag(),
@@ -157,6 +158,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 		return reportUpFailure(ctx, cli, in, claim, err)
 	}
 	options.RegistryAuth = projectRegistryAuth(cli, in, stack)
+	options.RenewAnonymousVolumes = servicesToRenew(in, stack)
 	out := &printer{
 		cli: cli, quiet: in.Bool("quiet"), detach: hooks.NoProgress, ask: cli.Asker(in), warnsOfOrphans: true, applying: hooks.Applying,
 	}
@@ -209,6 +211,7 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 		Timeout:   waitTimeout(in),
 		Decrypted: files.cli.Decrypted,
 	}
+	options.Build.Always = in.Bool("build")
 	switch in.Text("pull") {
 	case "always":
 		options.ResolveImage = deploy.ResolveAlways
@@ -238,6 +241,18 @@ func warnOfOrphans(cli *command.CLI, plan *deploy.Plan) {
 	if orphans := strings.Join(plan.RunningOrphans(), ", "); orphans != "" {
 		warn(cli, "these services are not in the Compose files, and keep running: "+orphans+"; add --remove-orphans to remove them")
 	}
+}
+
+// servicesToRenew returns the keys of the services that get new anonymous volumes. The dependencies of named services keep
+// theirs, because they are often databases.
+func servicesToRenew(in command.Input, stack *compose.Stack) (keys []string) {
+	for _, s := range stack.Services {
+		named := slices.ContainsFunc(in.Args, func(arg string) bool { return stack.KeyOf(arg) == s.Key })
+		if in.Bool("renew-anon-volumes") && (len(in.Args) == 0 || named) {
+			keys = append(keys, s.Key)
+		}
+	}
+	return keys
 }
 
 // adaptToRunning applies the flags whose effect depends on the services that the stack has in the cluster.

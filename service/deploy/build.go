@@ -30,6 +30,9 @@ type BuildOptions struct {
 	// All builds every service with a build section. Without it, a service that also names an image is built only under
 	// compose.ComposeSemantics, and only if its pull_policy does not ask for the registry's image.
 	All bool
+	// Always runs a build even if its files have not changed, so that it uses the base images that the node has now. If the
+	// build cache gives the same image, the tasks stay.
+	Always bool
 	// Never builds nothing. A service keeps the image that was last built for it, or else runs the image that it names.
 	Never bool
 	// FetchGit fetches the build contexts that are git repositories. The default is gitcontext.Local.
@@ -122,8 +125,11 @@ func (b *imageBuild) link() {
 // relies on the leader's answer and not on the service's label, because anyone who may update the service can
 // write that label.
 func (b *imageBuild) current() bool {
-	return b.had != nil && b.plan.Inputs == b.inputs && b.plan.Held && !b.NoCache && !b.Pull && !b.Again
+	return b.had != nil && b.plan.Inputs == b.inputs && b.plan.Held && !b.isForced()
 }
+
+// isForced reports whether the build runs even with the same inputs, and may then give another image.
+func (b *imageBuild) isForced() bool { return b.Again || b.NoCache || b.Pull }
 
 // use sets a built image in the service's spec.
 func (b *imageBuild) use(image, inputs string, receipts []api.BuildReceipt) {
@@ -355,7 +361,7 @@ func (d *deployment) buildImage(ctx context.Context, b *imageBuild) (err error) 
 		return nil
 	}
 	inputs := b.inputs
-	if b.NoCache || b.Pull || b.Again {
+	if b.isForced() {
 		inputs += "+" + r.Tag
 	}
 	b.use(r.Image(), inputs, receipts)

@@ -50,6 +50,7 @@ func (d *deployment) newBuild(s *compose.Service) *imageBuild {
 		subject: api.BuildSubject{Stack: d.stack.Name, Service: s.Spec.Name, Constraints: s.Spec.TaskTemplate.Placement.Constraints},
 	}
 	b.NoCache = b.NoCache || d.Options.Build.NoCache
+	b.Again = b.Again || d.Options.Build.Always
 	b.Pull = b.Pull || d.Options.Build.Pull
 	for _, name := range d.imageNames(s) {
 		b.names = append(b.names, imagerefs.Key(name))

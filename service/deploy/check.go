@@ -42,7 +42,13 @@ func (p *planner) externalNetworks(ctx context.Context) error {
 			continue
 		}
 		found, err := p.docker.NetworkInspect(ctx, name, network.InspectOptions{Scope: "swarm"})
+		local, isLocal := p.findLocalNetwork(name)
 		switch {
+		case errdefs.IsNotFound(err) && isLocal:
+			wrong = errors.Join(wrong, p.planLocalNetwork(ctx, local))
+		case errdefs.IsNotFound(err) && p.stack.Semantics == compose.ComposeSemantics:
+			wrong = errors.Join(wrong, p.stack.ErrorAt("network", name, "network %q is declared as external, but could not be found: "+
+				`create it with "shoal network create -d overlay --attachable %[1]s"`, name))
 		case errdefs.IsNotFound(err):
 			wrong = errors.Join(
 				wrong,

@@ -85,6 +85,11 @@ func (p *planner) clusterVersion(ctx context.Context) (api.ClusterVersion, error
 func (p *planner) adaptToCluster(ctx context.Context, op Operation) (notes []string, err error) {
 	keepStopFirst(op)
 	notes = slices.Concat(p.adaptBindMounts(ctx, op), p.keepImageVolumes(ctx, op))
+	continued, err := p.chooseAnonymousVolumes(ctx, op)
+	if err != nil {
+		return nil, err
+	}
+	notes = append(notes, continued...)
 	for _, note := range notes {
 		p.result.warnings = append(p.result.warnings, "service "+op.Name+": "+note)
 	}
@@ -118,7 +123,7 @@ func keepStopFirst(op Operation) {
 
 // replacesTasks reports whether updating an existing service to a spec gives it new tasks.
 func (p *planner) replacesTasks(op Operation, spec swarm.ServiceSpec) bool {
-	spec, _ = p.result.ids.insert(spec)
+	spec, _ = p.result.ids.insert(p.withGenerations(spec))
 	spec, _ = compose.Keep(spec, op.had.Spec)
 	return p.usesNewVersion(spec) || slices.ContainsFunc(compose.Differences(op.had.Spec, spec), compose.Difference.Replaces)
 }
@@ -180,13 +185,17 @@ func (p *planner) restartReason(ctx context.Context, op Operation) (string, erro
 			return "its dependency " + name + " is updated", nil
 		}
 	}
-	// Failed jobs have their own rule, which never interrupts a running task: see jobFailed.
-	if api.Job(op.had.Spec.Mode) || !health.MayStayExited(op.had.Spec) {
+	isJob := api.Job(op.had.Spec.Mode)
+	if isJob && len(op.service.After) == 0 || !isJob && !health.MayStayExited(op.had.Spec) {
 		return "", nil
 	}
 	seen, err := Observe(ctx, p.cluster, op.ID)
 	if err != nil {
 		return "", err
+	}
+	// Failed jobs have their own rule, which never interrupts a running task: see jobFailed.
+	if why, err := p.stepReason(ctx, op, seen); err != nil || why != "" || isJob {
+		return why, err
 	}
 	return health.NeedsRestart(seen), nil
 }

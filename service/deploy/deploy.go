@@ -64,6 +64,8 @@ type Options struct {
 	RegistryAuth func(ctx context.Context, image string) (string, error)
 	// Build holds the options for building the images of services that have a build section in the Compose file.
 	Build BuildOptions
+	// RenewAnonymousVolumes lists the keys of the services that get new anonymous volumes. The old volumes are kept.
+	RenewAnonymousVolumes []string
 	// Preview, if set, deploys the stack as a preview environment of another stack.
 	Preview *Preview
 	// Allow lists what a preview environment with data may do despite its isolation.
@@ -125,7 +127,7 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 	if err := run.renewPreview(ctx); err != nil {
 		return d.RecordRefusal(ctx, stack.Name, err)
 	}
-	return run.launch(ctx, func() (*Plan, error) { return run.plan(ctx) })
+	return run.launch(ctx, func() (*Plan, error) { return run.planWithNetworks(ctx) })
 }
 
 // deployment holds the state of a single call to a Deployer method, such as one deployment or removal of a stack.

@@ -6,6 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/docker/docker/api/types/network"
+
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/lib/secret/redact"
@@ -37,6 +39,8 @@ type Plan struct {
 	// removedFirst holds the takeovers whose old service is removed at the start. For orphans, see RunningOrphans.
 	removedFirst []*takeover
 	orphans      []string
+	// bridges lists the external networks that the deployment replaces by overlay networks before it plans again.
+	bridges []network.Summary
 	// warnings are shown before the first operation.
 	warnings []string
 	// release is the number of the stack release that a rollback restores. It is 0 for an ordinary deployment.

@@ -69,7 +69,7 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 			plan.Changes[i].Notes = append(c.Notes, note)
 		}
 	}
-	if len(builds) > 0 || len(open) > 0 || run.asPreview != nil {
+	if len(builds) > 0 || len(open) > 0 || len(plan.bridges) > 0 || run.asPreview != nil {
 		plan.provisional = true
 		plan.stack, err = cloneStack(stack)
 	}
@@ -101,6 +101,12 @@ type planner struct {
 	resolved map[imageLookup]resolvedImage
 	// version caches the result of clusterVersion.
 	version api.ClusterVersion
+	// volumes caches the result of stackVolumes.
+	volumes []api.VolumeStatus
+	// generations holds the generation of each anonymous volume, by its prefix.
+	generations map[string]string
+	// renewed is the set of the services that are planned so far, and that are created or get new tasks.
+	renewed map[string]bool
 }
 
 // newPlanner reads the stack's services, and decides in which order they change.
@@ -111,6 +117,7 @@ func (d *deployment) newPlanner(ctx context.Context) (*planner, error) {
 		had:        map[string]swarm.Service{},
 		updates:    map[string]health.Update{},
 		rolledBack: map[string][]string{},
+		renewed:    map[string]bool{},
 		rebuilt:    map[string]string{},
 		resolved:   map[imageLookup]resolvedImage{},
 	}
@@ -121,6 +128,7 @@ func (d *deployment) newPlanner(ctx context.Context) (*planner, error) {
 		p.rolledBack[s.Spec.Name] = rolledBackImages(s)
 		p.updates[s.Spec.Name] = health.NewUpdate(s.UpdateStatus, s.Reason)
 	}
+	p.generations = currentGenerations(p.had)
 	return p, err
 }
 
@@ -136,6 +144,11 @@ func (d *deployment) plan(ctx context.Context) (*Plan, error) {
 	}
 	if err := errors.Join(p.check(ctx), p.checkLostMounts()); err != nil {
 		return nil, err
+	}
+	if !p.isPinned() {
+		if err := p.checkFixedAddresses(ctx); err != nil {
+			return nil, err
+		}
 	}
 	// Services that --prune removes come first in the plan, because removing them frees ports and resources.
 	// postponeRemovals may move them to the end.
@@ -342,6 +355,7 @@ func (p *planner) planServices(ctx context.Context) (checks []serviceCheck, err 
 				return nil, err
 			}
 		}
+		p.renewed[spec.Name] = c.Action == Create || c.Action == Replace || p.usesNewVersion(spec)
 		if len(missing) > 0 {
 			c.Notes = append(c.Notes, "with new: "+strings.Join(missing, ", "))
 		}

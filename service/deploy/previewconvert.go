@@ -115,6 +115,7 @@ func (c *previewConverter) renameObjects() {
 		n := &c.stack.Networks[i]
 		rename("network", &n.Name)
 		c.allowFrom(n.Options.Labels)
+		delete(n.Options.Labels, api.FixedAddressesLabel)
 		if n.Options.IPAM != nil && len(n.Options.IPAM.Config) > 0 && n.Options.Driver == api.OverlayDriver {
 			n.Options.IPAM = nil
 			c.note("network %s gets a different subnet than the Compose file specifies", n.Name)
@@ -184,6 +185,7 @@ func (c *previewConverter) networks(s *swarm.ServiceSpec) {
 	var twins []swarm.NetworkAttachmentConfig
 	for i := range task.Networks {
 		a := &task.Networks[i]
+		c.dropFixedAddress(s, a)
 		switch {
 		case c.refer("network", &a.Target):
 		case a.Target == network.NetworkHost:
@@ -205,6 +207,21 @@ func (c *previewConverter) networks(s *swarm.ServiceSpec) {
 		box.Hostname = c.name + "-" + box.Hostname
 	}
 	task.Networks = append(task.Networks, twins...)
+}
+
+// dropFixedAddress removes a service's fixed address, which belongs to the original stack.
+func (c *previewConverter) dropFixedAddress(s *swarm.ServiceSpec, a *swarm.NetworkAttachmentConfig) {
+	addr := api.FixedAddress(*a)
+	if !addr.IsValid() {
+		return
+	}
+	delete(a.DriverOpts, api.FixedAddressOption)
+	if user := c.stack.AddressUser(addr); user != "" {
+		c.refuse(s, "service %s uses the address %s, which belongs to the original stack: use the service's name instead, "+
+			"in an override Compose file for previews", user, addr)
+		return
+	}
+	c.note("service %s does not get its address %s", s.Name, addr)
 }
 
 // twin returns the name of the preview's own network that accompanies an external network, and adds that

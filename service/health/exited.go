@@ -62,3 +62,19 @@ func NeedsRestart(o Observation) string {
 func wasMeantToRun(spec swarm.ServiceSpec, t swarm.Task) bool {
 	return IsServer(spec) || t.Status.Timestamp.Sub(t.CreatedAt) > longestStep
 }
+
+// CompletedAt returns when the newest task of a service has exited with 0. ok is false if that task has not completed, or
+// if another task still runs or waits.
+func CompletedAt(o Observation) (at time.Time, ok bool) {
+	var newest swarm.Task
+	for _, t := range o.Tasks {
+		switch {
+		case t.Labels[api.OneOffLabel] != "":
+		case !api.Terminal(t.Status.State):
+			return at, false
+		case newest.ID == "" || t.CreatedAt.After(newest.CreatedAt):
+			newest = t
+		}
+	}
+	return newest.Status.Timestamp, newest.Status.State == swarm.TaskStateComplete
+}

@@ -1,0 +1,117 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+)
+
+// Instructions for Docker Compose say "docker network create proxy" before several projects name that network as external.
+// That creates a bridge on one node. If nothing would be lost, a deployment replaces it by an overlay network with the same
+// name, to which plain containers can attach, too.
+
+// findLocalNetwork returns the network with a name that only the connected node has.
+func (p *planner) findLocalNetwork(name string) (network.Summary, bool) {
+	i := slices.IndexFunc(p.networks, func(n network.Summary) bool { return n.Scope == "local" && n.Name == name })
+	if i < 0 {
+		return network.Summary{}, false
+	}
+	return p.networks[i], true
+}
+
+// planLocalNetwork plans to replace an external network that is local to a node, or explains how the user can do that.
+func (p *planner) planLocalNetwork(ctx context.Context, local network.Summary) error {
+	if local.Driver != network.NetworkBridge {
+		return p.stack.ErrorAt("network", local.Name, "network %q is declared as external, but it is a %s network of one node: remove it, "+
+			`and create it for the cluster with "shoal network create --scope swarm -d %[2]s" and its other options`, local.Name, local.Driver)
+	}
+	if why := p.whyBridgeStays(ctx, local); why != "" {
+		subnets := ""
+		for _, pool := range local.IPAM.Config {
+			if p.hasFixedAddressOn(local.Name) {
+				subnets += " --subnet " + pool.Subnet
+			}
+		}
+		return p.stack.ErrorAt("network", local.Name, "network %q is declared as external, but it is a bridge on one node%s: replace it with "+
+			`"shoal network rm %[1]s" and "shoal network create -d overlay --attachable%[3]s %[1]s"`, local.Name, why, subnets)
+	}
+	p.result.bridges = append(p.result.bridges, local)
+	p.created.Networks = append(p.created.Networks, network.CreateRequest{Name: local.Name, CreateOptions: overlayFor(local)})
+	p.result.addQuestions(api.Question{
+		Kind: api.QuestionLocalNetwork, Subject: local.Name,
+		Text: fmt.Sprintf("the external network %s is an unused bridge on one node, so it is replaced by an attachable overlay network "+
+			"with the same name and another subnet", local.Name),
+	})
+	return nil
+}
+
+// whyBridgeStays returns the end of a sentence that says why a deployment must not replace a bridge, or "".
+func (p *planner) whyBridgeStays(ctx context.Context, bridge network.Summary) string {
+	switch {
+	case p.stack.Semantics != compose.ComposeSemantics || p.Unattended || p.isPinned():
+		return ", which services cannot use"
+	case p.hasFixedAddressOn(bridge.Name):
+		return ", and services need its subnet"
+	}
+	for option := range bridge.Options {
+		if strings.HasPrefix(option, "com.docker.network.bridge.") || strings.HasPrefix(option, "com.docker.network.driver.") {
+			return ", and has the option " + option
+		}
+	}
+	if project := bridge.Labels[labelComposeProject]; project != "" {
+		return ", and belongs to the Docker Compose project " + project
+	}
+	// Stopped containers count, too. They refer to the network by its ID, and would not start again.
+	users, err := p.docker.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("network", bridge.Name))})
+	switch {
+	case err != nil:
+		return ", and its containers cannot be listed"
+	case len(users) > 0:
+		return ", and container " + containerName(users[0]) + " uses it"
+	}
+	return ""
+}
+
+func (p *planner) hasFixedAddressOn(name string) bool {
+	isFixed := func(a swarm.NetworkAttachmentConfig) bool { return a.Target == name && api.FixedAddress(a).IsValid() }
+	return slices.ContainsFunc(p.stack.Services, func(s compose.Service) bool { return slices.ContainsFunc(s.Spec.TaskTemplate.Networks, isFixed) })
+}
+
+// overlayFor returns the options of the overlay network that replaces a bridge.
+func overlayFor(bridge network.Summary) network.CreateOptions {
+	options := network.CreateOptions{Driver: api.OverlayDriver, Attachable: true, Internal: bridge.Internal, Labels: bridge.Labels}
+	if bridge.EnableIPv6 {
+		options.EnableIPv6 = new(true)
+	}
+	return options
+}
+
+// planWithNetworks returns the plan of a deployment. If the plan replaces bridges, it does that once the plan is accepted,
+// and plans again: the leader runs the rest, and does not see the connected node's networks.
+func (d *deployment) planWithNetworks(ctx context.Context) (*Plan, error) {
+	plan, err := d.plan(ctx)
+	if err != nil || len(plan.bridges) == 0 || plan.Refused() != nil {
+		return plan, err
+	}
+	if err := d.confirmPlan(ctx, plan); err != nil {
+		return nil, err
+	}
+	for _, bridge := range plan.bridges {
+		if err := d.docker.NetworkRemove(ctx, bridge.ID); err != nil {
+			return nil, fmt.Errorf("remove the bridge network %s: %w", bridge.Name, err)
+		}
+		if _, err := d.docker.NetworkCreate(ctx, bridge.Name, overlayFor(bridge)); err != nil {
+			return nil, fmt.Errorf("create the overlay network %s in place of the removed bridge: %w", bridge.Name, err)
+		}
+	}
+	return d.plan(ctx)
+}

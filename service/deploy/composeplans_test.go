@@ -1,0 +1,181 @@
+package deploy
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/health"
+)
+
+// plannerFor returns a planner for the project shop, in a cluster of the current version.
+func plannerFor(t *testing.T, leader cannedLeader, file string) *planner {
+	t.Helper()
+	in := compose.Input{Name: "shop", Semantics: compose.ComposeSemantics, Files: []string{"-"}, Stdin: strings.NewReader(file), Dir: t.TempDir()}
+	project, err := compose.Load(t.Context(), in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := leader.planner(t)
+	if p.stack, err = project.Stack("shop"); err != nil {
+		t.Fatal(err)
+	}
+	p.version, p.generations = api.CurrentVersion, map[string]string{}
+	return p
+}
+
+func withVolumes(t *testing.T, volumes ...api.VolumeStatus) cannedLeader {
+	t.Helper()
+	raw, err := json.Marshal(volumes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cannedLeader{"/volumes": string(raw)}
+}
+
+func TestGenerationsOfAnonymousVolumes(t *testing.T) {
+	const file = "services: {web: {image: x, volumes: [/modules]}}"
+	choose := func(p *planner) (volume compose.AnonymousVolume, warnings []string) {
+		op := Operation{Object: Object{Name: "shop_web"}, service: &p.stack.Services[0]}
+		warnings, err := p.chooseAnonymousVolumes(t.Context(), op)
+		if err != nil {
+			t.Fatal(err)
+		}
+		volume, _ = compose.AnonymousVolumeOf(op.service.Spec.TaskTemplate.ContainerSpec.Mounts[0])
+		return volume, warnings
+	}
+	first, warnings := choose(plannerFor(t, withVolumes(t), file))
+	if first.Generation != "" || len(warnings) > 0 {
+		t.Errorf("a new service gets %+v, with %q", first, warnings)
+	}
+	renewing := plannerFor(t, cannedLeader{}, file)
+	renewing.RenewAnonymousVolumes = []string{"web"}
+	renewed, _ := choose(renewing)
+	if renewed.Generation == "" {
+		t.Fatal("the volume was not renewed")
+	}
+	next := plannerFor(t, cannedLeader{}, file)
+	next.generations = currentGenerations(map[string]swarm.Service{"shop_web": {Spec: renewing.stack.Services[0].Spec}})
+	if kept, warnings := choose(next); kept != renewed || len(warnings) > 0 {
+		t.Errorf("the next deployment gets %+v, with %q", kept, warnings)
+	}
+
+	// After "shoal down", the service returns to the volume that it had last, although a reverted deployment made a newer one.
+	volume := func(generation, target string) api.VolumeStatus {
+		return api.VolumeStatus{Name: first.Prefix + generation + "1", Stack: "shop", LastMounts: []api.LastMount{{Service: "shop_web", Target: target}}}
+	}
+	leader := withVolumes(t, volume("", ""), volume("rffffff-", ""), volume(renewed.Generation, "/modules"))
+	if back, warnings := choose(plannerFor(t, leader, file)); back != renewed || len(warnings) != 1 {
+		t.Errorf("after a removal, the service gets %+v, with %q", back, warnings)
+	}
+}
+
+func TestStepRunsAgainForNewDependency(t *testing.T) {
+	const file = `
+services:
+  db: {image: x, volumes: ["data:/data"]}
+  other: {image: x}
+  pool: {image: x, depends_on: [db]}
+  step: {image: x, depends_on: [pool]}
+volumes: {data: }`
+	ran := time.Now()
+	for name, c := range map[string]struct {
+		renewed string
+		created time.Duration
+		state   swarm.TaskState
+		again   bool
+	}{
+		"nothing is new":            {renewed: "shop_other", created: -time.Hour, state: swarm.TaskStateComplete},
+		"an indirect dependency":    {renewed: "shop_db", created: -time.Hour, state: swarm.TaskStateComplete, again: true},
+		"a volume that is newer":    {created: time.Hour, state: swarm.TaskStateComplete, again: true},
+		"a service that is no step": {renewed: "shop_db", created: time.Hour, state: swarm.TaskStateRunning},
+	} {
+		p := plannerFor(t, withVolumes(t, api.VolumeStatus{Name: "shop_data", Stack: "shop", Services: []string{"shop_db"}, CreatedAt: ran.Add(c.created)}), file)
+		p.renewed = map[string]bool{c.renewed: true}
+		p.had = map[string]swarm.Service{"shop_db": {Spec: p.stack.Services[0].Spec}}
+		seen := health.Observation{Tasks: []swarm.Task{{ID: "task", Status: swarm.TaskStatus{State: c.state, Timestamp: ran}}}}
+		if why, err := p.stepReason(t.Context(), Operation{service: &p.stack.Services[3]}, seen); err != nil || (why != "") != c.again {
+			t.Errorf("%s: %q, %v", name, why, err)
+		}
+	}
+}
+
+func TestFixedAddressesThatAreNotAvailable(t *testing.T) {
+	const networks = "\nnetworks: {default: {ipam: {config: [{subnet: 172.28.0.0/24}]}}}"
+	at := func(addr string) string { return "image: x, networks: {default: {ipv4_address: " + addr + "}}" }
+	for _, c := range []struct {
+		services         string
+		version          api.ClusterVersion
+		exists           bool
+		warning, refusal string
+	}{
+		{services: "a: {" + at("172.28.0.2") + "}"},
+		{services: "a: {" + at("172.28.0.2") + "}", version: api.Version04, warning: "0.5.0"},
+		{services: "a: {" + at("172.28.0.1") + "}", warning: "reserved"},
+		{services: "a: {" + at("172.29.0.2") + "}", warning: "not in a subnet"},
+		{services: "a: {" + at("172.29.0.2") + "}, b: {image: x, dns: 172.29.0.2}", refusal: "service b uses"},
+		{services: "a: {" + at("172.28.0.2") + "}, b: {" + at("172.28.0.2") + "}", warning: "shop_a asks for it"},
+		{services: "a: {" + at("172.28.0.2") + ", deploy: {endpoint_mode: dnsrr}}", warning: "dnsrr"},
+		{services: "a: {" + at("172.28.0.2") + "}", exists: true, warning: "service shop_b has it"},
+		{services: "a: {" + at("172.28.0.2") + "}, b: {" + at("172.28.0.3") + "}", exists: true},
+	} {
+		leader := cannedLeader{"/networks/id": `{"Name":"shop_default","Services":{"shop_b":{"VIP":"172.28.0.2"}}}`}
+		p := plannerFor(t, leader, "services: {"+c.services+"}"+networks)
+		if c.version != 0 {
+			p.version = c.version
+		}
+		if c.exists {
+			p.networks = []network.Summary{{ID: "id", Name: "shop_default", Scope: "swarm", Driver: "overlay", IPAM: *p.stack.Networks[0].Options.IPAM}}
+		}
+		refusal := ""
+		if err := p.checkFixedAddresses(t.Context()); err != nil {
+			refusal = err.Error()
+		}
+		matches := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
+		if warning := strings.Join(p.result.warnings, "\n"); !matches(warning, c.warning) || !matches(refusal, c.refusal) {
+			t.Errorf("%s: warning %q, refusal %q", c.services, warning, refusal)
+		}
+	}
+}
+
+func TestOnlyUnusedBridgesAreReplaced(t *testing.T) {
+	const file = "services: {web: {image: x, networks: [proxy]}}\nnetworks: {proxy: {external: true}}"
+	for name, c := range map[string]struct {
+		containers string
+		options    map[string]string
+		unattended bool
+		replaced   bool
+	}{
+		"unused":      {containers: "[]", replaced: true},
+		"in use":      {containers: `[{"Names":["/old"]}]`},
+		"with an MTU": {containers: "[]", options: map[string]string{"com.docker.network.driver.mtu": "1300"}},
+		"from git":    {containers: "[]", unattended: true},
+	} {
+		p := plannerFor(t, cannedLeader{"/containers/json": c.containers}, file)
+		p.Unattended = c.unattended
+		p.networks = []network.Summary{{Name: "proxy", Scope: "local", Driver: "bridge", Options: c.options}}
+		err := p.externalNetworks(t.Context())
+		isExplained := err != nil && strings.Contains(err.Error(), "shoal network create -d overlay --attachable proxy")
+		if isExplained == c.replaced || (len(p.result.bridges) == 1) != c.replaced {
+			t.Errorf("%s: %d bridges are replaced, and the error is %v", name, len(p.result.bridges), err)
+		}
+	}
+}
+
+func TestAlwaysBuildsUnchangedFiles(t *testing.T) {
+	for _, always := range []bool{false, true} {
+		p := plannerFor(t, cannedLeader{}, "services: {web: {build: .}}")
+		p.Options.Build.Always = always
+		b := p.newBuild(&p.stack.Services[0])
+		b.had, b.inputs, b.plan = b.spec, "same", api.BuildPlan{Inputs: "same", Held: true}
+		if b.current() == always {
+			t.Errorf("with Always=%t, the image is kept: %t", always, b.current())
+		}
+	}
+}

@@ -1,0 +1,137 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+)
+
+// checkFixedAddresses finds the fixed addresses that the cluster will not give to their services. A service works without
+// its address as long as others use its name, so that is an error only if the settings of a service contain the address.
+func (p *planner) checkFixedAddresses(ctx context.Context) (wrong error) {
+	claimed := map[string]string{} // the service that asks for an address, by network and address
+	for i := range p.stack.Services {
+		s := &p.stack.Services[i]
+		for _, a := range s.Spec.TaskTemplate.Networks {
+			addr := api.FixedAddress(a)
+			if !addr.IsValid() || s.Spec.Labels[api.CanaryOfLabel] != "" {
+				continue
+			}
+			why, err := p.whyNotAt(ctx, s, a.Target, addr)
+			if err != nil {
+				return err
+			}
+			key := a.Target + " " + addr.String()
+			if other := claimed[key]; other != "" {
+				why = "service " + other + " asks for it, too"
+			}
+			claimed[key] = s.Spec.Name
+			switch user := p.stack.AddressUser(addr); {
+			case why == "":
+			case user == "":
+				p.result.warnings = append(p.result.warnings, fmt.Sprintf("service %s does not get its address %s: %s", s.Spec.Name, addr, why))
+			default:
+				wrong = errors.Join(wrong, p.stack.ErrorAt("service", s.Spec.Name, "service %s cannot get its address %s, which service %s uses: %s",
+					s.Spec.Name, addr, user, why))
+			}
+		}
+	}
+	return wrong
+}
+
+// whyNotAt returns why a service would not get an address on a network, or "".
+func (p *planner) whyNotAt(ctx context.Context, s *compose.Service, name string, addr netip.Addr) (string, error) {
+	if version, err := p.clusterVersion(ctx); err != nil || version < api.Version05 {
+		return "fixed addresses need shoal 0.5.0 on all nodes", err
+	}
+	has, exists := p.findNetwork(name)
+	if _, predefined := api.Predefined(name); predefined {
+		return "network " + name + " has no fixed addresses", nil
+	}
+	if exists && has.Driver != api.OverlayDriver {
+		if api.Job(s.Spec.Mode) || api.Global(s.Spec.Mode) {
+			return "on a node-local network, only the first replica of a replicated service has a fixed address", nil
+		}
+		return "", nil // The engine checks the address.
+	}
+	if e := s.Spec.EndpointSpec; e != nil && e.Mode == swarm.ResolutionModeDNSRR {
+		return "the address would be its virtual IP, and endpoint_mode dnsrr has none", nil
+	}
+	pools := has.IPAM.Config
+	for _, n := range p.stack.Networks {
+		if !exists && n.Name == name && n.Options.IPAM != nil {
+			pools = n.Options.IPAM.Config
+		}
+	}
+	if why := whyNotIn(pools, addr); why != "" {
+		return why + " of network " + name, nil
+	}
+	if holder := p.holderOf(ctx, has.ID, addr, s.Spec.Name); holder != "" {
+		return holder + ` has it; "shoal down" and "shoal up" assign all addresses again`, nil
+	}
+	return "", nil
+}
+
+// whyNotIn returns why no host can have an address in the subnets of a network, or "".
+func whyNotIn(pools []network.IPAMConfig, addr netip.Addr) string {
+	for _, pool := range pools {
+		subnet, err := netip.ParsePrefix(pool.Subnet)
+		if err != nil || !subnet.Contains(addr) {
+			continue
+		}
+		first := subnet.Masked().Addr()
+		isGateway := pool.Gateway == addr.String() || pool.Gateway == "" && addr == first.Next()
+		isReserved := isGateway || addr == first || !subnet.Contains(addr.Next())
+		for _, aux := range pool.AuxAddress {
+			isReserved = isReserved || aux == addr.String()
+		}
+		if isReserved {
+			return "it is a reserved address"
+		}
+		return ""
+	}
+	return "it is not in a subnet"
+}
+
+// holderOf describes what has an address on an existing network and keeps it during this deployment, or returns "".
+func (p *planner) holderOf(ctx context.Context, networkID string, addr netip.Addr, except string) string {
+	if networkID == "" {
+		return ""
+	}
+	// Without the right to inspect the network, nothing is known about its addresses.
+	found, _ := p.docker.NetworkInspect(ctx, networkID, network.InspectOptions{Verbose: true})
+	for name, info := range found.Services {
+		if info.VIP == addr.String() && name != except && !p.givesUp(name, found.Name, addr) {
+			return "service " + name
+		}
+		for _, t := range info.Tasks {
+			// A service's own task is replaced when the service asks for the address.
+			if t.EndpointIP == addr.String() && name != except {
+				return "task " + t.Name
+			}
+		}
+	}
+	return ""
+}
+
+// givesUp reports whether the deployment takes a virtual IP from a service, by removing it or giving it another address.
+func (p *planner) givesUp(service, networkName string, addr netip.Addr) bool {
+	if _, inStack := p.had[service]; inStack && !p.stack.Defines(service) {
+		return p.Prune
+	}
+	asksForAnother := func(a swarm.NetworkAttachmentConfig) bool {
+		fixed := api.FixedAddress(a)
+		return a.Target == networkName && fixed.IsValid() && fixed != addr
+	}
+	return slices.ContainsFunc(p.stack.Services, func(s compose.Service) bool {
+		return s.Spec.Name == service && slices.ContainsFunc(s.Spec.TaskTemplate.Networks, asksForAnother)
+	})
+}
