@@ -58,6 +58,33 @@ func TestUpHonorsComposeFields(t *testing.T) {
 	t.Run("secret variables and hooks", func(t *testing.T) { secretVariablesAndHooks(t, m) })
 	t.Run("project files", func(t *testing.T) { projectFiles(t, m) })
 	t.Run("reruns and volumes", func(t *testing.T) { rerunsAndVolumes(t, m) })
+	t.Run("peers", func(t *testing.T) { peersFindEachOther(t, m) })
+}
+
+// peersProject has services that become healthy only when they reach each other: by a service's name, by a replica's name
+// and by a fixed IP address.
+const peersProject = `
+x-peer: &peer
+  image: ` + testbed.WebV1 + `
+  stop_grace_period: 0s
+x-check: &check {interval: 1h, start_period: 1h, start_interval: 500ms}
+services:
+  a:
+    <<: *peer
+    healthcheck: {<<: *check, test: "webapp get http://172.28.9.2/ && webapp get http://ring-b-1/"}
+  b:
+    <<: *peer
+    networks: {default: {ipv4_address: 172.28.9.2}}
+    healthcheck: {<<: *check, test: "webapp get http://a/ && webapp get http://ring-a-1/"}
+networks:
+  default: {ipam: {config: [{subnet: 172.28.9.0/24}]}}
+`
+
+func peersFindEachOther(t *testing.T, m *testbed.Host) {
+	project := testbed.NewProject(t, m, "ring")
+	project.Write("compose.yaml", peersProject)
+	testbed.Must(t, project.Shoal("up", "--pull", "never"))
+	testbed.Must(t, project.Shoal("down"))
 }
 
 // rerunsAndVolumes deploys a project several times, and checks what runs again and which data survives.

@@ -37,6 +37,7 @@ func (w *world) putSidecar(name, shares, image string, options ...option) {
 		s := &api.Service{Meta: api.Meta{ID: name}}
 		if old, ok := tx.Services.Get(name); ok {
 			s.Meta, s.Previous, s.PreviousRevision = old.Meta, &old.Spec, old.Revision
+			s.Endpoint.VirtualIPs = old.Endpoint.VirtualIPs
 		}
 		s.Spec.Name, s.Spec.Mode = name, w.service().Spec.Mode
 		s.Spec.Labels = map[string]string{api.SidecarOfLabel: "web"}
