@@ -38,7 +38,7 @@ func runBuild(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	note := stack.BuiltImage{Args: map[string]string{}, IsFresh: in.Bool("pull") || in.Bool("no-cache")}
+	note := stack.BuiltImage{Args: map[string]string{}, IsFresh: true} // Even a plain build may find a changed base image.
 	for _, pair := range pairs {
 		name, value, _ := strings.Cut(pair, "=")
 		note.Args[name] = value
@@ -67,12 +67,7 @@ func build(ctx context.Context, cli *command.CLI, d stack.Deployment, note stack
 	}
 	for _, s := range services {
 		stack.AddBuildArgs(s.Build, note.Args)
-		own := note
-		own.IsFresh = note.IsFresh || prepared.Built[s.Spec.Name].IsFresh
-		delete(prepared.Built, s.Spec.Name)
-		if own.IsFresh || len(own.Args) > 0 {
-			prepared.Built[s.Spec.Name] = own
-		}
+		prepared.Built[s.Spec.Name] = note
 	}
 	if _, err := d.Deployer.Build(ctx, d.Stack, d.Options); err != nil {
 		return err
