@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"shoal/cli/command"
+	"shoal/cli/compose/schema"
 	"shoal/cli/flags"
 	"shoal/cli/stack"
 	"shoal/cluster/lib/format"
@@ -31,6 +32,7 @@ func configCommand() command.Spec {
 			flags.Text("output", "o", "Write to a file instead of standard output"),
 			flags.Bool("profiles", "", "Print the profile names"),
 			flags.Bool("quiet", "q", "Only check the files"),
+			flags.Bool("schema", "", "Print the JSON schema with which editors complete and check Compose files for shoal"),
 			flags.Bool("services", "", "Print the service names"),
 			flags.Bool("variables", "", "List the variables that the files use, with their defaults"),
 			flags.Bool("volumes", "", "Print the volume names"),
@@ -41,6 +43,13 @@ func configCommand() command.Spec {
 }
 
 func runConfig(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if in.Bool("schema") {
+		text, err := schema.JSON()
+		if err != nil {
+			return err
+		}
+		return writeConfig(cli, in, text)
+	}
 	project, input, err := stack.LoadProject(ctx, cli, in)
 	if err != nil {
 		return err
@@ -58,13 +67,17 @@ func runConfig(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return printLines(cli, names)
 	}
 	text, err := encodeConfig(file, in.Text("format"))
-	switch {
-	case err != nil || in.Bool("quiet"):
+	if err != nil || in.Bool("quiet") {
 		return err
-	case in.Text("output") != "":
-		return os.WriteFile(in.Text("output"), text, 0o600) // The variables may have passwords.
 	}
-	_, err = format.ForPrograms(cli.Out).Write(text)
+	return writeConfig(cli, in, text)
+}
+
+func writeConfig(cli *command.CLI, in command.Input, text []byte) error {
+	if path := in.Text("output"); path != "" {
+		return os.WriteFile(path, text, 0o600) // The variables may have passwords.
+	}
+	_, err := format.ForPrograms(cli.Out).Write(text)
 	return err
 }
 

@@ -20,19 +20,24 @@ import (
 	"shoal/service/compose/projectdir"
 )
 
-// pathsField is the top-level extension field that overrides what a relative path becomes.
-const pathsField = "x-shoal-paths"
+// PathsField is the top-level extension field that overrides what a relative path becomes.
+const PathsField = "x-shoal-paths"
 
 // pathKind says what a relative path becomes under ComposeSemantics.
 type pathKind string
 
-// These are the values of pathsField.
+// These are the values of PathsField.
 const (
 	asFiles  pathKind = "files"  // The path's files are sent to the nodes.
 	asVolume pathKind = "volume" // The path becomes a named volume.
 	asHost   pathKind = "host"   // The nodes have the path, as docker stack deploy assumes.
 	asCopy   pathKind = "copy"   // The path becomes asVolume, and a new volume gets the local content.
 )
+
+// PathKinds returns the values of PathsField.
+func PathKinds() []string {
+	return []string{string(asFiles), string(asVolume), string(asCopy), string(asHost)}
+}
 
 // projectPath is a relative path that services mount.
 type projectPath struct {
@@ -43,8 +48,8 @@ type projectPath struct {
 	written bool     // written is true if a service mounts the path with write access.
 	targets []string // targets lists where containers mount the path.
 	kind    pathKind
-	chosen  bool // chosen is true if pathsField sets the kind.
-	copies  bool // copies is true if pathsField says asCopy.
+	chosen  bool // chosen is true if PathsField sets the kind.
+	copies  bool // copies is true if PathsField says asCopy.
 	// volume and labels describe the volume that replaces the path if its kind is asVolume.
 	volume string
 	labels map[string]string
@@ -52,7 +57,7 @@ type projectPath struct {
 
 // choice returns the text that a user adds to the Compose file to override the path's kind.
 func (p *projectPath) choice(kind pathKind) string {
-	return fmt.Sprintf(`"%s: {%s: %s}"`, pathsField, p.name, kind)
+	return fmt.Sprintf(`"%s: {%s: %s}"`, PathsField, p.name, kind)
 }
 
 // hasEntries reports whether the path is a local directory that is not known to be empty.
@@ -146,22 +151,22 @@ func (c converter) pathObjectName(path string) string {
 	return scope(c.stack, words[:min(len(words), room)]+hash)
 }
 
-// chosenKinds reads pathsField.
+// chosenKinds reads PathsField.
 func (c converter) chosenKinds(mounted map[string]*projectPath) (chosen map[string]pathKind, wrong error) {
-	field := c.model.Extensions[pathsField]
+	field := c.model.Extensions[PathsField]
 	entries, isMapping := field.(map[string]any)
 	if field != nil && !isMapping {
-		return nil, c.checker.errorAt(pathsField, "must be a mapping from a path to files, volume, copy or host, such as {./data: volume}")
+		return nil, c.checker.errorAt(PathsField, "must be a mapping from a path to files, volume, copy or host, such as {./data: volume}")
 	}
 	chosen = map[string]pathKind{}
 	for _, path := range slices.Sorted(maps.Keys(entries)) {
 		name, kind := cleanPathName(path), pathKind(fmt.Sprint(entries[path]))
 		switch {
-		case !slices.Contains([]pathKind{asFiles, asVolume, asCopy, asHost}, kind):
-			wrong = errors.Join(wrong, c.checker.errorAt(pathsField, "%s: unknown value %q: must be files, volume, copy or host",
+		case !slices.Contains(PathKinds(), string(kind)):
+			wrong = errors.Join(wrong, c.checker.errorAt(PathsField, "%s: unknown value %q: must be files, volume, copy or host",
 				path, kind))
 		case mounted[name] == nil:
-			wrong = errors.Join(wrong, c.checker.errorAt(pathsField, "no service mounts the relative path %s", path))
+			wrong = errors.Join(wrong, c.checker.errorAt(PathsField, "no service mounts the relative path %s", path))
 		default:
 			chosen[name] = kind
 		}

@@ -171,7 +171,7 @@ func TestPathsKeepTheirKind(t *testing.T) {
 	}
 	for name, deployed := range map[string]Deployed{"running": volume.deployed(), "removed": {HasVolume: hasVolume}} {
 		a := mustAttach(t, full, file, deployed)
-		if diffs := Differences(volume.Services[0].Spec, a.Services[0].Spec); len(diffs) > 0 || !strings.Contains(a.warnings, pathsField) {
+		if diffs := Differences(volume.Services[0].Spec, a.Services[0].Spec); len(diffs) > 0 || !strings.Contains(a.warnings, PathsField) {
 			t.Errorf("%s: a new file changes %v, and warns %q", name, diffs, a.warnings)
 		}
 	}
@@ -208,7 +208,7 @@ func TestPathsOnTheNodesAreNotReplacedSilently(t *testing.T) {
 		}
 	}
 	in := Input{Dir: folder(t, map[string]string{"x/a": ""})}
-	if a := mustAttach(t, in, file, onHost(in)); a.kinds() != "files ./x" || !strings.Contains(a.warnings, pathsField) {
+	if a := mustAttach(t, in, file, onHost(in)); a.kinds() != "files ./x" || !strings.Contains(a.warnings, PathsField) {
 		t.Errorf("a directory with files gives %q, and warns %q", a.kinds(), a.warnings)
 	}
 }
