@@ -1,12 +1,13 @@
 package compose
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"slices"
+	"sync"
 	"syscall"
 
 	"shoal/cli/command"
@@ -32,22 +33,26 @@ type attachment struct {
 func upAttached(ctx context.Context, cli *command.CLI, in command.Input) error {
 	a := &attachment{upRun: upRun{cli: cli, in: in}, reported: map[string]bool{}, exitCodes: map[string]int{}}
 	printer := newLogPrinter(cli, in)
+	defer func(own io.Writer) { cli.Err = own }(cli.Err)
 	defer showProgress(cli, in)()
 
 	deploying, cancel := context.WithCancel(ctx)
-	defer cancel()
-	applying := make(chan struct{}, 1)
+	applying := make(chan struct{})
 	result := make(chan error, 1)
+	detach := func() {
+		cancel()
+		<-result
+	}
+	defer detach()
 	go func() {
 		result <- a.deploy(deploying, stack.UpHooks{
+			StopsLater: true,
 			NoProgress: true, // The display of progress would overwrite lines of the log.
 			Edit:       func(d stack.Deployment) error { return a.prepare(ctx, d, printer) },
-			Applying: func() {
-				select {
-				case applying <- struct{}{}:
-				default:
-				}
-			},
+			Applying: sync.OnceFunc(func() {
+				shareStderr(cli)
+				close(applying)
+			}),
 		})
 		close(result)
 	}()
@@ -66,13 +71,8 @@ func upAttached(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if ctx.Err() == nil && a.abortedBy == nil {
 		return asComposeError(ctx, err)
 	}
-	cancel()
-	<-result
-	if isDeploying {
-		// Otherwise, the deployment would start more services. The request fails if the deployment has just ended.
-		_, _ = cli.Cluster().CancelDeployment(background, a.view.Stack)
-	}
-	if err := a.stopAll(background); err != nil {
+	detach()
+	if err := a.stopAll(background, isDeploying); err != nil {
 		return err
 	}
 	if a.abortedBy == nil {
@@ -82,6 +82,27 @@ func upAttached(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return exitWith(code)
 	}
 	return exitWith(a.abortedBy.exitCode)
+}
+
+// shareStderr lets the deployment and the logs write to standard error at the same time. The stream no longer counts as a
+// terminal then, so this must come after the deployment's questions.
+func shareStderr(cli *command.CLI) {
+	shared := &lockedWriter{to: cli.Err}
+	if cli.Out == cli.Err {
+		cli.Out = shared
+	}
+	cli.Err = shared
+}
+
+type lockedWriter struct {
+	mu sync.Mutex
+	to io.Writer
+}
+
+func (w *lockedWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.to.Write(p)
 }
 
 // prepare checks the flags that name services, and notes what has happened before the deployment.
@@ -199,27 +220,40 @@ func (a *attachment) isAbortedBy(c container) bool {
 }
 
 // stopAll stops the services of this command. Another Ctrl-C kills them.
-func (a *attachment) stopAll(ctx context.Context) error {
+func (a *attachment) stopAll(ctx context.Context, isDeploying bool) error {
 	if a.abortedBy != nil {
 		fmt.Fprintln(a.cli.Out, "Aborting on container exit...")
 	} else {
 		fmt.Fprintln(a.cli.Out, "Gracefully stopping... press Ctrl-C again to force")
 	}
-	stopping, stopListening := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-	defer stopListening()
-	err := a.view.refresh(ctx)
-	if err == nil {
-		err = a.view.stop(stopping, a.in, a.view.existing(a.selected))
+	stop := func(ctx context.Context) error { return a.view.stop(ctx, a.in, a.view.existing(a.selected)) }
+	kill := func(ctx context.Context) error {
+		return a.view.kill(ctx, filter(a.view.existing(a.selected), (*deployed).isActive), "KILL")
 	}
-	if stopping.Err() != nil {
-		stopListening()
-		killing, stopListening := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-		defer stopListening()
-		if err = a.view.refresh(killing); err == nil {
-			err = a.view.kill(killing, filter(a.view.existing(a.selected), (*deployed).isActive), "KILL")
+	isInterrupted, err := a.untilInterrupt(ctx, stop)
+	if isDeploying {
+		// The deployment would start the services that still wait for their dependencies. Canceling it comes after the stop,
+		// because its revert would run the previous release. The request fails if the deployment has ended.
+		_, _ = a.cli.Cluster().CancelDeployment(ctx, a.view.Stack)
+		if !isInterrupted {
+			isInterrupted, err = a.untilInterrupt(ctx, stop)
 		}
 	}
-	err = cmp.Or(err, a.view.refresh(ctx))
-	a.report(ctx)
+	if isInterrupted {
+		_, err = a.untilInterrupt(ctx, kill)
+	}
+	if a.view.refresh(ctx) == nil {
+		a.report(ctx)
+	}
 	return err
+}
+
+// untilInterrupt refreshes the project, and runs a step that the next Ctrl-C cancels.
+func (a *attachment) untilInterrupt(ctx context.Context, step func(context.Context) error) (isInterrupted bool, err error) {
+	ctx, stopListening := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stopListening()
+	if err = a.view.refresh(ctx); err == nil {
+		err = step(ctx)
+	}
+	return ctx.Err() != nil, err
 }

@@ -129,6 +129,14 @@ func (c container) endedAlone() bool {
 // shortName returns the name that Compose prints before the lines of a log, such as web-1.
 func (c container) shortName() string { return c.service + "-" + strconv.Itoa(c.index) }
 
+// logName returns the name that selects the logs of the container, and if possible of its predecessors.
+func (c container) logName() string {
+	if c.Slot == 0 || c.JobIteration != nil {
+		return c.ID
+	}
+	return c.name
+}
+
 // id returns the ID of the engine's container, or of the task as long as it has none.
 func (c container) id() string {
 	if status := c.Status.ContainerStatus; status != nil && status.ContainerID != "" {

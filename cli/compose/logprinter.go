@@ -23,7 +23,7 @@ type logPrinter struct {
 	escapes, hasPrefix, hasColors, hasTimestamps bool
 
 	mu sync.Mutex
-	// names maps the full names of services and of their replicas to what the prefix shows.
+	// names maps the full names of services, and the IDs of their tasks, to what the prefix shows.
 	names   map[string]string
 	colors  map[string]string
 	width   int
@@ -47,7 +47,7 @@ func (p *logPrinter) learn(s *deployed) {
 	defer p.mu.Unlock()
 	p.names[s.Spec.Name] = s.key
 	for _, c := range s.tasks {
-		p.names[c.name] = c.shortName()
+		p.names[c.ID] = c.shortName()
 		p.width = max(p.width, len(c.shortName()))
 	}
 }
@@ -70,8 +70,7 @@ func (p *logPrinter) format(line api.LogLine) string {
 	if !p.hasPrefix {
 		return text + "\n"
 	}
-	place := strings.TrimPrefix(line.Task, line.Service+".")
-	name := visible.Text(cmp.Or(p.names[line.Task], cmp.Or(p.names[line.Service], line.Service)+"-"+place))
+	name := visible.Text(p.nameOf(line))
 	p.width = max(p.width, len(name))
 	prefix := fmt.Sprintf("%-*s  | ", p.width, name)
 	if p.hasColors {
@@ -80,6 +79,18 @@ func (p *logPrinter) format(line api.LogLine) string {
 		prefix = "\x1b[" + p.colors[name] + "m" + prefix + "\x1b[0m"
 	}
 	return prefix + text + "\n"
+}
+
+// nameOf returns the name of a line's container, also if its task is too new or too old to be known.
+func (p *logPrinter) nameOf(line api.LogLine) string {
+	if name, isKnown := p.names[line.TaskID]; isKnown {
+		return name
+	}
+	place := strings.TrimPrefix(line.Task, line.Service+".")
+	if len(place) >= len(line.TaskID) {
+		place = "1" // The task is named after the ID of its node.
+	}
+	return cmp.Or(p.names[line.Service], line.Service) + "-" + place
 }
 
 // printNote prints a line of this command between the lines of the log.

@@ -61,7 +61,7 @@ func runLogs(ctx context.Context, cli *command.CLI, in command.Input) error {
 			return fmt.Errorf("service %q has no container #%d", s.key, index)
 		}
 		if index > 0 {
-			names = append(names, s.containers[index-1].name)
+			names = append(names, s.containers[index-1].logName())
 		} else {
 			names = append(names, s.Spec.Name)
 		}
@@ -95,7 +95,7 @@ func tailNames(services []*deployed, names []string, index uint64) (sources []st
 			continue
 		}
 		for _, c := range s.containers {
-			sources = append(sources, c.name)
+			sources = append(sources, c.logName())
 		}
 	}
 	return sources

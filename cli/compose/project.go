@@ -60,6 +60,11 @@ func (s *deployed) isScheduled() bool {
 // hasExited reports whether all containers of the service have exited, and nothing will start them again.
 func (s *deployed) hasExited() bool { return len(s.containers) > 0 && !s.isActive() && !s.isOnDemand() }
 
+// hasCompleted reports whether the service is a job that has done its work.
+func (s *deployed) hasCompleted() bool {
+	return api.Job(s.Spec.Mode) && s.hasExited() && !slices.ContainsFunc(s.containers, func(c container) bool { return c.exitCode != 0 })
+}
+
 func (s *deployed) running() []container {
 	return slices.DeleteFunc(slices.Clone(s.containers), func(c container) bool { return c.state != stateRunning })
 }

@@ -128,8 +128,26 @@ func (r *oneOff) prepare(ctx context.Context, d stack.Deployment) error {
 	if err := r.compare(ctx, d, had, isTarget); err != nil {
 		return err
 	}
+	own := filesOf(target.Spec)
 	d.Stack.Unselect(isTarget)
+	// A new version of a secret or config would replace the tasks of the service.
+	for _, s := range d.Stack.Services {
+		own = filter(own, func(name string) bool { return !slices.Contains(filesOf(s.Spec), name) })
+	}
+	d.Stack.Secrets = filter(d.Stack.Secrets, func(o swarm.SecretSpec) bool { return !slices.Contains(own, "secret "+o.Name) })
+	d.Stack.Configs = filter(d.Stack.Configs, func(o swarm.ConfigSpec) bool { return !slices.Contains(own, "config "+o.Name) })
 	return nil
+}
+
+// filesOf returns the secrets and configs of a service, such as "secret shop_key". Project files are secrets, too.
+func filesOf(spec swarm.ServiceSpec) (names []string) {
+	for _, s := range spec.TaskTemplate.ContainerSpec.Secrets {
+		names = append(names, "secret "+s.SecretName)
+	}
+	for _, c := range spec.TaskTemplate.ContainerSpec.Configs {
+		names = append(names, "config "+c.ConfigName)
+	}
+	return names
 }
 
 // compare builds the service's image, and finds out how the service differs from the Compose files.
@@ -145,8 +163,14 @@ func (r *oneOff) compare(ctx context.Context, d stack.Deployment, had *deployed,
 	}
 	wanted, fields := plan.ServiceChange(had.Spec.Name)
 	r.deployed, r.wanted = *had.Spec.TaskTemplate.ContainerSpec, wanted.TaskTemplate.ContainerSpec
-	if fields = filter(fields, isFixedInRun); len(fields) > 0 {
-		r.cli.Warnf(`the command gets these fields from the deployed service, and not from the changed files: %s; "up -d %s" deploys them`,
+	fields = filter(fields, isFixedInRun)
+	for _, c := range plan.Changes {
+		if c.Action == deploy.Replace && slices.Contains(filesOf(wanted), c.Kind+" "+c.Name) {
+			fields = append(fields, "the content of "+c.Name)
+		}
+	}
+	if len(fields) > 0 {
+		r.cli.Warnf(`the command does not get these changes, because they are not deployed: %s; "up -d %s" deploys them`,
 			strings.Join(fields, ", "), r.key)
 	}
 	return nil

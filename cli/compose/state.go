@@ -119,7 +119,7 @@ func runStop(ctx context.Context, cli *command.CLI, in command.Input) error {
 // stop stops services, each before its dependencies. It continues after an error.
 func (p *project) stop(ctx context.Context, in command.Input, services []*deployed) (failed error) {
 	for _, stage := range slices.Backward(p.startOrder(services)) {
-		stage = filter(stage, func(s *deployed) bool { return !s.isStopped() || s.isActive() })
+		stage = filter(stage, func(s *deployed) bool { return s.isActive() || !s.isStopped() && !s.hasCompleted() })
 		done := p.killAfterTimeout(ctx, in, stage)
 		failed = errors.Join(failed, p.change(ctx, "Stopping", service.Stop, stage))
 		done()

@@ -143,6 +143,7 @@ func (u *upRun) deploy(ctx context.Context, hooks stack.UpHooks) error {
 	if err := checkUpFlags(u.in); err != nil {
 		return err
 	}
+	hooks.StartsStopped = true
 	edit := hooks.Edit
 	done := func() {}
 	defer func() { done() }()

@@ -19,6 +19,7 @@ type printer struct {
 	// quiet hides progress and the output of successful builds. detach hides only the progress of tasks.
 	quiet, detach  bool
 	warnsOfOrphans bool
+	hidesDetached  bool
 	// applying, if it is not nil, is called when the command begins to change the cluster.
 	applying func()
 	// ask is nil if the user cannot be asked.
@@ -46,6 +47,9 @@ func (p *printer) deployer() deploy.Deployer {
 func (p *printer) show(event deploy.Event) {
 	if _, ok := event.(deploy.Detached); ok {
 		p.err = command.ErrInterrupted
+	}
+	if p.hidesDetached && errors.Is(p.err, command.ErrInterrupted) {
+		return
 	}
 	switch e := event.(type) {
 	case deploy.Progress:

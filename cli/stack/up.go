@@ -115,6 +115,9 @@ type UpHooks struct {
 	NoProgress, NoEndpoints bool
 	// NoRelease keeps mistakes in the files out of the stack's history, for a command that no rollback would follow.
 	NoRelease bool
+	// StopsLater is set if the command ends an interrupted deployment itself. StartsStopped is set if the user expects that
+	// stopped services start. Each hides the message about that.
+	StopsLater, StartsStopped bool
 }
 
 func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -162,6 +165,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	out := &printer{
 		cli: cli, quiet: in.Bool("quiet"), detach: hooks.NoProgress, ask: cli.Asker(in), warnsOfOrphans: true, applying: hooks.Applying,
 	}
+	out.hidesDetached, options.NoStartWarning = hooks.StopsLater, hooks.StartsStopped
 	prepared, err := usePrepared(ctx, cli, in, stack)
 	if err == nil && hooks.Edit != nil {
 		err = hooks.Edit(Deployment{Stack: stack, Outline: files.outline, Options: options, Deployer: out.deployer()})

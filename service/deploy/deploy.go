@@ -90,6 +90,8 @@ type Options struct {
 	// WithData makes a rollback return the stack's data, too, from the restore point of the release.
 	WithData bool
 
+	// NoStartWarning omits the warning that the deployment starts a service that was stopped by hand.
+	NoStartWarning bool
 	// NoGitWarning omits the warning that the stack is deployed from git, and that the next commit overwrites it.
 	NoGitWarning bool
 	// Decrypted holds the decrypted secret values that must be redacted from the stack's release history. It

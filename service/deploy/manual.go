@@ -81,7 +81,7 @@ func (p *planner) revertedFields(had, spec swarm.ServiceSpec, manual []api.Manua
 	fields := slices.DeleteFunc(compose.ChangedFields(had, spec, p.networks), func(field string) bool {
 		return !slices.Contains(manual, api.ManualChange{Service: had.Name, Field: field}) || field == "image" && hasImageWarning
 	})
-	if isStoppedByHand(had) && !isStopped(spec.Labels) {
+	if isStoppedByHand(had) && !isStopped(spec.Labels) && !p.NoStartWarning {
 		fields = append(fields, "it was stopped, and is started")
 	}
 	return fields

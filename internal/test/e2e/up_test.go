@@ -32,6 +32,7 @@ func TestUp(t *testing.T) {
 	// This subtest comes first, because it lists all volumes.
 	t.Run("up and down", func(t *testing.T) { upAndDown(t, bed) })
 	t.Run("keeps a server serving", func(t *testing.T) { upKeepsAServerServing(t, bed) })
+	t.Run("compose commands", func(t *testing.T) { composeCommands(t, bed.Host(0)) })
 	t.Run("sidecars", func(t *testing.T) { sidecarsShareNamespaces(t, bed.Host(0)) })
 }
 
