@@ -29,35 +29,56 @@ import (
 
 // BackupCommands returns the subcommands of "shoal backup".
 func BackupCommands() []command.Spec {
-	sealed := func(more ...*flags.Flag) flags.Set {
-		return append(more, command.PassphraseFlag())
-	}
 	return []command.Spec{
 		{
-			Name: "save", Args: "FILE|-", Usage: "Save the whole state of the cluster, with its secrets and keys", Arity: command.One, Run: runBackup,
-			Flags:    sealed(flags.Uint("keep", "Save the backup to a directory under a timestamped name, and keep only this many backups there")),
+			Name:     "save",
+			Args:     "TARGET|FILE|-",
+			Usage:    "Back up everything with --all, or else only the cluster's state, with its secrets and keys, to a file",
+			Flags:    saveFlags(),
+			Arity:    command.One,
+			Run:      runBackup,
 			Examples: backupSaveExamples,
 		},
 		{
-			Name: "inspect", Args: "FILE|-", Usage: "Verify a backup and display its contents",
-			Flags: sealed(flags.Text("format", "", `"json", or a Go template`)), Arity: command.One, Run: runBackupInspect,
+			Name:     "ls",
+			Args:     "[TARGET]",
+			Usage:    "List the cluster's backup targets, or the backups at one target",
+			Flags:    listFlags(),
+			Arity:    command.Arity{Max: 1},
+			Run:      runBackupList,
+			Examples: backupListExamples,
+		},
+		{
+			Name:     "inspect",
+			Args:     "FILE|-",
+			Usage:    "Verify a backup file and display its contents",
+			Flags:    flags.Set{flags.Text("format", "", `"json", or a Go template`), command.PassphraseFlag()},
+			Arity:    command.One,
+			Run:      runBackupInspect,
 			Examples: backupInspectExamples,
 		},
 		{
-			Name: "restore", Args: "FILE|-", Usage: "Restore a cluster from a backup after all its managers were lost, with this " +
-				"node as the manager", Arity: command.One, Run: runRestore,
-			Flags: sealed(
-				flags.Text("advertise-addr", "", `Advertised address (format: "<ip|interface>[:port]")`),
-				flags.Text("data-path-addr", "", `Address or interface to use for data path traffic (format: "<ip|interface>")`),
-				flags.Bool("force", "f", "Restore even if the cluster in the backup is running, and take over its nodes"),
-				flags.Var("listen-addr", "", "node-addr", `Listen address (format: "<ip|interface>[:port]")`, command.NodeAddress).WithDefault(command.DefaultListenAddr),
-			),
+			Name:     "restore",
+			Args:     "TARGET|FILE|-",
+			Usage:    "Restore a lost cluster on this server, or one stack into the running cluster",
+			Flags:    restoreFlags(),
+			Arity:    command.One,
+			Run:      runRestore,
 			Examples: backupRestoreExamples,
 		},
 	}
 }
 
 func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if in.Bool("all") {
+		return saveAll(ctx, cli, in)
+	}
+	if err := refuseOtherFlags(in, saveFlags(), "needs --all", "all", "keep"); err != nil {
+		return err
+	}
+	if strings.Contains(in.Args[0], "://") {
+		return errors.New("a backup to an SSH host or S3 needs --all")
+	}
 	path, keep, err := backupTarget(cli, in)
 	if err != nil {
 		return err
@@ -156,7 +177,7 @@ func checkTarget(cli *command.CLI, path string) error {
 		return nil
 	}
 	if err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is not a regular file: specify another file, or - for standard output", path)
+		return fmt.Errorf("%s is not a regular file: specify another file or - for standard output, or add --all", path)
 	}
 	return err
 }
@@ -232,7 +253,15 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	if info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive { // Check this before prompting the user for a passphrase.
+	isInCluster := info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive
+	if !isBackupFile(in.Args[0]) {
+		return restoreAll(ctx, cli, in, isInCluster)
+	}
+	const why = `needs the TARGET of "backup save --all": an absolute path, ssh://USER@HOST/PATH or s3://BUCKET/PREFIX`
+	if err := refuseOtherFlags(in, restoreFlags(), why, "advertise-addr", "data-path-addr", "force", "listen-addr"); err != nil {
+		return err
+	}
+	if isInCluster { // Check this before prompting the user for a passphrase.
 		return errors.New(backup.NotHere)
 	}
 	var h backup.Restored
@@ -246,13 +275,17 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return showRestored(ctx, cli, h)
 }
 
-func restoreFrom(ctx context.Context, cli *command.CLI, in command.Input, plain *openedBackup) (h backup.Restored, err error) {
-	h, err = cli.Cluster().RestoreBackup(ctx, endpoint.RestoreParams{
+func restoreParams(in command.Input) endpoint.RestoreParams {
+	return endpoint.RestoreParams{
 		ListenAddr:    cmp.Or(in.Text("listen-addr"), command.DefaultListenAddr),
 		AdvertiseAddr: in.Text("advertise-addr"),
 		DataPathAddr:  in.Text("data-path-addr"),
 		Force:         in.Bool("force"),
-	}, plain)
+	}
+}
+
+func restoreFrom(ctx context.Context, cli *command.CLI, in command.Input, plain *openedBackup) (h backup.Restored, err error) {
+	h, err = cli.Cluster().RestoreBackup(ctx, restoreParams(in), plain)
 	if plain.err != nil {
 		return h, fmt.Errorf("nothing was restored: %w", plain.err)
 	}

@@ -5,14 +5,21 @@ import "shoal/cli/command"
 // These examples appear in the help and the man pages.
 var (
 	backupSaveExamples = []command.Example{
-		{Purpose: "Save a backup, and enter its passphrase", Command: "shoal backup save cluster.backup"},
-		{Purpose: "Keep the last 14 backups in a directory", Command: "shoal backup save --keep 14 --passphrase-file passphrase.txt /mnt/backups"},
+		{Purpose: "Back up everything, now and every day", Command: "shoal backup save --all --every 1d s3://example-backups/shoal"},
+		{Purpose: "Choose which backups are kept", Command: "shoal backup save --all --keep-daily 14 --keep-monthly 12 /mnt/backups"},
+		{Purpose: "Save only the cluster's state to a file", Command: "shoal backup save cluster.backup"},
+	}
+	backupListExamples = []command.Example{
+		{Purpose: "Show the schedules and their last results", Command: "shoal backup ls"},
+		{Purpose: "List the backups at a target", Command: "shoal backup ls /mnt/backups"},
 	}
 	backupInspectExamples = []command.Example{
 		{Purpose: "Check that a backup is intact", Command: "shoal backup inspect cluster.backup"},
 	}
 	backupRestoreExamples = []command.Example{
-		{Purpose: "Restore the cluster on a new host", Command: "shoal backup restore --advertise-addr 192.0.2.11 cluster.backup"},
+		{Purpose: "Bring back everything on a new server", Command: "shoal backup restore s3://example-backups/shoal"},
+		{Purpose: "Return one stack to the backup of two days ago", Command: "shoal backup restore --stack shop --at 2d --force /mnt/backups"},
+		{Purpose: "Rehearse with an isolated copy", Command: "shoal backup restore --stack shop --as shop-test /mnt/backups"},
 	}
 	unlockExamples = []command.Example{
 		{Purpose: "Enter the key on a manager that has restarted", Command: "shoal swarm unlock"},

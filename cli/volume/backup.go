@@ -71,7 +71,7 @@ func backupCommands() []command.Spec {
 }
 
 func backupFlags() flags.Set {
-	return targetFlags(
+	return command.BackupTargetFlags(
 		flags.Span("every", "Repeat the backup at this interval, such as 1d; 0 makes no backup and removes the schedule for TARGET, or all schedules"),
 		flags.Uint("keep", "Number of backups to keep at the target; older backups are removed"),
 		flags.Bool("verify", "", "Verify the backup by reading all of it back, as a restore would"),
@@ -117,7 +117,7 @@ func partialFlag() *flags.Flag {
 }
 
 func restoreFlags() flags.Set {
-	return targetFlags(
+	return command.BackupTargetFlags(
 		backupIDFlag(),
 		onlyFlag(),
 		excludeFlag(),
@@ -136,12 +136,12 @@ func request(cli *command.CLI, in command.Input, isNew bool) (r api.BackupReques
 		return r, fmt.Errorf("%q is not a volume name: give the volume name first, and then the TARGET", in.Args[0])
 	}
 	if len(in.Args) < 2 {
-		if i := slices.IndexFunc(targetFlags(), func(f *flags.Flag) bool { return in.Changed(f.Long) }); i >= 0 {
-			err = fmt.Errorf("--%s requires a TARGET argument after the volume name", targetFlags()[i].Long)
+		if i := slices.IndexFunc(command.BackupTargetFlags(), func(f *flags.Flag) bool { return in.Changed(f.Long) }); i >= 0 {
+			err = fmt.Errorf("--%s requires a TARGET argument after the volume name", command.BackupTargetFlags()[i].Long)
 		}
 		return r, err
 	}
-	if r.Target, err = readTarget(in, in.Args[1]); err != nil {
+	if r.Target, err = command.ReadBackupTarget(in, in.Args[1]); err != nil {
 		return r, err
 	}
 	passphrase, err := cli.Passphrase(in, isNew, false)

@@ -26,7 +26,7 @@ import (
 var volumeTargetPaths = command.Arity{Min: 2, Max: -1}
 
 func filesFlags() flags.Set {
-	return targetFlags(
+	return command.BackupTargetFlags(
 		backupIDFlag(),
 		flags.Bool("damaged", "", "Read all data in the backup, and list only the files that cannot be restored"),
 		flags.Text("format", "", format.Usage),
@@ -36,7 +36,7 @@ func filesFlags() flags.Set {
 }
 
 func extractFlags() flags.Set {
-	return targetFlags(backupIDFlag(), flags.Text("output", "o", "Directory to write to; it must be empty or not exist"), partialFlag(), limitFlag())
+	return command.BackupTargetFlags(backupIDFlag(), flags.Text("output", "o", "Directory to write to; it must be empty or not exist"), partialFlag(), limitFlag())
 }
 
 // withRepository opens a volume's backup repository for reading, and passes the repository to the use callback.

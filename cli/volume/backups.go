@@ -18,7 +18,7 @@ import (
 )
 
 func listFlags() flags.Set {
-	return targetFlags(
+	return command.BackupTargetFlags(
 		flags.Text("node", "", "Node that reads the backup target (defaults to the volume's home node, plus every node that has "+
 			"backups in a local directory)"),
 		flags.Bool("local", "", "Read the TARGET directly from this machine, without a cluster (default if no manager responds)"),
@@ -29,7 +29,7 @@ func listFlags() flags.Set {
 }
 
 func removeBackupFlags() flags.Set {
-	return targetFlags(
+	return command.BackupTargetFlags(
 		flags.List("backup", "", "ID of a backup to remove"),
 		flags.Text("node", "", "Node that removes the backups (defaults to the node that stores them)"),
 		flags.Bool("force", "f", "Allow removing the last intact backup at the target"),

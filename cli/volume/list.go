@@ -86,8 +86,8 @@ func table(all []api.VolumeStatus) format.Table {
 		if s.Bytes != nil {
 			row["Size"], raw["SizeBytes"] = size(*s.Bytes), *s.Bytes
 		}
-		if s.Backup != nil {
-			row["Backup"], raw["BackupAt"] = backupAge(s.LastBackup()), format.Timestamp(s.LastBackup())
+		if last := slices.MaxFunc([]time.Time{s.LastBackup(), s.FullBackupAt}, time.Time.Compare); s.Backup != nil || !last.IsZero() {
+			row["Backup"], raw["BackupAt"] = backupAge(last), format.Timestamp(last)
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -166,6 +166,9 @@ func page(s api.VolumeStatus) *format.Page {
 	line("Data", s.Notice)
 	if s.CopyEvery > 0 {
 		line("Copies", copies(s)+", every "+format.Interval(s.CopyEvery))
+	}
+	if !s.FullBackupAt.IsZero() {
+		line("Backup", backupAge(s.FullBackupAt)+`, with the whole cluster; see "shoal backup ls"`)
 	}
 	for _, b := range s.AllBackups() {
 		line("Backup", backupAge(b.At)+"; "+schedule(&b))

@@ -89,6 +89,42 @@ func (c *Client) CheckAuditLog(ctx context.Context) (api.AuditCheck, error) {
 	return Call(ctx, c, endpoint.CheckAuditLog, "", endpoint.None{}, endpoint.None{})
 }
 
+// SaveFullBackup starts a backup of the cluster's state, images and data, and can set a schedule.
+func (c *Client) SaveFullBackup(ctx context.Context, request api.FullBackupRequest) (api.Started, error) {
+	return Call(ctx, c, endpoint.SaveFullBackup, "", endpoint.None{}, request)
+}
+
+// FullBackupTargets lists the targets of full backups, with their schedules and last results.
+func (c *Client) FullBackupTargets(ctx context.Context) ([]api.FullBackupStatus, error) {
+	return Call(ctx, c, endpoint.FullBackupTargets, "", endpoint.None{}, endpoint.None{})
+}
+
+// StopFullBackups removes the schedule of a target and cancels its backup in progress; the saved backups stay.
+func (c *Client) StopFullBackups(ctx context.Context, request endpoint.StopBackups) error {
+	_, err := Call(ctx, c, endpoint.StopFullBackups, "", endpoint.None{}, request)
+	return err
+}
+
+// FullBackups lists the full backups at a target; this node does not have to be in a cluster.
+func (c *Client) FullBackups(ctx context.Context, request api.FullBackupAccess) ([]api.FullBackup, error) {
+	return Call(ctx, c, endpoint.FullBackups, "", endpoint.None{}, request)
+}
+
+// RestoreCluster makes this node the manager of a cluster from a full backup, and starts to restore its data.
+func (c *Client) RestoreCluster(ctx context.Context, params endpoint.RestoreParams, request api.RestoreRequest) (api.RestoreStatus, error) {
+	return Call(ctx, c, endpoint.RestoreCluster, "", params, request)
+}
+
+// StartRestore starts to restore one stack from a full backup, or continues the restore of the cluster.
+func (c *Client) StartRestore(ctx context.Context, request api.RestoreRequest) (api.RestoreStatus, error) {
+	return Call(ctx, c, endpoint.StartRestore, "", endpoint.None{}, request)
+}
+
+// RestoreStatus returns the progress or the result of a restore.
+func (c *Client) RestoreStatus(ctx context.Context, id string) (api.RestoreStatus, error) {
+	return Call(ctx, c, endpoint.RestoreStatus, id, endpoint.None{}, endpoint.None{})
+}
+
 // Reconnect gives this node the address of a manager, after it has lost contact with all managers.
 func (c *Client) Reconnect(ctx context.Context, request endpoint.ReconnectRequest) error {
 	_, err := Call(ctx, c, endpoint.Reconnect, "", endpoint.None{}, request)

@@ -95,6 +95,19 @@ func (s *Store) Put(scope string, blob api.Blob, r io.Reader) error {
 	return nil
 }
 
+// PutFrom is like Put, for data that a function writes.
+func (s *Store) PutFrom(scope string, blob api.Blob, write func(*io.PipeWriter) error) error {
+	r, w := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = w.CloseWithError(write(w)) // It always returns nil.
+	}()
+	err := errors.Join(s.Put(scope, blob, r), r.Close())
+	<-done
+	return err
+}
+
 func (s *Store) createPartial(scope string) (*os.File, error) {
 	s.collecting.RLock()
 	defer s.collecting.RUnlock()

@@ -45,13 +45,18 @@ func (s *Store) Send(w io.Writer, c api.Content) error {
 
 // Receive stores the blobs of a stream that Send has written for the same request. It reads nothing beyond that stream.
 func (s *Store) Receive(r *bufio.Reader, c api.Content) error {
+	return ReadStream(r, c, func(b api.Blob) error { return s.Put(c.Stack, b, r) })
+}
+
+// ReadStream calls use for each blob in a stream that Send has written. use must read exactly the blob's data from r.
+func ReadStream(r *bufio.Reader, c api.Content, use func(api.Blob) error) error {
 	for _, b := range c.Blobs {
 		mark, err := r.ReadByte()
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
 		if err == nil && mark != markAbsent {
-			err = s.Put(c.Stack, b, r)
+			err = use(b)
 		}
 		if err != nil {
 			return err

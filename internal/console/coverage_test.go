@@ -23,10 +23,11 @@ var notInConsole = map[string][]string{
 	"it reads or writes files, keys or ports on the user's machine": {
 		"SignalTask", "TaskProcesses",
 		"PortForward", "CopyFiles", "CreateClientCert", "SaveBackup", "RecordBackup", "SetRole", "SetPolicy", "StackOrigin",
+		"SaveFullBackup", "FullBackupTargets", "StopFullBackups", "FullBackups", "StartRestore", "RestoreStatus",
 		"StageUpgrade", "UpgradeNodes",
 	},
 	"it repairs or rewires the cluster, and the console may be unreachable meanwhile": {
-		"RestoreBackup", "Reconnect", "MoveToWireGuard", "SetDefaultIPv6", "DisableIPv6",
+		"RestoreBackup", "RestoreCluster", "Reconnect", "MoveToWireGuard", "SetDefaultIPv6", "DisableIPv6",
 	},
 	"it attaches the user's terminal to a new container; the console has a shell and logs for existing tasks": {
 		"CheckRunCommand", "RunCommand", "TaskOutput", "Debug",

@@ -101,7 +101,7 @@ func volumeList(v *visit) (any, error) {
 		if row.Usable > 1 {
 			p.Replicated++
 		}
-		if !row.LastBackup().IsZero() {
+		if !row.LastBackup().IsZero() || !row.FullBackupAt.IsZero() {
 			p.BackedUp++
 		}
 		if health.NeedsAttention(row.Condition) {

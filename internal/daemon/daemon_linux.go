@@ -34,6 +34,7 @@ import (
 	"shoal/task/docker"
 	"shoal/task/imagegc"
 	"shoal/task/usage"
+	"shoal/task/volume"
 )
 
 // Run runs a node until ctx is canceled, which is not an error, or until an essential component fails. It
@@ -124,6 +125,7 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 		Tools:      n,
 		Doctor:     n,
 		Published:  n.published(routing),
+		CheckSpace: volume.SpaceCheck(engine.RootDir, platform.HostPath),
 		Events:     hub,
 		DockerHost: cfg.DockerHost,
 		Breaker:    engine.Breaker,

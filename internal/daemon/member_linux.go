@@ -197,6 +197,7 @@ func (a *assembly) addRemote() {
 	}
 	a.remote.DNSChallenges = &dns01.Responder{Network: a.platform.Network}
 	a.source = newImageSource(a.engine, a.storedImages, a.cfg.DataDir, a.peers, a.log)
+	a.volumes.Images = a.source
 }
 
 // addSession constructs the client for this node's session with the leader, and the component that applies

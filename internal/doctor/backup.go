@@ -1,10 +1,18 @@
 package doctor
 
-import "time"
+import (
+	"strings"
+	"time"
+
+	"shoal/cluster/api"
+)
 
 // backup warns if the last cluster backup is older than the configured backup interval.
 func (f *findings) backup(b Backup, now time.Time) {
-	const todo = `run "shoal backup save FILE" on a manager to save a backup, and find out why the regular backup did not run`
+	for _, s := range b.Targets {
+		f.fullBackups(s, now)
+	}
+	const todo = `run "shoal backup save --all TARGET" to save a backup, and find out why the regular backup did not run`
 	switch age := now.Sub(b.Last); {
 	case b.Every == 0 && b.Last.IsZero():
 	case b.Last.IsZero():
@@ -13,5 +21,32 @@ func (f *findings) backup(b Backup, now time.Time) {
 		f.warn(CheckBackup, "cluster", "was last backed up "+formatDuration(age)+" ago, but should be backed up every "+formatDuration(b.Every), todo)
 	default:
 		f.ok(CheckBackup, "cluster", "was backed up "+formatDuration(age)+" ago")
+	}
+}
+
+// fullBackups warns about a target whose last full backup has failed, is incomplete, or is late.
+func (f *findings) fullBackups(s api.FullBackupStatus, now time.Time) {
+	o := s.Outcome
+	if o == nil || s.Every == 0 && now.Sub(o.At) > api.RecentBackup {
+		return
+	}
+	again := `fix the cause, then run "shoal backup save --all ` + s.Target + `"`
+	switch {
+	case o.Backup == nil:
+		f.warn(CheckBackup, s.Target, "the last backup failed: "+oneLine(o.Error), again)
+	case !o.IsComplete():
+		f.warn(CheckBackup, s.Target, "the last backup lacks "+oneLine(strings.Join(o.Backup.Missing, "; ")), again)
+	case s.IsLate(now):
+		f.warn(CheckBackup, s.Target, "the last backup is "+formatDuration(now.Sub(s.CompleteAt))+" old, but one is due every "+formatDuration(s.Every),
+			`"shoal backup ls" shows what the backup is waiting for`)
+	}
+	if o.Damage != "" {
+		f.warn(CheckBackup, s.Target, "has damaged data: "+oneLine(o.Damage), `check its disk, then run "shoal backup save --all --verify `+s.Target+`"`)
+	}
+	if o.PruneProblem != "" {
+		f.warn(CheckBackup, s.Target, "old backups cannot be removed: "+oneLine(o.PruneProblem), again)
+	}
+	for _, warning := range o.Warnings {
+		f.warn(CheckBackup, s.Target, oneLine(warning), `see "What is saved" in docs/reference/cluster-backups.md`)
 	}
 }

@@ -131,6 +131,8 @@ type Member struct {
 type Backup struct {
 	Last  time.Time     // the time of the last backup; zero if the cluster was never backed up
 	Every time.Duration // the expected interval between backups; 0 if none is configured
+	// Targets has the status of each target of full backups.
+	Targets []api.FullBackupStatus `json:",omitempty"`
 }
 
 // Certificate describes this node's certificate.

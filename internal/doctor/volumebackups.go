@@ -82,6 +82,8 @@ func (f *findings) volumesWithoutBackups(names []string) {
 		CheckVolumes,
 		"backups",
 		"these volumes were never backed up: "+strings.Join(names, ", "),
-		`run "shoal volume backup --every 1d --keep 14 VOLUME TARGET" to back up a volume once a day`,
+		backUpEverything+"; the label "+api.BackupLabel+"=false marks a volume that needs no backup",
 	)
 }
+
+const backUpEverything = `run "shoal backup save --all --every 1d TARGET" to back up everything once a day`

@@ -41,9 +41,14 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 					`or run "shoal volume undelete %s" to make the old data a volume again`, removal, old.Volume),
 			)
 		}
-		if v.Backup == nil && len(v.Services) > 0 {
-			unsaved = append(unsaved, v.Name)
-			continue
+		if settings, _ := api.ReadVolumeSettings(v.Labels); v.Backup == nil && len(v.Services) > 0 && !settings.NoBackup {
+			if v.FullBackupAt.IsZero() {
+				unsaved = append(unsaved, v.Name)
+				continue
+			}
+			if age := now.Sub(v.FullBackupAt); age > api.RecentBackup {
+				f.warn(CheckVolumes, v.Name, "the volume was last backed up "+formatDuration(age)+" ago", backUpEverything)
+			}
 		}
 		f.volumeBackups(v, now)
 		if len(*f) == before {

@@ -30,6 +30,8 @@ func (s *server) serverRoutes() routeTable {
 		bind(endpoint.CreateClientCert, s.clientCert),
 		bind(endpoint.Diagnose, s.diagnose),
 		bind(endpoint.StackIndex, s.stackIndex),
+		bind(endpoint.RestoreCluster, s.restoreCluster),
+		bind(endpoint.FullBackups, listFullBackups),
 
 		bindRaw(endpoint.CallWebhook.Spec, s.hookCall),
 		bindRaw(endpoint.SaveBackup.Spec, s.saveBackup),

@@ -131,7 +131,9 @@ type Config struct {
 	// Published returns the ports on this node that the routing mesh forwards to the container with the given
 	// IP address, or nil if there are none.
 	Published func(netip.Addr) []api.Port
-	Log       *zap.Logger
+	// CheckSpace is backups.Machine.CheckSpace.
+	CheckSpace func(ctx context.Context, needs map[string]uint64) error
+	Log        *zap.Logger
 }
 
 // server handles the HTTP API requests. Its only state is cached information about the local Docker Engine
@@ -158,6 +160,8 @@ type server struct {
 	// leaderWait is how long a request waits for a leader. It equals the constant leaderWait, except in tests.
 	leaderWait time.Duration
 
+	checkSpace func(ctx context.Context, needs map[string]uint64) error
+
 	loggedTasks loggedTasks
 	forwards    auditedForwards
 }
@@ -177,6 +181,7 @@ func New(c Config) (http.Handler, error) {
 		execs:        c.Execs,
 		tools:        c.Tools,
 		doctor:       c.Doctor,
+		checkSpace:   c.CheckSpace,
 		events:       c.Events,
 		journal:      c.Journal,
 		monitor:      c.Monitor,

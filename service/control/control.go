@@ -160,6 +160,8 @@ type core struct {
 	// closed when the manager has stopped watching the stack's repository and no deployment of a commit is
 	// still running.
 	Followers sync.Map
+	// Backups has what this leader keeps in memory about each full backup and restore in progress, by its ID.
+	Backups sync.Map
 	// GitPlanner is set while this manager deploys from git.
 	GitPlanner atomic.Pointer[GitPlanner]
 	// UnsentAlerts holds the open and past alerts that this leader has seen while there was no alert receiver.

@@ -48,6 +48,12 @@ type Store struct {
 	wanted *notify.Set
 	// failed has the IDs of the images that could not be stored since the last collection.
 	failed sync.Map
+	// restored has the times at which images have come from a backup, by ID.
+	restored sync.Map
+	// importing is read-locked during an import, whose blobs are not in the index yet and must not be collected.
+	importing sync.RWMutex
+	// updating serializes changes of the index.
+	updating sync.Mutex
 
 	mu     sync.Mutex
 	images map[string]storedImage // by ID; nil until the index has been read
@@ -72,8 +78,10 @@ func (s *Store) index() map[string]storedImage {
 	return s.images
 }
 
-// updateIndex changes the list of stored images. Only Run calls it.
+// updateIndex changes the list of stored images.
 func (s *Store) updateIndex(change func(images map[string]storedImage)) error {
+	s.updating.Lock()
+	defer s.updating.Unlock()
 	next := maps.Clone(s.index())
 	change(next)
 	raw, err := json.Marshal(next)

@@ -169,21 +169,19 @@ func (s *Store) putAll(ctx context.Context, blobs []Blob) (stored []api.Blob, er
 }
 
 func (s *Store) put(ctx context.Context, b Blob) error {
-	r, w := io.Pipe()
-	defer context.AfterFunc(ctx, func() { _ = r.CloseWithError(ctx.Err()) })()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = w.CloseWithError(b.Write(w, 0)) // It always returns nil.
-	}()
-	err := errors.Join(s.blobs.Put(layerScope, api.Blob{Digest: b.Digest, Size: b.Size}, r), r.Close())
-	<-done
-	return err
+	return s.blobs.PutFrom(layerScope, api.Blob{Digest: b.Digest, Size: b.Size}, func(w *io.PipeWriter) error {
+		defer context.AfterFunc(ctx, func() { _ = w.CloseWithError(ctx.Err()) })()
+		return b.Write(w, 0)
+	})
 }
 
 // collect removes the images that no revision or release needs. If the disk is almost full, it also removes those that the
 // engine still has, because they are only a precaution.
 func (s *Store) collect(ctx context.Context, asksLeader bool) (err error) {
+	if !s.importing.TryLock() {
+		return nil
+	}
+	defer s.importing.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	var all []api.LocalImage
@@ -195,7 +193,7 @@ func (s *Store) collect(ctx context.Context, asksLeader bool) (err error) {
 		var needed []string
 		needed, err = s.cfg.Needed(ctx, all)
 		for _, image := range all {
-			remove[image.ID] = err == nil && !slices.Contains(needed, image.ID)
+			remove[image.ID] = err == nil && !slices.Contains(needed, image.ID) && !s.wasJustRestored(image.ID)
 		}
 	}
 	if s.blobs.IsDiskShort() {

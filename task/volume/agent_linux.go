@@ -52,6 +52,7 @@ type Config struct {
 	Disks      PathDisks
 	// AdoptFiles turns a folder of written project files into a volume of the Engine.
 	AdoptFiles func(folder, volume string) error
+	Images     Images
 }
 
 // Agent runs jobs on the volumes of one engine.
@@ -107,6 +108,10 @@ func (a *Agent) runJob(ctx context.Context, job api.VolumeJob, progress *atomic.
 		return a.send(ctx, job, progress)
 	case api.JobBackup:
 		return a.backUp(ctx, job, &groupCapture{agent: a, progress: progress})
+	case api.JobBackUpImage:
+		return a.backUpImage(ctx, job, progress)
+	case api.JobRestoreImage:
+		return r, a.restoreImage(ctx, job, progress)
 	case api.JobWatchPath:
 		return r, a.watchPath(ctx, job.Volumes[0].HostPath, job.Version)
 	case api.JobConfirmPath:

@@ -10,6 +10,8 @@ import (
 	"shoal/cluster/acme"
 	"shoal/cluster/api"
 	"shoal/cluster/audit"
+	"shoal/internal/archive"
+	"shoal/service/backups"
 	"shoal/service/control/auditapi"
 	"shoal/service/control/feature"
 	"shoal/service/images/buildapi"
@@ -76,6 +78,7 @@ func All(p Parts) feature.List {
 		secrets.Feature(),
 		contentapi.Feature(p.Content),
 		volumeapi.Feature(p.Volumes),
+		backups.Feature(archive.Open, p.NodeID),
 		admission.Feature(),
 		buildapi.Feature(),
 		imagecopies.Feature(p.ImageCopies),

@@ -151,6 +151,9 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		if cl := n.Store.View().Cluster(); cl != nil {
 			f.Backup = doctor.Backup{Last: cl.BackupAt, Every: clusterapi.BackupEvery(cl)}
 		}
+		for t := range n.Store.View().FullBackupTargets.All() {
+			f.Backup.Targets = append(f.Backup.Targets, t.Status())
+		}
 		f.Volumes, f.Receivers = volumeapi.In(n.Store.View()), alert.In(n.Store.View())
 		f.Unprotected = volumeapi.Unprotected(n.Store.View())
 		f.FailingRoutes = failingRoutes(n.Store.View())

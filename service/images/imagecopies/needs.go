@@ -187,3 +187,22 @@ func needsOfReleases(v *store.View, stack string) (out []need) {
 	}
 	return out
 }
+
+// Built is an image that no registry has, and that a service needs.
+type Built struct {
+	Service, Name string
+	// IDs has one image for each platform.
+	IDs []string
+	// IsCurrent is false if the service needs the image only for a rollback.
+	IsCurrent bool
+}
+
+// Needed returns the images that the cluster keeps copies of, those of current revisions first.
+func Needed(v *store.View) (all []Built) {
+	var l needList
+	l.update(v, nil, true)
+	for _, n := range l.all {
+		all = append(all, Built{Service: n.service, Name: n.name, IDs: n.ids, IsCurrent: n.current != nil})
+	}
+	return all
+}

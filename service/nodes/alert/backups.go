@@ -1,7 +1,9 @@
 package alert
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	"shoal/cluster/api"
 )
@@ -10,6 +12,7 @@ import (
 // backup problem of another kind.
 const (
 	kindBackupIncomplete = "backup-incomplete"
+	kindBackupDamaged    = "backup-damaged"
 	kindBackupPrune      = "backup-prune"
 	kindBackupShrunk     = "backup-shrunk"
 )
@@ -59,6 +62,39 @@ func withTarget(all []condition, a api.Alert, target string) []condition {
 	joined.Reason += "; " + a.Reason
 	if joined.Summary != a.Summary {
 		joined.Summary += "; " + a.Summary
+	}
+	return all
+}
+
+// fullBackupConditions returns the alert conditions for a target of full backups. Without a schedule, the command has
+// shown the result already.
+func (f facts) fullBackupConditions(s api.FullBackupStatus) (all []condition) {
+	if s.Every == 0 {
+		return nil
+	}
+	add := func(kind, summary, reason string) {
+		all = append(all, condition{Alert: alert(kind, s.Target, summary, reason, "backup ls")})
+	}
+	name, o := "the backup to "+s.Target, cmp.Or(s.Outcome, &api.FullBackupOutcome{})
+	switch {
+	case o.Error != "":
+		add(kindBackup, name+" is failing", o.Error)
+	case s.IsLate(f.now) && s.CompleteAt.IsZero():
+		add(kindBackup, name+" is overdue", "no backup was complete yet")
+	case s.IsLate(f.now):
+		add(kindBackup, name+" is overdue", "the last complete backup was made at "+s.CompleteAt.UTC().Format(timeFormat))
+	}
+	if o.Backup != nil && !o.IsComplete() {
+		add(kindBackupIncomplete, name+" is incomplete", strings.Join(o.Backup.Missing, "; "))
+	}
+	if o.Damage != "" {
+		add(kindBackupDamaged, "the backups at "+s.Target+" have damaged data", o.Damage)
+	}
+	if len(o.Shrunk) > 0 {
+		add(kindBackupShrunk, "volumes may have lost data, so an old backup is kept at "+s.Target, "far smaller: "+strings.Join(o.Shrunk, ", "))
+	}
+	if o.PruneProblem != "" {
+		add(kindBackupPrune, "old backups at "+s.Target+" cannot be removed", o.PruneProblem)
 	}
 	return all
 }

@@ -133,6 +133,9 @@ func conditions(f facts) (all []condition) {
 	for _, v := range volumeapi.In(f.view) {
 		all = append(all, f.volumeConditions(v)...)
 	}
+	for t := range f.view.FullBackupTargets.All() {
+		all = append(all, f.fullBackupConditions(t.Status())...)
+	}
 	return all
 }
 

@@ -12,7 +12,7 @@ import (
 // cluster nothing: it checks only after a change or during a problem, and does not ask nodes for their disk usage.
 func (w Watcher) remember(ctx context.Context) {
 	c, t := w.Control, newTracker(time.Now())
-	feed := c.Watch(api.KindService, api.KindTask, api.KindNode, api.KindVolume, api.KindGitStack, api.KindCluster)
+	feed := c.Watch(api.KindService, api.KindTask, api.KindNode, api.KindVolume, api.KindGitStack, api.KindCluster, api.KindFullBackupTarget)
 	defer feed.Close()
 	unsent := &api.Receiver{}
 	c.UnsentAlerts.Store(unsent)

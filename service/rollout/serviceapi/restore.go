@@ -16,12 +16,13 @@ import (
 
 // Restored describes a service as it was in an earlier release of its stack.
 type Restored struct {
-	Spec         swarm.ServiceSpec
-	Images       api.ImageSet   // the images that the spec's image name referred to at the time of the release
-	Unprepared   bool           // the pre-update command has not succeeded yet
-	Completed    bool           // the service is a job that had completed, and must not run again
-	RegistryAuth string         // "" keeps the current registry credentials
-	Requester    *api.Requester // the user who submitted the spec, or nil if unknown
+	Spec          swarm.ServiceSpec
+	Images        api.ImageSet   // the images that the spec's image name referred to at the time of the release
+	Unprepared    bool           // the pre-update command has not succeeded yet
+	Completed     bool           // the service is a job that had completed, and must not run again
+	RegistryAuth  string         // "" keeps the current registry credentials
+	Requester     *api.Requester // the user who submitted the spec, or nil if unknown
+	AwaitsRestore bool           // the service starts no task until SetAwaitsRestore allows it
 }
 
 // Restore creates or updates a service like a normal request with this spec, except that the tasks run the

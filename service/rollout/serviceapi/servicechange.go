@@ -155,6 +155,7 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 		s = api.Clone(old)
 	}
 	s.Spec = specs.Copy(w.spec)
+	s.AwaitsRestore = s.AwaitsRestore || ch.restored != nil && ch.restored.AwaitsRestore
 	ch.answers.admitted.Pin(&s.Spec)
 	if err := joinGroup(c, tx, s, old, ch); err != nil {
 		return outcome{}, err

@@ -12,6 +12,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/content"
 	"shoal/cluster/store"
+	"shoal/service/control"
 )
 
 // In a cluster backup, the state is followed by the blobs that it refers to, as content.Store.Send writes them.
@@ -80,6 +81,24 @@ func RestoreBackup(blobs *content.Store, r *bufio.Reader, v *store.View) error {
 	for _, c := range backedUp(v) {
 		if err := blobs.Receive(r, c); err != nil {
 			return fmt.Errorf("restore the project files of stack %s: %w", c.Stack, err)
+		}
+	}
+	return nil
+}
+
+// RestoreStack stores those of the blobs that follow the state v in a backup which belong to one stack. They become
+// blobs of the stack as, and are kept until a secret can refer to them.
+func RestoreStack(to control.ContentStore, r *bufio.Reader, v *store.View, stack, as string) error {
+	for _, c := range backedUp(v) {
+		err := content.ReadStream(r, c, func(b api.Blob) error {
+			if c.Stack == stack {
+				return to.Put(as, b, r)
+			}
+			_, err := io.CopyN(io.Discard, r, b.Size)
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("read the project files of stack %s: %w", c.Stack, err)
 		}
 	}
 	return nil

@@ -40,6 +40,12 @@ func stateOf(v *store.View, stack string, earlier *releases.State) *releases.Sta
 	return &r.State
 }
 
+// CurrentState returns a stack as its next release would have it.
+func CurrentState(v *store.View, stack string) (*releases.State, error) {
+	_, is, err := historyOf(v, stack).states()
+	return is, err
+}
+
 // stateReader collects the networks, secrets and configs that the services of a stack refer to.
 type stateReader struct {
 	releases.State
@@ -65,7 +71,7 @@ func (r *stateReader) service(s *api.Service, spec swarm.ServiceSpec, revision s
 		task.Networks[i].Target = n.Spec.Name
 		if n.Spec.Labels[api.StackLabel] == r.stack && !r.seen[n.ID] {
 			r.seen[n.ID] = true
-			r.Networks = append(r.Networks, requestFor(n))
+			r.Networks = append(r.Networks, RequestFor(n))
 		}
 	}
 	mapFileIDs(task.ContainerSpec, func(kind api.Kind, _, id string) string {
@@ -102,8 +108,8 @@ func released(f *api.File) api.ReleasedFile {
 	return api.ReleasedFile{Kind: f.Of, Name: f.Spec.Name, ID: f.ID, Version: f.Number}
 }
 
-// requestFor returns the request that recreates a network.
-func requestFor(n *api.Network) network.CreateRequest {
+// RequestFor returns the request that recreates a network.
+func RequestFor(n *api.Network) network.CreateRequest {
 	o := network.CreateOptions{
 		Driver:     n.Driver(),
 		Scope:      n.Spec.Scope,

@@ -204,3 +204,18 @@ func rolledBack(stored []api.Variable, from, to *api.ComposeSources, hadLocally 
 	}
 	return next
 }
+
+// Restore gives a stack the variables and the sources from a backup. sources may be nil. Other variables stay, because
+// no backup may have their values.
+func Restore(ctx context.Context, c *control.Control, stack string, variables []api.Variable, sources *api.ComposeSources) error {
+	return c.Update(ctx, func(tx *store.Tx) error {
+		next := Of(&tx.View, stack)
+		for _, v := range variables {
+			next = with(next, v)
+		}
+		if err := put(tx, stack, next); err != nil || sources == nil {
+			return err
+		}
+		return putSources(tx, stack, sources)
+	})
+}

@@ -1,11 +1,9 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -116,12 +114,11 @@ func (b *backup) loadParent(ctx context.Context) ([]tree.File, error) {
 	if err != nil {
 		return nil, err
 	}
+	b.record.ID = names.nextID()
 	if len(names.ids) == 0 {
-		b.record.ID = "1-" + randomName(idRandomSize)
 		return nil, nil
 	}
 	last := names.ids[len(names.ids)-1]
-	b.record.ID = fmt.Sprint(sequence(last)+1, "-", randomName(idRandomSize))
 	var m manifest
 	parent, err := b.readRecord(ctx, last)
 	if err == nil {
@@ -172,14 +169,7 @@ func (b *backup) capture(ctx context.Context, dir string, o tree.Options) (time.
 		}
 	}
 	b.record.Files, b.chunks = len(m.files)-1, nil
-	data := m.encode()
-	ids := make([]chunkID, 0, len(data)/minChunk+1) // The slice must never be reallocated, because workers hold pointers into it.
-	err = b.splitter.split(bytes.NewReader(data), int64(len(data)), func([]byte) *chunkID {
-		ids = append(ids, chunkID{})
-		return &ids[len(ids)-1]
-	})
-	err = cmp.Or(err, b.splitter.wait())
-	b.record.Manifest = appendIDs(nil, ids)
+	b.record.Manifest, err = b.splitter.storeManifest(m)
 	return captured.Pause, err
 }
 

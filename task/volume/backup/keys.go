@@ -13,6 +13,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/restic/chunker"
+
+	"shoal/cluster/lib/secret"
 )
 
 // workers returns the number of goroutines that compress or decompress data. The number is limited because
@@ -31,6 +33,7 @@ func (id chunkID) label() string { return "chunk " + string(id[:]) }
 type keys struct {
 	polynomial chunker.Pol
 	idKey      []byte
+	dataKey    secret.Value // see Repository.DataKey
 	aead       cipher.AEAD
 	encoder    *zstd.Encoder
 	decoder    *zstd.Decoder
@@ -41,6 +44,10 @@ func newKeys(s protected) (*keys, error) {
 	if err != nil {
 		return nil, err
 	}
+	dataKey, err := hkdf.Key(sha256.New, s.Master.Reveal(), nil, "shoal data key 1", 32)
+	if err != nil {
+		return nil, err
+	}
 	block, err := aes.NewCipher(derived[:32])
 	if err != nil {
 		return nil, err
@@ -48,7 +55,8 @@ func newKeys(s protected) (*keys, error) {
 	aead, aeadErr := cipher.NewGCMWithRandomNonce(block)
 	encoder, encoderErr := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(workers()), zstd.WithWindowSize(1<<20), zstd.WithEncoderCRC(false))
 	decoder, decoderErr := zstd.NewReader(nil, zstd.WithDecoderConcurrency(workers()))
-	return &keys{s.Polynomial, derived[32:], aead, encoder, decoder}, errors.Join(aeadErr, encoderErr, decoderErr)
+	k := &keys{s.Polynomial, derived[32:], secret.New(hex.EncodeToString(dataKey)), aead, encoder, decoder}
+	return k, errors.Join(aeadErr, encoderErr, decoderErr)
 }
 
 func (k *keys) id(plain []byte) (id chunkID) {

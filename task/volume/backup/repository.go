@@ -89,7 +89,20 @@ type Repository struct {
 }
 
 // Open opens a backup repository. Deriving a key from the passphrase needs 256 MiB of memory for about a second.
+// If a volume has no repository of its own, a reader gets the one that it has among the cluster's full backups.
 func Open(ctx context.Context, store Store, o Options) (*Repository, error) {
+	r, err := openWithKeys(ctx, store, o)
+	if !errors.Is(err, ErrNoRepository) || o.Write || o.RandomKey {
+		return r, err
+	}
+	r, clusterErr := openInCluster(ctx, store, o)
+	if errors.Is(clusterErr, ErrNoRepository) {
+		return nil, err
+	}
+	return r, clusterErr
+}
+
+func openWithKeys(ctx context.Context, store Store, o Options) (*Repository, error) {
 	switch {
 	case o.Volume == "" || o.Volume[0] == '.' || strings.Contains(o.Volume, "/"):
 		return nil, fmt.Errorf("invalid volume name %q", o.Volume)

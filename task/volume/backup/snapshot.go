@@ -64,6 +64,15 @@ type snapshotNames struct {
 	litter    []string // temporary objects left by interrupted writes
 }
 
+// nextID returns the ID for a new snapshot.
+func (n snapshotNames) nextID() string {
+	var last uint64
+	if len(n.ids) > 0 {
+		last = sequence(n.ids[len(n.ids)-1])
+	}
+	return fmt.Sprint(last+1, "-", randomName(idRandomSize))
+}
+
 func (r *Repository) listSnapshotFolder(ctx context.Context) (names snapshotNames, _ error) {
 	objects, err := r.store.List(ctx, snapshotFolder)
 	for _, o := range objects {

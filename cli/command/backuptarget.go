@@ -1,23 +1,22 @@
-package volume
+package command
 
 import (
 	"cmp"
 	"errors"
 	"strings"
 
-	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/lib/userfile"
 )
 
-// targetFlags returns the flags with the credentials and connection settings for a backup target.
-func targetFlags(more ...*flags.Flag) flags.Set {
+// BackupTargetFlags returns the flags with the credentials and connection settings for a backup target.
+func BackupTargetFlags(more ...*flags.Flag) flags.Set {
 	return append(
 		more,
-		command.PassphraseFlag(),
-		flags.Var("ssh-key", "", "file", "Private key for an SSH target; the key must not have a passphrase", readKey),
+		PassphraseFlag(),
+		flags.Var("ssh-key", "", "file", "Private key for an SSH target; the key must not have a passphrase", readSSHKey),
 		flags.Text(
 			"ssh-host-key",
 			"",
@@ -32,7 +31,7 @@ func targetFlags(more ...*flags.Flag) flags.Set {
 			`S3 addressing style: "path" (bucket in the URL path), "virtual" (bucket in the host name) or "auto" (the default)`,
 			parseAddressing,
 		),
-		flags.Var("s3-ca", "", "pem-file", "Root certificate of an S3 server that uses a private certificate authority (CA)", command.ReadPEM),
+		flags.Var("s3-ca", "", "pem-file", "Root certificate of an S3 server that uses a private certificate authority (CA)", ReadPEM),
 	)
 }
 
@@ -48,8 +47,8 @@ func parseAddressing(text string) (api.S3Addressing, error) {
 	return "", errors.New("must be auto, path or virtual")
 }
 
-func readKey(path string) (string, error) {
-	raw, err := command.ReadText(path)
+func readSSHKey(path string) (string, error) {
+	raw, err := ReadText(path)
 	if userfile.IsPuTTYKey(raw) {
 		return "", userfile.ErrPuTTYKey
 	}
@@ -59,8 +58,8 @@ func readKey(path string) (string, error) {
 	return strings.TrimSpace(strings.ReplaceAll(string(raw), "\r\n", "\n")) + "\n", err
 }
 
-// readTarget returns the backup target for a URL, with the credentials from the flags and the environment.
-func readTarget(in command.Input, url string) (api.BackupTarget, error) {
+// ReadBackupTarget returns the backup target for a URL, with the credentials from the flags and the environment.
+func ReadBackupTarget(in Input, url string) (api.BackupTarget, error) {
 	t := api.BackupTarget{URL: strings.TrimSpace(url), SSHKey: secret.New(in.Text("ssh-key")), SSHHostKey: in.Text("ssh-host-key")}
 	if t.URL == "" {
 		return t, errors.New("the TARGET is empty: name a directory, ssh://USER@HOST/PATH or s3://BUCKET/PREFIX")
@@ -68,12 +67,12 @@ func readTarget(in command.Input, url string) (api.BackupTarget, error) {
 	if !strings.HasPrefix(strings.ToLower(t.URL), "s3:") {
 		return t, nil
 	}
-	t.S3Endpoint = cmp.Or(in.Text("s3-endpoint"), command.Env("AWS_ENDPOINT_URL_S3", command.Env("AWS_ENDPOINT_URL", "")))
-	t.S3Region = cmp.Or(in.Text("s3-region"), command.Env("AWS_REGION", command.Env("AWS_DEFAULT_REGION", "")))
+	t.S3Endpoint = cmp.Or(in.Text("s3-endpoint"), Env("AWS_ENDPOINT_URL_S3", Env("AWS_ENDPOINT_URL", "")))
+	t.S3Region = cmp.Or(in.Text("s3-region"), Env("AWS_REGION", Env("AWS_DEFAULT_REGION", "")))
 	t.S3Addressing = flags.Get[api.S3Addressing](in.Set, "s3-addressing")
-	t.S3AccessKey = command.Env("AWS_ACCESS_KEY_ID", "")
-	t.S3SecretKey = secret.New(command.Env("AWS_SECRET_ACCESS_KEY", ""))
-	t.S3Token = secret.New(command.Env("AWS_SESSION_TOKEN", ""))
+	t.S3AccessKey = Env("AWS_ACCESS_KEY_ID", "")
+	t.S3SecretKey = secret.New(Env("AWS_SECRET_ACCESS_KEY", ""))
+	t.S3Token = secret.New(Env("AWS_SESSION_TOKEN", ""))
 	t.Certificates = in.Text("s3-ca")
 	if t.S3AccessKey == "" || t.S3SecretKey.IsZero() {
 		return t, errors.New("an S3 target needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment of this command")

@@ -1,0 +1,327 @@
+package swarm
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/secret"
+)
+
+func saveFlags() flags.Set {
+	return command.BackupTargetFlags(
+		flags.Bool("all", "a", "Also save the built images and all data, to a directory, an SSH host or S3"),
+		flags.Span("every", "Repeat the backup at this interval, such as 1d; 0 makes no backup, and removes the schedule"),
+		flags.Uint("keep", "Keep this many of the last backups; without --all, TARGET is then a directory for timestamped files"),
+		flags.Uint("keep-hourly", "Keep the last backup of this many hours"),
+		flags.Uint("keep-daily", "Keep the last backup of this many days"),
+		flags.Uint("keep-weekly", "Keep the last backup of this many weeks"),
+		flags.Uint("keep-monthly", "Keep the last backup of this many months"),
+		flags.Uint("keep-yearly", "Keep the last backup of this many years"),
+		flags.Bool("verify", "", "Read all backups back, instead of a part"),
+		flags.Bool("take-over", "", "Take over the backups that another cluster has written to the target"),
+		limitFlag(),
+		flags.Bool("detach", "d", "Exit immediately instead of waiting for the backup to finish"),
+	)
+}
+
+func limitFlag() *flags.Flag {
+	return flags.Var("limit", "", "string", "Maximum transfer rate of each node, such as 50MB/s", api.ParseBandwidth)
+}
+
+// refuseOtherFlags returns an error if a flag is set that applies only to full backups.
+func refuseOtherFlags(in command.Input, all flags.Set, why string, allowed ...string) error {
+	for _, f := range all {
+		if in.Changed(f.Long) && f.Long != command.PassphraseFlag().Long && !slices.Contains(allowed, f.Long) {
+			return fmt.Errorf("--%s %s", f.Long, why)
+		}
+	}
+	return nil
+}
+
+// readTarget returns the target that the first argument names. A relative path is resolved only for the local daemon.
+func readTarget(cli *command.CLI, in command.Input) (api.BackupTarget, error) {
+	url := in.Args[0]
+	if _, isLocal := cli.SocketPath(); isLocal && url != "" && url != "-" && !strings.Contains(url, ":") {
+		var err error
+		if url, err = filepath.Abs(url); err != nil {
+			return api.BackupTarget{}, err
+		}
+	}
+	return command.ReadBackupTarget(in, url)
+}
+
+func readAccess(cli *command.CLI, in command.Input, isNew bool) (access api.FullBackupAccess, err error) {
+	if access.Target, err = readTarget(cli, in); err != nil {
+		return access, err
+	}
+	passphrase, err := cli.Passphrase(in, isNew, false)
+	if err == nil {
+		access.Passphrase = secret.New(passphrase.Text())
+	}
+	return access, err
+}
+
+func readRetention(in command.Input) (keep api.Retention, _ error) {
+	tiers := map[string]*int{
+		"keep":         &keep.Last,
+		"keep-hourly":  &keep.Hourly,
+		"keep-daily":   &keep.Daily,
+		"keep-weekly":  &keep.Weekly,
+		"keep-monthly": &keep.Monthly,
+		"keep-yearly":  &keep.Yearly,
+	}
+	isSet := false
+	for name, count := range tiers {
+		*count, isSet = int(min(flags.Get[uint64](in.Set, name), math.MaxInt32)), isSet || in.Changed(name)
+	}
+	if isSet && keep == (api.Retention{}) {
+		return keep, errors.New("the --keep flags must keep at least one backup")
+	}
+	return keep, nil
+}
+
+func saveAll(ctx context.Context, cli *command.CLI, in command.Input) (err error) {
+	r := api.FullBackupRequest{
+		Every:    flags.Get[time.Duration](in.Set, "every"),
+		Verify:   in.Bool("verify"),
+		Limit:    flags.Get[uint64](in.Set, "limit"),
+		TakeOver: in.Bool("take-over"),
+	}
+	if in.Changed("every") && r.Every == 0 {
+		return stopSchedule(ctx, cli, in)
+	}
+	if r.Keep, err = readRetention(in); err != nil {
+		return err
+	}
+	if r.FullBackupAccess, err = readAccess(cli, in, true); err != nil {
+		return err
+	}
+	started, err := cli.Cluster().SaveFullBackup(ctx, r)
+	if err != nil {
+		return err
+	}
+	for _, warning := range started.Warnings {
+		cli.Warnf("%s", warning)
+	}
+	if in.Bool("detach") {
+		_, err := fmt.Fprintln(cli.Out, `The backup has started: "shoal backup ls" shows its progress.`)
+		return err
+	}
+	var status api.FullBackupStatus
+	err = watchProgress(ctx, cli, `The backup continues in the background: "shoal backup ls" shows its progress.`, func() (api.Progress, bool, error) {
+		all, err := cli.Cluster().FullBackupTargets(ctx)
+		i := slices.IndexFunc(all, func(s api.FullBackupStatus) bool {
+			return s.RunID == started.ID || s.Outcome != nil && s.Outcome.RunID == started.ID
+		})
+		if i < 0 {
+			return api.Progress{}, false, cmp.Or(err, errors.New("the cluster has no record of the backup"))
+		}
+		status = all[i]
+		return status.Progress, status.RunID != started.ID, nil
+	})
+	if err != nil {
+		return err
+	}
+	return showSaved(cli, status)
+}
+
+func stopSchedule(ctx context.Context, cli *command.CLI, in command.Input) error {
+	target := api.BackupTarget{URL: strings.TrimSpace(in.Args[0])}
+	if !strings.Contains(target.URL, ":") { // Only a directory can be read without credentials.
+		var err error
+		if target, err = readTarget(cli, in); err != nil {
+			return err
+		}
+	}
+	if err := cli.Cluster().StopFullBackups(ctx, endpoint.StopBackups{Target: target.URL}); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(cli.Out, "No more backups are made to %s. The saved backups stay there.\n", target.URL)
+	return err
+}
+
+// progressEvery is how often the bytes of a step are printed.
+const progressEvery = 5 * time.Second
+
+// watchProgress prints the steps of a backup or a restore until look reports its end. It outlasts a change of leaders.
+func watchProgress(ctx context.Context, cli *command.CLI, continues string, look func() (_ api.Progress, isDone bool, _ error)) error {
+	var shown api.Progress
+	var shownAt time.Time
+	for answered, delay := time.Now(), 10*time.Millisecond; ; delay = min(delay+delay/4, command.PollEvery) {
+		p, isDone, err := look()
+		switch {
+		case err != nil && ctx.Err() == nil && time.Since(answered) > command.UnreachableFor:
+			return fmt.Errorf("%w\n%s", err, continues)
+		case err != nil:
+		case isDone:
+			return nil
+		default:
+			answered = time.Now()
+			if p.Step != "" && (p.Step != shown.Step || p != shown && time.Since(shownAt) >= progressEvery) {
+				shown, shownAt = p, time.Now()
+				fmt.Fprintln(cli.Err, describeProgress(p))
+			}
+		}
+		if !notify.Sleep(ctx, delay) {
+			return command.ExitError{Code: command.ExitFailed, Msg: continues}
+		}
+	}
+}
+
+func describeProgress(p api.Progress) string {
+	text := strings.ToUpper(p.Step[:1]) + p.Step[1:]
+	switch {
+	case p.Total > 0:
+		return fmt.Sprintf("%s: %s of %s", text, size(min(p.Bytes, p.Total)), size(p.Total))
+	case p.Bytes > 0:
+		return text + ": " + size(p.Bytes)
+	}
+	return text
+}
+
+func size(bytes uint64) string { return units.HumanSizeWithPrecision(float64(bytes), 3) }
+
+func count(n int, word string) string { return fmt.Sprintf("%d %s", n, format.Plural(n, word)) }
+
+func showSaved(cli *command.CLI, s api.FullBackupStatus) error {
+	o := s.Outcome
+	for _, warning := range o.Warnings {
+		cli.Warnf("%s", warning)
+	}
+	if o.Backup == nil {
+		return fmt.Errorf("the backup failed: %s", o.Error)
+	}
+	for _, name := range o.Shrunk {
+		cli.Warnf("volume %s has become far smaller, so the last backup from before that is kept for a while", name)
+	}
+	if o.PruneProblem != "" {
+		cli.Warnf("old backups were not removed: %s", o.PruneProblem)
+	}
+	b := o.Backup
+	var p format.Page
+	p.Line("Saved backup %s to %s: the cluster's state, %s, %s and %s (%s, of which %s was uploaded).", b.ID, s.Target,
+		count(len(b.Stacks), "stack"), count(b.Volumes, "volume"), count(b.Images, "built image"), size(b.Bytes), size(b.Added))
+	if o.Removed > 0 {
+		p.Line("Removed %s, which freed %s.", count(o.Removed, "old backup"), size(o.Freed))
+	}
+	if s.Every > 0 {
+		p.Line("The cluster repeats the backup every %s, and keeps %s.", format.Interval(s.Every), s.Keep)
+	}
+	failed := p.Flush(cli.Out)
+	if len(b.Missing) > 0 {
+		failed = errors.Join(failed, fmt.Errorf("the backup is incomplete, so all earlier complete backups are kept. It lacks:\n  %s",
+			strings.Join(b.Missing, "\n  ")))
+	}
+	if o.Damage != "" {
+		failed = errors.Join(failed, fmt.Errorf("the target has damaged data, so check its disk, and then save again with --verify: %s", o.Damage))
+	}
+	return failed
+}
+
+func listFlags() flags.Set {
+	return command.BackupTargetFlags(flags.Text("format", "", format.Usage))
+}
+
+func runBackupList(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if len(in.Args) == 0 {
+		return listTargets(ctx, cli, in)
+	}
+	if err := cli.EnsureDaemon(ctx); err != nil {
+		return err
+	}
+	access, err := readAccess(cli, in, false)
+	if err != nil {
+		return err
+	}
+	all, err := cli.Cluster().FullBackups(ctx, access)
+	if err != nil {
+		return err
+	}
+	table := format.Table{
+		Default: "{{.ID}}\t{{.Saved}}\t{{.Stacks}}\t{{.Size}}\t{{.Status}}",
+		Headers: map[string]string{"ID": "ID", "Saved": "SAVED (UTC)", "Stacks": "STACKS", "Size": "SIZE", "Status": "STATUS"},
+		Wrapped: "Status",
+	}
+	for _, b := range all {
+		table.Rows = append(table.Rows, format.Row{
+			"ID":     b.ID,
+			"Saved":  b.At.UTC().Format(time.DateTime),
+			"Stacks": strings.Join(b.Stacks, ", "),
+			"Size":   size(b.Bytes),
+			"Status": completeness(&b),
+		})
+	}
+	return cli.PrintTable(table, in.Text("format"))
+}
+
+func completeness(b *api.FullBackup) string {
+	if len(b.Missing) > 0 {
+		return "incomplete: " + strings.Join(b.Missing, "; ")
+	}
+	return "complete"
+}
+
+func listTargets(ctx context.Context, cli *command.CLI, in command.Input) error {
+	all, err := cli.Cluster().FullBackupTargets(ctx)
+	if err != nil {
+		return err
+	}
+	table := format.Table{
+		Default: "{{.Target}}\t{{.Every}}\t{{.Keep}}\t{{.Complete}}\t{{.Status}}",
+		Headers: map[string]string{"Target": "TARGET", "Every": "EVERY", "Keep": "KEEP", "Complete": "LAST COMPLETE", "Status": "STATUS"},
+		Wrapped: "Status",
+	}
+	for _, s := range all {
+		row := format.Row{"Target": s.Target, "Every": "", "Keep": s.Keep.String(), "Complete": "never", "Status": targetState(s)}
+		if s.Every > 0 {
+			row["Every"] = format.Interval(s.Every)
+		}
+		if !s.CompleteAt.IsZero() {
+			row["Complete"] = format.Ago(s.CompleteAt)
+		}
+		table.Rows = append(table.Rows, row)
+	}
+	return cli.PrintTable(table, in.Text("format"))
+}
+
+func targetState(s api.FullBackupStatus) string {
+	switch o := s.Outcome; {
+	case s.Progress.Step != "":
+		return describeProgress(s.Progress)
+	case s.RunID != "" || o == nil:
+		return "waiting"
+	case o.Backup == nil:
+		return "failed: " + o.Error
+	case o.Damage != "":
+		return "damaged: " + o.Damage
+	case o.IsComplete() && s.IsLate(time.Now()):
+		return "late"
+	default:
+		return completeness(o.Backup)
+	}
+}
+
+// isBackupFile reports whether the argument of "backup restore" names a file of "backup save", and not a target.
+func isBackupFile(arg string) bool {
+	if info, err := os.Stat(arg); err == nil {
+		return !info.IsDir()
+	}
+	isTarget := strings.HasPrefix(arg, "/") || strings.Contains(arg, "://")
+	return !isTarget || strings.HasSuffix(arg, backupSuffix)
+}

@@ -1,0 +1,163 @@
+package swarm
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
+)
+
+func restoreFlags() flags.Set {
+	return command.BackupTargetFlags(
+		flags.Text("stack", "", "Restore only this stack, into the running cluster"),
+		flags.Text("as", "", "Restore the stack as an isolated copy with this name"),
+		flags.List("allow", "", "Allow the copy its routes, ports, schedules or outbound connections"),
+		flags.Text("at", "", `Restore the last backup up to this time, such as "2026-05-17 14:00" (UTC) or 2d (ago), or the backup with this ID`),
+		limitFlag(),
+		flags.Text("advertise-addr", "", `Advertised address (format: "<ip|interface>[:port]")`),
+		flags.Text("data-path-addr", "", `Address or interface to use for data path traffic (format: "<ip|interface>")`),
+		flags.Bool("force", "f", "Restore even if the cluster in the backup is running, and take over its nodes; with --stack, replace the stack"),
+		flags.Var("listen-addr", "", "node-addr", `Listen address (format: "<ip|interface>[:port]")`, command.NodeAddress).WithDefault(command.DefaultListenAddr),
+	)
+}
+
+var backupID = regexp.MustCompile(`^[0-9]+-[0-9a-f]{8}$`)
+
+// parseAt reads the value of --at. A time without seconds, or a date, includes all of that minute or day.
+func parseAt(text string, now time.Time) (at time.Time, id string, _ error) {
+	if ago, err := flags.ParseSpan(text); err == nil {
+		return now.Add(-ago), "", nil
+	}
+	if at, err := time.Parse(time.RFC3339, text); err == nil {
+		return at, "", nil
+	}
+	plain := strings.Replace(strings.TrimSuffix(text, " UTC"), "T", " ", 1)
+	for layout, span := range map[string]time.Duration{time.DateTime: time.Second, "2006-01-02 15:04": time.Minute, time.DateOnly: 24 * time.Hour} {
+		if at, err := time.Parse(layout, plain); err == nil {
+			return at.Add(span - time.Second), "", nil
+		}
+	}
+	if backupID.MatchString(text) {
+		return at, text, nil
+	}
+	return at, "", fmt.Errorf(`--at %q: must be a time in UTC such as "2026-05-17 14:00", an age such as 2d, or an ID from "shoal backup ls TARGET"`, text)
+}
+
+func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInCluster bool) (err error) {
+	r := api.RestoreRequest{Stack: in.Text("stack"), As: in.Text("as"), Force: in.Bool("force"), Limit: flags.Get[uint64](in.Set, "limit")}
+	for _, list := range in.List("allow") {
+		r.Allow = append(r.Allow, strings.Split(list, ",")...)
+	}
+	if in.Changed("stack") && r.Stack == "" || in.Changed("as") && r.As == "" {
+		return errors.New("--stack and --as need the name of a stack")
+	}
+	if in.Changed("at") {
+		if r.At, r.Backup, err = parseAt(in.Text("at"), time.Now()); err != nil {
+			return err
+		}
+	}
+	if r.FullBackupAccess, err = readAccess(cli, in, false); err != nil {
+		return err
+	}
+	var status api.RestoreStatus
+	if isInCluster {
+		status, err = cli.Cluster().StartRestore(ctx, r)
+	} else {
+		status, err = cli.Cluster().RestoreCluster(ctx, restoreParams(in), r)
+	}
+	if err != nil {
+		return suggestAddress(err)
+	}
+	fmt.Fprintf(cli.Err, "Restoring backup %s of %s UTC\n", status.Backup, status.SavedAt.UTC().Format(time.DateTime))
+	id := status.ID
+	err = watchProgress(ctx, cli, "The restore continues in the background: repeat the command to wait for it.", func() (api.Progress, bool, error) {
+		status, err = cli.Cluster().RestoreStatus(ctx, id)
+		return status.Progress, status.Phase == api.RestoreEnded, err
+	})
+	if err != nil {
+		return err
+	}
+	return showRestore(ctx, cli, r, status)
+}
+
+func showRestore(ctx context.Context, cli *command.CLI, r api.RestoreRequest, s api.RestoreStatus) error {
+	var p format.Page
+	for _, note := range s.Notes {
+		p.Line("Note: %s", note)
+	}
+	switch {
+	case len(s.Problems) > 0:
+	case r.As != "":
+		p.Line("Stack %s is up, as a copy of %s.", r.As, r.Stack)
+		p.Line(`It is isolated: "shoal stack allow %s routes|ports|schedules|outbound" lifts a restriction.`, r.As)
+	case r.Stack != "":
+		p.Line("Stack %s is restored, and up.", r.Stack)
+	default:
+		p.Line("The cluster is restored, with this node as its only manager. All services are up. Stacks: %s", cmp.Or(strings.Join(s.Stacks, ", "), "none"))
+	}
+	if r.Stack == "" {
+		describeDNS(ctx, cli, &p)
+	}
+	if err := p.Flush(cli.Out); err != nil || len(s.Problems) == 0 {
+		return err
+	}
+	return fmt.Errorf("the restore is incomplete:\n  %s\nremove the cause and repeat the command, or choose another backup with --at",
+		strings.Join(s.Problems, "\n  "))
+}
+
+// describeDNS lists the DNS records that must lead to a restored cluster. It is only advice, so it ignores errors.
+func describeDNS(ctx context.Context, cli *command.CLI, p *format.Page) {
+	routes, _ := cli.Cluster().HTTPRoutes(ctx)
+	info, _ := cli.Client.Info(ctx)
+	addr, _ := netip.ParseAddr(info.Swarm.NodeAddr)
+	if names := hostNames(routes); len(names) > 0 {
+		kind, note := "A", ""
+		if addr.Is6() {
+			kind = "AAAA"
+		}
+		if addr.IsPrivate() {
+			note = ", or to the public address that leads to it"
+		}
+		p.Line("Point these DNS records to this server%s:", note)
+		for _, name := range names {
+			p.Line("  %s.  %s  %s", name, kind, addr)
+		}
+	}
+	services, _ := cli.Client.ServiceList(ctx, swarm.ServiceListOptions{})
+	if slices.ContainsFunc(services, func(s swarm.Service) bool { return len(s.Endpoint.Ports) > 0 }) {
+		p.Line("Clients of published ports now have to connect to %s.", addr)
+	}
+}
+
+var (
+	hostMatcher = regexp.MustCompile(`\bHost(?:SNI)?\(([^)]*)\)`)
+	quotedName  = regexp.MustCompile("[`\"]([^`\"]+)[`\"]")
+)
+
+// hostNames returns the domain names in the rules of routes.
+func hostNames(routes []api.HTTPRoute) (names []string) {
+	for _, route := range routes {
+		for _, matcher := range hostMatcher.FindAllStringSubmatch(route.Rule, -1) {
+			for _, quoted := range quotedName.FindAllStringSubmatch(matcher[1], -1) {
+				name := quoted[1]
+				if _, err := netip.ParseAddr(name); err != nil && strings.Contains(name, ".") && !strings.HasSuffix(name, ".localhost") {
+					names = append(names, name)
+				}
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

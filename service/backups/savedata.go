@@ -1,0 +1,170 @@
+package backups
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/store"
+	"shoal/service/volumes"
+)
+
+// saveData adds a snapshot of each volume, host path and written project path to a backup, or says that it is missing.
+func (s *saver) saveData(ctx context.Context, b *Backup) error {
+	report := s.step("saving volumes", 0)
+	s.awaitLocations(ctx)
+	if err := s.noticeFilledPaths(ctx); err != nil {
+		return err
+	}
+	survey := volumes.NewSurvey(s.View())
+	found := takeInventory(survey)
+	s.outcome.Warnings = append(s.outcome.Warnings, found.warnings...)
+	plan := s.archive.Plan()
+	plan.Limit = s.request.Limit
+	results := volumes.Snapshot(ctx, s.Store, s.Volumes, volumes.SnapshotRequest{
+		Volumes:  found.names,
+		Job:      api.VolumeJob{Backup: plan, TakeOver: true}, // The archive belongs to this cluster, and so do its repositories.
+		Progress: report,
+	})
+	failed := found.unsaved
+	for _, r := range results {
+		b.Added += r.Snapshot.Added
+		if err := cmp.Or(r.Err, s.checkArrived(ctx, survey, r)); err != nil {
+			s.isFull = s.isFull || api.ReasonOf(err).Code == api.ReasonTargetFull
+			failed = append(failed, failure{r.Name, err.Error()})
+			continue
+		}
+		b.Data = append(b.Data, dataOf(survey.Volume(r.Name), r))
+		if r.Repository.Storage == api.StorageOfData {
+			s.outcome.Warnings = append(s.outcome.Warnings, fmt.Sprintf("%s is on the same disk as the data of node %s, and would be lost with it",
+				s.request.Target.URL, survey.NodeName(r.NodeID)))
+		}
+		for _, warning := range r.Warnings {
+			if text := "volume " + r.Name + ": " + warning; r.Repository.Incomplete {
+				b.Missing = append(b.Missing, text)
+			} else {
+				s.outcome.Warnings = append(s.outcome.Warnings, text)
+			}
+		}
+	}
+	var last Backup
+	if n := len(s.earlier); n > 0 {
+		last = s.earlier[n-1]
+	}
+	b.takeEarlier(last, failed)
+	return nil
+}
+
+// failure says why a volume has no new snapshot.
+type failure struct{ name, why string }
+
+func dataOf(u *volumes.Use, r volumes.Saved) Data {
+	return Data{
+		Name:      r.Name,
+		Snapshot:  r.Snapshot.ID,
+		At:        r.Snapshot.At,
+		Size:      api.DataSize{Files: int64(r.Snapshot.Files), Bytes: int64(r.Snapshot.Bytes)},
+		Group:     cmp.Or(r.Snapshot.Moment, r.Name),
+		NodeID:    r.NodeID,
+		HostPath:  r.Snapshot.HostPath,
+		File:      r.Snapshot.File,
+		MayShrink: u.Settings().MayShrink,
+	}
+}
+
+// checkArrived returns an error if a node has saved a snapshot that the leader cannot see.
+func (s *saver) checkArrived(ctx context.Context, survey *volumes.Survey, r volumes.Saved) error {
+	if r.Err != nil || r.NodeID == s.self || !s.archive.Plan().IsDirectory() {
+		return nil
+	}
+	var hasArrived bool
+	var err error
+	// NFS caches directories for up to a minute.
+	limited, cancel := context.WithTimeout(ctx, time.Minute+5*time.Second)
+	defer cancel()
+	notify.Until(limited, time.Second, func() bool {
+		hasArrived, err = s.archive.Has(ctx, r.Name, r.Snapshot.ID)
+		return hasArrived || err != nil || r.Repository.Storage != api.StorageNetwork
+	})
+	if err == nil && !hasArrived {
+		return errOtherDirectory(s.request.Target.URL, survey.NodeName(r.NodeID))
+	}
+	return err
+}
+
+func errOtherDirectory(dir, node string) error {
+	return fmt.Errorf("%s is another directory on node %s than on the leader: mount the same directory on all nodes, or use SSH or S3", dir, node)
+}
+
+// takeEarlier names the data that could not be saved, and puts its snapshots from the last backup in their place. The
+// rest of such a group returns to that moment, too, because a database cannot use files from two moments.
+func (b *Backup) takeEarlier(last Backup, failed []failure) {
+	for _, f := range failed {
+		was, ok := last.data(f.name)
+		if !ok {
+			b.Absent = append(b.Absent, f.name)
+			b.Missing = append(b.Missing, fmt.Sprintf("volume %s: %s", f.name, f.why))
+			continue
+		}
+		b.Missing = append(b.Missing, fmt.Sprintf("volume %s: %s; a restore uses its data of %s", f.name, f.why, was.At.UTC().Format(timeFormat)))
+		for _, d := range last.Data {
+			_, isSaved := b.data(d.Name)
+			hasFailed := slices.ContainsFunc(failed, func(f failure) bool { return f.name == d.Name })
+			if d.Group == was.Group && (isSaved || hasFailed) {
+				d.IsEarlier = true
+				b.Data = append(slices.DeleteFunc(b.Data, func(o Data) bool { return o.Name == d.Name }), d)
+			}
+		}
+	}
+}
+
+// askTimeout limits the wait for the nodes' answers about their volumes.
+const askTimeout = 5 * time.Second
+
+// noticeFilledPaths marks the host paths that have got their first files. The leader would otherwise notice that only
+// after minutes.
+func (s *saver) noticeFilledPaths(ctx context.Context) error {
+	for vol := range s.View().Volumes.All() {
+		if vol.Type != api.DataHostPath || vol.Created || vol.Home == "" {
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, askTimeout)
+		f, hasAnswered := s.Volumes.InspectVolumes(limited, []string{vol.HostPath}, false, vol.Home).Of(vol.HostPath)[vol.Home]
+		cancel()
+		if hasAnswered && !f.HasData {
+			continue
+		}
+		// A node that does not answer may have files, too, so the backup must say that it misses them.
+		err := s.Store.Update(ctx, func(tx *store.Tx) error {
+			now, exists := tx.Volumes.Get(vol.ID)
+			if !exists || now.Home != vol.Home {
+				return nil
+			}
+			now = api.Clone(now)
+			now.Created = true
+			return tx.Put(now)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// locateTimeout limits the wait for the data of new services to be found.
+const locateTimeout = 10 * time.Second
+
+// awaitLocations waits until it is known which of the volumes that have just been added have any data.
+func (s *saver) awaitLocations(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
+	defer cancel()
+	notify.Until(ctx, pollEvery, func() bool {
+		return !slices.ContainsFunc(volumes.NewSurvey(s.View()).Volumes, func(u *volumes.Use) bool {
+			return u.State == api.VolumeLocating && u.Problem == ""
+		})
+	})
+}

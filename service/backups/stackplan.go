@@ -1,0 +1,183 @@
+package backups
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/images/imagecopies"
+	"shoal/service/stacks/releaseapi"
+	"shoal/service/stacks/releases"
+	"shoal/service/stacks/variableapi"
+	"shoal/service/volumes"
+)
+
+// stackPlan has everything that the restore of one stack writes.
+type stackPlan struct {
+	stack string
+	// services has each owner before its sidecars. The specs refer to networks, secrets and configs by name.
+	services []releases.Service
+	// networks and files include those from outside the stack, which are created only if they are missing.
+	networks  []network.CreateRequest
+	files     []plannedFile
+	data      []plannedData
+	images    []imagecopies.Built
+	variables []api.Variable
+	sources   *api.ComposeSources
+	notes     []string
+}
+
+type plannedFile struct {
+	kind api.Kind
+	spec swarm.ConfigSpec
+}
+
+// plannedData is a snapshot, and the volume or host path that gets it.
+type plannedData struct {
+	saved          Data
+	name, hostPath string
+	labels         map[string]string
+	hostnames      []api.DataHostname
+	// users names the services that mount the data.
+	users []string
+}
+
+func (p *stackPlan) owns(labels map[string]string) bool { return labels[api.StackLabel] == p.stack }
+
+func (p *stackPlan) note(format string, args ...any) {
+	p.notes = append(p.notes, fmt.Sprintf(format, args...))
+}
+
+// planStack returns the plan for a request. saved is the state in the backup b.
+func planStack(saved *store.View, b Backup, r api.RestoreRequest) (*stackPlan, error) {
+	state, err := releaseapi.CurrentState(saved, r.Stack)
+	if err != nil {
+		return nil, err
+	}
+	if len(state.Services) == 0 {
+		return nil, fmt.Errorf("the backup of %s has no stack %s, but: %s", b.At().UTC().Format(timeFormat), r.Stack, listOrNone(stacksOf(saved)))
+	}
+	p := &stackPlan{stack: r.Stack, variables: variableapi.Of(saved, r.Stack), sources: state.Sources}
+	p.addServices(state.Services)
+	for _, f := range slices.Concat(state.Files, state.Older) {
+		stored, _ := saved.Files(f.Kind).Get(f.ID)
+		p.addFile(saved, stored)
+	}
+	for _, s := range p.services {
+		p.addReferences(saved, &s.Spec.TaskTemplate)
+	}
+	p.images = slices.DeleteFunc(imagecopies.Needed(saved), func(image imagecopies.Built) bool {
+		return !image.IsCurrent || state.Service(image.Service) == nil
+	})
+	if err := p.addData(saved, b); err != nil || r.As == "" {
+		return p, err
+	}
+	return p, p.makeCopy(r.As, r.Allow)
+}
+
+func listOrNone(names []string) string {
+	if len(names) == 0 {
+		return "none"
+	}
+	return strings.Join(names, ", ")
+}
+
+func (p *stackPlan) addServices(all []releases.Service) {
+	var add func(name string)
+	add = func(name string) {
+		isNamed := func(s releases.Service) bool { return s.Name == name }
+		i := slices.IndexFunc(all, isNamed)
+		if i < 0 || slices.ContainsFunc(p.services, isNamed) || all[i].Spec.Labels[api.CanaryOfLabel] != "" {
+			return
+		}
+		add(all[i].Spec.Labels[api.SidecarOfLabel])
+		for _, first := range api.StartsAfter(all[i].Spec.Labels) {
+			add(first.Service)
+		}
+		p.services = append(p.services, all[i])
+	}
+	for _, s := range all {
+		add(s.Name)
+	}
+}
+
+// addFile adds a secret or config, unless the plan has another version of it. f may be nil.
+func (p *stackPlan) addFile(saved *store.View, f *api.File) {
+	if f == nil || slices.ContainsFunc(p.files, func(had plannedFile) bool { return had.kind == f.Of && had.spec.Name == f.Spec.Name }) {
+		return
+	}
+	spec := f.Spec
+	if f.Content != nil {
+		spec.Data = api.EncodeBlobList(f.Content.Blobs)
+	} else {
+		spec.Data, _ = f.Join(saved.Chunks.Get) // Missing data is refused when the file is created.
+	}
+	p.files = append(p.files, plannedFile{f.Of, spec})
+}
+
+// addReferences adds the networks, secrets and configs that a service uses.
+func (p *stackPlan) addReferences(saved *store.View, task *swarm.TaskSpec) {
+	for _, a := range task.Networks {
+		n, isStored := saved.Networks.One(store.ByName, a.Target)
+		if isStored && !slices.ContainsFunc(p.networks, func(had network.CreateRequest) bool { return had.Name == a.Target }) {
+			p.networks = append(p.networks, releaseapi.RequestFor(n))
+		}
+	}
+	eachFileReference(task.ContainerSpec, func(kind api.Kind, name, _ *string) {
+		f, _ := saved.Files(kind).One(store.ByName, *name)
+		p.addFile(saved, f)
+	})
+}
+
+func eachFileReference(c *swarm.ContainerSpec, visit func(kind api.Kind, name, id *string)) {
+	for _, r := range c.Secrets {
+		visit(api.KindSecret, &r.SecretName, &r.SecretID)
+	}
+	for _, r := range c.Configs {
+		visit(api.KindConfig, &r.ConfigName, &r.ConfigID)
+	}
+}
+
+// addData adds the data that the stack's services mount. It returns an error if the backup should have some, but does not.
+func (p *stackPlan) addData(saved *store.View, b Backup) error {
+	lacks := func(name string) error {
+		return fmt.Errorf("the backup of %s lacks volume %s: choose another backup with --at", b.At().UTC().Format(timeFormat), name)
+	}
+	for _, s := range p.services {
+		for _, m := range api.VolumeMounts("", &s.Spec, 1) {
+			if slices.Contains(b.Absent, m.Name) {
+				return lacks(m.Name)
+			}
+			if strings.Contains(m.Source, ".Service.ID") {
+				return fmt.Errorf("the name of volume %s depends on the ID of service %s, which would change: "+
+					`use "shoal volume restore"`, m.Source, s.Name)
+			}
+		}
+	}
+	for _, u := range volumes.NewSurvey(saved).Volumes {
+		var users []string
+		for _, s := range u.Users {
+			if p.owns(s.Spec.Labels) {
+				users = append(users, s.Spec.Name)
+			}
+		}
+		switch d, isSaved := b.data(u.Name); {
+		case len(users) == 0:
+		case isSaved:
+			p.data = append(p.data, plannedData{saved: d, name: d.Name, hostPath: d.HostPath, labels: u.Labels, hostnames: u.Hostnames, users: users})
+			if d.IsEarlier {
+				p.note("volume %s has its data of %s, because the backup could not save it", d.Name, d.At.UTC().Format(timeFormat))
+			}
+		case slices.Contains(b.Absent, u.Name):
+			return lacks(u.Name)
+		case u.Created:
+			p.note("volume %s was not restored, because it was left out of the backup", u.Name)
+		}
+	}
+	return nil
+}

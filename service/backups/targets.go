@@ -1,0 +1,249 @@
+package backups
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/store"
+	"shoal/service/control"
+)
+
+const (
+	// minPassphrase and minEvery are the same limits as for the backups of a volume.
+	minPassphrase = 8
+	minEvery      = 10 * time.Second
+	// maxSchedules and maxUnscheduled limit the targets that the state has records of.
+	maxSchedules, maxUnscheduled = 8, 4
+	// A failed backup is repeated after firstRetry, and then after growing delays. Each attempt may pause services.
+	firstRetry, lastRetry = 15 * time.Minute, 2 * time.Hour
+)
+
+// Save starts a full backup. Its schedule and its retention apply from when it has been saved.
+func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackupRequest) (api.Started, error) {
+	started := api.Started{ID: api.NewID()}
+	v := c.View()
+	if err := cmp.Or(validateSave(r), v.RequireVersion(api.Version05, "a full backup"), checkFree(v, r)); err != nil {
+		return started, err
+	}
+	if known := targetAt(v, r.Target); known != nil {
+		r.Target.SSHHostKey = cmp.Or(r.Target.SSHHostKey, known.Plan.Target.SSHHostKey)
+		r.Keep = cmp.Or(r.Keep, known.Plan.Keep)
+	}
+	r.Keep = cmp.Or(r.Keep, api.DefaultRetention())
+	options := OpenOptions{FullBackupAccess: r.FullBackupAccess, ClusterID: v.Cluster().ID, Create: true, TakeOver: r.TakeOver}
+	archive, err := openForRequest(ctx, open, options)
+	if err != nil {
+		return started, err
+	}
+	r.Target, r.TakeOver = archive.Plan().Target, false
+	if r.Every > 0 {
+		started.Warnings = r.Target.ScheduleWarnings()
+	}
+	repository := archive.ID()
+	return started, handOver(c, started.ID, archive, func() error {
+		return c.Update(ctx, func(tx *store.Tx) error {
+			if err := checkFree(&tx.View, r); err != nil {
+				return err
+			}
+			t := &api.FullBackupTarget{Meta: api.Meta{ID: api.NewID()}}
+			t.Plan.Target = withoutCredentials(r.Target)
+			t = api.Clone(cmp.Or(targetAt(&tx.View, r.Target), t))
+			t.Repository = repository
+			t.Run = &api.FullBackupRun{ID: started.ID, Request: r, Since: c.Now().UTC()}
+			return errors.Join(tx.Put(t), forgetOldTargets(tx))
+		})
+	})
+}
+
+func validateSave(r api.FullBackupRequest) error {
+	k := r.Keep
+	switch {
+	case len(r.Passphrase.Reveal()) < minPassphrase:
+		return control.Invalid("the passphrase is too short, and anyone who guesses it can read all data and secrets: "+
+			"use %d characters or more", minPassphrase)
+	case r.Every != 0 && r.Every < minEvery:
+		return control.Invalid("--every %s: must be %s or more, such as 1d", r.Every, minEvery)
+	case min(k.Last, k.Hourly, k.Daily, k.Weekly, k.Monthly, k.Yearly) < 0:
+		return control.Invalid("Keep (%s): the numbers of backups must not be negative", k)
+	}
+	return nil
+}
+
+// checkFree returns an error if a backup cannot begin now, or its schedule cannot be added.
+func checkFree(v *store.View, r api.FullBackupRequest) error {
+	known, schedules := targetAt(v, r.Target), 0
+	for t := range v.FullBackupTargets.All() {
+		if t != known && t.Plan.Every > 0 {
+			schedules++
+		}
+	}
+	switch {
+	case isRestoringCluster(v):
+		return refuse(`the cluster is still being restored: "shoal backup restore" waits for that`)
+	case known != nil && known.Run != nil:
+		return refuse(`a backup to %s is in progress: wait for it, or cancel it and its schedule with --every 0; see "shoal backup ls"`, r.Target.URL)
+	case r.Every > 0 && schedules >= maxSchedules:
+		return refuse("the cluster already has %d schedules, which is the limit: remove one with --every 0", schedules)
+	}
+	return nil
+}
+
+func targetAt(v *store.View, at api.BackupTarget) *api.FullBackupTarget {
+	for t := range v.FullBackupTargets.All() {
+		if isSameTarget(t.Plan.Target, at) {
+			return t
+		}
+	}
+	return nil
+}
+
+func isSameTarget(a, b api.BackupTarget) bool {
+	return (&api.BackupPlan{Target: a}).SameTarget(&api.BackupPlan{Target: b})
+}
+
+// withoutCredentials returns what identifies a target.
+func withoutCredentials(t api.BackupTarget) api.BackupTarget {
+	return api.BackupTarget{URL: t.URL, S3Endpoint: t.S3Endpoint, SSHHostKey: t.SSHHostKey}
+}
+
+// forgetOldTargets deletes the oldest records of targets that have no schedule.
+func forgetOldTargets(tx *store.Tx) (err error) {
+	idle := slices.DeleteFunc(slices.Collect(tx.FullBackupTargets.All()), func(t *api.FullBackupTarget) bool {
+		return t.Plan.Every > 0 || t.Run != nil
+	})
+	slices.SortFunc(idle, func(a, b *api.FullBackupTarget) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
+	for _, t := range idle[min(len(idle), maxUnscheduled):] {
+		err = errors.Join(err, tx.Delete(api.KindFullBackupTarget, t.ID))
+	}
+	return err
+}
+
+// Stop removes the schedule of a target with its credentials, and cancels its backup in progress.
+func Stop(ctx context.Context, c *control.Control, r endpoint.StopBackups) error {
+	return c.Update(ctx, func(tx *store.Tx) (err error) {
+		var others []string
+		isFound := false
+		for _, t := range slices.Collect(tx.FullBackupTargets.All()) {
+			if !api.SameBackupURL(t.Plan.Target.URL, r.Target) {
+				others = append(others, t.Plan.Target.URL)
+				continue
+			}
+			t, isFound = api.Clone(t), true
+			if t.Run != nil {
+				t.Outcome = &api.FullBackupOutcome{RunID: t.Run.ID, At: c.Now().UTC(), Error: "it was canceled"}
+			}
+			t.Run, t.Plan = nil, unscheduled(t.Plan)
+			err = errors.Join(err, tx.Put(t))
+		}
+		if !isFound {
+			return control.Invalid("the cluster has no full backups to that TARGET; it has them to: %s", cmp.Or(strings.Join(others, ", "), "none"))
+		}
+		return err
+	})
+}
+
+// unscheduled returns what is remembered of a request that is not repeated.
+func unscheduled(r api.FullBackupRequest) api.FullBackupRequest {
+	return api.FullBackupRequest{FullBackupAccess: api.FullBackupAccess{Target: withoutCredentials(r.Target)}, Keep: r.Keep}
+}
+
+// Targets returns the status of all targets of full backups.
+func Targets(c *control.Control) []api.FullBackupStatus {
+	all := []api.FullBackupStatus{}
+	for t := range c.View().FullBackupTargets.All() {
+		s := t.Status()
+		s.Progress = progressOf(c, s.RunID)
+		all = append(all, s)
+	}
+	slices.SortFunc(all, func(a, b api.FullBackupStatus) int { return strings.Compare(a.Target, b.Target) })
+	return all
+}
+
+// dueAt returns when the next scheduled backup begins. A time in the future means that the clock was set back.
+func dueAt(t *api.FullBackupTarget, now time.Time) time.Time {
+	every := t.Plan.Every
+	due := t.DueFrom.Add(every)
+	if t.DueFrom.After(now.Add(time.Minute)) {
+		return now
+	}
+	o := t.Outcome
+	if o == nil || o.IsComplete() && o.Damage == "" || o.At.After(now.Add(time.Minute)) {
+		return due
+	}
+	// Waiting as long as the backup is already overdue doubles the delay after each failure.
+	return o.At.Add(min(every, max(firstRetry, o.At.Sub(due)), lastRetry))
+}
+
+// maxSleep limits the wait for a schedule, because a timer does not notice when the clock is changed.
+const maxSleep = 10 * time.Minute
+
+// startDue begins the scheduled backups that are due, and returns the time until the next one, or 0.
+func (l leader) startDue(ctx context.Context) (wait time.Duration) {
+	v, now := l.View(), l.Now()
+	for t := range v.FullBackupTargets.All() {
+		if t.Plan.Every == 0 || t.Run != nil || isRestoringCluster(v) {
+			continue
+		}
+		left := dueAt(t, now).Sub(now)
+		if left <= 0 {
+			err := l.beginScheduled(ctx, t)
+			if err == nil || ctx.Err() != nil {
+				continue
+			}
+			l.Log.Log(store.LogLevel(err), "cannot start a scheduled backup", zap.Error(err))
+			left = retryDelay
+		}
+		wait = min(cmp.Or(wait, maxSleep), left)
+	}
+	return wait
+}
+
+func (l leader) beginScheduled(ctx context.Context, due *api.FullBackupTarget) error {
+	return l.Store.Update(ctx, func(tx *store.Tx) error {
+		t, exists := tx.FullBackupTargets.Get(due.ID)
+		if !exists || t.Version != due.Version {
+			return nil // The change causes another round.
+		}
+		t = api.Clone(t)
+		t.Run = &api.FullBackupRun{ID: api.NewID(), Request: t.Plan, Since: l.Now().UTC(), Scheduled: true}
+		return tx.Put(t)
+	})
+}
+
+// withOutcome returns a target's record after its backup in progress has ended. saved is nil if no backup was saved.
+func withOutcome(t *api.FullBackupTarget, o api.FullBackupOutcome, saved *Backup) *api.FullBackupTarget {
+	run := t.Run
+	t = api.Clone(t)
+	t.Run, t.Outcome = nil, &o
+	if saved == nil {
+		return t
+	}
+	every := cmp.Or(run.Request.Every, t.Plan.Every)
+	switch {
+	case every == 0:
+		t.Plan = unscheduled(run.Request)
+	case run.Request.Every > 0:
+		t.Plan = run.Request
+	default: // A backup on request may have newer credentials, or another retention.
+		t.Plan.FullBackupAccess, t.Plan.Keep = run.Request.FullBackupAccess, run.Request.Keep
+	}
+	if saved.isComplete() {
+		t.CompleteAt = saved.At()
+	}
+	if saved.isComplete() || !run.Scheduled && run.Request.Every > 0 {
+		t.DueFrom = run.Since
+	}
+	t.Data = map[string]time.Time{}
+	for _, d := range saved.Data {
+		t.Data[d.Name] = d.At
+	}
+	return t
+}
