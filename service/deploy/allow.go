@@ -37,9 +37,16 @@ func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowan
 	if err != nil {
 		return nil, err
 	}
+	tasks, err := run.docker.TaskList(ctx, swarm.TaskListOptions{Filters: StackFilter(stack)})
+	if err != nil {
+		return nil, err
+	}
 	a := newAllower(run.stack, services, networks)
 	a.isPreview = slices.ContainsFunc(previews, func(p api.StackPreview) bool { return p.Stack == stack })
 	for _, s := range services {
+		if hasEnded(s, tasks) {
+			continue // An update would run a migration again.
+		}
 		d.emit(Writing{Operation: Operation{Verb: VerbUpdate, Object: Object{api.KindService, s.Spec.Name, s.ID}}})
 		err := run.editService(ctx, s.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec { return a.allow(spec, allowed) })
 		if err != nil {

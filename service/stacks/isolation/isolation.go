@@ -77,6 +77,10 @@ func Isolate(spec *swarm.ServiceSpec, allowed []api.Allowance, isOwnNetwork func
 	if !s.isOnIngress() {
 		s.withholdScaleToZero()
 	}
+	// A change of the label would run a job again, so a job records only what can concern it.
+	if api.Job(spec.Mode) && !s.hasPorts() && !api.OnIngress(spec.Labels) {
+		s.Allowed = slices.DeleteFunc(s.Allowed, func(a api.Allowance) bool { return a == api.AllowRoutes || a == api.AllowPorts })
+	}
 	raw, err := json.Marshal(s.record)
 	spec.Labels[api.IsolationLabel] = string(raw)
 	return s.notes, err
