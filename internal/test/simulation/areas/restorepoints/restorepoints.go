@@ -28,8 +28,8 @@ const (
 	project = `services:
   db: {image: %[1]q, restart: always, labels: {%[3]s: '%[4]d', shoal.restore-points: %[5]s}, volumes: ["data:/data", "log:/log"]}
   files: {image: %[1]q, restart: always, labels: {%[3]s: '%[4]d'}, volumes: ["uploads:/data"], depends_on: [db]}
-  web: {image: %[2]q, restart: always, ports: ["8190:80"]}
-volumes: {data: {}, log: {}, uploads: {}}
+  web: {image: %[2]q, restart: always, ports: ["8190:80"], volumes: ["cache:/cache"]}
+volumes: {data: {}, log: {}, uploads: {}, cache: {labels: {shoal.restore-points: never}}}
 `
 )
 
