@@ -149,7 +149,7 @@ func (a *pointApp) timeRollback(ctx context.Context) ([]float64, error) {
 	gap, err := a.db.underLoad(ctx, func(ctx context.Context) error {
 		began = time.Now()
 		defer func() { took = since(began) }()
-		return errors.Join(a.shoal(ctx, "stack", "rollback", "--with-data", "--yes", pointStack), testbed.Poll(ctx, convergence, func() error {
+		return errors.Join(a.shoal(ctx, "stack", "rollback", "--with-data", "--yes", pointStack), testbed.Poll(ctx, copyTime, func() error {
 			_, err := a.db.client.Get("http://" + a.db.host + ":8080/")
 			return errors.Join(err, a.db.client.Run(ctx, a.db.command("pg_isready")...).Err())
 		}))
