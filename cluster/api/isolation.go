@@ -20,6 +20,12 @@ func BlocksOutbound(labels map[string]string) bool {
 	return err != nil || !isAllowed
 }
 
+func readOutbound(value string, s *Settings) error {
+	isAllowed, err := parse.Bool(value)
+	s.NoOutbound = !isAllowed
+	return err
+}
+
 // Allowance is something that an isolated copy of a stack may do only after a user has allowed it.
 type Allowance string
 

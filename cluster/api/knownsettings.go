@@ -255,7 +255,7 @@ var KnownSettings = []Setting{
 	{
 		Label: OutboundLabel, Value: "true or false",
 		Meaning: "with false, tasks can open connections only to the tasks on their own networks",
-		read:    func(v string, _ *Settings) error { _, err := parse.Bool(v); return err },
+		read:    readOutbound,
 		Tasks:   Replaced, Log: LogValue, Since: Version05,
 	},
 	{

@@ -38,6 +38,8 @@ type Settings struct {
 	HostNamespaces []string `json:",omitempty"`
 	// NoNetwork is true if containers have only a loopback interface.
 	NoNetwork bool `json:",omitempty"`
+	// NoOutbound is true if tasks may connect only to the tasks on their own networks.
+	NoOutbound bool `json:",omitempty"`
 	// SidecarOf is the name of the service's owner, and Shares are the owner's namespaces that containers join.
 	SidecarOf string           `json:",omitempty"`
 	Shares    SharedNamespaces `json:",omitzero"`
