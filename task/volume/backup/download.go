@@ -89,7 +89,7 @@ func (d *damageError) describe() string {
 
 // download calls the use function with the verified data of each distinct chunk, concurrently and in any
 // order. The download continues after it finds damage, so that all damaged packs are marked and the next
-// backup avoids them.
+// backup avoids them. use must not keep the data.
 func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *meter, use func(chunkID, []byte) error) error {
 	reads, lost := x.planReads(ids)
 	var mu sync.Mutex
@@ -105,14 +105,12 @@ func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *m
 			m.add(0, len(data))
 			for _, id := range read.ids {
 				at := x.chunks[id]
-				plain, err := r.keys.open(id.label(), data[min(int(at.offset-read.offset), len(data)):min(int(at.end()-read.offset), len(data))])
-				// Comparing the chunk ID, which is a hash, also detects data that was corrupted by faulty
-				// memory on a node before it was encrypted.
-				if err != nil || r.keys.id(plain) != id {
+				sealed := data[min(int(at.offset-read.offset), len(data)):min(int(at.end()-read.offset), len(data))]
+				if isDamaged, err := r.keys.useChunk(id, sealed, use); isDamaged {
 					mu.Lock()
 					lost, bad[at.pack.name] = append(lost, id), at.pack
 					mu.Unlock()
-				} else if err := use(id, plain); err != nil {
+				} else if err != nil {
 					return err
 				}
 			}

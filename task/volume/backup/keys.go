@@ -10,6 +10,8 @@ import (
 	"encoding/hex"
 	"errors"
 	"runtime"
+	"slices"
+	"sync"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/restic/chunker"
@@ -68,8 +70,11 @@ func (k *keys) id(plain []byte) (id chunkID) {
 
 // seal compresses and encrypts data. Decryption requires the same label, so that a backup target cannot swap
 // objects or chunks without being detected.
-func (k *keys) seal(label string, plain []byte) []byte {
-	packed := k.encoder.EncodeAll(plain, make([]byte, 0, k.encoder.MaxEncodedSize(len(plain))+k.aead.Overhead()))
+func (k *keys) seal(label string, plain []byte) []byte { return k.sealInto(nil, label, plain) }
+
+// sealInto is like seal, but overwrites buffer if that is large enough.
+func (k *keys) sealInto(buffer []byte, label string, plain []byte) []byte {
+	packed := k.encoder.EncodeAll(plain, slices.Grow(buffer[:0], k.encoder.MaxEncodedSize(len(plain))+k.aead.Overhead()))
 	return k.aead.Seal(packed[:0], nil, packed, []byte(label))
 }
 
@@ -79,6 +84,24 @@ func (k *keys) open(label string, sealed []byte) ([]byte, error) {
 		return nil, err
 	}
 	return k.decoder.DecodeAll(packed, nil)
+}
+
+// scratch holds buffers for single chunks. Without it, the garbage of a fast transfer would double the daemon's memory.
+var scratch = sync.Pool{New: func() any { return new([]byte) }}
+
+// useChunk calls use with the data of a sealed chunk, which is valid only during the call. It returns isDamaged instead
+// if that is not the chunk with the ID. The ID is a hash, so it also detects data that faulty memory corrupted before it was sealed.
+func (k *keys) useChunk(id chunkID, sealed []byte, use func(chunkID, []byte) error) (isDamaged bool, err error) {
+	packed, plain := scratch.Get().(*[]byte), scratch.Get().(*[]byte)
+	defer scratch.Put(packed)
+	defer scratch.Put(plain)
+	if *packed, err = k.aead.Open((*packed)[:0], nil, sealed, []byte(id.label())); err == nil {
+		*plain, err = k.decoder.DecodeAll(*packed, (*plain)[:0])
+	}
+	if isDamaged = err != nil || k.id(*plain) != id; isDamaged {
+		return true, nil
+	}
+	return false, use(id, *plain)
 }
 
 // randomName returns size random bytes as a hex string. Hex names also work on case-insensitive backup targets.

@@ -94,7 +94,7 @@ func (r *Repository) readManifest(ctx context.Context, x *index, s record) (mani
 	err := r.download(ctx, x, ids, &meter{}, func(id chunkID, plain []byte) error {
 		for i := range ids {
 			if ids[i] == id {
-				parts[i] = plain
+				parts[i] = slices.Clone(plain)
 			}
 		}
 		return nil

@@ -33,7 +33,10 @@ func (r *Repository) newUploader(ctx context.Context, m *meter) *uploader {
 // add encrypts a chunk and adds it to the current pack. It blocks while earlier uploads are still in
 // progress, which limits memory use.
 func (u *uploader) add(id chunkID, plain []byte) error {
-	sealed := u.r.keys.seal(id.label(), plain)
+	buffer := scratch.Get().(*[]byte)
+	defer scratch.Put(buffer)
+	*buffer = u.r.keys.sealInto(*buffer, id.label(), plain)
+	sealed := *buffer
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.open == nil {
