@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -50,7 +51,17 @@ func (r *restorer) replaceLostNodes(ctx context.Context) error {
 			return err
 		}
 	}
-	return r.Store.Update(ctx, r.standIn)
+	return r.Store.Update(ctx, func(tx *store.Tx) error { return errors.Join(dropLostPoints(tx, remains), r.standIn(tx)) })
+}
+
+// dropLostPoints deletes the restore points whose data was on the disk of a lost node.
+func dropLostPoints(tx *store.Tx, remains map[string]bool) (err error) {
+	for _, point := range slices.Collect(tx.RestorePoints.All()) {
+		if slices.ContainsFunc(point.Volumes, func(v api.PointVolume) bool { return !remains[v.NodeID] }) {
+			err = errors.Join(err, tx.Delete(api.KindRestorePoint, point.ID))
+		}
+	}
+	return err
 }
 
 // askNodes returns what the nodes have of the cluster's volumes. It waits until all have answered, or had time to connect.

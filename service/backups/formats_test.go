@@ -1,0 +1,12 @@
+package backups
+
+import (
+	"testing"
+
+	"shoal/internal/test/golden"
+)
+
+// TestFormats pins the format in which a target stores the description of a backup.
+func TestFormats(t *testing.T) {
+	golden.Check(t, map[string]any{"backup": new(Backup)})
+}
