@@ -99,7 +99,7 @@ compare: setup build ## compare shoal with Docker Swarm (as root)
 # The go test commands measure single components: raft, the store, the scheduler,
 # the mesh's table, and the network between nodes.
 bench: build ## measure against Docker and Docker Swarm (as root)
-	@scripts/setup.sh wrk h2load=nghttp2-client haproxy openssl docker-compose
+	@scripts/setup.sh wrk h2load=nghttp2-client haproxy openssl docker-compose restic
 	-@command -v nginx >/dev/null || $(MAKE) -s bin/nginx/usr/sbin/nginx
 	PATH="$$PATH:$(CURDIR)/bin/nginx/usr/sbin" $(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(ROUNDS) -volume-gb $(GB)
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime 1s ./cluster ./cluster/store ./service/rollout/scheduler ./lb/nft

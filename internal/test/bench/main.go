@@ -81,6 +81,7 @@ func experiments() []experiment {
 		{"writes", writes},
 		{"volumes", volumes},
 		{"points", restorePoints},
+		{"backups", backups},
 	}
 }
 
