@@ -1,0 +1,68 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"shoal/internal/test/testbed"
+)
+
+const fullBackupProject = `
+services:
+  web:
+    build: .
+    stop_grace_period: 0s
+    deploy: {update_config: {monitor: 300ms}}
+    labels: {shoal.http: shop.example.com, shoal.http.tls: "off"}
+    volumes: ["data:/data", "cache:/cache", "./conf:/conf", "/var/lib/docker/shop:/path"]
+volumes:
+  data:
+  cache: {labels: {shoal.backup: "false"}}
+`
+
+// TestFullBackup loses the only server of a project with a built image and every kind of data.
+func TestFullBackup(t *testing.T) {
+	t.Parallel()
+	bed := testbed.Start(t, 2)
+	lost, fresh := bed.Host(0), bed.Host(1)
+	testbed.Must(t, lost.Shoal("swarm", "init"))
+	project := testbed.NewProject(t, lost, "shop")
+	project.Write("conf/settings", "sent\n")
+	project.Write("Dockerfile", fmt.Sprintf("FROM %s\nRUN echo built >/version\n", testbed.WebV1))
+	project.Write("compose.yaml", fullBackupProject)
+	testbed.Must(t, project.Shoal("up"))
+	write := func(word string) {
+		testbed.Must(t, lost.Shoal("exec", "shop_web", "sh", "-c", "echo "+word+" | tee /data/f /cache/f /conf/f /path/f"))
+	}
+	has := func(h *testbed.Host, stack, want string) {
+		t.Helper()
+		out := testbed.Must(t, h.Shoal("exec", stack+"_web", "sh", "-c", "cat /version /conf/settings /data/f /conf/f /path/f; ls /cache"))
+		if got := strings.Join(strings.Fields(out), " "); got != want {
+			t.Fatalf("stack %s has %q, want %q", stack, got, want)
+		}
+	}
+	write("one")
+	shown(t, func() testbed.Result { return lost.Shoal("volume", "ls") }, "shop_conf.files-")
+
+	target, passphrase := t.TempDir(), filepath.Join(t.TempDir(), "passphrase")
+	if err := os.WriteFile(passphrase, []byte("correct horse\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	backup := func(h *testbed.Host, verb string, flags ...string) testbed.Result {
+		return h.Shoal(append([]string{"backup", verb, target, "--passphrase-file", passphrase}, flags...)...)
+	}
+	contains(t, testbed.Must(t, backup(lost, "save", "--all")), "1 stack, 3 volumes")
+	write("two")
+	testbed.Must(t, backup(lost, "restore", "--stack", "shop", "--as", "copy"))
+	has(lost, "copy", "built sent one one one")
+	has(lost, "shop", "built sent two two two f")
+	contains(t, backup(lost, "restore", "--stack", "shop").Stderr, "add --force")
+	contains(t, backup(fresh, "restore").Stderr, "--force")
+
+	testbed.Must(t, lost.Shoal("swarm", "leave", "--force"))
+	contains(t, testbed.Must(t, backup(fresh, "restore")), "shop.example.com.  A  "+fresh.IP.String(), "shop_cache starts empty")
+	has(fresh, "shop", "built sent one one one")
+}
