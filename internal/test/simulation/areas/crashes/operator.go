@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/areas/crashes/points"
 	"shoal/internal/test/simulation/play"
@@ -82,6 +83,10 @@ func continuesWithoutClient(args []string, before, now *store.View) bool {
 	switch command := strings.Join(args[:2], " "); {
 	case args[0] == "up" || args[0] == "stack":
 		return now.Deployments.Len() > before.Deployments.Len()
+	case command == "backup restore":
+		return now.Restores.Len() > before.Restores.Len()
+	case command == "backup save":
+		return slices.ContainsFunc(slices.Collect(now.FullBackupTargets.All()), func(t *api.FullBackupTarget) bool { return t.Run != nil })
 	case args[0] == "volume":
 		id := lastOperation(now, args[2])
 		return id != "" && id != lastOperation(before, args[2])

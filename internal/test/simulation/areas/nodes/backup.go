@@ -15,6 +15,7 @@ import (
 	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
+	"shoal/internal/test/simulation/areas/fullbackups"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
 	"shoal/internal/test/simulation/world"
@@ -32,6 +33,8 @@ type clusterBackup struct {
 	before, after *store.View
 	// managerID is the node ID that a restored manager gets.
 	managerID string
+	// isFull stands for the last backup of the area fullbackups.
+	isFull bool
 }
 
 // save saves a backup of the cluster. With "cli", the command line encrypts it.
@@ -94,9 +97,12 @@ func (b *clusterBackup) savePlain(manager *world.Host) error {
 
 // restoreOn restores the backup on a host.
 func (b *clusterBackup) restoreOn(r *play.Run, h *world.Host, force bool) error {
-	if b.file != "" {
-		outcome := h.Shoal("backup", "restore", "--passphrase-file", passphraseFile(r), "--advertise-addr", h.Addr.String(),
-			fmt.Sprint("--force=", force), b.file)
+	if b.file != "" || b.isFull {
+		command := []string{"backup", "restore", "--passphrase-file", passphraseFile(r), b.file}
+		if b.isFull {
+			command = fullbackups.Command(r, "restore")
+		}
+		outcome := h.Shoal(append(command, "--advertise-addr", h.Addr.String(), fmt.Sprint("--force=", force))...)
 		if !outcome.OK() {
 			return errors.New(outcome.String())
 		}

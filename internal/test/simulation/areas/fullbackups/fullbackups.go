@@ -1,0 +1,186 @@
+// Package fullbackups is the area of the simulation in which the operator backs up everything, and restores a stack or the
+// cluster. Its checker "full-backups" asks whether each container finds the data of the backup.
+package fullbackups
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/internal/test/simulation/engine"
+	"shoal/internal/test/simulation/play"
+	"shoal/internal/test/simulation/story"
+	"shoal/internal/test/simulation/world"
+)
+
+const (
+	checker  = "full-backups"
+	stack    = "vault"
+	copyName = "rehearsal"
+	// project has two groups of volumes.
+	project = `services:
+  db: {image: %[1]q, restart: always, volumes: ["data:/data", "log:/log"], deploy: {placement: {constraints: [node.hostname==h1]}}}
+  files: {image: %[1]q, restart: always, volumes: ["uploads:/data", "cache:/cache"], depends_on: [db], deploy: {placement: {constraints: [node.hostname==%[3]s]}}}
+  web: {image: %[2]q, restart: always, ports: ["8191:80"], depends_on: [db]}
+volumes: {data: {}, log: {}, uploads: {}, cache: {labels: {shoal.backup: "false"}}}
+`
+)
+
+// area is the state of this area in one story.
+type area struct {
+	mu sync.Mutex
+	// written has the records of each volume of the stack, by the volume's key in the project.
+	written map[string][]string
+	// saved has those that were written before the last backup began, and later those that were written after its end.
+	saved, later map[string][]string
+	hasBackup    bool
+	// isUndoing is true once the operator has asked to return the stack to the backup.
+	isUndoing bool
+}
+
+// New returns the area for one story.
+func New() play.Area {
+	a := &area{written: map[string][]string{}, saved: map[string][]string{}, later: map[string][]string{}}
+	return play.Area{
+		Name: "fullbackups",
+		Actions: []play.Action{
+			{Name: "vault-deploy", Do: deploy},
+			{Name: "full-backup", Do: a.save},
+			{Name: "full-backup-stop", Do: stopSchedule},
+			{Name: "vault-restore", Do: a.restoreStack},
+			{Name: "full-restore-repeat", Do: repeatRestore},
+		},
+		Watch: func(r *play.Run) {
+			r.Hooks.Engine = append(r.Hooks.Engine, func(_ *world.Host, event engine.Event) { a.observe(r, event) })
+		},
+		Check: a.check,
+	}
+}
+
+// Command returns a subcommand of "shoal backup" for the story's target, which all hosts share.
+func Command(r *play.Run, verb string, more ...string) []string {
+	file := filepath.Join(r.Dir(stack), "passphrase")
+	world.Must(os.WriteFile(file, []byte("a passphrase for everything\n"), 0o600))
+	return append([]string{"backup", verb, r.Dir("full-backups"), "--passphrase-file", file}, more...)
+}
+
+// run runs a command. With "must-succeed", its failure is a violation.
+func run(r *play.Run, args story.Args, command ...string) {
+	if outcome := r.Shoal(command...); args.Bool("must-succeed") && !outcome.OK() {
+		r.Violationf(checker, "%q has failed: %s", strings.Join(command, " "), outcome)
+	}
+}
+
+// deploy puts one group of volumes on h1, and the other on the host that "files" names.
+func deploy(r *play.Run, args story.Args) {
+	file := filepath.Join(r.Dir(stack), "compose.yaml")
+	world.Must(os.WriteFile(file, fmt.Appendf(nil, project, r.Image("db:1"), r.Image("web:1"), args.Get("files")), 0o644))
+	run(r, story.NewArgs("must-succeed", true), "up", "--project-name", stack, "--file", file, "--timeout", "70s")
+}
+
+func (a *area) save(r *play.Run, args story.Args) {
+	a.mu.Lock()
+	for key, records := range a.written {
+		a.saved[key] = slices.Clone(records)
+	}
+	a.hasBackup = false
+	a.mu.Unlock()
+	command := Command(r, "save", "--all", "--keep", "1")
+	if every := args.Get("every"); every != "" {
+		command = append(command, "--every", every)
+	}
+	run(r, args, command...)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.hasBackup = true
+	clear(a.later)
+}
+
+func stopSchedule(r *play.Run, args story.Args) {
+	run(r, args, Command(r, "ls")...)
+	run(r, args, Command(r, "save", "--all", "--every", "0")...)
+}
+
+// restoreStack returns the stack to the backup, or with "copy" makes a copy of it.
+func (a *area) restoreStack(r *play.Run, args story.Args) {
+	if args.Bool("copy") {
+		run(r, args, Command(r, "restore", "--stack", stack, "--as", copyName)...)
+		return
+	}
+	for _, key := range []string{"db", "files", "web"} {
+		r.Facts.Begin(play.Fact{Kind: play.StopAsked, Service: stack + "_" + key})
+	}
+	a.mu.Lock()
+	a.isUndoing = true
+	a.mu.Unlock()
+	run(r, args, Command(r, "restore", "--stack", stack, "--force")...)
+}
+
+// repeatRestore repeats the restore of the cluster, which must succeed however far the first command got.
+func repeatRestore(r *play.Run, _ story.Args) {
+	var outcome world.Outcome
+	if !world.Until(time.Minute, func() bool { outcome = r.Shoal(Command(r, "restore")...); return outcome.OK() }) {
+		r.Violationf(checker, "the repeated restore has failed: %s", outcome)
+	}
+}
+
+func (a *area) observe(r *play.Run, event engine.Event) {
+	owner, key, _ := strings.Cut(event.Volume, "_")
+	if owner != stack && owner != copyName || key == "cache" {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	name := event.Container.Name
+	switch {
+	case !strings.HasPrefix(name, owner+"_"):
+		r.Violationf(checker, "container %s uses volume %s of another stack", name, event.Volume)
+	case event.Kind == engine.Wrote && owner == stack:
+		a.written[key] = append(a.written[key], event.Record)
+		if a.hasBackup && !a.isUndoing {
+			a.later[key] = append(a.later[key], event.Record)
+		}
+	case event.Kind == engine.Opened && a.hasBackup:
+		r.Reach("check: a container finds the data of a full backup")
+		isFound := func(record string) bool { return slices.Contains(event.Records, record) }
+		if lost := slices.DeleteFunc(slices.Clone(a.saved[key]), isFound); len(lost) > 0 {
+			r.Violationf(checker, "container %s started without %d of %d saved records of volume %s", name, len(lost), len(a.saved[key]), event.Volume)
+		}
+		if (a.isUndoing || owner == copyName) && slices.ContainsFunc(a.later[key], isFound) {
+			r.Violationf(checker, "container %s finds records in volume %s that are newer than the backup", name, event.Volume)
+		}
+	}
+}
+
+// check requires that every backup and restore ends without a problem, and leaves nothing waiting.
+func (a *area) check(r *play.Run) {
+	var problem string
+	world.Until(2*time.Minute, func() bool {
+		problem = ""
+		v := r.State()
+		for t := range v.FullBackupTargets.All() {
+			if t.Run != nil || t.Outcome == nil || !t.Outcome.IsComplete() {
+				problem = fmt.Sprintf("the last backup has not succeeded: %+v", t.Status().Outcome)
+			}
+		}
+		for restore := range v.Restores.All() {
+			if s := restore.Status; s.Phase != api.RestoreEnded || len(s.Problems) > 0 {
+				problem = fmt.Sprintf("a restore is in the phase %s, with the problems %q", s.Phase, s.Problems)
+			}
+		}
+		for s := range v.Services.All() {
+			if s.AwaitsRestore {
+				problem = "service " + s.Spec.Name + " still waits for a restore"
+			}
+		}
+		return problem == ""
+	})
+	if problem != "" {
+		r.Violationf(checker, "%s", problem)
+	}
+}
