@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
-
-	"shoal/cli/command"
 )
 
 func TestCompletionKnowsEveryCommand(t *testing.T) {
@@ -20,7 +18,7 @@ func TestCompletionKnowsEveryCommand(t *testing.T) {
 		if code := (App{}).Run(context.Background(), []string{"shoal", "completion", shell}, nil, &out, &out); code != 0 {
 			t.Fatal(out.String())
 		}
-		s := &invocation{leaves: map[*cli.Command]command.Spec{}}
+		s := App{}.newInvocation(t.Context(), nil, &out, &out)
 		eachCommand(s.commands(), func(path string, c *cli.Command) {
 			if !strings.Contains(out.String(), path) {
 				t.Errorf("%s does not complete %q", shell, path)
