@@ -28,6 +28,7 @@ var connectingFiles = map[string]string{
 	"internal/idprovider/provider.go":     adminAddress,
 	"cli/registry/artifact.go":            clientOnly, // The web console and git deployments reject oci:// URLs.
 	"cli/registry/connect.go":             clientOnly,
+	"cli/compose/images.go":               clientOnly,
 	"cli/stack/upauth.go":                 clientOnly,
 	"cli/swarmimport/back.go":             clientOnly,
 	"cli/swarmimport/newcluster.go":       clientOnly,

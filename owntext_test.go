@@ -31,6 +31,11 @@ var ownTextReaders = map[string]string{
 	// These read a format that never changes.
 	"cluster/api.DecodeBlobList": "the text is the header of a stored list",
 
+	// These read the descriptions of labels' values, which are compiled into the same binary.
+	"cli/compose/schema.durationPhrase": "a reworded description makes the published schema stale, which fails a test",
+	"cli/compose/schema.examplePhrase":  "a reworded description makes the published schema stale, which fails a test",
+	"cli/compose/schema.numberPhrase":   "a reworded description makes the published schema stale, which fails a test",
+
 	// These read the comment that marks shoal's iptables rules.
 	"network/overlay.isOwnRule":       "the comment is not a message",
 	"network/overlay.underlayChanges": "the comment is not a message",
@@ -42,6 +47,7 @@ var ownTextReaders = map[string]string{
 // foreignPhrases are from the messages of other software. shoal repeats them, or has the same words in another message.
 var foreignPhrases = []string{
 	"Error response from daemon: ", "bind source path does not exist", "client version", "is too new", "is too old", // Docker
+	"(health: starting)",                                                                    // the status of a container in Docker's lists
 	"HTTP response to HTTPS client", "no application protocol", "executable file not found", // Go
 	"address already in use", "no space left on device", "no such file or directory", "permission denied", // the kernel
 	"authentication required", "authorization token has expired", "manifest unknown", "no basic auth", // registries

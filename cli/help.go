@@ -63,7 +63,7 @@ func (s *invocation) help(c *cli.Command) error {
 }
 
 // everydayCommands come first in the top-level help, in this order.
-var everydayCommands = []string{"compose", "up", "down", "deploy", "ps", "logs", "exec", "run", "cp", "port-forward", "debug", "explain", "top", "ui", "doctor"}
+var everydayCommands = []string{"up", "down", "compose", "deploy", "ps", "logs", "exec", "run", "cp", "port-forward", "debug", "explain", "top", "ui", "doctor"}
 
 // commandSection is a list of commands with a heading.
 type commandSection struct {
