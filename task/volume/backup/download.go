@@ -102,6 +102,9 @@ func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *m
 			if err != nil && !isLost(err) {
 				return err
 			}
+			if err == nil {
+				defer r.store.Recycle(data)
+			}
 			m.add(0, len(data))
 			for _, id := range read.ids {
 				at := x.chunks[id]

@@ -225,6 +225,13 @@ func (f folder) Get(ctx context.Context, name string, offset, length int64) ([]b
 	return f.store.Get(ctx, f.path(name), offset, length)
 }
 
+// Recycle passes a result of Get back to a store that reuses its buffers; see target.Target.Recycle.
+func (f folder) Recycle(data []byte) {
+	if store, ok := f.store.(interface{ Recycle([]byte) }); ok {
+		store.Recycle(data)
+	}
+}
+
 func (f folder) List(ctx context.Context, name string) ([]target.Object, error) {
 	objects, err := f.store.List(ctx, f.path(name))
 	slices.SortFunc(objects, func(a, b target.Object) int { return strings.Compare(a.Name, b.Name) })

@@ -15,6 +15,8 @@ type uploader struct {
 	meter *meter
 	ctx   context.Context // canceled when an upload fails
 	group *errgroup.Group
+	// free has the buffers of stored packs. As garbage, they would multiply the daemon's memory during a fast backup.
+	free chan []byte
 
 	mu    sync.Mutex
 	open  *pack
@@ -24,7 +26,7 @@ type uploader struct {
 
 // newUploader returns an uploader. The caller must call the uploader's finish method.
 func (r *Repository) newUploader(ctx context.Context, m *meter) *uploader {
-	u := &uploader{r: r, meter: m}
+	u := &uploader{r: r, meter: m, free: make(chan []byte, maxConcurrentUploads+1)}
 	u.group, u.ctx = errgroup.WithContext(ctx)
 	u.group.SetLimit(maxConcurrentUploads)
 	return u
@@ -40,9 +42,7 @@ func (u *uploader) add(id chunkID, plain []byte) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.open == nil {
-		// Allocate one seventh more than the pack size, to leave room for the chunk that fills the pack and
-		// for the chunk table.
-		u.open, u.data = &pack{name: randomName(nameSize)}, make([]byte, 0, u.r.packSize+u.r.packSize/7)
+		u.open, u.data = &pack{name: randomName(nameSize)}, u.emptyBuffer()
 	}
 	u.open.addRow(id, len(sealed))
 	u.data = append(u.data, sealed...)
@@ -52,14 +52,30 @@ func (u *uploader) add(id chunkID, plain []byte) error {
 	return context.Cause(u.ctx)
 }
 
+// emptyBuffer returns a buffer for the next pack.
+func (u *uploader) emptyBuffer() []byte {
+	select {
+	case buffer := <-u.free:
+		return buffer[:0]
+	default:
+		// Allocate one seventh more than the pack size, to leave room for the chunk that fills the pack and
+		// for the chunk table.
+		return make([]byte, 0, u.r.packSize+u.r.packSize/7)
+	}
+}
+
 func (u *uploader) flush() {
 	p, data := u.open, u.open.appendTable(u.data, u.r.keys)
 	u.open, u.data, u.packs = nil, nil, append(u.packs, p)
 	u.group.Go(func() error {
 		if err := u.r.store.Put(u.ctx, p.path(), data); err != nil {
-			return err
+			return err // The buffer is not reused, because a write that has timed out may still read it.
 		}
 		u.meter.add(0, len(data))
+		select {
+		case u.free <- data:
+		default:
+		}
 		return nil
 	})
 }

@@ -85,7 +85,7 @@ func (l limited) Read(p []byte) (int, error) {
 
 // readFull reads exactly size bytes.
 func readFull(ctx context.Context, r io.Reader, size int64) ([]byte, error) {
-	data := make([]byte, size)
+	data := newBuffer(size)
 	_, err := io.ReadFull(limited{ctx, r}, data)
 	return data, err
 }
