@@ -163,7 +163,7 @@ const progressEvery = 5 * time.Second
 func watchProgress(ctx context.Context, cli *command.CLI, continues string, look func() (_ api.Progress, isDone bool, _ error)) error {
 	var shown api.Progress
 	var shownAt time.Time
-	for answered, delay := time.Now(), 10*time.Millisecond; ; delay = min(delay+delay/4, command.PollEvery) {
+	for answered, delay := time.Now(), 10*time.Millisecond; ; delay = min(delay+delay/32, command.PollEvery) {
 		p, isDone, err := look()
 		switch {
 		case err != nil && ctx.Err() == nil && time.Since(answered) > command.UnreachableFor:
