@@ -65,10 +65,11 @@ func dropLostPoints(tx *store.Tx, remains map[string]bool) (err error) {
 }
 
 // askNodes returns what the nodes have of the cluster's volumes. It waits until all have answered, or had time to connect.
+// This node is asked, too: until it has connected, its record has the hostname of the lost manager, which standIn must not see.
 func (r *restorer) askNodes(ctx context.Context) api.VolumeAnswers {
 	r.step("looking for the cluster's other nodes", 0)
 	names := r.dataNames()
-	answers := api.VolumeAnswers{r.self: {}}
+	answers := api.VolumeAnswers{}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	notify.Until(ctx, time.Second, func() bool {
