@@ -3,6 +3,7 @@
 package fullbackups
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,16 +13,22 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/internal/test/simulation/engine"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
 	"shoal/internal/test/simulation/world"
+	"shoal/task/volume/backup"
+	"shoal/task/volume/target"
 )
 
 const (
 	checker  = "full-backups"
 	stack    = "vault"
 	copyName = "rehearsal"
+	// targetDir and passphrase belong to the story's only target.
+	targetDir  = "full-backups"
+	passphrase = "a passphrase for everything"
 	// project has two groups of volumes.
 	project = `services:
   db: {image: %[1]q, restart: always, volumes: ["data:/data", "log:/log"], deploy: {placement: {constraints: [node.hostname==h1]}}}
@@ -39,6 +46,8 @@ type area struct {
 	// saved has those that were written before the last backup began, and later those that were written after its end.
 	saved, later map[string][]string
 	hasBackup    bool
+	// isBackupKnown is false if the last backup command has failed. That backup may still be saved at a later time.
+	isBackupKnown bool
 	// isUndoing is true once the operator has asked to return the stack to the backup.
 	isUndoing bool
 }
@@ -65,15 +74,17 @@ func New() play.Area {
 // Command returns a subcommand of "shoal backup" for the story's target, which all hosts share.
 func Command(r *play.Run, verb string, more ...string) []string {
 	file := filepath.Join(r.Dir(stack), "passphrase")
-	world.Must(os.WriteFile(file, []byte("a passphrase for everything\n"), 0o600))
-	return append([]string{"backup", verb, r.Dir("full-backups"), "--passphrase-file", file}, more...)
+	world.Must(os.WriteFile(file, []byte(passphrase+"\n"), 0o600))
+	return append([]string{"backup", verb, r.Dir(targetDir), "--passphrase-file", file}, more...)
 }
 
-// run runs a command. With "must-succeed", its failure is a violation.
-func run(r *play.Run, args story.Args, command ...string) {
-	if outcome := r.Shoal(command...); args.Bool("must-succeed") && !outcome.OK() {
+// run runs a command, and reports whether it has succeeded. With "must-succeed", its failure is a violation.
+func run(r *play.Run, args story.Args, command ...string) bool {
+	outcome := r.Shoal(command...)
+	if args.Bool("must-succeed") && !outcome.OK() {
 		r.Violationf(checker, "%q has failed: %s", strings.Join(command, " "), outcome)
 	}
+	return outcome.OK()
 }
 
 // deploy puts one group of volumes on h1, and the other on the host that "files" names.
@@ -83,22 +94,45 @@ func deploy(r *play.Run, args story.Args) {
 	run(r, story.NewArgs("must-succeed", true), "up", "--project-name", stack, "--file", file, "--timeout", "70s")
 }
 
+// createCatalog creates the catalog at the target, unless it exists. A catalog that shoal creates takes half a second of
+// processor time to open, which hundreds of crash points cannot afford.
+func createCatalog(r *play.Run) {
+	ctx := context.Background()
+	objects, err := target.Open(ctx, target.Config{URL: r.Dir(targetDir)})
+	world.Must(err)
+	objects.Enter(backup.ClusterFolder)
+	_, err = backup.Open(ctx, objects, backup.Options{
+		Volume:     backup.CatalogName,
+		Passphrase: secret.New(passphrase),
+		ClusterID:  r.State().Cluster().ID,
+		Write:      true,
+		WorkFactor: 1,
+	})
+	world.Must(err)
+	world.Must(objects.Close())
+}
+
 func (a *area) save(r *play.Run, args story.Args) {
+	createCatalog(r)
 	a.mu.Lock()
+	before := map[string][]string{}
 	for key, records := range a.written {
-		a.saved[key] = slices.Clone(records)
+		before[key] = slices.Clone(records)
 	}
-	a.hasBackup = false
+	a.isBackupKnown, a.isUndoing = false, false
+	clear(a.later)
 	a.mu.Unlock()
 	command := Command(r, "save", "--all", "--keep", "1")
 	if every := args.Get("every"); every != "" {
 		command = append(command, "--every", every)
 	}
-	run(r, args, command...)
+	if !run(r, args, command...) {
+		return
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.hasBackup = true
-	clear(a.later)
+	a.saved = before
+	a.hasBackup, a.isBackupKnown = true, true
 }
 
 func stopSchedule(r *play.Run, args story.Args) {
@@ -108,6 +142,9 @@ func stopSchedule(r *play.Run, args story.Args) {
 
 // restoreStack returns the stack to the backup, or with "copy" makes a copy of it.
 func (a *area) restoreStack(r *play.Run, args story.Args) {
+	// After a crash, a backup can continue without its command. The end state would then depend on timing.
+	isSaving := func(t *api.FullBackupTarget) bool { return t.Run != nil }
+	world.Until(2*time.Minute, func() bool { return !slices.ContainsFunc(slices.Collect(r.State().FullBackupTargets.All()), isSaving) })
 	if args.Bool("copy") {
 		run(r, args, Command(r, "restore", "--stack", stack, "--as", copyName)...)
 		return
@@ -131,18 +168,19 @@ func repeatRestore(r *play.Run, _ story.Args) {
 
 func (a *area) observe(r *play.Run, event engine.Event) {
 	owner, key, _ := strings.Cut(event.Volume, "_")
-	if owner != stack && owner != copyName || key == "cache" {
+	isAboutRecords := event.Kind == engine.Opened || event.Kind == engine.Wrote
+	if !isAboutRecords || owner != stack && owner != copyName || key == "cache" {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	name := event.Container.Name
 	switch {
-	case !strings.HasPrefix(name, owner+"_"):
+	case !strings.HasPrefix(event.Container.Labels[play.ServiceLabel], owner+"_"):
 		r.Violationf(checker, "container %s uses volume %s of another stack", name, event.Volume)
 	case event.Kind == engine.Wrote && owner == stack:
 		a.written[key] = append(a.written[key], event.Record)
-		if a.hasBackup && !a.isUndoing {
+		if a.isBackupKnown && !a.isUndoing {
 			a.later[key] = append(a.later[key], event.Record)
 		}
 	case event.Kind == engine.Opened && a.hasBackup:
@@ -153,6 +191,9 @@ func (a *area) observe(r *play.Run, event engine.Event) {
 		}
 		if (a.isUndoing || owner == copyName) && slices.ContainsFunc(a.later[key], isFound) {
 			r.Violationf(checker, "container %s finds records in volume %s that are newer than the backup", name, event.Volume)
+		}
+		if owner == stack {
+			a.written[key] = slices.Clone(event.Records) // The next backup does not have the records that a restore has undone.
 		}
 	}
 }
