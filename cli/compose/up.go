@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/stack"
@@ -192,6 +194,9 @@ func (u *upRun) applyFlags(ctx context.Context, toDeploy *compose.Stack) error {
 		if had != nil && u.in.Bool("always-recreate-deps") && !slices.Contains(u.in.Args, had.key) {
 			recreate(&toDeploy.Services[i], had)
 		}
+		if had != nil {
+			scaleFromZero(&toDeploy.Services[i].Spec, had.Spec)
+		}
 	}
 	if u.in.Bool("no-recreate") {
 		toDeploy.Unselect(func(s compose.Service) bool { return u.before(s) != nil })
@@ -214,6 +219,15 @@ func (u *upRun) applyFlags(ctx context.Context, toDeploy *compose.Stack) error {
 // recreate makes a deployment replace the tasks of an existing service.
 func recreate(s *compose.Service, had *deployed) {
 	s.Spec.TaskTemplate.ForceUpdate = had.Spec.TaskTemplate.ForceUpdate + 1
+}
+
+// scaleFromZero gives one replica to a service that was scaled to none, unless the files or a flag set a number. A deployment
+// otherwise keeps the current number, and would succeed without running the service. The autoscaler's number stays.
+func scaleFromZero(spec *swarm.ServiceSpec, had swarm.ServiceSpec) {
+	isUnset := spec.Mode.Replicated != nil && spec.Mode.Replicated.Replicas == nil
+	if isUnset && had.Mode.Replicated != nil && api.Replicas(had.Mode) == 0 && spec.Labels[api.AutoscaleLabel] == "" {
+		spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
+	}
 }
 
 func markStopped(s *compose.Service) { s.Spec.Labels = api.SetStopped(maps.Clone(s.Spec.Labels), true) }
