@@ -39,6 +39,7 @@ func runBuild(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	note := stack.BuiltImage{Args: map[string]string{}, IsFresh: true} // Even a plain build may find a changed base image.
+	note.IsPulled = in.Bool("pull")
 	for _, pair := range pairs {
 		name, value, _ := strings.Cut(pair, "=")
 		note.Args[name] = value
@@ -67,7 +68,9 @@ func build(ctx context.Context, cli *command.CLI, d stack.Deployment, note stack
 	}
 	for _, s := range services {
 		stack.AddBuildArgs(s.Build, note.Args)
-		prepared.Built[s.Spec.Name] = note
+		own := note
+		own.IsPulled = note.IsPulled || prepared.Built[s.Spec.Name].IsPulled
+		prepared.Built[s.Spec.Name] = own
 	}
 	if _, err := d.Deployer.Build(ctx, d.Stack, d.Options); err != nil {
 		return err

@@ -40,6 +40,9 @@ type BuiltImage struct {
 	Args map[string]string `json:",omitempty"`
 	// IsFresh is true if the build has replaced cached layers or base images, and has not been deployed yet.
 	IsFresh bool `json:",omitempty"`
+	// IsPulled is true if that build has pulled its base images. A pull by the builder does not move the node's tags, so
+	// the next build must pull, too.
+	IsPulled bool `json:",omitempty"`
 }
 
 // ReadPrepared returns the notes about a stack of the cluster that cli is connected to.
@@ -112,6 +115,7 @@ func usePrepared(ctx context.Context, cli *command.CLI, in command.Input, stack 
 			continue
 		}
 		s.Build.Again = built.IsFresh
+		s.Build.Pull = s.Build.Pull || built.IsPulled
 		if len(built.Args) > 0 && !in.Bool("build") {
 			AddBuildArgs(s.Build, built.Args)
 			fmt.Fprintf(cli.Err, "Service %s keeps the arguments of the last \"compose build\": %s\n",
