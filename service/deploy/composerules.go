@@ -84,6 +84,7 @@ func (p *planner) clusterVersion(ctx context.Context) (api.ClusterVersion, error
 // adaptToCluster changes the spec of a service's operation according to what the cluster has, and returns notes for the plan.
 func (p *planner) adaptToCluster(ctx context.Context, op Operation) (notes []string, err error) {
 	keepStopFirst(op)
+	keepHomes(&op.service.Spec, op.had.Spec)
 	notes = slices.Concat(p.adaptBindMounts(ctx, op), p.keepImageVolumes(ctx, op))
 	continued, err := p.chooseAnonymousVolumes(ctx, op)
 	if err != nil {
