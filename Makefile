@@ -53,7 +53,7 @@ export CGO_ENABLED = 0
 export GOFLAGS := $(GOFLAGS) -trimpath
 
 .DEFAULT_GOAL := build
-.PHONY: build tools test unit e2e test-engine compare test-packages test-projects lint bench bench-scale bench-growth bench-peers browser gcc reflinks demo demo-down screenshots setup install uninstall package clean help
+.PHONY: build tools test unit e2e test-engine compare compare-compose test-packages test-projects lint bench bench-scale bench-growth bench-peers browser gcc reflinks demo demo-down screenshots setup install uninstall package clean help
 
 build: ## compile bin/shoal
 	@scripts/check-go.sh $(GO)
@@ -95,6 +95,19 @@ test-projects: setup build ## run ten Compose projects with shoal up; make test 
 
 compare: setup build ## compare shoal with Docker Swarm (as root)
 	SHOAL_COMPARE=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestConversation|TestEveryFlag' ./internal/test/e2e
+
+COMPOSE_TOOL := internal/test/comparecompose/tool
+COMPOSE      := bin/docker-compose-$(shell sed -n 's|.*github.com/docker/compose/v5 \(v[^ ]*\).*|\1|p' $(COMPOSE_TOOL)/go.mod)
+PARALLEL     ?= 12
+
+$(COMPOSE):
+	cd $(COMPOSE_TOOL) && $(GO) build -buildvcs=false -o $(CURDIR)/$@ \
+		-ldflags '-s -w -X github.com/docker/compose/v5/internal.Version=$(@:bin/docker-compose-%=%)' github.com/docker/compose/v5/cmd
+
+# Without a package argument, go test prints each sequence's result at once.
+compare-compose: setup build $(COMPOSE) ## compare shoal compose with Docker Compose (SEEDS=1-100 PARALLEL=12; as root)
+	cd internal/test/comparecompose && SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -timeout 0 -compose $(CURDIR)/$(COMPOSE) \
+		-recordings $(CURDIR)/bin/compose-recordings -sequences $(PARALLEL) $(if $(SEEDS),-seeds $(SEEDS)) $(if $(UPDATE),-update)
 
 # The go test commands measure single components: raft, the store, the scheduler,
 # the mesh's table, and the network between nodes.

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/internal/test/comparecompose"
 	"shoal/internal/test/testbed"
 )
 
@@ -36,6 +37,7 @@ func TestServices(t *testing.T) {
 	t.Run("jobs", func(t *testing.T) { jobs(t, h, d) })
 	t.Run("stop and start", func(t *testing.T) { stopAndStart(t, h, d) })
 	scheduled.Wait()
+	t.Run("like Docker Compose", func(t *testing.T) { comparecompose.Replay(t, bed) })
 	t.Run("rebalance", func(t *testing.T) { rebalance(t, bed) })
 	t.Run("zones", func(t *testing.T) { zones(t, bed) })
 	t.Run("shared image", func(t *testing.T) { sharedImage(t, bed) })
