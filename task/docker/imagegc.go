@@ -79,8 +79,8 @@ func (e *Executor) Images(ctx context.Context) (out []imagegc.Image, err error) 
 			parents[i.ParentID] = true
 		}
 		for _, i := range list {
-			if ref := e.received.get(i.ID).Ref; ref != "" && len(i.RepoDigests) == 0 {
-				i.RepoDigests = []string{ref} // Services refer to the image by this digest reference.
+			if refs := e.received.get(i.ID).refs(); len(refs) > 0 && len(i.RepoDigests) == 0 {
+				i.RepoDigests = refs // Services refer to the image by these digest references.
 			}
 			var clusterIDs []string
 			for _, conversion := range e.received.get(i.ID).Conversions {

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -45,10 +46,20 @@ type receivedImage struct {
 	// Ref is the repository and digest by which services refer to the image, if another node pulled the image
 	// from a registry. The engine does not learn this reference when it loads an image archive.
 	Ref string `json:",omitempty"`
+	// EarlierRefs are the other references under which the node has received the same image, such as that of a mirror.
+	EarlierRefs []string `json:",omitempty"`
 	// Conversions are the other IDs by which the cluster knows the image, the oldest first.
 	Conversions []images.Conversion `json:",omitempty"`
 	// Native is true if the engine had the image before the first conversion.
 	Native bool `json:",omitempty"`
+}
+
+// refs returns all references with a digest by which services refer to the image.
+func (a receivedImage) refs() []string {
+	if a.Ref == "" {
+		return slices.Clone(a.EarlierRefs)
+	}
+	return append([]string{a.Ref}, a.EarlierRefs...)
 }
 
 func newReceived(dir string) *received { return &received{dir: dir, awaited: map[string]bool{}} }
@@ -86,7 +97,7 @@ func (r *received) pinned(ref string) string {
 	defer r.mu.Unlock()
 	r.load()
 	for id, a := range r.images {
-		if a.Ref == want {
+		if a.Ref == want || slices.Contains(a.EarlierRefs, want) {
 			return id
 		}
 	}
@@ -132,6 +143,7 @@ func (r *received) add(id string, a receivedImage, exists map[string]bool) error
 	maps.DeleteFunc(r.awaited, func(id string, _ bool) bool { return exists[id] })
 	maps.DeleteFunc(r.images, func(id string, _ receivedImage) bool { return !exists[id] && !r.awaited[id] })
 	a.Conversions, a.Native = r.images[id].Conversions, r.images[id].Native
+	a.EarlierRefs = slices.DeleteFunc(r.images[id].refs(), func(ref string) bool { return ref == a.Ref })
 	r.images[id] = a
 	return r.save()
 }

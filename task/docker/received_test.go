@@ -70,3 +70,23 @@ func TestNameOfReceivedImage(t *testing.T) {
 		t.Errorf("a new build is not noticed: %+v, %v", found, err)
 	}
 }
+
+func TestReceivedImageKeepsItsEarlierReferences(t *testing.T) {
+	const id, digest = "sha256:1", "@sha256:fb4b2c96caf615a6d0bdedded1103961695a41fc722ab0c141376a4d9a4146b1"
+	refs := []string{"registry.example.com/app" + digest, "mirror.example.com/app" + digest}
+	dir := t.TempDir()
+	for _, ref := range append(refs, refs[0], "") {
+		if err := newReceived(dir).add(id, receivedImage{Ref: ref}, map[string]bool{id: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r := newReceived(dir)
+	for _, ref := range refs {
+		if got := r.pinned(ref); got != id {
+			t.Errorf("%s is the image %q, want %s", ref, got, id)
+		}
+	}
+	if got := r.get(id).refs(); len(got) != len(refs) {
+		t.Errorf("the image has the references %q, want %q", got, refs)
+	}
+}
