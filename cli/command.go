@@ -164,7 +164,11 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 }
 
 func usageError(c *cli.Command, err error) error {
-	return command.ExitError{Code: exitUsage, Msg: fmt.Sprintf("%v\n\nUsage:  %s\n\nRun '%s --help' for more information", err, synopsis(c), c.HelpName)}
+	code := exitUsage
+	if strings.HasPrefix(c.HelpName+" ", "shoal compose ") {
+		code = command.ExitFailed // Docker Compose has no exit code of its own for an invalid command line.
+	}
+	return command.ExitError{Code: code, Msg: fmt.Sprintf("%v\n\nUsage:  %s\n\nRun '%s --help' for more information", err, synopsis(c), c.HelpName)}
 }
 
 // unknownCommand returns the error for an unknown subcommand. The error suggests a top-level command with the
