@@ -17,6 +17,7 @@ type difference struct {
 var differences = []difference{
 	{"Failed deployments", keepsPreviousRelease},
 	{"Edited files", deploysEditedFiles},
+	{"Builds", buildsChangedFiles},
 	{"Unchanged containers", keepsUnchangedContainers},
 	{"Stopped containers", replacesStoppedContainers},
 	{"Setup steps", skipsCompletedSetup},
@@ -58,11 +59,13 @@ func deploysEditedFiles(c comparison, m mismatch) bool {
 		}
 	}
 	source, isMounted := mountedFrom[m.name]
-	if m.kind != "file" || !isMounted {
-		return false
-	}
+	return m.kind == "file" && isMounted && c.isContentSinceDeployment(service, source, m.shoal)
+}
+
+// isContentSinceDeployment reports whether a file of the project has had some content at or after the last "up" of a service.
+func (c comparison) isContentSinceDeployment(service, source, content string) bool {
 	for _, earlier := range slices.Backward(c.steps[:c.index+1]) {
-		if m.shoal == earlier.project.texts[source] {
+		if content == earlier.project.texts[source] {
 			return true
 		}
 		if earlier.deploys(service) {
@@ -70,6 +73,21 @@ func deploysEditedFiles(c comparison, m mismatch) bool {
 		}
 	}
 	return false
+}
+
+// buildsChangedFiles accepts that shoal runs a build of the current files where Docker Compose waits for --build.
+func buildsChangedFiles(c comparison, m mismatch) bool {
+	const key = web + " file /built"
+	switch {
+	case m.key == web+" starts":
+		compose, shoal := c.composeNow().get(key), c.shoalNow().get(key)
+		isAhead := shoal != compose && shoal != c.shoalBefore(key)
+		wasAhead := c.index > 0 && shoal == compose && shoal == c.shoalBefore(key) && compose != c.compose[c.index-1].get(key)
+		return isAhead || wasAhead
+	case m.kind != "file" || m.name != "/built":
+		return false
+	}
+	return c.isContentSinceDeployment(web, builtFile, m.shoal)
 }
 
 // keepsUnchangedContainers accepts that a container keeps running after an edit of its service's ports or replicas, and
