@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,8 @@ import (
 const (
 	// runNodeWait is how long a one-off command waits for a node that can run it.
 	runNodeWait = 10 * time.Second
+	// runScheduleWait applies instead while the scheduler has not refused any node, as on a busy cluster.
+	runScheduleWait = time.Minute
 	// runStatusWait is how long a node may take to report a one-off command's exit status after the command's
 	// output has ended.
 	runStatusWait = 30 * time.Second
@@ -199,10 +202,14 @@ func (c *clientRun) prepared(ctx context.Context) (last *api.Task, err error) {
 			_ = api.WriteFrame(c, api.FrameStderr, []byte(note+"\n")) // The error is ignored, because a client disconnect cancels ctx.
 		}
 		last = t
-		return t.Status.State == swarm.TaskStateReady || t.NodeID == "" && time.Since(began) > runNodeWait
+		wait := runNodeWait
+		if t.Status.Err == "" {
+			wait = runScheduleWait
+		}
+		return t.Status.State == swarm.TaskStateReady || t.NodeID == "" && time.Since(began) > wait
 	})
 	if err == nil && result.Error == "" && last != nil && last.NodeID == "" {
-		err = fmt.Errorf("no node can run the command: %s", last.Status.Err)
+		err = fmt.Errorf("no node can run the command: %s", cmp.Or(last.Status.Err, "it was not scheduled within "+runScheduleWait.String()))
 	}
 	return last, err
 }
