@@ -88,15 +88,18 @@ volumes: {data: }`
 	for name, c := range map[string]struct {
 		renewed string
 		created time.Duration
+		data    api.DataType
 		state   swarm.TaskState
 		again   bool
 	}{
 		"nothing is new":            {renewed: "shop_other", created: -time.Hour, state: swarm.TaskStateComplete},
 		"an indirect dependency":    {renewed: "shop_db", created: -time.Hour, state: swarm.TaskStateComplete, again: true},
 		"a volume that is newer":    {created: time.Hour, state: swarm.TaskStateComplete, again: true},
+		"a recorded host path":      {created: time.Hour, data: api.DataHostPath, state: swarm.TaskStateComplete},
 		"a service that is no step": {renewed: "shop_db", created: time.Hour, state: swarm.TaskStateRunning},
 	} {
-		p := plannerFor(t, withVolumes(t, api.VolumeStatus{Name: "shop_data", Stack: "shop", Services: []string{"shop_db"}, CreatedAt: ran.Add(c.created)}), file)
+		volume := api.VolumeStatus{Name: "shop_data", Stack: "shop", Services: []string{"shop_db"}, Type: c.data, CreatedAt: ran.Add(c.created)}
+		p := plannerFor(t, withVolumes(t, volume), file)
 		p.renewed = map[string]bool{c.renewed: true}
 		p.had = map[string]swarm.Service{"shop_db": {Spec: p.stack.Services[0].Spec}}
 		seen := health.Observation{Tasks: []swarm.Task{{ID: "task", Status: swarm.TaskStatus{State: c.state, Timestamp: ran}}}}

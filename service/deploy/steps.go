@@ -39,9 +39,11 @@ func (p *planner) stepReason(ctx context.Context, op Operation, seen health.Obse
 }
 
 // volumeSince returns the name of a volume that a service mounts and that was created after a time, or "".
+// Host paths and project files do not count: the cluster records them after an upgrade or a first write, although their
+// data is older.
 func volumeSince(volumes []api.VolumeStatus, service string, since time.Time) string {
 	for _, v := range volumes {
-		if slices.Contains(v.Services, service) && v.CreatedAt.After(since) {
+		if v.Type == api.DataVolume && slices.Contains(v.Services, service) && v.CreatedAt.After(since) {
 			return v.Name
 		}
 	}
