@@ -53,12 +53,20 @@ func currentGenerations(services map[string]swarm.Service) map[string]string {
 	return generations
 }
 
+// needsGeneration returns the anonymous volume of a mount, if the plan must choose its generation. The user may mount an
+// earlier anonymous volume by its name, as an external volume or with its generation, and must then get that very volume.
+func needsGeneration(m mount.Mount) (v compose.AnonymousVolume, ok bool) {
+	v, ok = compose.AnonymousVolumeOf(m)
+	isExternal := m.VolumeOptions == nil || m.VolumeOptions.Labels[api.StackLabel] == ""
+	return v, ok && !isExternal && v.Generation == ""
+}
+
 // withGenerations returns a spec whose anonymous volumes have the generations that the plan has chosen so far.
 func (p *planner) withGenerations(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	box := *spec.TaskTemplate.ContainerSpec
 	box.Mounts = slices.Clone(box.Mounts)
 	for i, m := range box.Mounts {
-		if v, ok := compose.AnonymousVolumeOf(m); ok {
+		if v, ok := needsGeneration(m); ok {
 			v.Generation = p.generations[v.Prefix]
 			box.Mounts[i].Source = v.Source()
 		}
@@ -71,7 +79,7 @@ func (p *planner) withGenerations(spec swarm.ServiceSpec) swarm.ServiceSpec {
 // warning for each volume that a new service continues with, because Docker Compose would not.
 func (p *planner) chooseAnonymousVolumes(ctx context.Context, op Operation) (warnings []string, err error) {
 	for _, m := range op.service.Spec.TaskTemplate.ContainerSpec.Mounts {
-		v, ok := compose.AnonymousVolumeOf(m)
+		v, ok := needsGeneration(m)
 		if !ok {
 			continue
 		}

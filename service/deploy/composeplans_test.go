@@ -74,6 +74,14 @@ func TestGenerationsOfAnonymousVolumes(t *testing.T) {
 	if back, warnings := choose(plannerFor(t, leader, file)); back != renewed || len(warnings) != 1 {
 		t.Errorf("after a removal, the service gets %+v, with %q", back, warnings)
 	}
+
+	// A volume that the file names is mounted as it is written.
+	for _, name := range []string{first.Prefix + "1", first.Prefix + "rffffff-1"} {
+		p := plannerFor(t, leader, "services: {web: {image: x, volumes: ['old:/modules']}}\nvolumes: {old: {external: true, name: "+name+"}}")
+		if got, _ := choose(p); got.Source() != name {
+			t.Errorf("the external volume %s becomes %s", name, got.Source())
+		}
+	}
 }
 
 func TestStepRunsAgainForNewDependency(t *testing.T) {
