@@ -67,7 +67,7 @@ func (p *scalePlanner) scale() {
 // task stays on a DOWN node come last, because such a task may be the only one that the clients of that node
 // can reach. If each slot has its own volumes, the slots with the highest numbers are removed, so that the
 // number of replicas determines which volumes are in use. The same holds for a Compose service without autoscaling,
-// because other services may name its replicas by their numbers.
+// because other services may name its replicas by their numbers, unless that would remove all of its running tasks.
 func (p *scalePlanner) slotsToRemove(filled []*slot, n int) []*slot {
 	type candidate struct {
 		*slot
@@ -78,7 +78,10 @@ func (p *scalePlanner) slotsToRemove(filled []*slot, n int) []*slot {
 	slices.SortFunc(filled, func(a, b *slot) int { return cmp.Compare(a.number, b.number) })
 	labels := p.service.Spec.Labels
 	hasReplicaNames := api.HasComposeRules(labels) && labels[api.AutoscaleLabel] == ""
-	if hasReplicaNames || hasSlotVolumes(p.service) || p.group != nil && p.group.slotVolumes {
+	keepsRunningTask := slices.ContainsFunc(filled[:len(filled)-n], func(s *slot) bool {
+		return slices.ContainsFunc(s.wanted(), (*task).inUse)
+	})
+	if hasReplicaNames && keepsRunningTask || hasSlotVolumes(p.service) || p.group != nil && p.group.slotVolumes {
 		return filled[len(filled)-n:]
 	}
 	perNode := map[string]int{}
