@@ -123,6 +123,7 @@ func (r *oneOff) prepare(ctx context.Context, d stack.Deployment) error {
 		markStopped(target)
 		target.Spec.Labels[onlyForRunLabel] = "true"
 		deploy.MarkStoppedByFile(d.Stack)
+		r.leaveFiles(d.Stack, nil)
 		return nil
 	}
 	if err := r.compare(ctx, d, had, isTarget); err != nil {
@@ -130,13 +131,24 @@ func (r *oneOff) prepare(ctx context.Context, d stack.Deployment) error {
 	}
 	own := filesOf(target.Spec)
 	d.Stack.Unselect(isTarget)
-	// A new version of a secret or config would replace the tasks of the service.
-	for _, s := range d.Stack.Services {
-		own = filter(own, func(name string) bool { return !slices.Contains(filesOf(s.Spec), name) })
-	}
-	d.Stack.Secrets = filter(d.Stack.Secrets, func(o swarm.SecretSpec) bool { return !slices.Contains(own, "secret "+o.Name) })
-	d.Stack.Configs = filter(d.Stack.Configs, func(o swarm.ConfigSpec) bool { return !slices.Contains(own, "config "+o.Name) })
+	r.leaveFiles(d.Stack, own)
 	return nil
+}
+
+// leaveFiles takes the given secrets and configs out of a deployment, and those of the other existing services, unless a
+// service of the deployment uses them. A new version would replace tasks that the command must not change.
+func (r *oneOff) leaveFiles(toDeploy *compose.Stack, left []string) {
+	for _, s := range r.project.services {
+		if toDeploy.Has(s.Spec.Name) || s.Spec.TaskTemplate.ContainerSpec == nil {
+			continue
+		}
+		left = append(left, filesOf(s.Spec)...)
+	}
+	for _, s := range toDeploy.Services {
+		left = filter(left, func(name string) bool { return !slices.Contains(filesOf(s.Spec), name) })
+	}
+	toDeploy.Secrets = filter(toDeploy.Secrets, func(o swarm.SecretSpec) bool { return !slices.Contains(left, "secret "+o.Name) })
+	toDeploy.Configs = filter(toDeploy.Configs, func(o swarm.ConfigSpec) bool { return !slices.Contains(left, "config "+o.Name) })
 }
 
 // filesOf returns the secrets and configs of a service, such as "secret shop_key". Project files are secrets, too.
