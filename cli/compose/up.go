@@ -199,6 +199,7 @@ func (u *upRun) applyFlags(ctx context.Context, toDeploy *compose.Stack) error {
 		}
 	}
 	if u.in.Bool("no-recreate") {
+		u.warnOfKeptReplicas(toDeploy)
 		toDeploy.Unselect(func(s compose.Service) bool { return u.before(s) != nil })
 		if !u.in.Bool("no-start") && !u.in.Bool("dry-run") {
 			return u.project.start(ctx, u.project.existing(u.selected))
@@ -214,6 +215,19 @@ func (u *upRun) applyFlags(ctx context.Context, toDeploy *compose.Stack) error {
 		deploy.MarkStoppedByFile(toDeploy)
 	}
 	return nil
+}
+
+// warnOfKeptReplicas warns if --no-recreate keeps a number of replicas, which Docker Compose would change.
+func (u *upRun) warnOfKeptReplicas(toDeploy *compose.Stack) {
+	if !u.in.Changed("scale") {
+		return
+	}
+	for _, s := range toDeploy.Services {
+		if had := u.before(s); had != nil && api.Replicas(had.Spec.Mode) != api.Replicas(s.Spec.Mode) {
+			u.cli.Warnf(`--no-recreate keeps the number of replicas of %s: to change only that, run "shoal service scale %s=%d"`,
+				had.key, s.Spec.Name, api.Replicas(s.Spec.Mode))
+		}
+	}
 }
 
 // recreate makes a deployment replace the tasks of an existing service.
