@@ -52,6 +52,11 @@ func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowan
 		if err != nil {
 			return nil, fmt.Errorf("failed to update service %s: %w", s.Spec.Name, err)
 		}
+		if slices.ContainsFunc(a.hosts, api.IsAutoEntry) { // The managers have chosen the domain during the update.
+			if now, err := run.cluster.ServiceWithReason(ctx, s.ID); err == nil {
+				a.hosts = withAutoDomain(a.hosts, now.Spec.Labels[api.AutoDomainLabel])
+			}
+		}
 	}
 	d.warn(a.converter.notes...)
 	return slices.Compact(slices.Sorted(slices.Values(a.hosts))), nil
@@ -111,4 +116,15 @@ func routeHosts(label string) (hosts []string) {
 		}
 	}
 	return hosts
+}
+
+// withAutoDomain replaces api.AutoHost in the addresses with a domain, unless the domain is empty.
+func withAutoDomain(addresses []string, domain string) []string {
+	addresses = slices.Clone(addresses)
+	for i, address := range addresses {
+		if domain != "" && api.IsAutoEntry(address) {
+			addresses[i] = domain + strings.TrimPrefix(address, api.AutoHost)
+		}
+	}
+	return addresses
 }
