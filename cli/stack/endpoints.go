@@ -56,12 +56,14 @@ func nodeAddress(ctx context.Context, cli *command.CLI) string {
 func endpointsPage(stack string, services []swarm.Service, routes []api.HTTPRoute, checked map[string]deploy.Ports, node string) *format.Page {
 	slices.SortFunc(services, func(a, b swarm.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
 	var lines, closed []string
+	isInMaintenance := false
 	for _, s := range services {
 		name := strings.TrimPrefix(s.Spec.Name, stack+"_")
 		var places []string
 		for _, r := range routes {
 			if r.Service == s.Spec.Name && r.Rule != "" {
 				places = append(places, routeURLs(r)...)
+				isInMaintenance = isInMaintenance || r.Maintenance != nil
 			}
 		}
 		for _, port := range s.Endpoint.Ports {
@@ -86,6 +88,9 @@ func endpointsPage(stack string, services []swarm.Service, routes []api.HTTPRout
 	}
 	for _, line := range lines {
 		page.Line("  %s", line)
+	}
+	if isInMaintenance {
+		page.Line(`Warning: maintenance mode is on, so visitors get status 503: end it with "shoal http maintenance off %s"`, stack)
 	}
 	if len(closed) > 0 {
 		page.Line("Warning: these published ports do not accept connections:")

@@ -60,7 +60,9 @@ configs:
 
 	testbed.Must(t, h.Shoal("http", "maintenance", "on", "--message", "<soon>", "site"))
 	testbed.Eventually(t, patience, answers(url, http.StatusServiceUnavailable, "<h1>Closed: &lt;soon&gt;</h1>"))
-	up("new")
+	if said := up("new"); !strings.Contains(said, "maintenance mode is on") {
+		t.Errorf("up does not say that the site is closed:\n%s", said)
+	}
 	testbed.Eventually(t, patience, answers(url, http.StatusServiceUnavailable, "Closed"))
 	testbed.Must(t, h.Shoal("http", "maintenance", "off", "site"))
 	testbed.Eventually(t, patience, answers(url, http.StatusOK, "/new.js"))
