@@ -125,6 +125,8 @@ type VolumeJob struct {
 	Point string `json:",omitempty"`
 	// PointBytes is the size of all the point's volumes on the node, or 0 if it is not known.
 	PointBytes uint64 `json:",omitempty"`
+	// PointPause, if set, replaces the node's limit for the pause of a restore point.
+	PointPause time.Duration `json:",omitempty"`
 }
 
 // JobVolume is a volume that a VolumeJob operates on.

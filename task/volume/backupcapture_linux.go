@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,6 +31,7 @@ type groupCapture struct {
 	// point is the ID of the restore point that the snapshots belong to, if any.
 	point      string
 	storeLater bool
+	pauseLimit time.Duration // 0 means maxPause.
 	// onCaptured, if set, may get a preliminary result once all members have been read.
 	onCaptured func(api.JobResult)
 }
@@ -79,7 +81,7 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 			paused = append(paused, m.JobVolume)
 		}
 	}
-	pause := c.agent.pauser(paused, &c.read)
+	pause := c.agent.pauser(paused, cmp.Or(c.pauseLimit, maxPause), &c.read)
 	captured := c.announcer(members)
 	momentID := api.NewID()
 	own := members[0]

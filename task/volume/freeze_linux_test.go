@@ -48,7 +48,7 @@ func TestOnePauseForAllVolumes(t *testing.T) {
 	contained(t, func(t *testing.T, c task.VolumeUser, f freezer) {
 		a, e := newAgent(t)
 		e.users["a"], e.users["b"] = []task.VolumeUser{c}, []task.VolumeUser{c}
-		pause := a.pauser([]api.JobVolume{{Name: "a"}, {Name: "b"}}, new(moment))
+		pause := a.pauser([]api.JobVolume{{Name: "a"}, {Name: "b"}}, maxPause, new(moment))
 		var resume [2]func() error
 		var both sync.WaitGroup
 		for i := range resume {

@@ -24,7 +24,7 @@ var errLongPause = errors.New("the last changes could not be read within a pause
 // pauser returns a function that pauses the containers that write to the given volumes. The capture of each
 // volume calls the function once. The containers are paused when the last capture calls it, and resumed when
 // the last capture is done, so that all volumes are captured at the same point in time. All captures get the same errors.
-func (a *Agent) pauser(volumes []api.JobVolume, paused *moment) tree.PauseFunc {
+func (a *Agent) pauser(volumes []api.JobVolume, longest time.Duration, paused *moment) tree.PauseFunc {
 	var (
 		ready    namedBarriers
 		reading  sync.WaitGroup
@@ -39,7 +39,7 @@ func (a *Agent) pauser(volumes []api.JobVolume, paused *moment) tree.PauseFunc {
 			return nil, err
 		}
 		begin.Do(func() {
-			resume, pauseErr = a.pause(ctx, volumes)
+			resume, pauseErr = a.pause(ctx, volumes, longest)
 			paused.set()
 		})
 		if pauseErr != nil {
@@ -72,8 +72,8 @@ func (m *moment) age() time.Duration {
 }
 
 // pause freezes the containers that write to the given volumes, until resume is called, ctx is canceled, or
-// maxPause has passed.
-func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume) (resume func() error, err error) {
+// the longest time has passed.
+func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume, longest time.Duration) (resume func() error, err error) {
 	if err := a.pausing.take(ctx); err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume) (resume func
 		a.pausing.release()
 		return nil, err
 	}
-	limit, cancel := context.WithTimeout(ctx, maxPause)
+	limit, cancel := context.WithTimeout(ctx, longest)
 	thawed := make(chan struct{})
 	context.AfterFunc(limit, func() {
 		thaw()
@@ -101,7 +101,7 @@ func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume) (resume func
 			return fmt.Errorf(
 				"%w of %s: put the engine's volumes on a file system with reflinks (XFS, btrfs), or do without the pause (%s=false)",
 				errLongPause,
-				maxPause,
+				longest,
 				api.PauseLabel,
 			)
 		}

@@ -155,7 +155,7 @@ func (a *Agent) storePoint(ctx context.Context, job api.VolumeJob, save *pointSa
 	if !space.fits(job.PointBytes) {
 		return r, space.tooSmallFor(job.PointBytes)
 	}
-	capture := &groupCapture{agent: a, progress: progress, point: job.Point}
+	capture := &groupCapture{agent: a, progress: progress, point: job.Point, pauseLimit: job.PointPause}
 	// The spool then needs as much space as the repository, but only for a short time.
 	capture.storeLater = job.PointBytes > 0 && space.fits(2*job.PointBytes)
 	capture.onCaptured = func(early api.JobResult) { save.captured <- early }

@@ -77,7 +77,7 @@ func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Ui
 	t.options.Busy = !job.Pause && !job.Final
 	t.options.SkipUnsupported = job.SkipUnsupported
 	if job.Pause {
-		t.options.Pause = a.pauser(job.Volumes, &read)
+		t.options.Pause = a.pauser(job.Volumes, maxPause, &read)
 	}
 	if job.Limit > 0 {
 		t.limit = rate.NewLimiter(rate.Limit(job.Limit), limitBurst)

@@ -237,11 +237,18 @@ func inspect(ctx context.Context, c *control.Control, names, nodes []string) (an
 	return answers
 }
 
+// autoPause limits the pause of a point that no user has demanded. An application that stands still for longer is down.
+const autoPause = 5 * time.Second
+
 func (m *maker) snapshot(ctx context.Context) error {
 	parts := slices.Clone(m.point.Volumes)
+	job := api.VolumeJob{Backup: api.PointsPlan(), Point: m.point.ID}
+	if m.request.Policy == api.PointsAuto {
+		job.PointPause = autoPause
+	}
 	results := volumes.Snapshot(ctx, m.c.Store, m.c.Volumes, volumes.SnapshotRequest{
 		Volumes:      m.chosen.volumes.Names(),
-		Job:          api.VolumeJob{Backup: api.PointsPlan(), Point: m.point.ID},
+		Job:          job,
 		RetryTimeout: nodeTimeout,
 		ForNode: func(nodeID string, job *api.VolumeJob) {
 			for _, part := range m.point.Volumes {
