@@ -217,7 +217,8 @@ func (r *routeWatchers) look(ctx context.Context, w *routeWatcher) {
 	now, was := r.probe(ctx, w, ingressAddr(state, a.Task), e.FormerHTTPPort), cmp.Or(w.found, &api.RouteProbe{})
 	w.missing, w.starting = nil, a.Task.Status.State == swarm.TaskStateStarting
 	for _, port := range a.Task.MustListen {
-		if port = cmp.Or(port, w.only); slices.Contains(now.Closed, port) {
+		// The port that the image exposes is listed twice if it is also published.
+		if port = cmp.Or(port, w.only); slices.Contains(now.Closed, port) && !slices.Contains(w.missing, port) {
 			w.missing = append(w.missing, port)
 		}
 	}

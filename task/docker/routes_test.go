@@ -89,6 +89,17 @@ func TestRouteOfSlowTask(t *testing.T) {
 	})
 }
 
+func TestExposedAndPublishedPortIsNamedOnce(t *testing.T) {
+	withRoutedTask(t, []uint16{80, api.ExposedPort}, func(r *routedTask) {
+		r.in.Config.ExposedPorts = nat.PortSet{"80/tcp": {}}
+		r.inspect()
+		time.Sleep(10 * time.Minute)
+		if got, want := r.inspect().PortError, "no connection accepted on port 80"; got != want {
+			t.Errorf("the error is %q, want %q", got, want)
+		}
+	})
+}
+
 func TestRouteToLoopback(t *testing.T) {
 	withRoutedTask(t, []uint16{80}, func(r *routedTask) {
 		r.listens.Store("127.0.0.1:80 127.0.0.11:41000")
