@@ -157,3 +157,29 @@ func (p *planner) askAboutAnonymousVolumes(ctx context.Context) {
 		}
 	}
 }
+
+// warnOfReturningContainers warns if a new service takes the place of a container of Docker Compose with "restart: always".
+// The engine starts such a container at the next boot even if it was stopped, and it then competes for data and ports.
+func (p *planner) warnOfReturningContainers(ctx context.Context) {
+	created := map[string]string{}
+	for _, op := range p.result.operations {
+		if op.service != nil && op.Verb == VerbCreate {
+			created[op.service.Key] = op.service.Spec.Name
+		}
+	}
+	if len(created) == 0 {
+		return
+	}
+	for _, c := range p.plainContainers(ctx) {
+		service := created[c.Labels[labelComposeService]]
+		if service == "" || c.Labels[labelComposeProject] != p.stack.Name {
+			continue
+		}
+		details, err := p.docker.ContainerInspect(ctx, c.ID)
+		if err != nil || details.ContainerJSONBase == nil || details.HostConfig == nil || !details.HostConfig.RestartPolicy.IsAlways() {
+			continue // The container may have been removed since it was listed.
+		}
+		p.warnAbout(service, fmt.Sprintf(`Docker Compose's container %s has "restart: always", so Docker starts it again after a reboot, `+
+			`with the service's data and ports: run "docker update --restart=no %[1]s" on its node, or remove the container`, containerName(c)))
+	}
+}

@@ -16,7 +16,7 @@ import (
 func withComposeContainer(project, state, mount string) cannedLeader {
 	return cannedLeader{
 		"/can-i": `{"Allowed":true}`,
-		"/containers/json": fmt.Sprintf(`[{"Names":["/web/db","/db-1"],"State":%q,"Labels":{%q:%q,%q:"db"},"Mounts":[%s]}]`,
+		"/containers/json": fmt.Sprintf(`[{"Id":"1","Names":["/web/db","/db-1"],"State":%q,"Labels":{%q:%q,%q:"db"},"Mounts":[%s]}]`,
 			state, labelComposeProject, project, labelComposeService, mount),
 	}
 }
@@ -84,6 +84,31 @@ func TestAnonymousVolumeOfDockerCompose(t *testing.T) {
 		p.askAboutAnonymousVolumes(t.Context())
 		if (len(p.result.Questions) > 0) != tt.asks {
 			t.Errorf("%s: the questions are %v", name, p.result.Questions)
+		}
+	}
+}
+
+func TestContainerThatReturnsAfterReboot(t *testing.T) {
+	s := compose.Service{Key: "db", Spec: specWith("db")}
+	s.Spec.Name = "shop_db"
+	for name, tt := range map[string]struct {
+		project, policy string
+		verb            Verb
+		warns           bool
+	}{
+		"always":           {"shop", "always", VerbCreate, true},
+		"unless-stopped":   {"shop", "unless-stopped", VerbCreate, false},
+		"other project":    {"blog", "always", VerbCreate, false},
+		"later deployment": {"shop", "always", VerbUpdate, false},
+	} {
+		leader := withComposeContainer(tt.project, "exited", "")
+		leader["/containers/1/json"] = fmt.Sprintf(`{"Id":"1","HostConfig":{"RestartPolicy":{"Name":%q}}}`, tt.policy)
+		p := leader.planner(t)
+		p.result.operations = []Operation{{Verb: tt.verb, service: &s}}
+		p.warnOfReturningContainers(t.Context())
+		warnings := strings.Join(p.result.warnings, "\n")
+		if strings.Contains(warnings, "docker update --restart=no db-1") != tt.warns {
+			t.Errorf("%s: the warnings are %q", name, warnings)
 		}
 	}
 }

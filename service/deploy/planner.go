@@ -171,6 +171,7 @@ func (d *deployment) plan(ctx context.Context) (*Plan, error) {
 	}
 	if !p.isPinned() {
 		p.askAboutAnonymousVolumes(ctx)
+		p.warnOfReturningContainers(ctx)
 	}
 	p.describeGroups()
 	p.describeLeftovers()
