@@ -32,6 +32,13 @@ func NewProject(t testing.TB, manager *Host, name string) *Project {
 	return p
 }
 
+// ConnectedTo returns the same folder, with commands that use another manager.
+func (p *Project) ConnectedTo(manager *Host) *Project {
+	connected := *p
+	connected.manager = manager
+	return &connected
+}
+
 // Path returns the path at which the test's own process finds a file of the project.
 func (p *Project) Path(name string) string {
 	return p.on.file(strings.TrimPrefix(path.Join(p.Dir, name), "/"))

@@ -1,0 +1,7 @@
+ARG REGISTRY
+FROM ${REGISTRY}/python:3.11
+ENV DJANGO_SETTINGS_MODULE=notes.settings PYTHONUNBUFFERED=1
+WORKDIR /app
+COPY . .
+EXPOSE 8000
+CMD ["gunicorn", "--bind", "0.0.0.0:8000", "notes.wsgi"]

@@ -1,0 +1,11 @@
+<?php
+// As in the public image, the settings come from the environment, and a reverse proxy can terminate HTTPS.
+foreach (['DB_HOST', 'DB_NAME', 'DB_USER', 'DB_PASSWORD'] as $name) {
+	define($name, getenv("WORDPRESS_$name"));
+}
+define('DB_CHARSET', 'utf8mb4');
+$table_prefix = 'wp_';
+if (($_SERVER['HTTP_X_FORWARDED_PROTO'] ?? '') === 'https') {
+	$_SERVER['HTTPS'] = 'on';
+}
+require_once ABSPATH . 'wp-settings.php';
