@@ -90,9 +90,6 @@ test-engine: setup browser build ## run the tests on a given engine (ENGINE=dire
 	PATH="$$(realpath '$(ENGINE)'):$$PATH" SHOAL_TESTBED_ENGINE="$$(realpath '$(ENGINE)')" SHOAL_BIN=$(CURDIR)/bin/shoal \
 		$(GO) test -count=1 $(STORIES) $(E2E)
 
-test-projects: setup build ## run ten Compose projects with shoal up; make test runs two of them (as root)
-	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 30m -run 'TestRealSoftware$$/(Projects|Stores)' ./internal/test/e2e
-
 compare: setup build ## compare shoal with Docker Swarm (as root)
 	SHOAL_COMPARE=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestConversation|TestEveryFlag' ./internal/test/e2e
 
@@ -103,6 +100,10 @@ PARALLEL     ?= 12
 $(COMPOSE):
 	cd $(COMPOSE_TOOL) && $(GO) build -buildvcs=false -o $(CURDIR)/$@ \
 		-ldflags '-s -w -X github.com/docker/compose/v5/internal.Version=$(@:bin/docker-compose-%=%)' github.com/docker/compose/v5/cmd
+
+test-projects: setup build $(COMPOSE) ## run ten Compose projects, and a week with three real applications (as root)
+	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 30m -run 'TestRealSoftware$$/(Projects|Stores)' ./internal/test/e2e
+	SHOAL_COMPOSE_BIN=$(CURDIR)/$(COMPOSE) SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestWeek$$' ./internal/test/e2e
 
 # Without a package argument, go test prints each sequence's result at once.
 compare-compose: setup build $(COMPOSE) ## compare shoal compose with Docker Compose (SEEDS=1-100 PARALLEL=12; as root)
