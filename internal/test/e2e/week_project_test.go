@@ -39,18 +39,10 @@ func (p *weekProject) startUnderCompose(t *testing.T) {
 	}
 }
 
-// restartAdvice matches what shoal tells the user to do about a stopped container that a reboot would start.
-var restartAdvice = regexp.MustCompile(`"docker (update --restart=no [^"]+)"`)
-
-// moveToShoal leaves the stopped containers of Docker Compose on the server, as a careful user would.
 func (p *weekProject) moveToShoal(t *testing.T) {
-	p.dockerCompose(t, "stop")
+	p.dockerCompose(t, "down")
 	p.run(t, "shoal up --dry-run")
-	result := p.shell("shoal up")
-	mustAndLog(t, result)
-	for _, advice := range restartAdvice.FindAllStringSubmatch(result.Stderr, -1) {
-		testbed.Must(t, p.week.nodes[0].EngineDocker(strings.Fields(advice[1])...))
-	}
+	p.run(t, "shoal up")
 	p.hasVersion(t, p.firstVersion)
 }
 
