@@ -10,14 +10,20 @@ import (
 )
 
 // setAutoDomain gives a domain to a service that asks for one. The service keeps that domain when the cluster's domain
-// changes, because its URL would otherwise move at some unrelated update.
-func setAutoDomain(v *store.View, s *swarm.ServiceSpec) {
+// changes, because its URL would otherwise move at some unrelated update. An empty label asks for a new domain.
+func setAutoDomain(v *store.View, s *swarm.ServiceSpec, old *api.Service) {
 	if !api.AsksForDomain(s.Labels) {
 		delete(s.Labels, api.AutoDomainLabel)
 		return
 	}
+	if _, isSet := s.Labels[api.AutoDomainLabel]; !isSet && old != nil {
+		s.Labels[api.AutoDomainLabel] = old.Spec.Labels[api.AutoDomainLabel]
+	}
 	if cluster := v.Cluster(); s.Labels[api.AutoDomainLabel] == "" && cluster != nil && cluster.Spec.Labels[api.DomainLabel] != "" {
 		s.Labels[api.AutoDomainLabel] = subdomainOf(s.Name) + "." + cluster.Spec.Labels[api.DomainLabel]
+	}
+	if s.Labels[api.AutoDomainLabel] == "" {
+		delete(s.Labels, api.AutoDomainLabel)
 	}
 }
 

@@ -25,7 +25,7 @@ import (
 // existing service, or nil for a new service.
 func Normalize(v *store.View, in swarm.ServiceSpec, old *api.Service) swarm.ServiceSpec {
 	s := specs.Normalize(in)
-	setAutoDomain(v, &s)
+	setAutoDomain(v, &s, old)
 	is := api.ForTraefik(s.Labels)
 	switch now := s.Labels[api.HTTPLabel]; {
 	case now == api.HTTPTraefik && !is:

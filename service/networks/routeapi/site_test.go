@@ -33,9 +33,13 @@ func TestAutoDomain(t *testing.T) {
 	}
 
 	setDomain(w, "other.test")
-	web = w.Change(web.ID, func(s *swarm.ServiceSpec) { s.Labels["unrelated"] = "1" })
+	web = w.Change(web.ID, func(s *swarm.ServiceSpec) { delete(s.Labels, api.AutoDomainLabel) }) // as "docker stack deploy" does
 	if got := web.Spec.Labels[api.AutoDomainLabel]; got != "shop-web.apps.test" {
 		t.Errorf("an unrelated update has moved the service to %s", got)
+	}
+	web = w.Change(web.ID, func(s *swarm.ServiceSpec) { s.Labels[api.AutoDomainLabel] = "" })
+	if got := web.Spec.Labels[api.AutoDomainLabel]; got != "shop-web.other.test" {
+		t.Errorf("the new domain is %s", got)
 	}
 	web = w.Change(web.ID, func(s *swarm.ServiceSpec) { delete(s.Labels, api.HTTPLabel) })
 	if api.HTTPLabels(web.Spec.Labels) != nil {
