@@ -155,6 +155,10 @@ func (a *applier) createObject(ctx context.Context, op Operation) error {
 	case api.KindNetwork:
 		made, err := a.docker.NetworkCreate(ctx, op.Name, op.network.Options)
 		a.ids.networks[op.Name] = made.ID
+		if errdefs.IsConflict(err) && a.stack.Semantics == compose.ComposeSemantics {
+			// "docker compose stop" leaves the project's bridge, which has the same name.
+			return fmt.Errorf(`%w: if the network belongs to Docker Compose, run "docker compose down" without --volumes, and deploy again`, err)
+		}
 		return err
 	case api.KindSecret:
 		made, err := a.docker.SecretCreate(ctx, *op.secret)

@@ -3,12 +3,14 @@ package deploy
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"shoal/cluster/api"
+	"shoal/cluster/client"
 	"shoal/service/compose"
 )
 
@@ -110,5 +112,31 @@ func TestContainerThatReturnsAfterReboot(t *testing.T) {
 		if strings.Contains(warnings, "docker update --restart=no db-1") != tt.warns {
 			t.Errorf("%s: the warnings are %q", name, warnings)
 		}
+	}
+}
+
+// conflictingLeader answers that the name in a request is taken.
+type conflictingLeader struct{ cannedLeader }
+
+func (l conflictingLeader) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := l.cannedLeader.RoundTrip(r)
+	if err == nil && r.Method == http.MethodPost {
+		response.StatusCode = http.StatusConflict
+	}
+	return response, err
+}
+
+func TestNetworkOfDockerCompose(t *testing.T) {
+	stack := &compose.Stack{Name: "shop", Semantics: compose.ComposeSemantics}
+	d, err := Deployer{Cluster: client.New("http://shoal", conflictingLeader{})}.newDeployment(stack, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := &applier{deployment: d, ids: newObjectIDs()}
+	op := Operation{network: &compose.Network{}}
+	op.Kind, op.Name = api.KindNetwork, "shop_default"
+	err = a.createObject(t.Context(), op)
+	if err == nil || !strings.Contains(err.Error(), "docker compose down") {
+		t.Errorf("the error does not say what to do: %v", err)
 	}
 }
