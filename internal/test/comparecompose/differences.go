@@ -135,11 +135,14 @@ func keepsAnonymousVolumes(c comparison, m mismatch) bool {
 	if m.kind != "file" || !strings.HasPrefix(m.name, "/cache/") || m.shoal == absent || c.step().verb == "run" && m.subject == command {
 		return false
 	}
-	for _, earlier := range slices.Backward(c.steps[:c.index+1]) {
+	service := c.serviceOf(m)
+	for i, earlier := range slices.Backward(c.steps[:c.index+1]) {
+		hasFewer := i > 0 && c.compose[i].count(service+" running") < c.compose[i-1].count(service+" running")
+		isScaledDown := hasFewer && (earlier.verb == "up" || earlier.verb == "scale")
 		switch {
 		case earlier.hasFlag("-v"), earlier.hasFlag("-V"):
 			return false
-		case earlier.verb == "down", earlier.verb == "rm" && earlier.concerns(c.serviceOf(m)):
+		case earlier.verb == "down", earlier.verb == "rm" && earlier.concerns(service), isScaledDown:
 			return true
 		}
 	}
