@@ -234,13 +234,17 @@ func (p *project) kill(ctx context.Context, services []*deployed, signal string)
 	if signalName(signal) != "KILL" {
 		return errors.Join(failed, p.change(ctx, "Stopping", service.Stop, toStop))
 	}
-	// The signal comes first, so that the containers cannot shut down gracefully. A container may have exited by now, and
-	// the stop ends the others in any case.
+	// A container that exits before its service is stopped gets a replacement, and one that gets the stop signal shuts down
+	// gracefully. SIGSTOP prevents both until the service is stopped.
 	for _, s := range toStop {
-		for _, c := range s.running() {
-			_ = service.Signal(ctx, p.cli, c.ID, signal)
+		send := func(signal string) {
+			for _, c := range s.running() {
+				_ = service.Signal(ctx, p.cli, c.ID, signal) // The container may have exited, and the stop ends it in any case.
+			}
 		}
+		send("SIGSTOP")
 		failed = errors.Join(failed, service.Stop.Apply(ctx, p.cli, []string{s.Spec.Name}, service.StateOptions{Detach: true, NoNames: true}))
+		send(signal)
 		fmt.Fprintln(p.cli.Out, "Killed", s.Spec.Name)
 	}
 	return cmp.Or(failed, p.waitUntil(ctx, func() bool {
