@@ -41,7 +41,7 @@ volumes: {data: {}, log: {}, uploads: {}, cache: {labels: {shoal.backup: "false"
 // area is the state of this area in one story.
 type area struct {
 	mu sync.Mutex
-	// written has the records of each volume of the stack, by the volume's key in the project.
+	// written has the records of each volume of the stack and its copy, by the volume's name.
 	written map[string][]string
 	// saved has those that were written before the last backup began, and later those that were written after its end.
 	saved, later map[string][]string
@@ -178,23 +178,25 @@ func (a *area) observe(r *play.Run, event engine.Event) {
 	switch {
 	case !strings.HasPrefix(event.Container.Labels[play.ServiceLabel], owner+"_"):
 		r.Violationf(checker, "container %s uses volume %s of another stack", name, event.Volume)
-	case event.Kind == engine.Wrote && owner == stack:
-		a.written[key] = append(a.written[key], event.Record)
-		if a.isBackupKnown && !a.isUndoing {
-			a.later[key] = append(a.later[key], event.Record)
+	case event.Kind == engine.Wrote:
+		a.written[event.Volume] = append(a.written[event.Volume], event.Record)
+		if owner == stack && a.isBackupKnown && !a.isUndoing {
+			a.later[event.Volume] = append(a.later[event.Volume], event.Record)
 		}
 	case event.Kind == engine.Opened && a.hasBackup:
 		r.Reach("check: a container finds the data of a full backup")
-		isFound := func(record string) bool { return slices.Contains(event.Records, record) }
-		if lost := slices.DeleteFunc(slices.Clone(a.saved[key]), isFound); len(lost) > 0 {
-			r.Violationf(checker, "container %s started without %d of %d saved records of volume %s", name, len(lost), len(a.saved[key]), event.Volume)
+		source := event.Volume
+		if _, isSaved := a.saved[source]; !isSaved { // The copy was made from the last backup, and is not in it.
+			source = stack + "_" + key
 		}
-		if (a.isUndoing || owner == copyName) && slices.ContainsFunc(a.later[key], isFound) {
+		isFound := func(record string) bool { return slices.Contains(event.Records, record) }
+		if lost := slices.DeleteFunc(slices.Clone(a.saved[source]), isFound); len(lost) > 0 {
+			r.Violationf(checker, "container %s started without %d of %d saved records of volume %s", name, len(lost), len(a.saved[source]), event.Volume)
+		}
+		if (a.isUndoing || owner == copyName) && slices.ContainsFunc(a.later[source], isFound) {
 			r.Violationf(checker, "container %s finds records in volume %s that are newer than the backup", name, event.Volume)
 		}
-		if owner == stack {
-			a.written[key] = slices.Clone(event.Records) // The next backup does not have the records that a restore has undone.
-		}
+		a.written[event.Volume] = slices.Clone(event.Records) // The next backup does not have the records that a restore has undone.
 	}
 }
 
