@@ -165,7 +165,7 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 
 func usageError(c *cli.Command, err error) error {
 	code := exitUsage
-	if strings.HasPrefix(c.HelpName+" ", "shoal compose ") {
+	if path := strings.Fields(c.HelpName); len(path) > 1 && path[1] == "compose" {
 		code = command.ExitFailed // Docker Compose has no exit code of its own for an invalid command line.
 	}
 	return command.ExitError{Code: code, Msg: fmt.Sprintf("%v\n\nUsage:  %s\n\nRun '%s --help' for more information", err, synopsis(c), c.HelpName)}

@@ -235,7 +235,7 @@ func showSaved(cli *command.CLI, s api.FullBackupStatus) error {
 }
 
 func listFlags() flags.Set {
-	return command.BackupTargetFlags(flags.Text("format", "", format.Usage))
+	return command.BackupTargetFlags(flags.Text("format", "", format.Usage), command.NoTruncFlag())
 }
 
 func runBackupList(ctx context.Context, cli *command.CLI, in command.Input) error {
