@@ -37,6 +37,7 @@ func newWorkloadWorld(t *testing.T) *controltest.World {
 	w.Put(cluster)
 	w.CreateNetwork(controltest.Overlay("front"))
 	w.CreateNetwork(controltest.Overlay("back"))
+	w.Put(&api.File{Meta: api.Meta{ID: "id-other"}, Of: api.KindConfig, Spec: controltest.Config("other", nil), Number: 1})
 	w.Create(controltest.Spec("other", withLabels(api.IPCLabel, "shareable")))
 	return w
 }
@@ -98,6 +99,10 @@ func labelEdits(t *testing.T) []edit {
 		}},
 		{name: "a network", apply: controltest.OnNetworks("front")},
 		{name: "two networks", apply: controltest.OnNetworks("back", "front")},
+		{name: "a route and a config", apply: func(s *swarm.ServiceSpec) {
+			s.Labels[api.HTTPLabel] = "web.test"
+			s.TaskTemplate.ContainerSpec.Configs = []*swarm.ConfigReference{controltest.ConfigRef("other", "/page.html")}
+		}},
 	}
 	missing := declaredLabels()
 	for tried := 0; tried < len(edits); tried++ {
