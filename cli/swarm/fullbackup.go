@@ -322,6 +322,8 @@ func isBackupFile(arg string) bool {
 	if info, err := os.Stat(arg); err == nil {
 		return !info.IsDir()
 	}
-	isTarget := strings.HasPrefix(arg, "/") || strings.Contains(arg, "://")
+	login, _, hasColon := strings.Cut(arg, ":")
+	isSSHShorthand := hasColon && strings.Contains(login, "@") && !strings.Contains(login, "/") // user@host:path
+	isTarget := strings.HasPrefix(arg, "/") || strings.Contains(arg, "://") || isSSHShorthand
 	return !isTarget || strings.HasSuffix(arg, backupSuffix)
 }

@@ -38,3 +38,21 @@ func TestHostNamesOfRoutes(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestIsBackupFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for arg, want := range map[string]bool{
+		"-":                          true,
+		"cluster.backup":             true,
+		"dumps/admin@host:1":         true,
+		"s3://bucket/shoal":          false,
+		"ssh://backup@nas/srv/shoal": false,
+		"backup@nas:/srv/shoal":      false,
+		"backup@nas:shoal":           false,
+		"backup@[fd00::1]:shoal":     false,
+	} {
+		if got := isBackupFile(arg); got != want {
+			t.Errorf("isBackupFile(%q) = %t, want %t", arg, got, want)
+		}
+	}
+}
