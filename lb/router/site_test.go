@@ -130,7 +130,9 @@ func TestErrorPages(t *testing.T) {
 	e.want(t, 503, "<h1>Sorry</h1>", "GET", "/", "", browser)
 	e.wantProblem(t, 503, "no running task", "GET", "/", "")
 
-	s.Backends = serviceOf(t, task(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "the app's own", http.StatusServiceUnavailable) })).Backends
+	s.Backends = serviceOf(t, task(t, func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "the app's own", http.StatusServiceUnavailable)
+	})).Backends
 	e.change(s)
 	e.want(t, 503, "the app's own", "GET", "/", "", browser)
 }

@@ -103,21 +103,17 @@ func StackMaintenance(v *store.View, stack string) *api.HTTPMaintenance {
 	return nil
 }
 
-// CheckPages refuses labels for error and maintenance pages that name no usable config. old is nil for a new service.
-func CheckPages(v *store.View, s, old *api.Service) error {
+// CheckPages refuses labels for error and maintenance pages that name no usable config.
+func CheckPages(v *store.View, s *api.Service) error {
 	for _, label := range []string{api.ErrorPageLabel, api.MaintenancePageLabel} {
 		value := s.Spec.Labels[label]
 		if value == "" {
 			continue
 		}
 		ref := api.PageConfig(&s.Spec, label)
-		// Routes stay when a rollback returns to tasks that did not have the config yet. The default page is shown then.
-		if ref == nil && (old == nil || old.Spec.Labels[label] != value) {
+		if ref == nil {
 			return control.Invalid("label %s=%s: the service has no config with this name or target path: "+
 				"add the page to the service's configs", label, value)
-		}
-		if ref == nil {
-			continue
 		}
 		if config, ok := v.Configs.Get(ref.ConfigID); ok && config.Size > api.MaxPageSize {
 			return control.Invalid("label %s=%s: the config has %d bytes, and the limit for a page is %d", label, value, config.Size, api.MaxPageSize)

@@ -336,7 +336,7 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	if err := fillEndpoint(&tx.View, s, old, ch.answers.ports); err != nil {
 		return err
 	}
-	if err := routeapi.CheckPages(&tx.View, s, old); err != nil {
+	if err := routeapi.CheckPages(&tx.View, s); err != nil {
 		return err
 	}
 	return routeapi.CheckFree(c, &tx.View, s, old)
