@@ -49,7 +49,7 @@ func execInTasks(t *testing.T, h, other *testbed.Host) {
 			if got := testbed.Must(t, exec(name, "hostname")); got != task.Status.ContainerStatus.ContainerID[:12]+"\n" {
 				t.Errorf("%s from %s ran in %s", name, from.Name, got)
 			}
-			if r := exec(name, "sh", "-c", "echo out; echo err >&2; exit 7"); r.Code != 7 || r.Stdout != "out\n" || r.Stderr != "err\n" {
+			if r := from.Shoal("exec", name, "sh", "-c", "echo out; echo err >&2; exit 7"); r.Code != 7 || r.Stdout != "out\n" || r.Stderr != "err\n" {
 				t.Errorf("a command that fails: %+v", r)
 			}
 			if got := testbed.Must(t, exec("-i", task.ID, "sha256sum")); got != fmt.Sprintf("%x  -\n", sha256.Sum256(noise)) {
