@@ -77,7 +77,7 @@ func TestRestorePoints(t *testing.T) {
 	if strings.Contains(testbed.Must(t, m.Shoal("service", "ps", "--format", "{{.Node}}", "shop_web")), other) {
 		other = bed.Host(1).Name
 	}
-	testbed.Must(t, m.Shoal("volume", "move", "shop_data", other))
+	testbed.Must(t, m.Shoal("volume", "move", "--all", "shop_data", other))
 	rollback := m.Shoal("stack", "rollback", "--with-data", "shop")
 	testbed.Must(t, rollback)
 	contains(t, rollback.Stderr, "undoes all writes to", "returns from node "+other)
