@@ -42,7 +42,8 @@ func TestOneOffCommands(t *testing.T) {
 		return h.RunInput(ctx, bytes.NewReader(noise), append([]string{"shoal", "run", "--like", "web"}, args...)...)
 	}
 	r := run("-e", "STEP=9", "--", "sh", "-c", "cat /data/steps /run/secrets/key; echo $STEP >&2; exit 7")
-	if r.Code != 7 || r.Stdout != "step 1\nstep 2\nstep 3\nhush" || r.Stderr != "9\n" {
+	const unread = "Warning: standard input has data that the command did not get: add -i to pass it on, or </dev/null to hide this warning\n"
+	if r.Code != 7 || r.Stdout != "step 1\nstep 2\nstep 3\nhush" || r.Stderr != "9\n"+unread {
 		t.Errorf("a command that fails: %+v", r)
 	}
 	if got := testbed.Must(t, run("-i", "cat")); got != string(noise) {
