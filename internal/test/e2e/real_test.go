@@ -50,7 +50,7 @@ func TestRealSoftware(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%d files, %v", len(files), err)
 	}
-	placeholders := strings.NewReplacer("@REQUESTS@", strconv.Itoa(r.size.redisRequests), "@SECONDS@", strconv.Itoa(r.size.pgbenchSeconds))
+	placeholders := strings.NewReplacer("@REQUESTS@", strconv.Itoa(r.size.redisRequests), "@TRANSACTIONS@", strconv.Itoa(r.size.pgbenchTransactions))
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -95,7 +95,7 @@ type real struct {
 
 // clientLoad is how much work the servers' own benchmark clients do.
 type clientLoad struct {
-	redisRequests, pgbenchSeconds int
+	redisRequests, pgbenchTransactions int
 	// wrkScript is a Lua script for wrk.
 	wrkScript string
 }
@@ -103,9 +103,9 @@ type clientLoad struct {
 var (
 	// checkSize shows that the clients work, without keeping the processors busy. Each of wrk's connections
 	// pauses for 40 ms between requests.
-	checkSize = clientLoad{redisRequests: 1000, pgbenchSeconds: 1, wrkScript: "function delay() return 40 end\n"}
+	checkSize = clientLoad{redisRequests: 1000, pgbenchTransactions: 25, wrkScript: "function delay() return 40 end\n"}
 	// measureSize is large enough for the clients' own results to be meaningful.
-	measureSize = clientLoad{redisRequests: 20000, pgbenchSeconds: 3}
+	measureSize = clientLoad{redisRequests: 20000, pgbenchTransactions: 1000}
 )
 
 // outside runs a client program on a host that is in no swarm.

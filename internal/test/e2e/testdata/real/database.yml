@@ -29,7 +29,7 @@ services:
       restart_policy: {condition: on-failure, max_attempts: 2}
   load:
     <<: *client
-    command: [sh, -c, 'PGPASSWORD="$$(cat /run/secrets/password)" exec pgbench --client 4 --time @SECONDS@']
+    command: [sh, -c, 'PGPASSWORD="$$(cat /run/secrets/password)" exec pgbench --client 4 --transactions @TRANSACTIONS@']
     depends_on: {schema: {condition: service_completed_successfully}}
     deploy:
       mode: replicated-job
