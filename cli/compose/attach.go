@@ -41,7 +41,7 @@ func upAttached(ctx context.Context, cli *command.CLI, in command.Input) error {
 	result := make(chan error, 1)
 	detach := func() {
 		cancel()
-		<-result
+		<-result //nolint:errcheck // The caller has already decided how the command ends.
 	}
 	defer detach()
 	go func() {

@@ -54,6 +54,8 @@ func (e *engine) call() error {
 func (e *engine) data(name string) string { return filepath.Join(e.dir, name, "_data") }
 
 func (e *engine) describe(name string) task.Volume {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	return task.Volume{Name: name, Dir: e.data(name), Labels: map[string]string{ownerLabel: "any"}, Prunable: e.prunable[name]}
 }
 
@@ -89,6 +91,8 @@ func (e *engine) RemoveVolume(_ context.Context, name string) error {
 	if err := e.call(); err != nil {
 		return err
 	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	if e.leaving--; e.stopped[name] || e.leaving >= 0 {
 		return errdefs.ErrConflict
 	}
