@@ -40,13 +40,13 @@ type starting struct {
 // startServices lets the services start, each after its dependencies, and waits until they serve or have failed.
 func (r *restorer) startServices(ctx context.Context, status api.RestoreStatus) error {
 	services := startingServices(r.View(), status.Stack)
-	patience := failTimeout
+	timeout := failTimeout
 	if len(status.Problems) > 0 {
-		patience = shortFailTimeout
+		timeout = shortFailTimeout
 	}
 	var settledAt time.Time
 	for {
-		pending, err := r.observe(services, patience)
+		pending, err := r.observe(services, timeout)
 		if err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func startingServices(v *store.View, stack string) map[string]*starting {
 }
 
 // observe updates the state of the services that may start, and returns the names of those that are still starting.
-func (r *restorer) observe(services map[string]*starting, patience time.Duration) (pending []string, _ error) {
+func (r *restorer) observe(services map[string]*starting, timeout time.Duration) (pending []string, _ error) {
 	overview, err := serviceapi.Overview(r.Control, "")
 	if err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func (r *restorer) observe(services map[string]*starting, patience time.Duration
 		if s.failingAt.IsZero() && (o.Condition == api.Failing || o.Condition == api.Waiting) {
 			s.failingAt = time.Now()
 		}
-		limit := patience
+		limit := timeout
 		if o.Condition == api.Waiting && o.Running > 0 {
 			limit = shortFailTimeout
 		}

@@ -105,7 +105,7 @@ func (b backupLab) saves(isFirst bool) []*subject {
 	}
 }
 
-// restores write the files to the disk, and start no service. restic does not wait for the disk by itself.
+// restores write the files to the disk, and start no service. restic does not sync the files to the disk.
 func (b backupLab) restores() []*subject {
 	const before = `rm -rf files; if "$0" volume inspect ` + restoredName + `; then "$0" volume rm --purge ` + restoredName + "; fi"
 	return []*subject{

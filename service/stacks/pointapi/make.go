@@ -20,7 +20,7 @@ import (
 const (
 	// nodeTimeout is how long a point waits for a node that is up and does not answer, as after a change of leaders.
 	nodeTimeout = 20 * time.Second
-	// autoTimeout limits how long a point that nobody has demanded delays a deployment.
+	// autoTimeout limits how long a point with the policy auto delays a deployment.
 	autoTimeout = 5 * time.Minute
 	// removalTimeout is how long a new point waits for an old one to make room.
 	removalTimeout = time.Minute
