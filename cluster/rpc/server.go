@@ -101,7 +101,7 @@ func NewServer(by Rules, endpoints []Endpoint, log *zap.Logger) (*http.Server, e
 	}
 	return &http.Server{
 		Handler:           oneAtATime(h),
-		ConnContext:       withConnRequestState,
+		ConnContext:       ConnContext,
 		ReadHeaderTimeout: readHeaderTimeout,
 		MaxHeaderBytes:    maxHeader,
 		IdleTimeout:       idleTimeout,
@@ -118,8 +118,17 @@ type visit struct {
 
 type connRequestStateKey struct{}
 
-func withConnRequestState(ctx context.Context, c net.Conn) context.Context {
+// ConnContext is the http.Server.ConnContext of the servers that NewServer returns.
+func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connRequestStateKey{}, &visit{conn: c})
+}
+
+// AbortStream ends the blocked reads and writes of a request to a Stream, by closing its dedicated connection. A write
+// deadline would not do that: HTTP/2 queues the reset of the stream behind the data that a lost host never acknowledges.
+func AbortStream(r *http.Request) {
+	if v, ok := r.Context().Value(connRequestStateKey{}).(*visit); ok {
+		_ = v.conn.Close() // The peer notices the closed connection, and nothing can be done about an error.
+	}
 }
 
 // oneAtATime closes the connection of an unauthenticated peer that sends two requests at once. HTTP/2 allows

@@ -42,7 +42,7 @@ func (a *Agent) Receive(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	var got receipt
-	if err := a.receive(r, index, endIndex, control, &got); err != nil {
+	if err := a.receive(r, index, endIndex, &got); err != nil {
 		// Errors of this node itself are permanent. All other errors come from the sender, the leader or the
 		// connection, and a retry may fix them.
 		var errno syscall.Errno
@@ -65,7 +65,7 @@ func (a *Agent) hostname() string {
 }
 
 // receive receives the transfer of one volume, and adds its warnings to the receipt.
-func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), control *http.ResponseController, got *receipt) error {
+func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), got *receipt) error {
 	from, err := a.Caller(r)
 	if err != nil {
 		return err
@@ -88,9 +88,7 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 		return err
 	}
 	defer unlock()
-	defer interruptAt(ctx, func() {
-		_, _ = control.SetReadDeadline(time.Now()), control.SetWriteDeadline(time.Now())
-	})()
+	defer context.AfterFunc(ctx, func() { rpc.AbortStream(r) })()
 	to, err := a.replicaFor(ctx, o)
 	if err != nil && !errdefs.IsUnavailable(err) && ctx.Err() == nil {
 		return permanentError{err}
@@ -130,21 +128,6 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), contr
 	}
 	got.Warnings = replica.Warnings()
 	return nil
-}
-
-// interruptAt calls interrupt when ctx is canceled, but never after stop has returned, because net/http
-// panics if a response is used after its handler has returned.
-func interruptAt(ctx context.Context, interrupt func()) (stop func()) {
-	done := make(chan struct{})
-	prevent := context.AfterFunc(ctx, func() {
-		defer close(done)
-		interrupt()
-	})
-	return func() {
-		if !prevent() {
-			<-done
-		}
-	}
 }
 
 // commit commits the changes to a replica once all replicas of the transfer are known to be able to commit. A

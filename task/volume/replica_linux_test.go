@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
+	"shoal/cluster/rpc"
 )
 
 // pair is the home node of volume "a", and the node with its replica.
@@ -32,19 +33,24 @@ func newPair(t *testing.T) *pair {
 	p.replica.Permit = func(context.Context, api.CopyPermission) error { return nil }
 	server := httptest.NewUnstartedServer(http.HandlerFunc(p.replica.Receive))
 	server.EnableHTTP2 = true
+	server.Config.ConnContext = rpc.ConnContext
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	p.home.Exchange = func(ctx context.Context, _, _ string, body io.Reader) (io.ReadCloser, error) {
-		request, _ := http.NewRequestWithContext(ctx, http.MethodPost, server.URL+CopyStream.Path, body)
-		response, err := server.Client().Do(request)
-		if err != nil {
-			return nil, err
-		}
-		return response.Body, nil
+		return exchange(ctx, server, body)
 	}
 	p.from.put("a", "rows")
 	p.identify(api.DataIdentity{}.Next(occasion))
 	return p
+}
+
+func exchange(ctx context.Context, server *httptest.Server, body io.Reader) (io.ReadCloser, error) {
+	request, _ := http.NewRequestWithContext(ctx, http.MethodPost, server.URL+CopyStream.Path, body)
+	response, err := server.Client().Do(request)
+	if err != nil {
+		return nil, err
+	}
+	return response.Body, nil
 }
 
 func (p *pair) identify(data api.DataIdentity) {
