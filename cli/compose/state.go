@@ -234,22 +234,32 @@ func (p *project) kill(ctx context.Context, services []*deployed, signal string)
 	if signalName(signal) != "KILL" {
 		return errors.Join(failed, p.change(ctx, "Stopping", service.Stop, toStop))
 	}
-	// A container that exits before its service is stopped gets a replacement, and one that gets the stop signal shuts down
-	// gracefully. SIGSTOP prevents both until the service is stopped.
 	for _, s := range toStop {
-		send := func(signal string) {
-			for _, c := range s.running() {
-				_ = service.Signal(ctx, p.cli, c.ID, signal) // The container may have exited, and the stop ends it in any case.
-			}
+		if ctx.Err() == nil {
+			failed = errors.Join(failed, p.killService(ctx, s))
 		}
-		send("SIGSTOP")
-		failed = errors.Join(failed, service.Stop.Apply(ctx, p.cli, []string{s.Spec.Name}, service.StateOptions{Detach: true, NoNames: true}))
-		send(signal)
-		fmt.Fprintln(p.cli.Out, "Killed", s.Spec.Name)
 	}
 	return cmp.Or(failed, p.waitUntil(ctx, func() bool {
 		return !slices.ContainsFunc(toStop, func(s *deployed) bool { return p.find(s.key) != nil && p.find(s.key).isActive() })
 	}))
+}
+
+// killService stops a service and kills its containers. A container that exits before its service is stopped gets a
+// replacement, and one that gets the stop signal shuts down gracefully. SIGSTOP prevents both until the service is stopped.
+func (p *project) killService(ctx context.Context, s *deployed) error {
+	// An interruption between the two signals would leave the containers frozen.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unreachableTimeout)
+	defer cancel()
+	send := func(signal string) {
+		for _, c := range s.running() {
+			_ = service.Signal(ctx, p.cli, c.ID, signal) // The container may have exited, and the stop ends it in any case.
+		}
+	}
+	send("SIGSTOP")
+	err := service.Stop.Apply(ctx, p.cli, []string{s.Spec.Name}, service.StateOptions{Detach: true, NoNames: true})
+	send("SIGKILL")
+	fmt.Fprintln(p.cli.Out, "Killed", s.Spec.Name)
+	return err
 }
 
 // waitUntil refreshes the project until a condition is true.
