@@ -46,7 +46,7 @@ func BeforeDrain(ctx context.Context, cli *command.CLI, nodeID, node string, mov
 			return nil
 		}
 		volume := left[next]
-		err = start(ctx, cli, cli.Cluster().MoveVolume, api.VolumeMove{Names: []string{volume.Name}, All: true}, false)
+		err = moveAway(ctx, cli, volume)
 		if err != nil && ctx.Err() == nil && volume.Type == api.DataProjectFiles && len(volume.Services) == 0 {
 			// Services that use each node's own files block the move, but they can run without it.
 			command.PrintWarning(cli.Err, fmt.Sprintf("volume %s stays on node %s: %v", volume.Name, node, err))
@@ -59,4 +59,12 @@ func BeforeDrain(ctx context.Context, cli *command.CLI, nodeID, node string, mov
 		}
 	}
 	return nil
+}
+
+// moveAway moves a volume to another node. If an interrupted drain has already started the move, moveAway waits for it.
+func moveAway(ctx context.Context, cli *command.CLI, volume api.VolumeStatus) error {
+	if op := volume.Operation; op != nil && op.Kind == api.OperationMove {
+		return follow(ctx, cli, api.Started{ID: op.ID, Volumes: []string{volume.Name}, Node: op.Node}, false)
+	}
+	return start(ctx, cli, cli.Cluster().MoveVolume, api.VolumeMove{Names: []string{volume.Name}, All: true}, false)
 }
