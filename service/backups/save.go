@@ -58,9 +58,11 @@ type saver struct {
 	earlier []Backup
 	damaged []string
 	// isFull is set once the target has refused data, probably because it is full.
-	isFull  bool
-	saved   *Backup
-	outcome api.FullBackupOutcome
+	isFull bool
+	// isOvertaken is set if services were deployed during the backup, so that their data may not match their specs.
+	isOvertaken bool
+	saved       *Backup
+	outcome     api.FullBackupOutcome
 }
 
 func (s *saver) report(target string) {
@@ -166,7 +168,8 @@ func (s *saver) collect(ctx context.Context) (b Backup, v *store.View, err error
 	for round := 1; ; round++ {
 		s.awaitDeployments(ctx)
 		before := revisionsOf(s.View())
-		b, s.isFull, s.outcome.Warnings = Backup{Added: added}, false, nil
+		b, s.outcome.Warnings = Backup{Added: added}, nil
+		s.isFull, s.isOvertaken = false, false
 		if err := errors.Join(s.saveData(ctx, &b), s.saveImages(ctx, &b), ctx.Err()); err != nil {
 			return b, nil, err
 		}
@@ -175,7 +178,9 @@ func (s *saver) collect(ctx context.Context) (b Backup, v *store.View, err error
 			return b, v, nil
 		}
 		if round == maxRounds || isDeploying(v) && round > 1 {
-			s.outcome.Warnings = append(s.outcome.Warnings, "services were being deployed during the backup, so their data may not match their specs")
+			s.isOvertaken = true
+			s.outcome.Warnings = append(s.outcome.Warnings,
+				"services were being deployed during the backup, so their data may not match their specs, and no complete backup is removed")
 			return b, v, nil
 		}
 	}
@@ -239,8 +244,8 @@ func (s *saver) commit(ctx context.Context, b Backup, v *store.View) error {
 	return nil
 }
 
-// prune removes the backups that the retention no longer keeps. A backup that is incomplete replaces no complete one,
-// and after damage was found, any of the older backups may be the only one with intact data.
+// prune removes the backups that the retention no longer keeps. A backup that is incomplete or overtaken replaces no
+// complete one, and after damage was found, any of the older backups may be the only one with intact data.
 func (s *saver) prune(ctx context.Context) {
 	all := append(slices.Clip(s.earlier), *s.saved)
 	chosen := selectBackups(all, s.request.Keep, s.Now())
@@ -248,7 +253,7 @@ func (s *saver) prune(ctx context.Context) {
 	var remove []string
 	var kept []Backup
 	for _, b := range all {
-		isReplaced := s.outcome.Damage == "" && (s.saved.isComplete() || !b.isComplete())
+		isReplaced := s.outcome.Damage == "" && (s.saved.isComplete() && !s.isOvertaken || !b.isComplete())
 		if isReplaced && slices.Contains(chosen.remove, b.ID) {
 			remove = append(remove, b.ID)
 		} else {
