@@ -22,6 +22,7 @@ import (
 	"shoal/service/stacks/contentapi"
 	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releaseapi"
+	"shoal/service/stacks/releases"
 	"shoal/service/stacks/variableapi"
 	"shoal/service/volumes"
 	"shoal/service/volumes/volumeapi"
@@ -117,6 +118,10 @@ func (r *restorer) restoreStack(ctx context.Context) error {
 		return err
 	}
 	p.leaveSharedData(r.View())
+	if r.hasReplaced(p.stack) {
+		r.notes = append(r.notes, p.notes...)
+		return nil
+	}
 	restoration, bytes := r.placeData(p)
 	if err := r.download(ctx, p, restoration, bytes); err != nil {
 		return fmt.Errorf("%w; the stack's services and data were not changed", errors.Join(err, restoration.Cancel(ctx, r.Control)))
@@ -136,6 +141,13 @@ func (r *restorer) restoreStack(ctx context.Context) error {
 	}
 	_, recordErr := releaseapi.Record(ctx, r.Control, p.stack, release)
 	return cmp.Or(err, recordErr)
+}
+
+// hasReplaced reports whether an earlier leader has written the whole stack, and recorded its release.
+func (r *restorer) hasReplaced(stack string) bool {
+	return slices.ContainsFunc(releases.Of(r.View(), stack), func(had *api.StoredRelease) bool {
+		return had.Release.ID == r.id && had.Result == api.ReleaseConverging
+	})
 }
 
 // placeData chooses a node for each group of the plan's data, and returns the bytes that each node has yet to download.
@@ -230,7 +242,7 @@ func (r *restorer) replaceStack(ctx context.Context, p *stackPlan, restoration v
 		return err
 	}
 	if err := restoration.Commit(ctx, r.Control); err != nil {
-		return err
+		return fmt.Errorf("%w; stack %s has no services now: fix the cause, and repeat the command", err, p.stack)
 	}
 	for _, d := range p.data {
 		if vol, exists := r.View().Volumes.One(store.ByName, d.name); exists && r.request.Force && vol.Outcome != nil {
