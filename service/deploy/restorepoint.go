@@ -92,7 +92,11 @@ func (d *deployment) savePoint(ctx context.Context, plan *Plan) error {
 	switch {
 	case result.Point != nil:
 		d.savedPoint = result.Point.ID
-		d.emit(Notice{Text: fmt.Sprintf("Saved the data of release %d as a restore point: %s", result.Point.Release, describePoint(result.Point))})
+		verb := "Saved"
+		if result.Point.Storing {
+			verb = "Saving"
+		}
+		d.emit(Notice{Text: fmt.Sprintf("%s the data of release %d as a restore point: %s", verb, result.Point.Release, describePoint(result.Point))})
 	case result.Skipped == "":
 	case policy == api.PointsAlways:
 		return errors.New("nothing was changed, because the demanded restore point could not be made: " + result.Skipped +

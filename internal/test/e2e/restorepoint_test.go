@@ -51,7 +51,7 @@ func TestRestorePoints(t *testing.T) {
 	shown(t, func() testbed.Result { return m.Shoal("volume", "ls") }, "shop_conf.files-")
 	contains(t, m.Shoal("stack", "rollback", "--with-data", "--to", "1", "shop").Stderr, "release 1 of stack shop has no restore point")
 
-	contains(t, up(testbed.WebV2, 2), "Saved the data of release 1 as a restore point")
+	contains(t, up(testbed.WebV2, 2), "Saving the data of release 1 as a restore point")
 	testbed.Must(t, in("shop", "echo order-2 >> /data/rows; echo two > /conf/state"))
 	contains(t, testbed.Must(t, m.Shoal("stack", "history", "shop")), "DATA")
 
