@@ -36,10 +36,19 @@ func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, targ
 	}
 	scope := revertScope{Rollback: api.Rollback{To: whole.To, Networks: whole.Networks}, after: map[string][]api.Dependency{}}
 	kept, restored := slices.Clone(target.Keep), map[string]bool{}
+	var fellBack []swarm.ServiceSpec // the services that their own failure action has returned to the earlier release
+	for _, s := range services {
+		if isChanged(api.KindService, s.Spec.Name) && s.RecentRollouts().FromRelease(d.id) == nil && isRolledBack(s.UpdateStatus) {
+			fellBack = append(fellBack, s.Spec)
+		}
+	}
 	for _, s := range services {
 		name := s.Spec.Name
 		restored[name] = s.RecentRollouts().FromRelease(d.id) != nil // An earlier run has restored the service.
-		older := earlierWriters(&s.Spec, whole)
+		var older []string
+		if !sharesAllData(&s.Spec, fellBack) {
+			older = earlierWriters(&s.Spec, whole)
+		}
 		isNewJob := api.Job(s.Spec.Mode) && !restored[name] && revertsJob(whole, name)
 		if len(older) == 0 && !isNewJob || !isChanged(api.KindService, name) {
 			continue
@@ -139,6 +148,22 @@ func earlierWriters(current *swarm.ServiceSpec, rollback api.Rollback) (names []
 		}
 	}
 	return names
+}
+
+func isRolledBack(u *swarm.UpdateStatus) bool {
+	return u != nil && (u.State == swarm.UpdateStateRollbackStarted || u.State == swarm.UpdateStateRollbackCompleted)
+}
+
+// sharesAllData reports whether other services write all the data of a service, too. If those services already run the
+// earlier release again, holding back the service would protect nothing, and leave the application with two versions.
+func sharesAllData(spec *swarm.ServiceSpec, others []swarm.ServiceSpec) bool {
+	var shared []string
+	for _, other := range others {
+		if other.Name != spec.Name {
+			shared = append(shared, writers.SharedData(spec, &other)...)
+		}
+	}
+	return !slices.ContainsFunc(writers.SharedData(spec, spec), func(name string) bool { return !slices.Contains(shared, name) })
 }
 
 // mayHaveRun reports whether a task has started an image, or is just starting it.

@@ -1,0 +1,25 @@
+package deploy
+
+import (
+	"testing"
+
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+)
+
+func TestServiceFollowsTheRollbackOfTheWritersOfAllItsData(t *testing.T) {
+	writer := func(name string, volumes ...string) swarm.ServiceSpec {
+		container := &swarm.ContainerSpec{Image: "app:1"}
+		for _, v := range volumes {
+			container.Mounts = append(container.Mounts, mount.Mount{Type: mount.TypeVolume, Source: v, Target: "/" + v})
+		}
+		return swarm.ServiceSpec{Annotations: swarm.Annotations{Name: name}, TaskTemplate: swarm.TaskSpec{ContainerSpec: container}}
+	}
+	rolledBack := []swarm.ServiceSpec{writer("web", "media")}
+	if !sharesAllData(new(writer("worker", "media")), rolledBack) {
+		t.Error("the worker is held back, although the earlier release already runs on its data")
+	}
+	if sharesAllData(new(writer("indexer", "media", "index")), rolledBack) {
+		t.Error("a service with data of its own would be downgraded")
+	}
+}
