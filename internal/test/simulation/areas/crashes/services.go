@@ -37,6 +37,9 @@ func encode(view *store.View, value any) string {
 	for n := range view.Networks.All() {
 		pairs = append(pairs, n.ID, n.Spec.Name)
 	}
+	for d := range view.Deployments.All() {
+		pairs = append(pairs, d.Status.ID, "DEPLOYMENT")
+	}
 	for _, f := range filesOf(view) {
 		pairs = append(pairs, f.ID, fmt.Sprint(f.Spec.Name, "@", f.Number))
 	}

@@ -26,9 +26,9 @@ const (
 
 	// project has two groups of volumes. The image of web changes with each version.
 	project = `services:
-  db: {image: %[1]q, restart: always, labels: {%[3]s: '%[4]d', shoal.restore-points: %[5]s}, volumes: ["data:/data", "log:/log"]}
-  files: {image: %[1]q, restart: always, labels: {%[3]s: '%[4]d'}, volumes: ["uploads:/data"], depends_on: [db]}
-  web: {image: %[2]q, restart: always, ports: ["8190:80"], volumes: ["cache:/cache"]}
+  db: {image: %[1]q, restart: always, labels: {%[3]s: '%[4]d', shoal.restore-points: %[5]s}, volumes: ["data:/data", "log:/log"], deploy: %[6]s}
+  files: {image: %[1]q, restart: always, labels: {%[3]s: '%[4]d'}, volumes: ["uploads:/data"], depends_on: [db], deploy: %[7]s}
+  web: {image: %[2]q, restart: always, ports: ["8190:80"], volumes: ["cache:/cache"], deploy: %[7]s}
 volumes: {data: {}, log: {}, uploads: {}, cache: {labels: {shoal.restore-points: never}}}
 `
 )
@@ -81,7 +81,15 @@ func write(r *play.Run, args story.Args) string {
 		policy = string(api.PointsAuto)
 	}
 	file := filepath.Join(r.Dir(stack), "compose.yaml")
-	text := fmt.Appendf(nil, project, r.Image("db:1"), r.Image(fmt.Sprint("web:", 2-version%2)), versionLabel, version, policy)
+	// Crash points compare end states, so they cannot leave the home nodes to the scheduler's random choice.
+	onHost := func(host string) string {
+		if !args.Bool("pinned") {
+			return "{}"
+		}
+		return "{placement: {constraints: [node.hostname==" + host + "]}}"
+	}
+	web := r.Image(fmt.Sprint("web:", 2-version%2))
+	text := fmt.Appendf(nil, project, r.Image("db:1"), web, versionLabel, version, policy, onHost("h1"), onHost("h2"))
 	world.Must(os.WriteFile(file, text, 0o644))
 	return file
 }
