@@ -149,6 +149,9 @@ func (c *clientConn) answer(t *scratch, r *http.Request) (more bool) {
 		}
 	}()
 	c.server.Handler.ServeHTTP(&t.reply, r)
+	if r.Close {
+		setPushMode(c.conn, pushAtClose)
+	}
 	return t.reply.end(c.ending.Load()) && c.ctx.Err() == nil
 }
 

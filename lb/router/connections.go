@@ -32,6 +32,9 @@ type conn struct {
 	preface    *preface // nil unless the connection comes from a trusted proxy.
 	// mayBeUploading is set from the start of a request with a body until the connection is idle again.
 	mayBeUploading atomic.Bool
+
+	pushMode        atomic.Int32
+	isPushScheduled atomic.Bool
 }
 
 func newConnections(most int) *connections {
@@ -147,6 +150,10 @@ func (c *conn) Close() (err error) {
 
 func (c *conn) release() error {
 	defer c.of.leave()
+	if c.pushMode.Load() != pushAtOnce {
+		// If the client's data is unread, closing alone would drop the pending packet and send a reset.
+		_ = c.raw.Control(shutdownWrite)
+	}
 	return c.TCPConn.Close()
 }
 

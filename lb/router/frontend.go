@@ -107,6 +107,9 @@ func (f *frontend) serve(c net.Conn, secure *tls.Config) {
 		err := t.HandshakeContext(context.Background())
 		_ = t.SetDeadline(time.Time{})
 		now := t.ConnectionState()
+		if now.NegotiatedProtocol == "h2" {
+			setPushMode(c, pushAfterYield)
+		}
 		if err != nil || now.NegotiatedProtocol != "" && now.NegotiatedProtocol != "http/1.1" || behindProxy(c) {
 			f.pass(c, nil) // After a failed handshake, http.Server gets the same error and explains it to clients that sent plain HTTP.
 			return

@@ -121,6 +121,7 @@ func listenOn(addr string) (*net.TCPListener, error) {
 		})
 		return errors.Join(controlErr, err)
 	}}
+	c.SetMultipathTCP(false) // Go enables it by default, which makes every accepted connection more expensive.
 	l, err := c.Listen(context.Background(), "tcp", addr)
 	if err != nil {
 		return nil, err

@@ -44,8 +44,12 @@ func (c quickConn) Read(p []byte) (n int, err error) {
 }
 
 // Write implements net.Conn.
-func (c quickConn) Write(p []byte) (n int, err error) {
+func (c quickConn) Write(p []byte) (int, error) { return c.send(p, 0) }
+
+// send writes with the flags of send(2).
+func (c quickConn) send(p []byte, flags uintptr) (n int, err error) {
 	t := newTransfer(p)
+	t.sendFlags = flags
 	waitErr := c.raw.Write(t.write)
 	n, err = t.finish()
 	switch {
@@ -61,6 +65,7 @@ func (c quickConn) Write(p []byte) (n int, err error) {
 // would cost three allocations each time.
 type transfer struct {
 	data        []byte
+	sendFlags   uintptr
 	n           int
 	err         error
 	read, write func(fd uintptr) (done bool)
@@ -87,14 +92,14 @@ func (t *transfer) finish() (n int, err error) {
 }
 
 func (t *transfer) tryRead(fd uintptr) (done bool) {
-	t.n, t.err = call(unix.SYS_RECVFROM, fd, t.data)
+	t.n, t.err = call(unix.SYS_RECVFROM, fd, t.data, 0)
 	return t.err != syscall.EAGAIN
 }
 
 func (t *transfer) tryWrite(fd uintptr) (done bool) {
 	for t.n < len(t.data) {
 		var some int
-		some, t.err = call(unix.SYS_SENDTO, fd, t.data[t.n:])
+		some, t.err = call(unix.SYS_SENDTO, fd, t.data[t.n:], t.sendFlags)
 		if t.err != nil {
 			return t.err != syscall.EAGAIN
 		}
@@ -105,9 +110,9 @@ func (t *transfer) tryWrite(fd uintptr) (done bool) {
 
 // call makes a raw recvfrom or sendto system call and retries on EINTR. Unlike read and write, these calls skip the
 // kernel's checks for files. p must not be empty.
-func call(number, fd uintptr, p []byte) (int, error) {
+func call(number, fd uintptr, p []byte, flags uintptr) (int, error) {
 	for {
-		n, _, errno := syscall.RawSyscall6(number, fd, uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)), 0, 0, 0)
+		n, _, errno := syscall.RawSyscall6(number, fd, uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)), flags, 0, 0)
 		switch errno {
 		case 0:
 			return int(n), nil
@@ -116,4 +121,15 @@ func call(number, fd uintptr, p []byte) (int, error) {
 			return 0, errno
 		}
 	}
+}
+
+// setNoDelay sets TCP_NODELAY with a raw system call.
+func setNoDelay(fd uintptr) {
+	on := int32(1)
+	_, _, _ = syscall.RawSyscall6(unix.SYS_SETSOCKOPT, fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, uintptr(unsafe.Pointer(&on)), unsafe.Sizeof(on), 0)
+}
+
+// shutdownWrite sends the pending data and the FIN with a raw system call.
+func shutdownWrite(fd uintptr) {
+	_, _, _ = syscall.RawSyscall(unix.SYS_SHUTDOWN, fd, unix.SHUT_WR, 0)
 }
