@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"runtime/debug"
 
 	"filippo.io/age"
 	"github.com/restic/chunker"
@@ -44,9 +43,9 @@ type protected struct {
 func newConfig(o Options) (config, *keys, error) {
 	if o.RandomKey {
 		o.WorkFactor = 1
-	} else {
-		defer debug.FreeOSMemory() // Release scrypt's memory, which an idle daemon would otherwise keep for minutes.
 	}
+	factor := cmp.Or(o.WorkFactor, workFactor)
+	defer makeRoomForScrypt(factor)()
 	polynomial, err := chunker.RandomPolynomial()
 	if err != nil {
 		return config{}, nil, err
@@ -58,7 +57,7 @@ func newConfig(o Options) (config, *keys, error) {
 	if err != nil {
 		return config{}, nil, err
 	}
-	recipient.SetWorkFactor(cmp.Or(o.WorkFactor, workFactor))
+	recipient.SetWorkFactor(factor)
 	var key bytes.Buffer
 	w, err := age.Encrypt(&key, recipient)
 	if err != nil {
@@ -72,9 +71,6 @@ func newConfig(o Options) (config, *keys, error) {
 }
 
 func (c config) unlock(o Options) (*keys, error) {
-	if !o.RandomKey {
-		defer debug.FreeOSMemory()
-	}
 	identity, err := age.NewScryptIdentity(o.Passphrase.Reveal())
 	if err != nil {
 		return nil, err
@@ -82,7 +78,7 @@ func (c config) unlock(o Options) (*keys, error) {
 	identity.SetMaxWorkFactor(workFactor)
 	var s protected
 	var plain io.Reader
-	if plain, err = age.Decrypt(bytes.NewReader(c.Key), identity); err == nil {
+	if plain, err = age.Decrypt(bytes.NewReader(c.Key), scryptIdentity{identity}); err == nil {
 		err = json.NewDecoder(plain).Decode(&s)
 	}
 	switch {
