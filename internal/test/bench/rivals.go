@@ -100,6 +100,7 @@ http {
   upstream task { server TASK; keepalive 256; }
   server {
     listen PORT; listen TLSPORT ssl http2; server_name HOST;
+    ssl_protocols TLSv1.2 TLSv1.3;
     ssl_certificate DIR/cert.pem; ssl_certificate_key DIR/key.pem; ssl_session_cache shared:SSL:10m;
     location / { proxy_pass http://task; }
   }

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"shoal/internal/test/testbed"
 )
 
@@ -113,7 +115,16 @@ func compressed(ctx context.Context, l *lab) error {
 	})
 }
 
-const idleSockets = 10_000
+// idleSockets returns 10,000, or fewer if the machine limits open files. A proxy needs two files for each WebSocket, and
+// keeps some in reserve.
+func idleSockets() int {
+	const wanted = 10_000
+	var limit unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
+		return wanted
+	}
+	return int(min(wanted, limit.Max/8*3))
+}
 
 // webSockets measures how much memory each proxy takes for idle WebSockets, each of which has carried one message.
 func webSockets(ctx context.Context, l *lab) error {
@@ -131,7 +142,7 @@ func webSockets(ctx context.Context, l *lab) error {
 		if err := countTurns(ctx, 1, subjects); err != nil { // A second round would find the memory of the first.
 			return err
 		}
-		printTable(os.Stdout, fmt.Sprintf("HTTP routers, %d idle WebSockets", idleSockets), []string{"PSS MB", "anonymous MB"}, subjects)
+		printTable(os.Stdout, fmt.Sprintf("HTTP routers, %d idle WebSockets", idleSockets()), []string{"PSS MB", "anonymous MB"}, subjects)
 		return nil
 	})
 }
@@ -140,7 +151,7 @@ func (l *lab) holdSockets(ctx context.Context, r router) ([]float64, error) {
 	if err := errors.Join(manyPorts(ctx, l.shoal), l.forgetConnections(ctx)); err != nil {
 		return nil, err
 	}
-	for range idleSockets {
+	for range idleSockets() {
 		conn, err := l.client.Dial(ctx, "tcp", fmt.Sprintf("%s:%d", l.shoal.IP, r.plain))
 		if err != nil {
 			return nil, err
