@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"shoal/cluster/api"
 	"shoal/cluster/client"
 	"shoal/internal/test/testbed"
@@ -136,7 +138,7 @@ func (a *pointApp) newestPoint(ctx context.Context, after time.Time) (api.PointS
 }
 
 // timeRollback ruins the data after a deployment, and returns the time from the start of a rollback with data until the
-// database and the application serve again, and the longest time without a commit.
+// database and the application serve again, the longest time without a commit, and the time of the command.
 func (a *pointApp) timeRollback(ctx context.Context) ([]float64, error) {
 	if _, err := a.timeDeployment(api.PointsAuto)(ctx); err != nil {
 		return nil, err
@@ -144,15 +146,18 @@ func (a *pointApp) timeRollback(ctx context.Context) ([]float64, error) {
 	if err := a.db.client.Run(ctx, a.db.command("psql", "-c", "DELETE FROM pgbench_history")...).Err(); err != nil {
 		return nil, err
 	}
-	var took float64
+	var serves, took float64
 	var began time.Time
 	gap, err := a.db.underLoad(ctx, func(ctx context.Context) error {
 		began = time.Now()
 		defer func() { took = since(began) }()
-		return errors.Join(a.shoal(ctx, "stack", "rollback", "--with-data", "--yes", pointStack), testbed.Poll(ctx, copyTime, func() error {
-			_, err := a.db.client.Get("http://" + a.db.host + ":8080/")
-			return errors.Join(err, a.db.client.Run(ctx, a.db.command("pg_isready")...).Err())
-		}))
+		both, ctx := errgroup.WithContext(ctx)
+		both.Go(func() error { return a.shoal(ctx, "stack", "rollback", "--with-data", "--yes", pointStack) })
+		both.Go(func() error {
+			defer func() { serves = since(began) }()
+			return a.awaitRestart(ctx)
+		})
+		return both.Wait()
 	})
 	if err != nil {
 		return nil, err
@@ -161,7 +166,22 @@ func (a *pointApp) timeRollback(ctx context.Context) ([]float64, error) {
 	clear(a.db.committed) // The rollback undoes commits on purpose. verify still compares the accounts with their history.
 	_, err = a.db.verify(ctx)
 	_, pointErr := a.newestPoint(ctx, began)
-	return []float64{took, milliseconds(gap)}, errors.Join(err, pointErr)
+	return []float64{serves, milliseconds(gap), took}, errors.Join(err, pointErr)
+}
+
+// awaitRestart waits until the application has stopped, and then until the application and the database answer again.
+func (a *pointApp) awaitRestart(ctx context.Context) error {
+	hasStopped := false
+	return testbed.Poll(ctx, copyTime, func() error {
+		if _, err := a.db.client.Get("http://" + a.db.host + ":8080/"); err != nil {
+			hasStopped = true
+			return err
+		}
+		if !hasStopped {
+			return errors.New("the application has not stopped")
+		}
+		return a.db.client.Run(ctx, a.db.command("pg_isready")...).Err()
+	})
 }
 
 func (a *pointApp) compare(ctx context.Context, rounds int) error {
@@ -189,7 +209,7 @@ func (a *pointApp) compare(ctx context.Context, rounds int) error {
 	if err := countTurns(ctx, rounds, rollbacks); err != nil {
 		return err
 	}
-	printTable(os.Stdout, "A rollback with data", []string{"ms until all serve", "ms without a commit"}, rollbacks)
+	printTable(os.Stdout, "A rollback with data", []string{"ms until all serve", "ms without a commit", "ms for the command"}, rollbacks)
 	fmt.Printf("With the first point, the deployment took %s ms, and the pause %s ms.\n", digits(first[0]), digits(first[2]))
 	reportTarget("the longest pause", slices.Max(deployments[1].column(2)), maxPointPause)
 	reportTarget("a point adds", median(deployments[1].column(0))-median(deployments[0].column(0)), maxPointCost)
