@@ -247,12 +247,12 @@ func (p *project) kill(ctx context.Context, services []*deployed, signal string)
 // killService stops a service and kills its containers. A container that exits before its service is stopped gets a
 // replacement, and one that gets the stop signal shuts down gracefully. SIGSTOP prevents both until the service is stopped.
 func (p *project) killService(ctx context.Context, s *deployed) error {
-	// An interruption between the two signals would leave the containers frozen.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unreachableTimeout)
-	defer cancel()
 	send := func(signal string) {
 		for _, c := range s.running() {
+			// An interruption between the two signals would leave the container frozen.
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unreachableTimeout)
 			_ = service.Signal(ctx, p.cli, c.ID, signal) // The container may have exited, and the stop ends it in any case.
+			cancel()
 		}
 	}
 	send("SIGSTOP")
