@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -38,7 +39,7 @@ func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, targ
 	kept, restored := slices.Clone(target.Keep), map[string]bool{}
 	var fellBack []swarm.ServiceSpec // the services that their own failure action has returned to the earlier release
 	for _, s := range services {
-		if isChanged(api.KindService, s.Spec.Name) && s.RecentRollouts().FromRelease(d.id) == nil && isRolledBack(s.UpdateStatus) {
+		if hasFallenBack(s.RecentRollouts(), strings.TrimSuffix(d.id, api.RevertSuffix)) {
 			fellBack = append(fellBack, s.Spec)
 		}
 	}
@@ -150,8 +151,9 @@ func earlierWriters(current *swarm.ServiceSpec, rollback api.Rollback) (names []
 	return names
 }
 
-func isRolledBack(u *swarm.UpdateStatus) bool {
-	return u != nil && (u.State == swarm.UpdateStateRollbackStarted || u.State == swarm.UpdateStateRollbackCompleted)
+// hasFallenBack reports whether a service has rolled back the update that a deployment requested.
+func hasFallenBack(rollouts api.Rollouts, deployment string) bool {
+	return slices.ContainsFunc(rollouts, func(r api.Rollout) bool { return r.Release == deployment && r.Result == api.RolloutRolledBack })
 }
 
 // sharesAllData reports whether other services write all the data of a service, too. If those services already run the

@@ -5,7 +5,16 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
 )
+
+func TestRollbackOfAnEarlierDeploymentDoesNotCount(t *testing.T) {
+	rollouts := api.Rollouts{{Release: "yesterday", Result: api.RolloutRolledBack}, {Kind: api.RolloutRollback, Result: api.RolloutSucceeded}}
+	if !hasFallenBack(rollouts, "yesterday") || hasFallenBack(rollouts, "today") {
+		t.Error("the rollback must count only for the deployment whose update has failed")
+	}
+}
 
 func TestServiceFollowsTheRollbackOfTheWritersOfAllItsData(t *testing.T) {
 	writer := func(name string, volumes ...string) swarm.ServiceSpec {
