@@ -47,7 +47,7 @@ func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollba
 		return fmt.Errorf("the data of release %d of stack %s is not available, and nothing was changed: %s", point.Release, d.stack.Name, point.Problem)
 	}
 	hasOlder := slices.ContainsFunc(points[i+1:], func(p api.PointStatus) bool { return p.Release == target.To.Number })
-	if hasOlder {
+	if hasOlder && point.Release != target.To.Number {
 		point.Warnings = append(point.Warnings, fmt.Sprintf("data is from release %d, and includes what the deployments after release %d have "+
 			"written: for the data from before them, add --to %[2]d", point.Release, target.To.Number))
 	}
