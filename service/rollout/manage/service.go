@@ -113,7 +113,7 @@ func (c Client) Scale(ctx context.Context, name string, n uint64) (Change, error
 // Restart replaces all tasks of a service, and starts the service if it is stopped. Its results are those of ChangeService.
 func (c Client) Restart(ctx context.Context, name string) (made Change, nothing string, err error) {
 	return c.changeSpec(ctx, name, func(spec *swarm.ServiceSpec) string {
-		spec.Labels = api.SetStopped(spec.Labels, false)
+		spec.Labels = started(spec.Labels)
 		spec.TaskTemplate.ForceUpdate++
 		return ""
 	})
@@ -125,7 +125,7 @@ func (c Client) Start(ctx context.Context, name string) (made Change, nothing st
 		if !IsStopped(*spec) {
 			return "is not stopped"
 		}
-		spec.Labels = api.SetStopped(spec.Labels, false)
+		spec.Labels = started(spec.Labels)
 		return ""
 	})
 }
@@ -218,4 +218,12 @@ func (c Client) rollBack(
 // IsAutoscaleLabel reports whether a label is removed when autoscaling is turned off.
 func IsAutoscaleLabel(name string) bool {
 	return strings.HasPrefix(name+".", api.AutoscaleLabel+".") || name == api.IdleLabel || name == api.WakeExceptLabel
+}
+
+// started returns the labels of a service that a user starts. The mark of a failed rollback with data goes, too, because
+// the service would otherwise keep showing the maintenance page.
+func started(labels map[string]string) map[string]string {
+	labels = api.SetStopped(labels, false)
+	delete(labels, api.RestoringDataLabel)
+	return labels
 }
