@@ -238,6 +238,10 @@ func (r *restorer) replaceStack(ctx context.Context, p *stackPlan, restoration v
 	if err := r.writeFiles(ctx, p); err != nil {
 		return err
 	}
+	maintenance := map[string]*api.HTTPMaintenance{} // A site that a user has closed for the restore stays closed.
+	for s := range r.View().Services.By(store.ByStack, p.stack) {
+		maintenance[s.Spec.Name] = s.Maintenance
+	}
 	if err := r.removeServices(ctx, p.stack); err != nil {
 		return err
 	}
@@ -268,6 +272,7 @@ func (r *restorer) replaceStack(ctx context.Context, p *stackPlan, restoration v
 			RegistryAuth:  s.RegistryAuth.Reveal(),
 			Requester:     s.Requester,
 			AwaitsRestore: true,
+			Maintenance:   maintenance[s.Name],
 		})
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("create service %s: %w", s.Name, err))

@@ -23,6 +23,8 @@ type Restored struct {
 	RegistryAuth  string         // "" keeps the current registry credentials
 	Requester     *api.Requester // the user who submitted the spec, or nil if unknown
 	AwaitsRestore bool           // the service starts no task until SetAwaitsRestore allows it
+	// Maintenance is the maintenance mode of a service that this one replaces, or nil.
+	Maintenance *api.HTTPMaintenance
 }
 
 // Restore creates or updates a service like a normal request with this spec, except that the tasks run the

@@ -156,6 +156,9 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 	}
 	s.Spec = specs.Copy(w.spec)
 	s.AwaitsRestore = s.AwaitsRestore || ch.restored != nil && ch.restored.AwaitsRestore
+	if ch.restored != nil && s.Maintenance == nil {
+		s.Maintenance = ch.restored.Maintenance
+	}
 	ch.answers.admitted.Pin(&s.Spec)
 	if err := joinGroup(c, tx, s, old, ch); err != nil {
 		return outcome{}, err
