@@ -63,6 +63,8 @@ type Backup struct {
 	Absent []string `json:",omitempty"`
 	// Missing is api.FullBackup.Missing.
 	Missing []string `json:",omitempty"`
+	// IsOvertaken is set if services were deployed during the backup, so that their data may not match their specs.
+	IsOvertaken bool `json:",omitempty"`
 	// StateBytes is the size of the state with the project files. Added counts what the nodes have uploaded.
 	StateBytes uint64 `json:"-"`
 	Added      uint64
@@ -96,6 +98,13 @@ type Image struct {
 func (b Backup) At() time.Time { return b.Header.Saved }
 
 func (b Backup) isComplete() bool { return len(b.Missing) == 0 }
+
+func (b Backup) isConsistent() bool { return b.isComplete() && !b.IsOvertaken }
+
+// canReplace reports whether a backup is at least as good as an older one.
+func (b Backup) canReplace(older Backup) bool {
+	return b.isConsistent() || !older.isComplete() || b.isComplete() && older.IsOvertaken
+}
 
 func (b Backup) data(name string) (Data, bool) {
 	if i := slices.IndexFunc(b.Data, func(d Data) bool { return d.Name == name }); i >= 0 {

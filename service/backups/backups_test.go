@@ -57,6 +57,17 @@ func TestIncompleteBackupsDoNotPushOutCompleteOnes(t *testing.T) {
 	}
 }
 
+func TestOvertakenBackupsDoNotPushOutConsistentOnes(t *testing.T) {
+	all := []Backup{backupAt(t, "2026-05-01 01"), backupAt(t, "2026-05-02 01"), backupAt(t, "2026-05-03 01")}
+	all[1].IsOvertaken, all[2].IsOvertaken = true, true
+	if got, want := keptIDs(all, api.Retention{Last: 1}), []string{"2026-05-01 01", "2026-05-03 01"}; !slices.Equal(got, want) {
+		t.Errorf("kept %q, want %q", got, want)
+	}
+	if all[2].canReplace(all[0]) || !all[2].canReplace(all[1]) {
+		t.Error("an overtaken backup must replace the overtaken one, and not the consistent one")
+	}
+}
+
 func TestBackupFromBeforeALossOfDataIsKeptForAWhile(t *testing.T) {
 	all := []Backup{backupAt(t, "2026-05-01 01"), backupAt(t, "2026-05-02 01"), backupAt(t, "2026-06-01 01")}
 	all[0].Data = []Data{{Name: "db", Size: api.DataSize{Files: 1000, Bytes: 1 << 30}}}

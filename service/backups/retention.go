@@ -18,10 +18,12 @@ type selection struct {
 
 // selectBackups applies a retention to backups, which are sorted with the oldest first. It selects among the complete
 // backups, and again among all. So an incomplete backup never pushes out a complete one, and incomplete ones do not pile up.
+// The same holds for backups that a deployment has overtaken.
 func selectBackups(all []Backup, keep api.Retention, now time.Time) (s selection) {
 	isKept := map[string]bool{}
 	markTiers(isKept, all, keep)
 	markTiers(isKept, slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !b.isComplete() }), keep)
+	markTiers(isKept, slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !b.isConsistent() }), keep)
 	for i := 1; i < len(all); i++ {
 		if now.Sub(all[i-1].At()) > api.DefaultTrashTime && now.Sub(all[i].At()) > api.DefaultTrashTime {
 			continue

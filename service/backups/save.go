@@ -58,11 +58,9 @@ type saver struct {
 	earlier []Backup
 	damaged []string
 	// isFull is set once the target has refused data, probably because it is full.
-	isFull bool
-	// isOvertaken is set if services were deployed during the backup, so that their data may not match their specs.
-	isOvertaken bool
-	saved       *Backup
-	outcome     api.FullBackupOutcome
+	isFull  bool
+	saved   *Backup
+	outcome api.FullBackupOutcome
 }
 
 func (s *saver) report(target string) {
@@ -169,7 +167,7 @@ func (s *saver) collect(ctx context.Context) (b Backup, v *store.View, err error
 		s.awaitDeployments(ctx)
 		before := revisionsOf(s.View())
 		b, s.outcome.Warnings = Backup{Added: added}, nil
-		s.isFull, s.isOvertaken = false, false
+		s.isFull = false
 		if err := errors.Join(s.saveData(ctx, &b), s.saveImages(ctx, &b), ctx.Err()); err != nil {
 			return b, nil, err
 		}
@@ -178,9 +176,9 @@ func (s *saver) collect(ctx context.Context) (b Backup, v *store.View, err error
 			return b, v, nil
 		}
 		if round == maxRounds || isDeploying(v) && round > 1 {
-			s.isOvertaken = true
+			b.IsOvertaken = true
 			s.outcome.Warnings = append(s.outcome.Warnings,
-				"services were being deployed during the backup, so their data may not match their specs, and no complete backup is removed")
+				"services were being deployed during the backup, so their data may not match their specs, and the last consistent backup is kept")
 			return b, v, nil
 		}
 	}
@@ -253,7 +251,7 @@ func (s *saver) prune(ctx context.Context) {
 	var remove []string
 	var kept []Backup
 	for _, b := range all {
-		isReplaced := s.outcome.Damage == "" && (s.saved.isComplete() && !s.isOvertaken || !b.isComplete())
+		isReplaced := s.outcome.Damage == "" && s.saved.canReplace(b)
 		if isReplaced && slices.Contains(chosen.remove, b.ID) {
 			remove = append(remove, b.ID)
 		} else {
