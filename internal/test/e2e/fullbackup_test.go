@@ -60,6 +60,10 @@ func TestFullBackup(t *testing.T) {
 	has(lost, "copy", "built sent one one one")
 	has(lost, "shop", "built sent two two two f")
 	contains(t, backup(lost, "restore", "--stack", "shop").Stderr, "add --force")
+	testbed.Must(t, lost.Shoal("http", "maintenance", "on", "shop"))
+	testbed.Must(t, backup(lost, "restore", "--stack", "shop", "--force"))
+	contains(t, testbed.Must(t, lost.Shoal("exec", "shop_web", "cat", "/data/f")), "one")
+	contains(t, testbed.Must(t, lost.Shoal("http", "ls")), "in maintenance mode")
 	contains(t, backup(fresh, "restore").Stderr, "--force")
 
 	testbed.Must(t, lost.Shoal("swarm", "leave", "--force"))
