@@ -53,6 +53,7 @@ const (
 	CheckAlerts      = "alerts"
 	CheckVolumes     = "volumes"
 	CheckAccess      = "access"
+	CheckProduction  = "production"
 )
 
 // findings collects the results of doctor checks.
@@ -130,6 +131,7 @@ func Diagnose(f Facts) []Finding {
 		out.proxyPort("443/tcp", m.SelfTest.HTTPS)
 		out.failingRoutes(m.FailingRoutes)
 		out.dnsChallenges(m.DNSChallenges)
+		out.production(m)
 	}
 	return out
 }

@@ -111,6 +111,8 @@ type Member struct {
 	Receivers  []api.ReceiverSummary // the alert receivers; empty on a worker
 	EngineDisk *EngineDisk           // nil if the container engine's disk cannot be measured
 
+	// Workload is empty on a worker.
+	Workload Workload
 	// SelfTest has the attempts to create a container, and to reach the routes.
 	SelfTest api.SelfTest
 	// JobLeftovers lists the webhooks and git stacks that still use the permissions of a CI job's login. It

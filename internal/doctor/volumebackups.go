@@ -3,7 +3,6 @@ package doctor
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"shoal/cluster/api"
@@ -71,17 +70,13 @@ func (f *findings) backupsLeftBehind(v api.VolumeStatus, b api.BackupStatus) {
 
 // volumesWithoutBackups adds a single warning that lists the volumes that were never backed up.
 func (f *findings) volumesWithoutBackups(names []string) {
-	const most = 5
 	if len(names) == 0 {
 		return
-	}
-	if len(names) > most {
-		names = append(names[:most], fmt.Sprintf("%d more", len(names)-most))
 	}
 	f.warn(
 		CheckVolumes,
 		"backups",
-		"these volumes were never backed up: "+strings.Join(names, ", "),
+		"these volumes were never backed up: "+firstNames(names),
 		backUpEverything+"; the label "+api.BackupLabel+"=false marks a volume that needs no backup",
 	)
 }

@@ -68,10 +68,7 @@ func (f *findings) prunableVolumes(names []string) {
 	if len(names) == 0 {
 		return
 	}
-	if most := 5; len(names) > most {
-		names = append(names[:most], fmt.Sprintf("%d more", len(names)-most))
-	}
-	f.warn(CheckVolumes, "prune", `"docker volume prune" on the home node can delete `+strings.Join(names, ", ")+
+	f.warn(CheckVolumes, "prune", `"docker volume prune" on the home node can delete `+firstNames(names)+
 		" while no task is using the volume",
 		`do not prune named volumes on the volume's home node; to protect a volume, move it to a node that has no volume with that name`)
 }

@@ -156,6 +156,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		}
 		f.Volumes, f.Receivers = volumeapi.In(n.Store.View()), alert.In(n.Store.View())
 		f.Unprotected = volumeapi.Unprotected(n.Store.View())
+		f.Workload = workload(n.Store.View())
 		f.FailingRoutes = failingRoutes(n.Store.View())
 		f.DNSChallenges = routeapi.DNSProblems(n.Store)
 		f.JobLeftovers = jobLeftovers(n.Store.View())

@@ -91,6 +91,18 @@ func TestDoctor(t *testing.T) {
 		}
 	}
 
+	t.Run("the production checklist only warns", func(t *testing.T) {
+		create(t, h1, "--name", "public", "--replicas", "0", "--publish", "15432:5432", "--publish", "mode=host,target=3306", testbed.WebV1)
+		create(t, h1, "--name", "local", "--replicas", "0", "--publish", "6379:6379", "--label", "shoal.host-ip=127.0.0.1", testbed.WebV1)
+		testbed.Eventually(t, patience, well(h1))
+		report := h1.Shoal("doctor").Stdout
+		contains(t, report, "no backup of the cluster", "no alert receiver", "only one of 3 nodes", "5432 (PostgreSQL)", "3306 (MySQL)")
+		if strings.Contains(report, "Redis") {
+			t.Errorf("a port on 127.0.0.1 counts as public:\n%s", report)
+		}
+		testbed.Must(t, h1.Shoal("service", "rm", "public", "local"))
+	})
+
 	t.Run("strangers get no echo", func(t *testing.T) {
 		stranger := &http.Client{Transport: &http.Transport{
 			DialContext: bed.Client().Dial, ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},

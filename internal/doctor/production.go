@@ -1,0 +1,136 @@
+package doctor
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"shoal/cluster/api"
+)
+
+// Workload describes the services of a cluster, for the production checklist.
+type Workload struct {
+	Services int
+	Ports    []PublishedPort
+	// Previews has the stack names of preview environments, whose data is temporary.
+	Previews []string
+}
+
+// PublishedPort is a port that a service publishes. Published is 0 if each task gets a random port.
+type PublishedPort struct {
+	api.Port
+	Service string
+}
+
+// databasePorts maps the default TCP ports of common databases to their names.
+var databasePorts = map[uint16]string{
+	1433: "SQL Server", 1521: "Oracle", 2379: "etcd", 3306: "MySQL", 5432: "PostgreSQL", 5984: "CouchDB", 6379: "Redis",
+	6432: "PgBouncer", 9042: "Cassandra", 9200: "Elasticsearch", 11211: "Memcached", 26257: "CockroachDB", 27017: "MongoDB",
+}
+
+// vpnRange is the shared address space of RFC 6598, which VPNs such as Tailscale use.
+var vpnRange = netip.MustParsePrefix("100.64.0.0/10")
+
+// production checks the items of docs/guides/production.md. It never reports a failure, because a cluster works
+// without them, and scripts rely on the exit code. It does not ask for more nodes than the cluster has.
+func (f *findings) production(m *Member) {
+	if m.Raft == nil || m.Workload.Services == 0 {
+		return
+	}
+	nodes := 0
+	for _, n := range m.Nodes {
+		if !n.Left {
+			nodes++
+		}
+	}
+	f.backupSchedule(m.Backup)
+	f.alertReceiver(m.Receivers)
+	if nodes >= 3 {
+		f.managerCount(m.Raft.Voters+len(m.Raft.Learners), nodes)
+	}
+	if nodes >= 2 {
+		f.unreplicatedVolumes(m.Volumes, m.Workload.Previews)
+	}
+	f.publishedDatabases(m.Workload.Ports)
+}
+
+func (f *findings) backupSchedule(b Backup) {
+	switch {
+	case slices.ContainsFunc(b.Targets, func(s api.FullBackupStatus) bool { return s.Every > 0 }):
+		f.ok(CheckProduction, "backups", "a backup of everything is scheduled")
+	case b.Every > 0:
+		// The operator starts the backups, and the backup check warns if one is late.
+		f.ok(CheckProduction, "backups", "a backup is expected every "+formatDuration(b.Every))
+	default:
+		f.warn(CheckProduction, "backups", "no backup of the cluster is scheduled", backUpEverything)
+	}
+}
+
+func (f *findings) alertReceiver(all []api.ReceiverSummary) {
+	if slices.ContainsFunc(all, func(r api.ReceiverSummary) bool { return r.Type != api.ReceiverHeartbeat }) {
+		f.ok(CheckProduction, "alerts", "the cluster has an alert receiver")
+		return
+	}
+	f.warn(CheckProduction, "alerts", "the cluster has no alert receiver, so you are not notified of failed services, nodes or backups",
+		`add a receiver with "shoal notify add"`)
+}
+
+// managerCount leaves two managers to the raft check, which warns about them in a cluster of any size.
+func (f *findings) managerCount(managers, nodes int) {
+	switch {
+	case managers == 1:
+		f.warn(CheckProduction, "managers", fmt.Sprintf("only one of %d nodes is a manager: if it fails, its tasks are not replaced", nodes),
+			`promote two nodes with "shoal node promote"`)
+	case managers >= 3:
+		f.ok(CheckProduction, "managers", fmt.Sprintf("the cluster has %d managers", managers))
+	}
+}
+
+func (f *findings) unreplicatedVolumes(all []api.VolumeStatus, previews []string) {
+	var names []string
+	for _, v := range all {
+		canReplicate := v.Node != "" && v.Type != api.DataHostPath
+		isInUse := len(v.Services) > 0 && !slices.Contains(previews, v.Stack)
+		isDecided := v.WantedCopies > 1 || v.Labels[api.CopiesLabel] != ""
+		if canReplicate && isInUse && !isDecided {
+			names = append(names, v.Name)
+		}
+	}
+	if len(names) == 0 {
+		f.ok(CheckProduction, "replication", "no volume needs replication to be turned on")
+		return
+	}
+	f.warn(CheckProduction, "replication", "these volumes have no replica, so their services cannot fail over: "+firstNames(names),
+		`run "shoal volume update --label-add `+api.CopiesLabel+`=2 VOLUME"; the value 1 marks a volume that needs no replica`)
+}
+
+func (f *findings) publishedDatabases(ports []PublishedPort) {
+	before := len(*f)
+	for _, p := range ports {
+		database := databasePorts[p.Target]
+		isOpen := len(p.HostIPs) == 0 || slices.ContainsFunc(p.HostIPs, mayBePublic)
+		if database == "" || p.Protocol != "tcp" || !isOpen {
+			continue
+		}
+		f.warn(CheckProduction, p.Service,
+			fmt.Sprintf("the service publishes its port %d (%s) to every client that can reach the nodes", p.Target, database),
+			`remove the port and use "shoal port-forward", or publish it on 127.0.0.1 or a private IP address`)
+	}
+	if len(*f) == before {
+		f.ok(CheckProduction, "ports", "no default port of a database is public")
+	}
+}
+
+func mayBePublic(ip netip.Addr) bool {
+	return ip.IsUnspecified() || ip.IsGlobalUnicast() && !ip.IsPrivate() && !vpnRange.Contains(ip)
+}
+
+// firstNames lists a few names, and counts the others.
+func firstNames(names []string) string {
+	const most = 5
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s, %d more", strings.Join(names[:most], ", "), len(names)-most)
+}

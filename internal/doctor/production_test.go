@@ -1,0 +1,68 @@
+package doctor
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"shoal/cluster/api"
+)
+
+func TestProduction(t *testing.T) {
+	publish := func(protocol string, target uint16, ips ...string) func(*Member) {
+		port := api.Port{Protocol: protocol, Target: target, Published: 15432}
+		for _, ip := range ips {
+			port.HostIPs = append(port.HostIPs, netip.MustParseAddr(ip))
+		}
+		return func(m *Member) { m.Workload.Ports = []PublishedPort{{Port: port, Service: "db"}} }
+	}
+	mount := func(v api.VolumeStatus) func(*Member) {
+		v.Name, v.Node, v.Services = "data", "n1", []string{"db"}
+		return func(m *Member) { m.Volumes = []api.VolumeStatus{v} }
+	}
+	singleServer := func(m *Member) {
+		mount(api.VolumeStatus{})(m)
+		m.Nodes, m.Raft.Voters = m.Nodes[:1], 1
+	}
+	for name, tt := range map[string]struct {
+		change func(*Member)
+		warns  string // the subjects of the warnings
+	}{
+		"no services":        {func(m *Member) { m.Workload, m.Receivers = Workload{}, nil }, ""},
+		"single server":      {singleServer, ""},
+		"one backup":         {func(m *Member) { m.Backup.Targets[0].Every = 0 }, "backups"},
+		"own schedule":       {func(m *Member) { m.Backup = Backup{Every: time.Hour} }, ""},
+		"no receiver":        {func(m *Member) { m.Receivers = nil }, "alerts"},
+		"only a heartbeat":   {func(m *Member) { m.Receivers[0].Type = api.ReceiverHeartbeat }, "alerts"},
+		"one manager":        {func(m *Member) { m.Raft.Voters = 1 }, "managers"},
+		"no replica":         {mount(api.VolumeStatus{WantedCopies: 1}), "replication"},
+		"replica":            {mount(api.VolumeStatus{WantedCopies: 2}), ""},
+		"needs no replica":   {mount(api.VolumeStatus{Labels: map[string]string{api.CopiesLabel: "1"}}), ""},
+		"host path":          {mount(api.VolumeStatus{Type: api.DataHostPath}), ""},
+		"preview":            {mount(api.VolumeStatus{Stack: "shop--pr-1"}), ""},
+		"database":           {publish("tcp", 5432), "db"},
+		"on all of IPv4":     {publish("tcp", 6379, "0.0.0.0"), "db"},
+		"on a public IP":     {publish("tcp", 5432, "127.0.0.1", "192.0.2.1"), "db"},
+		"on private IPs":     {publish("tcp", 5432, "127.0.0.1", "10.0.0.1", "100.64.0.1", "fd00::1"), ""},
+		"web server":         {publish("tcp", 80), ""},
+		"different protocol": {publish("udp", 5432), ""},
+	} {
+		facts := healthy()
+		m := facts.Member
+		m.Workload = Workload{Services: 1, Previews: []string{"shop--pr-1"}}
+		m.Backup.Targets = []api.FullBackupStatus{{Every: time.Hour}}
+		m.Receivers = make([]api.ReceiverSummary, 1)
+		tt.change(m)
+		all := Diagnose(facts)
+		var subjects []string
+		for _, f := range all {
+			if f.Check == CheckProduction && f.Level == Warn {
+				subjects = append(subjects, f.Subject)
+			}
+		}
+		if got := strings.Join(subjects, " "); got != tt.warns || Failed(all) {
+			t.Errorf("%s: got warnings about %q, want %q and no failure: %+v", name, got, tt.warns, all)
+		}
+	}
+}
