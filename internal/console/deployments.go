@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"strings"
+	"time"
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
@@ -41,10 +42,12 @@ type deploymentLog struct {
 	Output string
 }
 
-func loadDeploymentLog(v *visit) (any, error) {
-	update, err := v.cluster.DeploymentEvents(v.Context(), v.PathValue("id"), endpoint.DeploymentEventsParams{})
+func loadDeploymentLog(v *visit) (any, error) { return v.deploymentLog(v.PathValue("id")) }
+
+func (v *visit) deploymentLog(id string) (deploymentLog, error) {
+	update, err := v.cluster.DeploymentEvents(v.Context(), id, endpoint.DeploymentEventsParams{})
 	if err != nil {
-		return nil, err
+		return deploymentLog{}, err
 	}
 	var output capturedOutput
 	for _, e := range update.Events {
@@ -56,6 +59,37 @@ func loadDeploymentLog(v *visit) (any, error) {
 		output.addLine(err.Error())
 	}
 	return deploymentLog{deploymentRow{update.Status}, output.String()}, nil
+}
+
+// latestOutput says which output the page of a stack shows. At most one field is set.
+type latestOutput struct {
+	Stored *deploymentLog
+	// Own and Git stand for a deployment from the console or from git that the cluster has not stored: it is still
+	// building or was refused, or the cluster is too old to store it.
+	Own *runStatus
+	Git bool
+}
+
+// latestOutput chooses the running deployment, or else the newest attempt to deploy. stored is sorted newest first.
+func (v *visit) latestOutput(stored []deploymentRow, own runStatus, git *api.GitStatus) (latest latestOutput) {
+	var began time.Time
+	if own.Known {
+		latest, began = latestOutput{Own: &own}, own.Began
+	}
+	if git != nil && git.Last != nil && !git.Last.StartedAt.Before(began) {
+		latest, began = latestOutput{Git: true}, git.Last.StartedAt
+	}
+	if len(stored) == 0 || stored[0].HasEnded() && stored[0].Time.Before(began) {
+		return latest
+	}
+	if stored[0].Result == api.ReleaseSucceeded {
+		return latestOutput{}
+	}
+	log, err := v.deploymentLog(stored[0].ID)
+	if err != nil {
+		log = deploymentLog{stored[0], "The log is not available: " + plain(err)}
+	}
+	return latestOutput{Stored: &log}
 }
 
 func cancelDeployment(ctx context.Context, o *operation) error {

@@ -21,12 +21,13 @@ const (
 // overviewPage is the data for the console's start page.
 type overviewPage struct {
 	api.Overview
-	Problems serviceProblems
-	Down     []api.NodeOverview
-	Updating int
-	Tasks    uint64
-	Stacks   int
-	Groups   []stackGroup
+	Problems  serviceProblems
+	Down      []api.NodeOverview
+	Failovers []failoverOffer
+	Updating  int
+	Tasks     uint64
+	Stacks    int
+	Groups    []stackGroup
 	// CPU and Memory are the usage of all services together.
 	CPU, Memory sparkline
 	// Pending lists the stacks that deploy from git and have no service yet.
@@ -82,6 +83,11 @@ func overview(v *visit) (any, error) {
 		if health.NeedsAttention(n.Condition) {
 			p.Down = append(p.Down, n)
 		}
+	}
+	if len(p.Down) > 0 {
+		// The page is useful without the volumes.
+		unavailable, _ := v.volumeRows(func(s api.VolumeStatus) bool { return !health.VolumeAvailable(s) })
+		p.Failovers = v.failoverOffers(unavailable...)
 	}
 	sizes := map[string]int{}
 	for _, s := range all.Services {

@@ -22,7 +22,9 @@ type details struct {
 	History   []api.RevisionSummary
 	Tasks     []slot
 	More      int // More is the number of tasks that are not listed.
+	OneOffs   []slot
 	Output    *lastOutput
+	Failovers []failoverOffer
 	Storage   serviceStorage
 	Plots     []plot
 	Ranges    []plotRange
@@ -51,6 +53,7 @@ func service(v *visit) (any, error) {
 		return nil, err
 	}
 	d.Storage = v.storageOf(d.Service)
+	d.Failovers = v.failoverOffers(d.Storage.Volumes...)
 	if d.Explained, err = v.cluster.Explain(v.Context(), d.ID, endpoint.ExplainParams{}); err != nil {
 		return nil, err
 	}
@@ -80,8 +83,9 @@ func service(v *visit) (any, error) {
 	for _, t := range listed {
 		tasks = append(tasks, t.Task)
 	}
-	d.Tasks = slots(d.Spec.Name, tasks, nodes)
-	d.Output = v.lastOutput(d.Tasks)
+	d.Tasks, d.OneOffs = splitOneOffs(slots(d.Spec.Name, tasks, nodes))
+	d.Output = v.lastOutput(d.Tasks, d.OneOffs)
+	d.OneOffs = d.OneOffs[:min(len(d.OneOffs), maxJobRunsShown)]
 	d.More = max(0, len(d.Tasks)-maxTasksShown)
 	d.Tasks = d.Tasks[:len(d.Tasks)-d.More]
 	return d, nil
@@ -123,15 +127,22 @@ func (d *details) more(v *visit) error {
 const maxJobRunsShown = 20
 
 // slots groups the tasks of a service by slot: each current task together with the earlier tasks that it replaced.
+// Each one-off task stands alone.
 func slots(service string, tasks []swarm.Task, nodes map[string]string) []slot {
 	type place struct {
 		slot int
 		node string
 	}
-	slices.SortFunc(tasks, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
+	slices.SortFunc(tasks, currentFirst)
 	var out []slot
 	at := map[place]int{}
 	for _, t := range tasks {
+		row := slot{Task: t, Node: nodes[t.NodeID], Condition: conditionOf(t), Why: cmp.Or(t.Status.Err, api.Warning(t.Status))}
+		if isOneOff(t) {
+			row.Name = service + "." + t.Labels[api.OneOffLabel]
+			out = append(out, row)
+			continue
+		}
 		where := place{slot: t.Slot}
 		if t.Slot == 0 {
 			where.node = t.NodeID
@@ -140,17 +151,29 @@ func slots(service string, tasks []swarm.Task, nodes map[string]string) []slot {
 		if !ok {
 			i = len(out)
 			at[where] = i
-			name := service + "." + cmp.Or(nodes[where.node], where.node)
+			row.Name = service + "." + cmp.Or(nodes[where.node], where.node)
 			if t.Slot != 0 {
-				name = service + "." + strconv.Itoa(t.Slot)
+				row.Name = service + "." + strconv.Itoa(t.Slot)
 			}
-			out = append(out, slot{Task: t, Name: name, Node: nodes[t.NodeID], Condition: conditionOf(t), Why: cmp.Or(t.Status.Err, api.Warning(t.Status))})
+			out = append(out, row)
 			continue
 		}
 		out[i].Past = append(out[i].Past, t)
 	}
 	slices.SortFunc(out, func(a, b slot) int { return cmp.Or(cmp.Compare(a.Slot, b.Slot), strings.Compare(a.Name, b.Name)) })
 	return out
+}
+
+// currentFirst sorts the tasks that should run before the others, and then the newest first. After the rollback of a
+// start-first update, the task that serves is older than the task that has failed.
+func currentFirst(a, b swarm.Task) int {
+	rank := func(t swarm.Task) int {
+		if api.Terminal(t.DesiredState) || api.Terminal(t.Status.State) {
+			return 1
+		}
+		return 0
+	}
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), b.CreatedAt.Compare(a.CreatedAt))
 }
 
 func conditionOf(t swarm.Task) api.Condition {

@@ -67,7 +67,10 @@ type stackPage struct {
 	Preview      *api.StackPreview // Preview is set if this stack is a preview environment.
 	Previews     []api.StackPreview
 	Webhooks     []api.HookSummary
-	Run          runStatus
+	Latest       latestOutput
+	Links        []address
+	Volumes      []volumeRow
+	Failovers    []failoverOffer
 }
 
 func (s *console) stack(v *visit) (any, error) {
@@ -88,10 +91,12 @@ func (s *console) stack(v *visit) (any, error) {
 	if len(services) == 0 && len(releases) == 0 && p.Git == nil {
 		return nil, errdefs.ErrNotFound.WithMessage("stack " + p.Name + " not found")
 	}
-	if p.Run, err = s.runStatus(v, p.Name); err != nil {
+	own, err := s.runStatus(v, p.Name)
+	if err != nil {
 		return nil, err
 	}
 	p.Deployments = v.storedDeployments(p.Name)
+	p.Latest = v.latestOutput(p.Deployments, own, p.Git)
 	if p.Variables, err = v.stackVariables(p.Name); err != nil {
 		return nil, err
 	}
@@ -107,9 +112,12 @@ func (s *console) stack(v *visit) (any, error) {
 	}
 	p.Size, p.Health, p.Problems = len(services), health.SummarizeStack(services), problemsOf(services)
 	p.Rows = v.withSparklines(v.serviceRows(services[:min(len(services), servicesPerPage)], all.Nodes))
-	volumes := optionalPart(v, "volumes of the diagram", func(ctx context.Context) ([]api.VolumeStatus, error) {
+	volumes := optionalPart(v, "volumes of the stack", func(ctx context.Context) ([]api.VolumeStatus, error) {
 		return v.cluster.Volumes(ctx, endpoint.VolumeParams{})
 	})
+	p.Links = linksOf(p.Rows)
+	p.Volumes = volumesOfStack(p.Name, services, volumes)
+	p.Failovers = v.failoverOffers(p.Volumes...)
 	routes := optionalPart(v, "routes of the diagram", v.cluster.HTTPRoutes)
 	p.Diagram = drawStack(p.Rows, v.dependencies(p.Name, releases), routes, volumes)
 	for _, preview := range optionalPart(v, "previews", v.cluster.StackPreviews) {
@@ -126,6 +134,32 @@ func (s *console) stack(v *visit) (any, error) {
 		}
 	}
 	return p, nil
+}
+
+// linksOf returns the URLs and published ports of services, each once.
+func linksOf(rows []serviceRow) (links []address) {
+	for _, row := range rows {
+		for _, link := range row.Links {
+			if !slices.Contains(links, link) {
+				links = append(links, link)
+			}
+		}
+	}
+	return links
+}
+
+// volumesOfStack returns the volumes that belong to a stack, and the external volumes that its services mount.
+func volumesOfStack(stack string, services []api.ServiceOverview, all []api.VolumeStatus) (rows []volumeRow) {
+	inStack := map[string]bool{}
+	for _, s := range services {
+		inStack[s.Name] = true
+	}
+	for _, s := range all {
+		if s.Stack == stack || slices.ContainsFunc(s.Services, func(name string) bool { return inStack[name] }) {
+			rows = append(rows, newVolumeRow(s))
+		}
+	}
+	return rows
 }
 
 // dependencies returns the depends_on entries of a stack's services, keyed by service name. Only releases store them,

@@ -3,6 +3,7 @@ package console
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"shoal/cluster/api"
 )
@@ -82,7 +83,8 @@ func TestDeploymentLog(t *testing.T) {
 	status := api.DeploymentStatus{ID: "d1", Stack: "shop", Phase: api.DeploymentRunning, Checkout: api.Checkout{Commit: "abc1234def"}}
 	f.answers["/shoal/stacks/shop/releases"] = []api.Release{{Number: 1, Result: api.ReleaseSucceeded}}
 	f.answers["/shoal/stacks/shop/deployments"] = []api.DeploymentStatus{status}
-	f.open("stacks/shop", "", `href="deployments/d1"`, "commit abc1234", "do/cancel-deployment")
+	f.answers["/shoal/deployments/d1"] = api.DeploymentUpdate{Status: status, Events: []api.DeploymentEvent{{Text: "Step 1"}}}
+	f.open("stacks/shop", "", `href="deployments/d1"`, "commit abc1234", "do/cancel-deployment", "Step 1")
 
 	status.Phase, status.Result = api.DeploymentFinished, api.ReleaseFailed
 	f.answers["/shoal/deployments/d1"] = api.DeploymentUpdate{
@@ -90,5 +92,25 @@ func TestDeploymentLog(t *testing.T) {
 	}
 	if page := f.open("deployments/d1", "", "Step 1", "no space left"); strings.Contains(page, text) || strings.Contains(page, "do/cancel-deployment") {
 		t.Errorf("the page has a user's markup, or can cancel a finished deployment:\n%s", page)
+	}
+}
+
+func TestLatestOutput(t *testing.T) {
+	now := time.Now()
+	before, after := now.Add(-time.Minute), now.Add(time.Minute)
+	succeeded := []deploymentRow{{api.DeploymentStatus{Time: now, Phase: api.DeploymentFinished, Result: api.ReleaseSucceeded}}}
+	for name, tt := range map[string]struct {
+		own, git         time.Time
+		wantOwn, wantGit bool
+	}{
+		"a success replaces earlier failures": {own: before, git: before},
+		"the console's attempt was refused":   {own: after, git: before, wantOwn: true},
+		"a commit is being built":             {own: before, git: after, wantGit: true},
+	} {
+		git := &api.GitStatus{GitStack: api.GitStack{Last: &api.GitDeployment{StartedAt: tt.git}}}
+		got := new(visit).latestOutput(succeeded, runStatus{Known: true, Began: tt.own}, git)
+		if got.Stored != nil || (got.Own != nil) != tt.wantOwn || got.Git != tt.wantGit {
+			t.Errorf("%s: got %+v", name, got)
+		}
 	}
 }

@@ -50,6 +50,14 @@ func newVolumeRow(s api.VolumeStatus) volumeRow {
 	}
 }
 
+// BackedUpAt returns the time of the newest backup that has the volume: its own backup, or a backup of everything.
+func (r volumeRow) BackedUpAt() time.Time {
+	if own := r.LastBackup(); own.After(r.FullBackupAt) {
+		return own
+	}
+	return r.FullBackupAt
+}
+
 // volumeRows returns the volumes for which keep is true, those with problems first.
 func (v *visit) volumeRows(keep func(api.VolumeStatus) bool) (rows []volumeRow, err error) {
 	all, err := v.cluster.Volumes(v.Context(), endpoint.VolumeParams{})
@@ -101,7 +109,7 @@ func volumeList(v *visit) (any, error) {
 		if row.Usable > 1 {
 			p.Replicated++
 		}
-		if !row.LastBackup().IsZero() || !row.FullBackupAt.IsZero() {
+		if !row.BackedUpAt().IsZero() {
 			p.BackedUp++
 		}
 		if health.NeedsAttention(row.Condition) {

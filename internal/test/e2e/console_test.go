@@ -143,11 +143,16 @@ func TestConsole(t *testing.T) {
 	visitPages(t, v, h1)
 	v.leave()
 	viewWithToken(t, v, h1)
+
+	testbed.Must(t, h1.Shoal("node", "update", "--availability", "active", h2.Name))
+	v.connect(h1)
+	followStack(t, v, h1)
+	failOverInBrowser(t, v, h1, h2)
 }
 
 // manageService scales a service, and rolls back its failed update.
 func manageService(t *testing.T, v *viewer, h1 *testbed.Host) {
-	v.sees("No services yet", "shoal service create")
+	v.sees("No services yet", "shoal up")
 
 	create(t, h1, "--name", "web", "--replicas", "2", "--publish", "8080:80", testbed.WebV1)
 	v.sees("All services are running", "web", ":8080")

@@ -66,7 +66,8 @@ func gitInBrowser(t *testing.T, v *viewer, bed *testbed.Bed) {
 	}
 	v.usable("the plan of a rollback")
 	v.click("#confirm button")
-	v.sees("rollback to 1", "finished")
+	v.sees("rollback to 1")
+	v.click("#deployments tbody tr:first-child .condition.healthy") // This waits until the rollback has succeeded.
 	serves("spring")
 
 	v.open("services/shop_web")
