@@ -18,6 +18,7 @@ services:
   worker:
     <<: *app
     command: worker
+    scale: ${WORKERS:-1}
   report:
     <<: *app
     command: psql -Atc "SELECT 'Orders so far:', count(*) FROM orders" -F " "
@@ -45,4 +46,4 @@ volumes:
 
 secrets:
   db_password:
-    file: db_password.txt
+    environment: DB_PASSWORD

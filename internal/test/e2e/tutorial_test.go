@@ -2,12 +2,14 @@ package e2e
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"shoal/internal/test/backupservers"
 	"shoal/internal/test/testbed"
 )
 
@@ -17,12 +19,14 @@ import (
 func TestTutorial(t *testing.T) {
 	t.Parallel()
 	steps := tutorialSteps(t)
-	bed := swarmOf(t, 3, 0, testbed.WithoutImages())
+	bed := swarmOf(t, 3, 0, testbed.WithoutImages(), testbed.WithFlags("--api-addr", "tcp://0.0.0.0"))
 	importPublicImages(t, bed.Hosts()...)
 	folder := exampleProject(t, bed.Host(0), "shop")
+	exports := tutorialBucket(t, bed)
 	for _, step := range steps[1:] {
-		step.follow(t, bed, folder.Shell)
+		step.follow(t, bed, func(command string) testbed.Result { return folder.Shell(exports + command) })
 	}
+	deployFromCI(t, bed, folder)
 }
 
 // TestPackageTutorial runs the whole tutorial over SSH, on machines that have neither Docker nor shoal.
@@ -31,14 +35,24 @@ func TestPackageTutorial(t *testing.T) {
 	b := newSSHBed(t, 3, testbed.MakeBareSystem)
 	testbed.Must(t, b.laptop.Run("", "ln", "-s", b.binary, "bin/shoal"))
 	folder := exampleProject(t, b.Host(0), "shop")
+	exports := tutorialBucket(t, b.Bed)
 	shell := func(command string) testbed.Result {
-		return b.laptop.Run("", "env", "--chdir", folder.Dir, "sh", "-c", command)
+		return b.laptop.Run("", "env", "--chdir", folder.Dir, "sh", "-c", exports+command)
 	}
 	steps[0].follow(t, b.Bed, shell)
 	importPublicImages(t, b.machines[0].Host, b.machines[1].Host, b.machines[2].Host)
 	for _, step := range steps[1:] {
 		step.follow(t, b.Bed, shell)
 	}
+}
+
+// tutorialBucket starts an S3 server on the testbed's bridge, and returns the variables that the reader exports.
+func tutorialBucket(t *testing.T, bed *testbed.Bed) (exports string) {
+	bridge := bed.Host(0).IP.As4()
+	bridge[3] = 254
+	s3 := backupservers.S3(t, netip.AddrPortFrom(netip.AddrFrom4(bridge), 0).String())
+	return fmt.Sprintf("export TARGET=%q AWS_ENDPOINT_URL=%q AWS_ACCESS_KEY_ID=%q AWS_SECRET_ACCESS_KEY=%q SHOAL_BACKUP_PASSPHRASE=%q; ",
+		s3.URL, s3.S3Endpoint, s3.S3AccessKey, s3.S3SecretKey.Reveal(), "open sesame")
 }
 
 // tutorialStep is a command from the tutorial, with the output that the tutorial shows below it.
