@@ -53,7 +53,7 @@ func (s *invocation) commandTree(isNeeded func(group string) bool) *cli.Command 
 		Name: "shoal", HelpName: "shoal", Usage: "Run services on a cluster of Docker engines",
 		Subcommands: []*cli.Command{
 			group("swarm", "Manage Swarm", swarm.Commands),
-			group("node", "Manage Swarm nodes", func() []command.Spec {
+			group("node", "Add and manage nodes", func() []command.Spec {
 				return append([]command.Spec{nodeadd.Command(s.app.SystemFiles)}, node.Commands()...)
 			}),
 			group("service", "Manage Swarm services", service.Commands),
@@ -82,7 +82,7 @@ func (s *invocation) commandTree(isNeeded func(group string) bool) *cli.Command 
 			s.newCommand("shoal", stack.PSCommand()),
 			s.newCommand("shoal", stack.FolderCommand()),
 			group("env", "Manage the variables of a project or stack", stack.EnvCommands),
-			group("stack", "Manage Swarm stacks", stack.Commands),
+			group("stack", "Manage stacks, their releases and rollbacks", stack.Commands),
 			group("hook", "Manage webhooks that update services and stacks", hook.Commands),
 			group("quota", "Manage resource quotas for stacks", stack.QuotaCommands),
 			group("network", "Manage networks", network.Commands),

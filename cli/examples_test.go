@@ -50,6 +50,14 @@ func TestExamples(t *testing.T) {
 	})
 }
 
+func TestFirstSteps(t *testing.T) {
+	for _, step := range firstSteps {
+		if _, err := parseExample(t, step.Command); err != nil {
+			t.Errorf("%s: %v", step.Command, err)
+		}
+	}
+}
+
 func TestWrongExamplesAreFound(t *testing.T) {
 	for line, want := range map[string]string{
 		"shoal service lst":                       "unknown command",

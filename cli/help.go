@@ -11,6 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/lib/format"
 )
@@ -45,6 +46,9 @@ func (s *invocation) help(c *cli.Command) error {
 		}
 		fmt.Fprintln(w)
 	}
+	if c.Name == "shoal" {
+		writeFirstSteps(w, textWidth)
+	}
 	writeCommands(w, c, textWidth)
 	set, heading := s.flagsOf(c), "Options"
 	if c.Name == "shoal" {
@@ -63,7 +67,37 @@ func (s *invocation) help(c *cli.Command) error {
 }
 
 // everydayCommands come first in the top-level help, in this order.
-var everydayCommands = []string{"up", "down", "compose", "deploy", "ps", "logs", "exec", "run", "cp", "port-forward", "debug", "explain", "top", "ui", "doctor"}
+var everydayCommands = []string{
+	"up", "down", "env", "compose", "ps", "logs", "exec", "run", "cp", "port-forward", "debug", "explain", "top", "ui", "doctor",
+}
+
+// firstSteps is the path from new servers to production, which the README and the tutorial follow, too.
+var firstSteps = []command.Example{
+	{Command: "shoal node add root@HOST", Purpose: "Set up a server over SSH"},
+	{Command: "shoal up", Purpose: "Deploy the Compose project in this folder"},
+	{Command: "shoal env set NAME=VALUE", Purpose: "Change a variable, and redeploy"},
+	{Command: "shoal compose logs -f", Purpose: "Follow the project's logs"},
+	{Command: "shoal stack rollback PROJECT", Purpose: "Undo the last deployment"},
+	{Command: "shoal backup save --all TARGET", Purpose: "Back up everything"},
+}
+
+func writeFirstSteps(w io.Writer, width int) {
+	column, longest := 0, 0
+	for _, step := range firstSteps {
+		column = max(column, len(step.Command))
+		longest = max(longest, len(step.Purpose))
+	}
+	fmt.Fprint(w, "\nGetting Started:\n")
+	for _, step := range firstSteps {
+		if column+longest+4 <= width {
+			fmt.Fprintf(w, "  %-*s  %s\n", column, step.Command, step.Purpose)
+		} else {
+			fmt.Fprintf(w, "  %s\n    %s\n", step.Command, strings.Join(wrap(step.Purpose, width-4), "\n    "))
+		}
+	}
+	const fromSwarm = "Coming from Docker Swarm? Use 'shoal stack deploy' and 'shoal service'."
+	fmt.Fprintf(w, "\n%s\n", strings.Join(wrap(fromSwarm, width), "\n"))
+}
 
 // commandSection is a list of commands with a heading.
 type commandSection struct {
