@@ -239,7 +239,7 @@ soak: setup build ## run nginx and PostgreSQL under load, updates, faults and an
 vulncheck: ## check for known vulnerabilities in Go and the modules (needs access to vuln.go.dev)
 	$(GO) run $(GOVULNCHECK) ./...
 
-demo: setup build tools ## watch shoal run a service and survive (as root; HOSTS=1 for one host)
+demo: setup build tools ## deploy, update and roll back a Compose project, and lose a host (as root; HOSTS=1 for one host)
 	$(GO) run ./internal/test/testbed/cmd/demo -hosts $(HOSTS)
 
 demo-down: ## remove the hosts of the demo

@@ -3,15 +3,17 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
+	"net"
+	"net/http"
 	"time"
 
-	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
+	shoalclient "shoal/cluster/client"
+	"shoal/cluster/endpoint"
 	"shoal/internal/test/testbed"
+	"shoal/service/health"
 )
 
 // victim returns the host that the demo crashes. That is the last host, because the demo controls the cluster
@@ -26,13 +28,17 @@ func (s *story) hostLoss(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	if err := s.chapter(ctx, "A host dies",
-		fmt.Sprintf("%s: its cable is pulled, and all its processes are killed, engine and containers included.", lost.Name),
-		"The client asks the other hosts for pages, 50 times a second.",
+	if err := s.chapter(ctx, "Lose the host that has the data",
+		"The data moves to "+lost.Name+". Then that host loses its network, and all its processes are killed.",
 	); err != nil {
 		return err
 	}
-	load := s.startLoad(ctx, slices.DeleteFunc(slices.Clone(s.bed.Hosts()), func(h *testbed.Host) bool { return h == lost }))
+	if err := s.show(ctx, "shoal volume move "+volume+" "+lost.Name); err != nil {
+		return err
+	}
+	if err := s.waitForCopies(ctx, 2); err != nil {
+		return err
+	}
 	begin := time.Now()
 	if err := lost.LinkDown(); err != nil {
 		return err
@@ -40,18 +46,18 @@ func (s *story) hostLoss(ctx context.Context) error {
 	if err := lost.Crash(ctx); err != nil {
 		return err
 	}
-	if err := s.elsewhere(ctx, lost); err != nil {
+	if err := s.waitForCopies(ctx, 1); err != nil {
 		return err
 	}
-	s.printf("   all its tasks run %s after %.1fs\n", s.paint(green, "elsewhere"), time.Since(begin).Seconds())
-	s.printf("   %s\n\n", load.end())
-	if err := s.rest(ctx); err != nil {
+	s.printf("   %s is down. Its web containers are replaced now. The volume would fail over after ten minutes.\n\n", lost.Name)
+	if err := s.show(ctx, "shoal volume failover "+volume); err != nil {
 		return err
 	}
-	if err := s.run(ctx, s.first(), "shoal", "node", "ls"); err != nil {
+	if err := s.showPage(ctx, welcomePage); err != nil {
 		return err
 	}
-	return s.run(ctx, s.first(), "shoal", "service", "ps", "--filter", "desired-state=running", "web")
+	s.printf("   The app is back with its order, %.1f s after the loss of %s.\n", time.Since(begin).Seconds(), lost.Name)
+	return nil
 }
 
 func (s *story) hostBack(ctx context.Context) error {
@@ -59,12 +65,9 @@ func (s *story) hostBack(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	if err := s.chapter(ctx, "It comes back",
-		fmt.Sprintf("%s boots: cable, shoal daemon, engine. It is known, and needs no token.", lost.Name),
-	); err != nil {
+	if err := s.chapter(ctx, "Start the host again", lost.Name+" rejoins automatically."); err != nil {
 		return err
 	}
-	begin := time.Now()
 	if err := lost.LinkUp(); err != nil {
 		return err
 	}
@@ -74,23 +77,7 @@ func (s *story) hostBack(ctx context.Context) error {
 	if err := s.settled(ctx); err != nil {
 		return err
 	}
-	took := time.Since(begin)
-	tasks, containers, err := s.count(ctx)
-	if err != nil {
-		return err
-	}
-	s.printf("   %s is %s again after %.1fs\n", lost.Name, s.paint(green, "Ready"), took.Seconds())
-	s.printf("   %d tasks should run, and %d containers do, on all hosts together\n\n", tasks, containers)
-	if err := s.run(ctx, s.first(), "shoal", "node", "ls"); err != nil {
-		return err
-	}
-	if err := s.run(ctx, s.first(), "shoal", "service", "scale", "--detach", "web=7"); err != nil {
-		return err
-	}
-	if _, _, err := s.count(ctx); err != nil {
-		return err
-	}
-	return s.run(ctx, s.first(), "shoal", "service", "ps", "--filter", "node="+lost.Name, "--filter", "desired-state=running", "web")
+	return s.show(ctx, "shoal node ls", "shoal ps")
 }
 
 // settled waits until every node is ready and every manager is reachable.
@@ -112,58 +99,18 @@ func (s *story) settled(ctx context.Context) error {
 	})
 }
 
-// elsewhere waits until all tasks of the service are running and no task is on the given host.
-func (s *story) elsewhere(ctx context.Context, lost *testbed.Host) error {
-	return s.ask(ctx, func(api *client.Client) error {
-		node, _, err := api.NodeInspectWithRaw(ctx, lost.Name)
-		if err != nil {
-			return err
+// waitForCopies waits until the given number of nodes are up and have the volume's data.
+func (s *story) waitForCopies(ctx context.Context, want int) error {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", s.first().Socket())
+	}
+	cluster := shoalclient.New("http://shoal", &http.Transport{DialContext: dial, DisableKeepAlives: true})
+	return testbed.Poll(ctx, settle, func() error {
+		status, err := cluster.Volume(ctx, volume, endpoint.VolumeParams{})
+		if got := health.UsableCopies(status); err == nil && got != want {
+			return fmt.Errorf("%d nodes have volume %s instead of %d", got, volume, want)
 		}
-		tasks, err := s.wanted(ctx, api)
-		if err != nil {
-			return err
-		}
-		for _, t := range tasks {
-			if t.NodeID == node.ID {
-				return fmt.Errorf("task %d is still on %s", t.Slot, lost.Name)
-			}
-			if t.Status.State != swarm.TaskStateRunning {
-				return fmt.Errorf("task %d is %s", t.Slot, t.Status.State)
-			}
-		}
-		return nil
-	})
-}
-
-// count returns how many tasks the managers want to run, and how many containers the engines run. It first
-// waits until the running containers match the tasks.
-func (s *story) count(ctx context.Context) (tasks, containers int, err error) {
-	err = s.ask(ctx, func(api *client.Client) error {
-		wanted, err := s.wanted(ctx, api)
-		if err != nil {
-			return err
-		}
-		running, err := s.containers(ctx)
-		if err != nil {
-			return err
-		}
-		for _, c := range running {
-			if !slices.ContainsFunc(wanted, func(t swarm.Task) bool { return strings.HasSuffix(c.name, "."+t.ID) }) {
-				return fmt.Errorf("%s runs on %s, and should not", c.name, c.host.Name)
-			}
-		}
-		tasks, containers = len(wanted), len(running)
-		if tasks != containers {
-			return fmt.Errorf("%d tasks should run, and %d containers do", tasks, containers)
-		}
-		return nil
-	})
-	return tasks, containers, err
-}
-
-func (s *story) wanted(ctx context.Context, api *client.Client) ([]swarm.Task, error) {
-	return api.TaskList(ctx, swarm.TaskListOptions{
-		Filters: filters.NewArgs(filters.Arg("service", "web"), filters.Arg("desired-state", "running")),
+		return err
 	})
 }
 

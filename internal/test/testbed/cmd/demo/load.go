@@ -2,80 +2,76 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"fmt"
-	"net"
+	"io"
 	"net/http"
-	"sync"
+	"os"
+	"path/filepath"
 	"time"
 
 	"shoal/internal/test/testbed"
 )
 
 const (
-	// askEvery is the interval between requests.
-	askEvery = 20 * time.Millisecond
-	// answerTime is the timeout of a request.
-	answerTime = 2 * time.Second
+	requestInterval = 50 * time.Millisecond
+	requestTimeout  = 10 * time.Second
 )
 
-// load sends HTTP requests from the external client to several hosts in turn. The rate is constant, so a slow
-// response does not delay other requests.
-type load struct {
-	client *http.Client
-	stop   context.CancelFunc
-	done   chan struct{} // done is closed when no more requests will be started.
-	pages  sync.WaitGroup
+// underLoad runs an action while the client sends HTTPS requests to the hosts in turn, and prints how many have
+// failed. Each request waits for the previous response, so the load adapts to a slow machine.
+func (s *story) underLoad(ctx context.Context, action func() error) error {
+	client, err := s.httpsClient()
+	if err != nil {
+		return err
+	}
+	defer client.CloseIdleConnections()
+	done := make(chan error, 1)
+	go func() { done <- action() }()
 
-	mu         sync.Mutex
-	asked      int
-	unanswered int
-	slowest    time.Duration // The longest response time among the requests that were answered.
-}
-
-func (s *story) startLoad(ctx context.Context, hosts []*testbed.Host) *load {
-	ctx, stop := context.WithCancel(ctx)
-	l := &load{client: s.bed.Client().HTTP(), stop: stop, done: make(chan struct{})}
-	l.client.Timeout = answerTime
-	go l.run(ctx, hosts)
-	return l
-}
-
-func (l *load) run(ctx context.Context, hosts []*testbed.Host) {
-	defer close(l.done)
-	tick := time.NewTicker(askEvery)
+	failed := 0
+	tick := time.NewTicker(requestInterval)
 	defer tick.Stop()
-	for i := 0; ; i++ {
+	for sent := 0; ; sent++ {
 		select {
 		case <-tick.C:
-		case <-ctx.Done():
-			return
+		case err := <-done:
+			s.printf("   %s\n\n", s.paint(bold, fmt.Sprintf("%d HTTPS requests meanwhile, %d failed", sent, failed)))
+			return err
 		}
-		url := "http://" + net.JoinHostPort(hosts[i%len(hosts)].IP.String(), port) + "/"
-		l.pages.Go(func() { l.ask(url) })
+		if err := getPage(ctx, client, s.bed.Host(sent%len(s.bed.Hosts()))); err != nil {
+			failed++
+		}
 	}
 }
 
-func (l *load) ask(url string) {
-	begin := time.Now()
-	resp, err := l.client.Get(url)
-	if err == nil {
-		err = resp.Body.Close()
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.asked++
+// httpsClient returns a client that trusts the cluster's certificate authority.
+func (s *story) httpsClient() (*http.Client, error) {
+	pem, err := os.ReadFile(filepath.Join(s.folder(), "ca.pem"))
 	if err != nil {
-		l.unanswered++
-	} else {
-		l.slowest = max(l.slowest, time.Since(begin))
+		return nil, err
 	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(pem)
+	transport := &http.Transport{DialContext: s.bed.Client().Dial, TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: domain}}
+	return &http.Client{Transport: transport, Timeout: requestTimeout}, nil
 }
 
-// end stops new requests, waits for running ones, and returns a summary.
-func (l *load) end() string {
-	l.stop()
-	<-l.done
-	l.pages.Wait()
-	return fmt.Sprintf("%d pages were asked for meanwhile: %d without an answer, the slowest took %s",
-		l.asked, l.unanswered, l.slowest.Round(time.Millisecond))
+func getPage(ctx context.Context, client *http.Client, h *testbed.Host) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+h.IP.String(), nil)
+	if err != nil {
+		return err
+	}
+	request.Host = domain
+	response, err := client.Do(request)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.Discard, response.Body)
+	if response.StatusCode != http.StatusOK {
+		err = errors.New(response.Status)
+	}
+	return errors.Join(err, response.Body.Close())
 }

@@ -1,4 +1,4 @@
-// Command demo demonstrates shoal on several hosts. It creates a testbed, runs a service on it, injects
+// Command demo demonstrates shoal on several hosts. It creates a testbed, deploys a Compose project, injects
 // failures, and leaves the testbed running for the user to explore.
 package main
 
@@ -23,7 +23,7 @@ func main() {
 	var (
 		hosts = flag.Int("hosts", 3, "number of hosts")
 		shoal = flag.String("shoal", "bin/shoal", "binary to show")
-		pause = flag.Duration("pause", time.Second, "time to read, on a terminal")
+		pause = flag.Duration("pause", 500*time.Millisecond, "time to read, on a terminal")
 	)
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -44,22 +44,22 @@ func demonstrate(ctx context.Context, s *stage, hosts int, shoal string) error {
 	if err != nil {
 		return err
 	}
-	story := &story{stage: s, bed: bed, shoal: shoal}
+	story := &story{stage: s, bed: bed}
 	for _, chapter := range []func(context.Context) error{
 		story.machines,
-		story.swarm,
-		story.service,
-		story.traffic,
-		story.scale,
-		story.failure,
+		story.cluster,
+		story.deploy,
+		story.update,
+		story.crashingRelease,
+		story.rollback,
 		story.hostLoss,
 		story.hostBack,
+		story.console,
 	} {
 		if err := chapter(ctx); err != nil {
 			return err
 		}
 	}
-	story.farewell()
 	return nil
 }
 

@@ -74,29 +74,12 @@ func (s *stage) rest(ctx context.Context) error {
 	}
 }
 
-// prompt prints a command as if typed on a host.
-func (s *stage) prompt(host string, argv ...string) {
-	quoted := make([]string, len(argv))
-	for i, a := range argv {
-		quoted[i] = quote(a)
-	}
-	s.printf("%s %s\n", s.paint(cyan, host+" $"), s.paint(bold, strings.Join(quoted, " ")))
+// prompt prints a command as if it were typed.
+func (s *stage) prompt(command string) {
+	s.printf("%s %s\n", s.paint(cyan, "$"), s.paint(bold, command))
 }
 
-func quote(arg string) string {
-	if arg != "" && !strings.ContainsAny(arg, " \t\n'\"\\$&|;<>(){}*?") {
-		return arg
-	}
-	return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
-}
-
-// run prints a command and runs it attached to the current terminal, so that the command can display its progress.
-func (s *stage) run(ctx context.Context, h *testbed.Host, argv ...string) error {
-	s.prompt(h.Name, argv...)
-	return s.perform(ctx, h, argv...)
-}
-
-// perform runs a command without printing it.
+// perform runs a command attached to the current terminal, so that the command can display its progress.
 func (s *stage) perform(ctx context.Context, h *testbed.Host, argv ...string) error {
 	cmd := h.Command(ctx, argv...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, s.out, os.Stderr
@@ -104,10 +87,10 @@ func (s *stage) perform(ctx context.Context, h *testbed.Host, argv ...string) er
 	if err == nil {
 		err = cmd.Wait()
 	}
-	if err != nil {
-		return fmt.Errorf("%s on %s: %w", strings.Join(argv[:min(3, len(argv))], " "), h.Name, err)
-	}
 	s.printf("\n")
+	if err != nil {
+		return err
+	}
 	return s.rest(ctx)
 }
 
