@@ -256,7 +256,9 @@ func (p *project) killService(ctx context.Context, s *deployed) error {
 		}
 	}
 	send("SIGSTOP")
-	err := service.Stop.Apply(ctx, p.cli, []string{s.Spec.Name}, service.StateOptions{Detach: true, NoNames: true})
+	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unreachableTimeout)
+	defer cancel()
+	err := service.Stop.Apply(stopCtx, p.cli, []string{s.Spec.Name}, service.StateOptions{Detach: true, NoNames: true})
 	send("SIGKILL")
 	fmt.Fprintln(p.cli.Out, "Killed", s.Spec.Name)
 	return err
