@@ -80,6 +80,9 @@ type VolumeJob struct {
 	Limit  uint64 `json:",omitempty"`
 	Pause  bool   `json:",omitempty"` // if true, containers are paused while the last changes are read
 	Final  bool   `json:",omitempty"` // if true, no container may be using the volumes
+	// Continuous makes a JobSend repeat its transfer for about this long, as often as the limits for pauses allow.
+	// A node with release 0.4.0 makes one transfer, and returns no JobResult.Replication.
+	Continuous time.Duration `json:",omitempty"`
 	// Guarded is set for a transfer that must keep the data of a volume replica in the trash if the source has
 	// much less data than the replica.
 	Guarded bool `json:",omitempty"`
@@ -212,6 +215,23 @@ type JobResult struct {
 	DataElsewhere []string `json:",omitempty"`
 	// Points is the result of JobListPoints.
 	Points []NodePoint `json:",omitempty"`
+	// Replication is the result of a job with VolumeJob.Continuous.
+	Replication *ReplicationReport `json:",omitempty"`
+}
+
+// ReplicationReport describes a period of continuous replication. In its JobResult, Age is the time since the replica
+// was last known to have all writes, and Paused is the longest pause.
+type ReplicationReport struct {
+	Period time.Duration // how long the job ran
+	Rounds int           `json:",omitempty"` // the number of completed transfers
+	// Lag is the longest span of writes that a failover during the period would have lost. It is 0 for an idle volume.
+	Lag time.Duration `json:",omitempty"`
+	// Paused is the sum of all pauses.
+	Paused time.Duration `json:",omitempty"`
+	// InSync is set if the volumes had not changed since the last transfer when the job ended.
+	InSync bool `json:",omitempty"`
+	// Slow explains why transfers are less frequent than they could be. The text contains no changing numbers.
+	Slow string `json:",omitempty"`
 }
 
 // RepositoryReport describes what a job found and changed in the repository at a backup target.
