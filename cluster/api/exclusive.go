@@ -25,8 +25,20 @@ const (
 )
 
 // Exclusive reports whether at most one task of a spec may run at any moment. A task is exclusive if the spec
-// of its revision is exclusive.
+// of its revision is exclusive. A spec that writes a highly available volume is always exclusive.
 func Exclusive(spec *swarm.ServiceSpec) bool {
+	return hasExclusiveLabel(spec) || HAVolume(spec) != ""
+}
+
+// ExclusiveCause names the label that makes an exclusive spec exclusive, for messages.
+func ExclusiveCause(spec *swarm.ServiceSpec) string {
+	if volume := HAVolume(spec); volume != "" {
+		return HALabel + " on volume " + volume
+	}
+	return ExclusiveLabel
+}
+
+func hasExclusiveLabel(spec *swarm.ServiceSpec) bool {
 	value, ok := spec.Labels[ExclusiveLabel]
 	if !ok {
 		return false

@@ -98,6 +98,8 @@ type Volume struct {
 	Backup *VolumeBackup `json:",omitempty"`
 	// OtherBackups holds the backup records for additional targets.
 	OtherBackups []VolumeBackup `json:",omitempty"`
+	// Stranded says why a highly available volume cannot leave its home node, which is drained or about to reboot.
+	Stranded string `json:",omitempty"`
 	// Files is set for the type DataProjectFiles.
 	Files WrittenFiles `json:",omitzero"`
 }
@@ -179,6 +181,10 @@ type VolumeCopy struct {
 	OnDisk bool `json:",omitempty"`
 	// Unwanted is true if the volume replica should be deleted.
 	Unwanted bool `json:",omitempty"`
+	// Continuous is true if the last successful job returned a ReplicationReport. Lag and Slow are from that report.
+	Continuous bool          `json:",omitempty"`
+	Lag        time.Duration `json:",omitempty"`
+	Slow       string        `json:",omitempty"`
 }
 
 // AwaitsConfirmation reports whether the volume replica rejects transfers because this volume, or another

@@ -50,6 +50,8 @@ type VolumeStatus struct {
 	HostPath string   `json:",omitempty"`
 	// Unwritten is true for a host path that its services can leave, because another node has the same content.
 	Unwritten bool `json:",omitempty"`
+	// HA is true if the volume, or a volume that is replicated together with it, has HALabel.
+	HA bool `json:",omitempty"`
 }
 
 // Values of VolumeStatus.State that need a user's attention.
@@ -70,6 +72,10 @@ type CopyStatus struct {
 	Shrunk  bool   `json:",omitempty"`
 	Warning string `json:",omitempty"` // what the last completed transfer to the volume replica skipped
 	Problem string `json:",omitempty"`
+	// Lag is the span of writes that a failover to this volume replica may lose. Slow explains a large lag, if the reason
+	// is known. Both are set only for a complete replica of a highly available volume.
+	Lag  time.Duration `json:",omitempty"`
+	Slow string        `json:",omitempty"`
 }
 
 // FormerStatus describes old volume data that a node has kept but that the cluster no longer uses.

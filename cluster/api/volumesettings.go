@@ -78,12 +78,14 @@ type VolumeSettings struct {
 	Trash time.Duration
 	// NoPoints leaves the volume out of the restore points of its stack.
 	NoPoints bool
+	// HA is set for a highly available volume; see HALabel.
+	HA bool
 }
 
 // VolumeSettingLabels returns the names of the volume labels that shoal interprets.
 func VolumeSettingLabels() []string {
 	return []string{
-		HomeLabel, CopiesLabel, CopyEveryLabel, CopyLimitLabel, FailoverLabel, PauseLabel,
+		HomeLabel, HALabel, CopiesLabel, CopyEveryLabel, CopyLimitLabel, FailoverLabel, PauseLabel,
 		BackupLabel, BeforeBackupLabel, AfterBackupLabel, VolumeOverlapLabel, ShrinkLabel, TrashLabel, RestorePointsLabel,
 	}
 }
@@ -114,6 +116,10 @@ func readVolumeSettings(labels map[string]string) (s VolumeSettings, problems []
 		if err := s.read(label, strings.TrimSpace(labels[label])); err != nil {
 			problems = append(problems, fmt.Errorf("label %s=%s: %w", label, labels[label], err))
 		}
+	}
+	if s.HA {
+		problems = append(problems, s.haConflicts(labels)...)
+		s.applyHA(labels)
 	}
 	if s.NoHome && s.Home {
 		problems = append(problems, fmt.Errorf("label %s=false: volume replicas and backups require a home node: "+
@@ -166,6 +172,12 @@ func (s *VolumeSettings) read(label, value string) (err error) {
 			return errors.New("must be a duration such as 10m, or manual")
 		}
 		s.Failover = d
+	case HALabel:
+		s.HA, err = parse.Bool(value)
+		if err != nil {
+			return errors.New("must be true or false")
+		}
+		return nil
 	case ShrinkLabel:
 		if s.MayShrink, err = parse.Bool(value); err != nil {
 			return errors.New("must be true or false")

@@ -115,7 +115,7 @@ func (c copier) copyNetworks() {
 // volumeLabels returns the labels of a volume in the copy, which needs no replicas.
 func (c copier) volumeLabels(labels map[string]string) map[string]string {
 	labels = c.relabel(labels)
-	maps.DeleteFunc(labels, func(key, _ string) bool { return strings.HasPrefix(key, api.CopiesLabel) })
+	maps.DeleteFunc(labels, func(key, _ string) bool { return key == api.HALabel || strings.HasPrefix(key, api.CopiesLabel) })
 	return labels
 }
 
@@ -177,6 +177,9 @@ func (c copier) copyService(s *releases.Service) {
 	container.Mounts = slices.Clone(container.Mounts)
 	for i := range container.Mounts {
 		c.copyMount(original, &container.Mounts[i])
+	}
+	if !api.Exclusive(spec) {
+		delete(spec.Labels, api.LeaseLabel) // The volumes of the copy are not highly available.
 	}
 	c.copyDataGroup(spec)
 }

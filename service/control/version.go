@@ -57,6 +57,9 @@ func newerUse(v *store.View, version api.ClusterVersion) (use string, since api.
 				return "service " + service.Spec.Name + " has " + s.Name(), s.Since
 			}
 		}
+		if volume := api.HAVolume(&service.Spec); volume != "" && api.HASince > version {
+			return "volume " + volume + " has the label " + api.HALabel, api.HASince
+		}
 		if service.Maintenance != nil {
 			return "service " + service.Spec.Name + " is in maintenance mode", api.Version05
 		}

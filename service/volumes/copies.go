@@ -73,11 +73,14 @@ func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
 		return nil, has
 	}
 	slices.SortStableFunc(has, func(a, b string) int { return g.CopiedAt(b).Compare(g.CopiedAt(a)) })
-	suitable := p.suitable(g)
+	suitable, lostAfter := p.suitable(g), copyLostAfter
+	if g.Settings().HA {
+		lostAfter = haCopyLostAfter
+	}
 	for _, id := range has {
 		since, down := p.downSince(id)
 		mayReturn := func() bool {
-			return !p.node(id).HasLeft() && !g.CopiedAt(id).IsZero() && !p.due(since, copyLostAfter)
+			return !p.node(id).HasLeft() && !g.CopiedAt(id).IsZero() && !p.due(since, lostAfter)
 		}
 		if len(keep) < want && (p.isRebooting(id) || suitable(p.node(id)) && (!down || mayReturn())) {
 			keep = append(keep, id)
@@ -140,6 +143,8 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	}
 	wait := s.CopyEvery
 	switch {
+	case s.HA:
+		wait = continuousWait(last)
 	case last.AwaitsConfirmation() && p.acceptsShrunkVolumes(nodeID):
 		wait = min(wait, shortRetryTimeout) // The node was upgraded since it refused the transfer.
 	case last.Problem != "":
@@ -150,13 +155,17 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	if !p.due(last.TriedAt, wait) {
 		return
 	}
-	r, done := p.do(work{
+	w := work{
 		key: key(append(g.Names(), "copy", g[0].Home, nodeID, stamp(last.TriedAt))...), nodeID: g[0].Home, routine: true, retryTimeout: shortRetryTimeout,
 		job: api.VolumeJob{
 			Kind: api.JobSend, Volumes: g.jobVolumes(), To: nodeID, ToAddr: p.node(nodeID).Addr,
 			Limit: s.CopyLimit, Pause: !s.NoPause, Guarded: true, SkipUnsupported: true,
 		},
-	})
+	}
+	if s.HA {
+		g.makeContinuous(&w)
+	}
+	r, done := p.do(w)
 	if !done {
 		return
 	}
@@ -178,6 +187,11 @@ func (u *Use) recordTransfer(nodeID string, r result) {
 		TriedAt: r.at.UTC(),
 		Warning: strings.Join(r.Warnings, "; "),
 		OnDisk:  c.OnDisk,
+	}
+	if report := r.Replication; report != nil {
+		c.Continuous = true
+		c.Lag = report.Lag
+		c.Slow = report.Slow
 	}
 	u.Bytes = r.Bytes[u.Name]
 }

@@ -17,8 +17,11 @@ import (
 func (p *planner) failOver(g Group) bool {
 	home, s := g[0].Home, g.Settings()
 	since, down := p.downSince(home)
-	// if the host is up, its containers are still running
-	if n := p.node(home); !down || s.Manual || len(g.Users()) == 0 || n != nil && n.HostUp {
+	if !down || s.Manual || len(g.Users()) == 0 {
+		return false
+	}
+	// The home node may return before the lease expires, and then nothing is lost.
+	if s.HA && g.holdsLease(home) {
 		return false
 	}
 	if p.isRebooting(home) {
@@ -34,10 +37,15 @@ func (p *planner) failOver(g Group) bool {
 	if p.whyStale(g, to) != "" {
 		return false
 	}
-	if p.node(home) != nil && (!p.due(since, s.Failover) || !p.due(p.leading, min(s.Failover, copyRetry))) {
+	// If the host is up, its containers are still running, unless they are fenced.
+	if n := p.node(home); n != nil && n.HostUp && !p.failsOverFast(g, to) {
 		return false
 	}
-	if removed := g[0].HomeRemovedAt; p.node(home) == nil && !removed.IsZero() && !p.due(removed, s.Failover) {
+	delay := p.failoverDelay(g, to)
+	if p.node(home) != nil && (!p.due(since, delay) || !p.due(p.leading, min(delay, copyRetry))) {
+		return false
+	}
+	if removed := g[0].HomeRemovedAt; p.node(home) == nil && !removed.IsZero() && !p.due(removed, delay) {
 		return false
 	}
 	if !p.confirmHostPaths(g, to) {
@@ -54,6 +62,7 @@ func (p *planner) failOver(g Group) bool {
 // whether it can promote them, and whether no other node has better data.
 func (p *planner) confirmFailover(g Group, to string) bool {
 	confirmed := true
+	var replica *api.ReplicaFacts
 	for _, u := range g {
 		facts, _ := p.ask("", u.Name, askAgain, "failover", u.versionKey())
 		for _, nodeID := range slices.Sorted(maps.Keys(facts)) {
@@ -63,6 +72,10 @@ func (p *planner) confirmFailover(g Group, to string) bool {
 		}
 		f, answered := facts[to]
 		confirmed = confirmed && answered && !f.Mounted && !u.Changed()
+		replica = f.Replica
+	}
+	if confirmed {
+		g.RecordLastTransfer(to, replica, p.now)
 	}
 	return confirmed
 }

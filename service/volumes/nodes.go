@@ -70,6 +70,17 @@ func (s *Survey) suitable(g Group) func(*api.Node) bool {
 	}
 }
 
+// CountPossibleHomes returns the number of nodes on which the group's services may run, including nodes that are down.
+func (s *Survey) CountPossibleHomes(g Group) (count int) {
+	suitable := s.suitable(g)
+	for n := range s.view.Only(nil).Nodes.All() {
+		if !n.HasLeft() && suitable(n) {
+			count++
+		}
+	}
+	return count
+}
+
 // Candidates returns the active nodes other than the group's home node, best first. It prefers nodes where
 // the group's services may run, then nodes with the other volumes of these services, then nodes with a
 // replica of the group, and then nodes that store the fewest volumes.

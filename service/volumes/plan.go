@@ -140,6 +140,9 @@ func (p *planner) maintain(g Group) {
 			p.check(u)
 		}
 	}
+	if p.evacuate(g) {
+		return
+	}
 	if g.isLocated() {
 		if p.failOver(g) {
 			return

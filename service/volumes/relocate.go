@@ -185,6 +185,10 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 		if slices.ContainsFunc(g[0].Former, func(h api.FormerHome) bool { return h.Aside == "" && p.inUse(g, h.NodeID) }) && !p.due(op.Since, stopTimeout) {
 			return
 		}
+		// After a user's failover, no service of a highly available group may start while another one still writes.
+		if g.Settings().HA && op.From != op.To && !p.Up(op.From) && g.holdsLease(op.From) {
+			return
+		}
 		job := api.VolumeJob{Kind: api.JobActivate, Volumes: g.jobVolumes(), Until: op.Since, Restored: op.Kind == api.OperationRestore, Undelete: op.Undelete}
 		job.Discard = op.Discard
 		for i, u := range g {

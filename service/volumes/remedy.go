@@ -12,7 +12,7 @@ func (s *Survey) Remedy(g Group) string {
 	u, to, settings := g[0], s.BestCopy(g), g.Settings()
 	since, _ := s.downSince(u.Home)
 	switch home := s.node(u.Home); {
-	case home != nil && home.HostUp:
+	case home != nil && home.HostUp && !s.failsOverFast(g, to):
 		return "its host is reachable, so start its daemon or Docker engine"
 	case home.ServesWithoutEngine() && s.stayingTask(g) != nil:
 		return "its Docker engine does not respond, but a task still uses the data, so there is no automatic failover: restart the engine"
@@ -40,8 +40,15 @@ func (s *Survey) Remedy(g Group) string {
 	if why := s.whyStale(g, to); why != "" {
 		return why + ", so there is no automatic failover; " + text
 	}
-	if !settings.Manual && len(g.Users()) > 0 && s.suitable(g)(s.node(to)) {
-		text += ", which happens automatically at " + since.Add(settings.Failover).UTC().Format("15:04:05 MST")
+	if settings.Manual || len(g.Users()) == 0 || !s.suitable(g)(s.node(to)) {
+		return text
+	}
+	text += ", which happens automatically at " + since.Add(s.failoverDelay(g, to)).UTC().Format("15:04:05 MST")
+	switch {
+	case settings.HA && !s.failsOverFast(g, to):
+		text += ", and no sooner because " + s.whyNotFast(g, to)
+	case settings.HA && g.holdsLease(u.Home):
+		text += ", but not before the lease of its task has expired"
 	}
 	return text
 }

@@ -271,7 +271,11 @@ func (g Group) Settings() api.VolumeSettings {
 			s.Copies, s.CopyEvery, s.Failover = max(s.Copies, o.Copies), min(s.CopyEvery, o.CopyEvery), max(s.Failover, o.Failover)
 			s.CopyLimit = min(cmp.Or(s.CopyLimit, o.CopyLimit), cmp.Or(o.CopyLimit, s.CopyLimit))
 			s.Manual, s.NoPause = s.Manual || o.Manual, s.NoPause && o.NoPause
+			s.HA = s.HA || o.HA
 		}
+	}
+	if s.HA {
+		s.Failover = g.haFailover()
 	}
 	return s
 }

@@ -29,6 +29,7 @@ func volumeLabels() (labels []label) {
 	described := map[string]label{}
 	for _, l := range []label{
 		{api.HomeLabel, boolean, "whether the volume has a home node, on which the services that use it run"},
+		{api.HALabel, boolean, "high availability: continuous replication, fencing and a failover within seconds"},
 		{api.CopiesLabel, "a number, such as 2", "how many nodes have the data, including the home node"},
 		{api.CopyEveryLabel, "a duration, such as 5m", "the replication interval"},
 		{api.CopyLimitLabel, "a rate, such as 20MB/s", "the bandwidth limit of each transfer"},

@@ -80,7 +80,7 @@ func (p *movePlanner) replaceOutgoing(s *slot) {
 	for _, next := range s.wanted() {
 		free := last.Leave && p.mayStay(last) // the task is only being rebalanced, so it may stay on its node
 		switch {
-		case p.keepsLease(last), p.pin(last).prepare:
+		case p.keepsLease(last), p.pin(last).prepare, p.awaitsEvacuation(last):
 		case free && next.NodeID == last.NodeID || free && p.replacementFailed(next, last):
 			p.cancelMove(s, last)
 			return

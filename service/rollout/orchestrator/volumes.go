@@ -213,6 +213,17 @@ func (p pin) preparedInVain(t *api.Task) bool {
 // the task's volume is moving away, the task may only keep running while the replacement is being prepared.
 func (p *serviceView) mayOutlast(t *task) bool { return p.withData(t) || p.pin(t).prepare }
 
+// awaitsEvacuation reports whether a task on a drained node keeps running because package volumes is about to move its
+// highly available volume. The move stops the task when nearly all data is on the new home node.
+func (p *serviceView) awaitsEvacuation(t *task) bool {
+	if n := p.node(t.NodeID); n == nil || n.Spec.Availability != swarm.NodeAvailabilityDrain {
+		return false
+	}
+	return slices.ContainsFunc(p.pin(t).volumes, func(vol *api.Volume) bool {
+		return api.IsHA(vol.Labels) && vol.Created && vol.Home == t.NodeID && vol.Stranded == ""
+	})
+}
+
 // heldByVolumes reports whether a task must not start yet because of its volumes. If such a task has no node
 // yet, its desired state is reset from running to ready.
 func (p *draft) heldByVolumes(t *task) bool {

@@ -21,6 +21,7 @@ type Request struct {
 	Plugins      []Plugin
 	Labels       map[string]string
 	Volume       *Volume // nil if the task mounts no volume that has a home node
+	WritesHA     bool    // the task writes a highly available volume, so its node must fence it
 	Networks     bool    // the task is attached to a cluster network
 	ContentStore bool    // the task's project files are in the content store
 	Encrypted    bool    // one of the task's networks is encrypted
@@ -56,6 +57,7 @@ func NewRequest(r *api.Revision) (Request, error) {
 	}
 	q.NanoCPUs, q.Memory = reserved(r)
 	q.Plugins = plugins(&r.Spec)
+	q.WritesHA = api.HAVolume(&r.Spec) != ""
 	if res := r.Spec.TaskTemplate.Resources; res != nil && res.Reservations != nil {
 		q.Generic = amounts(res.Reservations.GenericResources)
 	}

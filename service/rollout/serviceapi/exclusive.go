@@ -20,7 +20,10 @@ func validateExclusive(s *swarm.ServiceSpec) error {
 		return nil
 	}
 	if why := notExclusive(s); why != "" {
-		return control.Invalid("label %s: only one task of service %s may run at a time, but %s", api.ExclusiveLabel, s.Name, why)
+		if api.HAVolume(s) != "" {
+			why += "; a service that only reads the volume can mount it read-only instead"
+		}
+		return control.Invalid("label %s: only one task of service %s may run at a time, but %s", api.ExclusiveCause(s), s.Name, why)
 	}
 	return nil
 }
@@ -55,7 +58,7 @@ func refuseExclusiveCanary(v *store.View, spec *swarm.ServiceSpec) error {
 	if of := spec.Labels[api.CanaryOfLabel]; of != "" {
 		if stable, ok := v.Services.One(store.ByName, of); api.Exclusive(spec) || ok && api.Exclusive(&stable.Spec) {
 			return control.Invalid("label %s: a canary would run at the same time as service %s, but only one task may run at a "+
-				"time: update %[2]s directly", api.ExclusiveLabel, of)
+				"time: update %[2]s directly", api.ExclusiveCause(spec), of)
 		}
 	}
 	if !api.Exclusive(spec) {
@@ -64,7 +67,7 @@ func refuseExclusiveCanary(v *store.View, spec *swarm.ServiceSpec) error {
 	if canary, ok := v.Services.One(store.ByCanary, spec.Name); ok {
 		return control.Invalid(
 			"label %s: the canary %s is running alongside service %s: promote or remove the canary first",
-			api.ExclusiveLabel,
+			api.ExclusiveCause(spec),
 			canary.Spec.Name,
 			spec.Name,
 		)

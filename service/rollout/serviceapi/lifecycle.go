@@ -20,7 +20,7 @@ func validateHooks(s *swarm.ServiceSpec) error {
 	}
 	if s.Labels[api.PreStartLabel] != "" && api.Exclusive(s) {
 		return control.Invalid("label %s: a service with %s cannot have pre_start hooks, because the lease does not stop "+
-			"their containers: run the command in the entrypoint", api.PreStartLabel, api.ExclusiveLabel)
+			"their containers: run the command in the entrypoint", api.PreStartLabel, api.ExclusiveCause(s))
 	}
 	return nil
 }

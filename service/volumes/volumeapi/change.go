@@ -254,6 +254,9 @@ func relabel(v *store.View, u *volumes.Use, change api.VolumeChange) error {
 			return control.Invalid("label %s applies to the tasks of one service: set it in the stack file, or with volume-label in --mount", name)
 		}
 	}
+	if err := refuseHAChange(u, change); err != nil {
+		return err
+	}
 	maps.Copy(labels, change.AddLabels)
 	// The volume may already have invalid labels that came from a service spec and that shoal ignores. These
 	// labels must not block other changes to the volume.

@@ -35,7 +35,7 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 		return started, err
 	}
 	started = api.Started{ID: api.NewID(), Volumes: g.Names(), Node: control.NodeName(v, to)}
-	if why := refusals(v, g)(to); why != "" {
+	if why := survey.Refusals(g)(to); why != "" {
 		started.Warnings = []string{fmt.Sprintf("on node %s, %s", started.Node, why)}
 	}
 	if home, _ := v.Nodes.Get(g[0].Home); home.ServesWithoutEngine() {
@@ -51,6 +51,7 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 		if !slices.Equal(g.Names(), started.Volumes) {
 			return nil, refuse("volume %s has changed meanwhile: try again", m.Names[0])
 		}
+		g.RecordLastTransfer(to, answers[to].Volumes[g[0].Name].Replica, c.Now())
 		survey.FailOver(g, to, started.ID, answers, c.Now().UTC())
 		return g, nil
 	})

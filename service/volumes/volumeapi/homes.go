@@ -34,6 +34,9 @@ func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
 		if err := checkNewLabels(v, m, old, before); err != nil {
 			return nil, err
 		}
+		if err := checkHA(v, s, m, before); err != nil {
+			return nil, err
+		}
 		var err error
 		settings, _ := api.ReadVolumeSettings(m.Labels)
 		if settings.Home && !settings.NoHome {
@@ -164,7 +167,7 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 			out = append(out, fmt.Sprintf("volume %s is also written by %s: they run on the same node, and at the same time", m.Name, strings.Join(others, ", ")))
 		}
 	}
-	out = slices.Concat(out, secondWriterWarnings(v, s), startFirstWarnings(v, s))
+	out = slices.Concat(out, secondWriterWarnings(v, s), startFirstWarnings(v, s), haWarningsOf(v, s))
 	return slices.Concat(out, imageVolumeWarnings(v, s), failoverWarnings(v, s), noHomeWarnings(s), volumes.FileWarningsOf(v, s))
 }
 

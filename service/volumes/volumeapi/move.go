@@ -3,7 +3,6 @@ package volumeapi
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -12,7 +11,6 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/orchestrator"
 	"shoal/service/rollout/scheduler"
 	"shoal/service/volumes"
 )
@@ -110,7 +108,6 @@ func toMove(c *control.Control, survey *volumes.Survey, m api.VolumeMove) (volum
 // nextHome chooses the new home node for a group of volumes: the node that the user named, or else the best
 // candidate. The services that use the volumes must be able to run on that node.
 func nextHome(v *store.View, survey *volumes.Survey, g volumes.Group, ref string) (string, error) {
-	refusal := refusals(v, g)
 	if ref != "" {
 		id, err := findNode(v, survey, ref)
 		if err != nil {
@@ -120,40 +117,19 @@ func nextHome(v *store.View, survey *volumes.Survey, g volumes.Group, ref string
 			return "", refuse("volume %s is already on node %s", g[0].Name, survey.NodeName(id))
 		}
 		if !survey.CanStore(g, id) {
-			return "", refuse("node %s runs an older version of shoal, which cannot receive project files: upgrade it first", survey.NodeName(id))
+			return "", refuse("node %s runs an older version of shoal, which cannot receive project files "+
+				"or highly available volumes: upgrade it first", survey.NodeName(id))
 		}
-		if why := refusal(id); why != "" {
+		if why := survey.Refusals(g)(id); why != "" {
 			return "", refuse("on node %s, %s", survey.NodeName(id), why)
 		}
 		return id, nil
 	}
-	first := ""
-	for _, n := range survey.Candidates(g) {
-		why := refusal(n.ID)
-		if why == "" {
-			return n.ID, nil
-		}
-		first = cmp.Or(first, fmt.Sprintf("on node %s, for example, %s", survey.NodeName(n.ID), why))
+	id, why := survey.NextHome(g)
+	if id == "" {
+		return "", refuse("no node can take volume %s: %s", g[0].Name, why)
 	}
-	return "", refuse("no node can take volume %s: %s", g[0].Name, cmp.Or(first, "no other node is ready and active"))
-}
-
-// refusals returns a function that explains why a service that uses the given volumes cannot run on a node.
-// The function returns "" if all these services can run there.
-func refusals(v *store.View, g volumes.Group) func(nodeID string) string {
-	users := g.Users()
-	asks := make([]func(string) string, len(users))
-	for i, s := range users {
-		asks[i] = orchestrator.RefusalAt(v, s)
-	}
-	return func(nodeID string) string {
-		for i, ask := range asks {
-			if why := ask(nodeID); why != "" {
-				return fmt.Sprintf("service %s cannot run: %s", users[i].Spec.Name, why)
-			}
-		}
-		return ""
-	}
+	return id, nil
 }
 
 // refuseOtherTasks returns an error if a task on one of the nodes mounts one of the volumes but is not pinned

@@ -114,6 +114,10 @@ func describeMountOutcome(v *store.View, s *api.Service, m api.VolumeMount, vol 
 	if vol != nil && !m.PerSlot {
 		settings = vol.Settings()
 	}
+	if settings.HA {
+		return text + fmt.Sprintf("; it is highly available: its data will be on %d nodes, replicated continuously, "+
+			"and its writers stop without a quorum of managers", settings.Copies)
+	}
 	if settings.Copies > 1 {
 		text += fmt.Sprintf("; its data will be on %d nodes, replicated every %s", settings.Copies, settings.CopyEvery)
 	}

@@ -31,7 +31,8 @@ func LostProtection(serviceID string, old, next *swarm.ServiceSpec) (out []strin
 		}
 	}
 	if hasData && api.Exclusive(old) && !api.Exclusive(next) {
-		out = append(out, fmt.Sprintf("the service loses the label %s: a node that is cut off no longer stops its task before a failover", api.ExclusiveLabel))
+		out = append(out, fmt.Sprintf("the service loses the label %s: a node that is cut off no longer stops its task before a failover",
+			api.ExclusiveCause(old)))
 	}
 	return slices.Compact(out)
 }
@@ -42,6 +43,7 @@ func lostSettings(before, after api.VolumeSettings) (out []string) {
 			out = append(out, fmt.Sprintf(format, args...))
 		}
 	}
+	note(before.HA && !after.HA, "is no longer highly available: it loses %s=true", api.HALabel)
 	replicated := before.Copies > 1 && after.Copies > 1
 	note(
 		after.Copies < before.Copies,
@@ -51,7 +53,7 @@ func lostSettings(before, after api.VolumeSettings) (out []string) {
 		after.Copies,
 	)
 	note(
-		replicated && after.CopyEvery > before.CopyEvery,
+		replicated && !before.HA && after.CopyEvery > before.CopyEvery,
 		"is replicated less often: %s goes from %s to %s",
 		api.CopyEveryLabel,
 		before.CopyEvery,

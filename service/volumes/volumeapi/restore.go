@@ -87,9 +87,8 @@ func newRestoration(
 // checkDestination returns an error if a volume cannot get other data on the restore's node. Otherwise it returns the name
 // of the node with the data that the restore would replace, or "" if the volume has no data.
 func (r *restoration) checkDestination(ctx context.Context, u *volumes.Use) (holder string, _ error) {
-	v := r.c.View()
 	node := r.survey.NodeName(r.nodeID)
-	if why := refusals(v, volumes.Group{u})(r.nodeID); why != "" && r.nodeID != u.Home {
+	if why := r.survey.Refusals(volumes.Group{u})(r.nodeID); why != "" && r.nodeID != u.Home {
 		return "", refuse("on node %s, %s; --node chooses another", node, why)
 	}
 	if err := refuseOtherTasks(r.survey, volumes.Group{u}, r.nodeID); err != nil {

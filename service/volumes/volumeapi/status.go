@@ -128,6 +128,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	}
 	s.Prunable = u.Prunable
 	s.Type = u.Type
+	s.HA = settings.HA
 	if u.Type == api.DataHostPath {
 		s.HostPath = u.HostPath
 		s.Unwritten = u.Content.Digest != ""
@@ -141,14 +142,19 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	}
 	for _, k := range u.Copies {
 		if !k.Unwanted && (k.NodeID != u.Home || volumes.Group{u}.MayUseReplicaAtHome()) {
-			s.Copies = append(s.Copies, api.CopyStatus{
+			replica := api.CopyStatus{
 				Node:    survey.NodeName(k.NodeID),
 				At:      k.At,
 				Down:    !survey.Up(k.NodeID),
 				Shrunk:  k.Shrunk,
 				Warning: k.Warning,
 				Problem: k.Problem,
-			})
+			}
+			if s.HA && !k.At.IsZero() {
+				replica.Lag = volumes.Lag(k, time.Now())
+				replica.Slow = k.Slow
+			}
+			s.Copies = append(s.Copies, replica)
 		}
 	}
 	for _, h := range u.Former {
@@ -162,7 +168,10 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 			s.FullBackupAt = at
 		}
 	}
-	s.Warnings = slices.Concat(unprotectedWarnings(u), hostPathWarnings(survey, u), survey.FileWarnings(u))
+	s.Warnings = slices.Concat(unprotectedWarnings(u), hostPathWarnings(survey, u), survey.FileWarnings(u), haWarnings(survey, u, nil))
+	if u.Stranded != "" && u.Operation == nil {
+		s.Warnings = append(s.Warnings, "it cannot move away from node "+s.Node+": "+u.Stranded)
+	}
 	if u.State == api.VolumeShared && u.HostPath != "" && !u.IsHostPath() {
 		s.State, s.PerNode = statePerNode, true
 	}

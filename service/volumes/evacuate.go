@@ -1,0 +1,106 @@
+package volumes
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/rollout/orchestrator"
+)
+
+// A highly available volume leaves a node that is drained or about to reboot with an ordinary move, which loses nothing.
+// The orchestrator keeps its tasks running until the move stops them, unless the volume is marked as stranded.
+
+// evacuateAgain is the delay before the next attempt after a move has failed.
+const evacuateAgain = time.Minute
+
+// evacuate begins to move a highly available group if its home node is being emptied, and reports whether it did.
+func (p *planner) evacuate(g Group) bool {
+	home := p.node(g[0].Home)
+	isEmptied := p.Up(g[0].Home) && (home.Rebooting || home.Spec.Availability == swarm.NodeAvailabilityDrain)
+	if !isEmptied || !g.MovesAutomatically() {
+		g.setStranded("")
+		return false
+	}
+	if slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
+		return false // A backup finishes first.
+	}
+	to, why := p.EvacuationTarget(g)
+	if failed := g.FailedMove(); why == "" && failed != nil && !p.due(failed.At, evacuateAgain) {
+		why = failed.Text
+	}
+	g.setStranded(why)
+	if why != "" || !p.confirmHostPaths(g, to) {
+		return false
+	}
+	g.Begin(api.VolumeOperation{ID: p.newID(), Kind: api.OperationMove, From: home.ID, To: to, Limit: g.Settings().CopyLimit}, p.now)
+	return true
+}
+
+// MovesAutomatically reports whether a drain or a planned reboot of the home node moves the group.
+func (g Group) MovesAutomatically() bool {
+	return slices.ContainsFunc(g, func(u *Use) bool { return api.IsHA(u.Labels) && u.Created && len(u.Users) > 0 })
+}
+
+// FailedMove returns the outcome of the group's last operation if that was a move and has failed, and otherwise nil.
+func (g Group) FailedMove() *api.VolumeOutcome {
+	if o := g[0].Outcome; o != nil && o.Failed && o.Kind == api.OperationMove {
+		return o
+	}
+	return nil
+}
+
+// EvacuationTarget returns the node to which a group would move automatically, or the reason why it cannot move.
+func (s *Survey) EvacuationTarget(g Group) (nodeID, why string) {
+	isUncertain := func(u *Use) bool { return !u.Created || u.Lost != "" || u.Unverified || s.IsHung(u) }
+	if !g.isLocated() || slices.ContainsFunc(g, isUncertain) {
+		return "", "the data of its services is not ready"
+	}
+	if why := g.WhyNoFailover(); why != "" {
+		return "", why
+	}
+	return s.NextHome(g)
+}
+
+// NextHome returns the best other node on which the group's services can run, or the reason why there is none.
+func (s *Survey) NextHome(g Group) (nodeID, why string) {
+	refusal := s.Refusals(g)
+	for _, n := range s.Candidates(g) {
+		refused := refusal(n.ID)
+		if refused == "" {
+			return n.ID, ""
+		}
+		why = cmp.Or(why, fmt.Sprintf("on node %s, for example, %s", s.NodeName(n.ID), refused))
+	}
+	return "", cmp.Or(why, "no other node is ready and active")
+}
+
+// Refusals returns a function that explains why a service that uses the group's volumes cannot run on a node.
+// The function returns "" if all these services can run there.
+func (s *Survey) Refusals(g Group) func(nodeID string) string {
+	users := g.Users()
+	asks := make([]func(string) string, len(users))
+	for i, svc := range users {
+		asks[i] = orchestrator.RefusalAt(s.view, svc)
+	}
+	return func(nodeID string) string {
+		for i, ask := range asks {
+			if why := ask(nodeID); why != "" {
+				return fmt.Sprintf("service %s cannot run: %s", users[i].Spec.Name, why)
+			}
+		}
+		return ""
+	}
+}
+
+func (g Group) setStranded(why string) {
+	for _, u := range g {
+		if u.Stranded != why {
+			u.Edit().Stranded = why
+		}
+	}
+}

@@ -1,0 +1,134 @@
+package volumeapi
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/parse"
+	"shoal/cluster/store"
+	"shoal/service/control"
+	"shoal/service/volumes"
+)
+
+// minHAManagers is the number of managers that keeps a quorum after the loss of any one host.
+const minHAManagers = 3
+
+// checkHA refuses a mount with api.HALabel if the label cannot work. before has the mounts of the service's old spec.
+// Package serviceapi refuses what no exclusive service can have.
+func checkHA(v *store.View, s *api.Service, m api.VolumeMount, before []api.VolumeMount) error {
+	if _, isSet := m.Labels[api.HALabel]; !isSet {
+		return nil
+	}
+	if why := whyNotFenced(s.Spec.Labels); why != "" && api.IsHA(m.Labels) && !m.ReadOnly {
+		return control.Invalid("volume %s: label %s=true: service %s must stop when its node is cut off, but %s",
+			m.Source, api.HALabel, s.Spec.Name, why)
+	}
+	if slices.ContainsFunc(before, func(o api.VolumeMount) bool { return o.Source == m.Source && maps.Equal(o.Labels, m.Labels) }) {
+		return nil
+	}
+	if _, err := api.ReadVolumeSettings(m.Labels); err != nil {
+		return control.Invalid("volume %s: %v", m.Source, err)
+	}
+	if !api.IsHA(m.Labels) {
+		return nil
+	}
+	return v.RequireVersion(api.HASince, "the label "+api.HALabel+" of volume "+m.Source)
+}
+
+// whyNotFenced names the service label that rules out fencing, and says what to do. It returns "" if there is none.
+func whyNotFenced(labels map[string]string) string {
+	if on, err := parse.Bool(labels[api.ExclusiveLabel]); err == nil && !on {
+		return "it has " + api.ExclusiveLabel + "=false: remove that label"
+	}
+	if parse.IsTrue(labels[api.StayLabel]) {
+		return "it has " + api.StayLabel + "=true: remove one of the two labels"
+	}
+	if labels[api.SidecarOfLabel] != "" {
+		return "it is a sidecar, and sidecars get no lease: mount the volume read-only"
+	}
+	return ""
+}
+
+// refuseHAChange refuses to change api.HALabel on the volume alone, because only tasks that were created with the label
+// are fenced. A label that no service gives the volume can be removed.
+func refuseHAChange(u *volumes.Use, change api.VolumeChange) error {
+	_, isAdded := change.AddLabels[api.HALabel]
+	isInUse := api.IsHA(u.SpecLabels) && len(u.Users) > 0
+	if isAdded || isInUse && slices.Contains(change.RemoveLabels, api.HALabel) {
+		return control.Invalid("label %s also changes the tasks that write the volume: "+
+			"set it in the stack file, or with volume-label in --mount", api.HALabel)
+	}
+	return nil
+}
+
+// haWarningsOf warns about the highly available volumes of a service that the cluster cannot keep available.
+func haWarningsOf(v *store.View, s *api.Service) (out []string) {
+	var survey *volumes.Survey
+	for _, m := range namedMounts(s) {
+		if vol, stored := v.Volumes.One(store.ByName, m.Name); !api.IsHA(m.Labels) && (!stored || !api.IsHA(vol.Labels)) {
+			continue
+		}
+		if survey == nil {
+			survey = volumes.NewSurvey(v)
+		}
+		u := survey.Volume(m.Name)
+		if u == nil {
+			continue
+		}
+		u.Follow()
+		for _, warning := range haWarnings(survey, u, s) {
+			out = append(out, "volume "+m.Source+": "+warning)
+		}
+		if every := m.Labels[api.CopyEveryLabel]; every != "" && api.IsHA(m.Labels) {
+			out = append(out, fmt.Sprintf("volume %s: %s=%s has no effect, because %s replicates continuously",
+				m.Source, api.CopyEveryLabel, every, api.HALabel))
+		}
+	}
+	return out
+}
+
+// haWarnings says why a volume with api.HALabel is less available than the label promises. The messages are for the
+// owner of the service reader, which may be nil; see serviceName.
+func haWarnings(survey *volumes.Survey, u *volumes.Use, reader *api.Service) (out []string) {
+	if !api.IsHA(u.Labels) || len(u.Users) == 0 {
+		return nil
+	}
+	g := volumes.GroupOf(u)
+	if managers := countManagers(survey.View()); managers < minHAManagers {
+		out = append(out, fmt.Sprintf("%s lowers availability with fewer than %d managers, and the swarm has %d: "+
+			"while any manager is down, the services that write the volume stop, and nothing fails over; "+
+			"promote more nodes, or use %s=2 instead", api.HALabel, minHAManagers, managers, api.CopiesLabel))
+	}
+	if survey.CountPossibleHomes(g) < 2 {
+		out = append(out, api.HALabel+" cannot fail over, because the volume's services may run on only one node: "+
+			"add a node, or loosen their placement constraints")
+	}
+	for _, member := range g {
+		var unfenced []string
+		for _, s := range member.Writers {
+			if !api.Exclusive(&s.Spec) {
+				unfenced = append(unfenced, serviceName(s, reader))
+			}
+		}
+		if len(unfenced) > 0 {
+			out = append(out, fmt.Sprintf("a failover may wait for %.0f minutes, because %s can keep writing volume %s on a node that is cut off: "+
+				"mount it read-only there, or add the service label %s=true",
+				api.DefaultFailover.Minutes(), strings.Join(slices.Compact(unfenced), " and "), member.Name, api.ExclusiveLabel))
+		}
+	}
+	return out
+}
+
+func countManagers(v *store.View) (count int) {
+	for n := range v.Only(nil).Nodes.All() {
+		if n.Role == swarm.NodeRoleManager {
+			count++
+		}
+	}
+	return count
+}
