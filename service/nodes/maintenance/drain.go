@@ -48,6 +48,9 @@ func (p *planner) awaitMoves(step *api.MaintenanceStep, n *api.Node) {
 	if len(left) < len(step.Moving) {
 		step.Moving, step.Since = left, p.now
 	}
+	if p.awaitsVolumes(step) {
+		return
+	}
 	if p.waitsFor(step, problem, p.runningJob(n.ID), p.unrecovered(p.run.Baseline), p.restartRisk(n)) {
 		return
 	}

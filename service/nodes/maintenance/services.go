@@ -146,6 +146,7 @@ func (f facts) localData(main *api.Service, slot int) []string {
 func (f facts) evacuate(predictor orchestrator.Evacuation, n *api.Node) (e evacuation) {
 	stopped, reasons := map[*api.Service]int{}, map[*api.Service]string{}
 	var candidates, sidecars []*api.Task
+	leaving := f.leavingVolumes(n.ID)
 	for t := range f.view.Tasks.By(store.ByNode, n.ID) {
 		s, ok := f.view.Services.Get(t.ServiceID)
 		if !ok || t.RunsOnce() || !scheduler.Wanted(t) {
@@ -153,12 +154,16 @@ func (f facts) evacuate(predictor orchestrator.Evacuation, n *api.Node) (e evacu
 		}
 		main := f.view.MainOf(s)
 		slot, data := api.ServiceSlot{ServiceID: main.ID, Slot: t.Slot}, f.localData(main, t.Slot)
-		isHeld := len(data) > 0 && t.Home == ""
+		volume := f.leavingVolumeOf(leaving, main)
+		isHeld := len(data) > 0 && t.Home == "" && volume == ""
 		if isHeld && !slices.Contains(e.held, slot) {
 			e.held = append(e.held, slot)
 		}
 		switch {
 		case !serves(t):
+		case volume != "":
+			stopped[s]++
+			reasons[s] = "it restarts on another node when volume " + volume + " has moved there"
 		case isHeld:
 			stopped[s]++
 			reasons[s] = "its data is on this node: " + strings.Join(data, ", ")
