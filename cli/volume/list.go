@@ -106,7 +106,7 @@ func copies(s api.VolumeStatus) string {
 	var complete []string
 	for _, c := range s.Copies {
 		if !c.At.IsZero() && !c.Down {
-			complete = append(complete, c.Node+" "+ago(c.At))
+			complete = append(complete, c.Node+" "+replicaAge(s, c))
 		}
 	}
 	text := fmt.Sprintf("%d/%d", health.UsableCopies(s), s.WantedCopies)
@@ -114,6 +114,18 @@ func copies(s api.VolumeStatus) string {
 		text += " (" + strings.Join(complete, ", ") + ")"
 	}
 	return text
+}
+
+// replicaAge formats the lag of a continuously updated volume replica, or the age of any other replica.
+func replicaAge(s api.VolumeStatus, c api.CopyStatus) string {
+	switch {
+	case !s.HA:
+		return ago(c.At)
+	case c.Lag == 0:
+		return "in sync"
+	}
+	const precision = 100 * time.Millisecond
+	return max(c.Lag.Round(precision), precision).String() + " behind"
 }
 
 // backupAge formats the age of the latest backup. A zero time means that all backups were removed.
@@ -164,8 +176,13 @@ func page(s api.VolumeStatus) *format.Page {
 	}
 	line("Services", cmp.Or(strings.Join(s.Services, ", "), "none"))
 	line("Data", s.Notice)
-	if s.CopyEvery > 0 {
+	if s.HA {
+		line("Copies", copies(s)+", continuously")
+	} else if s.CopyEvery > 0 {
 		line("Copies", copies(s)+", every "+format.Interval(s.CopyEvery))
+	}
+	for _, c := range s.Copies {
+		line("Slowed by", c.Slow)
 	}
 	if !s.FullBackupAt.IsZero() {
 		line("Backup", backupAge(s.FullBackupAt)+`, with the whole cluster; see "shoal backup ls"`)

@@ -24,6 +24,10 @@ func (s sink) volume(v api.VolumeStatus) {
 	gauge("shoal_volume_copies_desired", "Nodes that should have a volume's data.", float64(v.WantedCopies))
 	for _, c := range v.Copies {
 		gauge("shoal_volume_replica_timestamp_seconds", "Time of the data in a volume replica.", unixSeconds(c.At), "replica", c.Node)
+		if v.HA && !c.At.IsZero() {
+			gauge("shoal_volume_replica_lag_seconds", "Span of writes that a failover of a highly available volume may lose.",
+				c.Lag.Seconds(), "replica", c.Node)
+		}
 	}
 	for _, b := range v.AllBackups() {
 		gauge("shoal_volume_backup_timestamp_seconds", "Time of a volume's last backup.", unixSeconds(b.At), "target", b.Target)

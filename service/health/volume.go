@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -54,6 +55,9 @@ func VolumeProblems(s api.VolumeStatus) (out []string) {
 			out = append(out, "the volume replica on "+c.Node+" is not complete: "+c.Warning)
 		}
 	}
+	if lag := LagProblem(s); lag != "" {
+		out = append(out, lag)
+	}
 	for _, b := range s.AllBackups() {
 		switch {
 		case b.Problem == "" && b.Warning != "":
@@ -66,6 +70,22 @@ func VolumeProblems(s api.VolumeStatus) (out []string) {
 		}
 	}
 	return slices.Concat(out, PruneProblems(s), s.Warnings)
+}
+
+// LagProblem describes a replica of a highly available volume that is too far behind. It returns "" if there is none, or
+// if a node that is down or has lost the data explains the lag.
+func LagProblem(s api.VolumeStatus) string {
+	for _, c := range s.Copies {
+		if c.Lag <= api.HALagLimit || c.Down || !VolumeAvailable(s) {
+			continue
+		}
+		text := "the volume replica on " + c.Node + " is " + c.Lag.Round(time.Second).String() + " behind"
+		if why := cmp.Or(c.Problem, c.Slow); why != "" {
+			text += ": " + why
+		}
+		return text
+	}
+	return ""
 }
 
 // PruneProblems returns, for each backup target whose old backups are not being removed, the reason and the remedy.

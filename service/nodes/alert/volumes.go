@@ -8,6 +8,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/control"
+	"shoal/service/health"
 )
 
 // kindVolume is the alert kind for volume data that is missing, cannot be read, or has diverged between nodes.
@@ -16,6 +17,12 @@ const kindVolume = "volume"
 // replicaGrace delays the alert about a missing volume replica. It is longer than the time after which
 // another node takes over a volume replica whose node is down.
 const replicaGrace = 20 * time.Minute
+
+// haReplicaGrace replaces replicaGrace for a highly available volume. It is longer than a reboot.
+const haReplicaGrace = 5 * time.Minute
+
+// lagGrace delays the alert about replication lag, because a burst of writes or a returning node causes lag for a moment.
+const lagGrace = time.Minute
 
 func countAvailable(replicas []api.CopyStatus) (n int) {
 	for _, c := range replicas {
@@ -36,19 +43,14 @@ func (f facts) volumeConditions(v api.VolumeStatus) (all []condition) {
 	case v.State == api.VolumeStateMissing && (len(v.Services) > 0 || len(v.Copies) > 0):
 		all = append(all, condition{Alert: alert(kindVolume, v.Name, "volume "+v.Name+" has lost its data", v.Problem, inspect)})
 	}
-	for _, c := range v.Copies {
-		if c.Shrunk {
-			all = append(all, condition{Alert: alert(kindCopy, v.Name, "volume "+v.Name+" has shrunk, and is no longer replicated", c.Problem, inspect)})
-			break
-		}
-		if c.Problem != "" {
-			all = append(all, condition{Alert: alert(kindCopy, v.Name, "volume "+v.Name+" cannot be replicated to node "+c.Node, c.Problem, inspect), grace: copyGrace})
-			break
-		}
-	}
+	all = append(all, replicationConditions(v, inspect)...)
 	if has := 1 + countAvailable(v.Copies); v.Node != "" && v.Problem == "" && has < v.WantedCopies {
 		reason := fmt.Sprintf("the volume should be stored on %d nodes, but is available on only %d", v.WantedCopies, has)
-		all = append(all, condition{Alert: alert(kindVolume, v.Name, "a replica of volume "+v.Name+" is missing", reason, inspect), grace: replicaGrace})
+		grace := replicaGrace
+		if v.HA {
+			grace = haReplicaGrace
+		}
+		all = append(all, condition{Alert: alert(kindVolume, v.Name, "a replica of volume "+v.Name+" is missing", reason, inspect), grace: grace})
 	}
 	switch at := v.FailedOverAt; {
 	case v.Operation != nil && v.Problem != "":
@@ -61,6 +63,23 @@ func (f facts) volumeConditions(v api.VolumeStatus) (all []condition) {
 		all = append(all, c)
 	}
 	return all
+}
+
+// replicationConditions returns at most one condition, because the alerts about a volume's transfers share a key.
+func replicationConditions(v api.VolumeStatus, inspect string) []condition {
+	if lag := health.LagProblem(v); lag != "" {
+		return []condition{{Alert: alert(kindCopy, v.Name, "the replication of volume "+v.Name+" lags behind", lag, inspect), grace: lagGrace}}
+	}
+	for _, c := range v.Copies {
+		if c.Shrunk {
+			return []condition{{Alert: alert(kindCopy, v.Name, "volume "+v.Name+" has shrunk, and is no longer replicated", c.Problem, inspect)}}
+		}
+		if c.Problem != "" {
+			failed := alert(kindCopy, v.Name, "volume "+v.Name+" cannot be replicated to node "+c.Node, c.Problem, inspect)
+			return []condition{{Alert: failed, grace: copyGrace}}
+		}
+	}
+	return nil
 }
 
 // hungGrace delays the alert about a hung mount, because a disk may be spinning up, or a file server restarting.
