@@ -78,6 +78,7 @@ func experiments() []experiment {
 		{"failover", failover},
 		{"handover", handover},
 		{"hostloss", hostloss},
+		{"ha", highAvailability},
 		{"writes", writes},
 		{"volumes", volumes},
 		{"points", restorePoints},

@@ -44,6 +44,7 @@ type database struct {
 	client     *testbed.Host
 	host, port string
 	scale      int            // pgbench's scale factor; pgScale by default
+	loadArgs   []string       // further arguments of pgbench
 	runs       int            // number of pgbench runs so far
 	committed  map[[2]int]int // number of successful commits, keyed by pgbench run and client
 }
@@ -114,9 +115,10 @@ func (d *database) load(ctx context.Context) error {
 		}
 		_ = conn.Close()
 		d.runs++
-		cmd := d.client.Command(ctx, d.command("pgbench", "--no-vacuum", "--file", pgDir+"/script", "--time=3600",
+		argv := d.command("pgbench", "--no-vacuum", "--file", pgDir+"/script", "--time=3600",
 			fmt.Sprint("--client=", pgClients), fmt.Sprint("--scale=", cmp.Or(d.scale, pgScale)), "--define=n=0", fmt.Sprint("--define=run=", d.runs),
-			"--log", fmt.Sprintf("--log-prefix=%s/log.%d", pgDir, d.runs))...)
+			"--log", fmt.Sprintf("--log-prefix=%s/log.%d", pgDir, d.runs))
+		cmd := d.client.Command(ctx, append(argv, d.loadArgs...)...)
 		// SIGALRM makes pgbench act as if its run time were over, so it finishes writing its log.
 		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGALRM) }
 		if err := d.client.StartOn(cmd); err != nil && ctx.Err() == nil {
