@@ -82,6 +82,10 @@ func (a *area) drawDatabase(d *play.Draft) (story.Args, bool) {
 	args = sometimes(d, args, 0.45, "mounts", "second", "second", "bind", "image", "image", "slots")
 	args = sometimes(d, args, 0.3, "stop", "3s")
 	args = sometimes(d, args, 0.15, "label", "home=true", "pause=false", "backup.before=echo", "backup.after=echo", "overlap=true", "trash=0")
+	canBeExclusive := args.Get("with") != "start-first" && args.Get("with") != "stay" && args.Get("mounts") != "slots"
+	if args.Has("copies") && canBeExclusive && args.Get("label") != "overlap=true" {
+		args = sometimes(d, args, 0.35, "ha", true)
+	}
 	if args.Get("mounts") == "slots" {
 		s.Volume += "-1"
 	}
@@ -94,7 +98,7 @@ func (a *area) drawDatabase(d *play.Draft) (story.Args, bool) {
 	if args.Has("large") {
 		a.planned.large = append(a.planned.large, s.Volume)
 	}
-	if args.Has("copies.failover") && args.Get("copies.failover") != "manual" {
+	if (args.Has("copies.failover") || args.Has("ha")) && args.Get("copies.failover") != "manual" {
 		a.planned.failsOverSoon = append(a.planned.failsOverSoon, s.Volume)
 	}
 	d.Services = append(d.Services, s)
@@ -144,7 +148,7 @@ func (a *area) createDatabase(r *play.Run, args story.Args) {
 func volumeLabels(args story.Args) (options string) {
 	for _, arg := range args {
 		switch {
-		case strings.HasPrefix(arg.Key, "copies"):
+		case strings.HasPrefix(arg.Key, "copies"), arg.Key == "ha":
 			options += ",volume-label=" + api.SettingPrefix + arg.Key + "=" + arg.Value
 		case arg.Key == "label":
 			options += ",volume-label=" + api.SettingPrefix + arg.Value
