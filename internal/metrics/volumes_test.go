@@ -12,8 +12,8 @@ func someVolumes() []api.VolumeStatus {
 	at := time.Unix(1000, 0)
 	return []api.VolumeStatus{
 		{
-			Name: "db", Stack: "shop", Node: "a", State: "ready", Bytes: new(uint64(42)), WantedCopies: 3,
-			Copies:  []api.CopyStatus{{Node: "b", At: at}, {Node: "c"}},
+			Name: "db", Stack: "shop", Node: "a", State: "ready", Bytes: new(uint64(42)), WantedCopies: 3, HA: true,
+			Copies:  []api.CopyStatus{{Node: "b", At: at, Lag: 2 * time.Second}, {Node: "c"}},
 			Backups: []api.BackupStatus{{Target: "s3://b", At: at, Every: time.Hour, Problem: "denied"}, {Target: "/once", At: at}},
 		},
 		{Name: "lost", Node: "d", State: "down", WantedCopies: 1},
@@ -33,6 +33,7 @@ func TestVolumes(t *testing.T) {
 		`copies_desired{volume="db"} 3`,
 		`replica_timestamp_seconds{replica="b",volume="db"} 1000`,
 		`replica_timestamp_seconds{replica="c",volume="db"} 0`,
+		`replica_lag_seconds{replica="b",volume="db"} 2`,
 		`backup_timestamp_seconds{target="/once",volume="db"} 1000`,
 		`backup_interval_seconds{target="s3://b",volume="db"} 3600`,
 		`backup_failed{target="s3://b",volume="db"} 1`,

@@ -1,0 +1,78 @@
+package volumeapi_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/control/controltest"
+	"shoal/service/rollout/serviceapi"
+	"shoal/service/volumes/volumeapi"
+)
+
+const haLabel = "shoal.ha=true"
+
+func wantRefusal(t *testing.T, err error, want string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got the error %v, want %q", err, want)
+	}
+}
+
+func (w *world) updateError(s *api.Service, options ...option) error {
+	request := serviceapi.UpdateRequest{Version: s.Version, Spec: controltest.Spec(s.Spec.Name, options...)}
+	return serviceapi.Update(w.T.Context(), w.Control, s.ID, request)
+}
+
+func TestHARefusals(t *testing.T) {
+	label := func(name, value string) option {
+		return func(s *swarm.ServiceSpec) { s.Labels = map[string]string{name: value} }
+	}
+	w := newWorld(t)
+	db := w.Create(controltest.Spec("db"))
+	for want, options := range map[string][]option{
+		"shoal.ha=maybe: must be true or false":      {mounts("data", "shoal.ha=maybe")},
+		"shoal.copies=1: shoal.ha=true requires":     {mounts("data", haLabel, "shoal.copies=1")},
+		"shoal.overlap=true: shoal.ha=true requires": {mounts("data", haLabel, "shoal.overlap=true")},
+		"label shoal.home=false":                     {mounts("data", haLabel, "shoal.home=false")},
+		"shoal.ha on volume data: only one task":     {mounts("data", haLabel), replicas(2)},
+		"it has shoal.exclusive=false":               {mounts("data", haLabel), label(api.ExclusiveLabel, "false")},
+		"it has shoal.stay=true":                     {mounts("data", haLabel), label(api.StayLabel, "true")},
+	} {
+		wantRefusal(t, w.updateError(db, options...), want)
+	}
+	w.Create(controltest.Spec("other", mounts("files", haLabel)))
+	w.follow()
+	for _, change := range []api.VolumeChange{{RemoveLabels: []string{api.HALabel}}, {AddLabels: map[string]string{api.HALabel: "false"}}} {
+		wantRefusal(t, volumeapi.Update(t.Context(), w.Control, "files", change), "set it in the stack file")
+	}
+	wantRefusal(t, control.CheckManagerVersion(w.View(), api.Version04, "upgrade it"), "volume files has the label shoal.ha")
+	w.editNode("node3", func(n *api.Node) { n.Features = api.FeaturesOf(api.Version04) })
+	wantRefusal(t, w.updateError(db, mounts("data", haLabel)), "needs cluster version 0.5")
+}
+
+func TestHAWarnings(t *testing.T) {
+	w := newWorld(t)
+	db := w.Create(controltest.Spec("db", mounts("data", haLabel)))
+	wantLine(t, "warnings", volumeapi.Warnings(w.View(), db), "lowers availability with fewer than 3 managers, and the swarm has 1")
+	for _, id := range []string{"node2", "node3"} {
+		w.editNode(id, func(n *api.Node) { n.Role = swarm.NodeRoleManager })
+	}
+	w.follow()
+	readOnly := func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].ReadOnly = true }
+	w.Create(controltest.Spec("reader", mounts("data", haLabel), readOnly, replicas(2)))
+	wantLine(t, "warnings", volumeapi.Warnings(w.View(), db), "")
+
+	tool := w.Create(controltest.Spec("tool", mounts("data"), func(s *swarm.ServiceSpec) {
+		s.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==n1"}}
+	}))
+	got := strings.Join(volumeapi.Warnings(w.View(), tool), "\n")
+	for _, want := range []string{"service tool can keep writing volume data", "may run on only one node"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the warnings do not contain %q:\n%s", want, got)
+		}
+	}
+}
