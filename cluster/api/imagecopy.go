@@ -1,6 +1,10 @@
 package api
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+)
 
 // ImageQuestion asks a node which of the given images its Docker engine has.
 type ImageQuestion struct {
@@ -92,4 +96,10 @@ type LostImage struct {
 	Revision  string // Revision is the service revision. The entry is obsolete once the service has a different revision.
 	// Rebuild is set if a new build would let the service run, and would replace no task that may still be running.
 	Rebuild bool `json:",omitempty"`
+}
+
+// HasNoRegistry reports whether the image of a spec with these images exists only on nodes and not in a registry.
+func (s ImageSet) HasNoRegistry(spec *swarm.ServiceSpec) bool {
+	c := spec.TaskTemplate.ContainerSpec
+	return c != nil && len(s.IDs) > 0 && !strings.Contains(c.Image, "@") && (s.Built || IsBuilt(c.Image))
 }

@@ -182,6 +182,22 @@ func assignment(v *store.View, t *api.Task, now tables) *api.Assignment {
 	return a
 }
 
+// PullAssignment returns what a node needs to pull the image of a service's revision before it has a task.
+func PullAssignment(v *store.View, svc *api.Service, rev *api.Revision, nodeID string) *api.Assignment {
+	image := rev.Spec.TaskTemplate.ContainerSpec.Image
+	t := &api.Task{ServiceID: svc.ID, Revision: rev.ID, NodeID: nodeID}
+	// The rest of the spec may contain passwords, which the node does not need yet.
+	onlyImage := &api.Revision{Meta: rev.Meta, ServiceID: svc.ID, Images: rev.Images}
+	onlyImage.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: image}
+	return &api.Assignment{
+		Task:         t,
+		Revision:     onlyImage,
+		RegistryAuth: secret.New(svc.RegistryAuthFor(image)),
+		ClusterAuth:  secret.New(v.RegistryAuth(image)),
+		PullLimit:    v.ImageLimit(nodeID, &rev.Spec, svc.HasGuardedImages(t)),
+	}
+}
+
 // mountAuths returns the credentials for the images of mounts and lifecycle hooks. svc is nil if the service
 // was removed.
 func mountAuths(v *store.View, svc *api.Service, spec *swarm.ServiceSpec) (out map[string][]secret.Value) {

@@ -20,6 +20,8 @@ const (
 	continuousRetry, continuousRetryMax = time.Second, time.Minute
 	// haCopyLostAfter replaces copyLostAfter for a highly available volume, which is unprotected meanwhile.
 	haCopyLostAfter = time.Minute
+	// pullAgain is the delay after a failed download of an image.
+	pullAgain = 5 * time.Minute
 )
 
 // continuousWait returns the time between the end of the last job for a volume replica and the next job.
@@ -43,6 +45,23 @@ func (g Group) makeContinuous(w *work) {
 	}
 	if !slices.ContainsFunc(g, isLost) {
 		w.job.Continuous = reportEvery
+	}
+}
+
+// pullImages makes the nodes of a group's volume replicas download the images of its services, so that a failover does not
+// wait for a registry.
+func (p *planner) pullImages(g Group, nodeIDs []string) {
+	suitable := p.suitable(g)
+	for _, id := range nodeIDs {
+		if !p.Up(id) || !suitable(p.node(id)) {
+			continue
+		}
+		for _, user := range g.Users() {
+			main := p.view.MainOf(user)
+			for _, svc := range append([]*api.Service{main}, p.view.AllSidecarsOf(main)...) {
+				p.do(work{key: key("image", id, svc.Revision), nodeID: id, imageOf: svc.Revision})
+			}
+		}
 	}
 }
 

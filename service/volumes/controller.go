@@ -20,13 +20,20 @@ import (
 // the volumes and makes the nodes carry them out.
 type Controller struct {
 	store  *store.Store
-	nodes  control.VolumeNodes
+	nodes  Nodes
 	log    *zap.Logger
 	runner atomic.Pointer[jobRunner] // nil while the controller is not running
 }
 
+// Nodes does the work of a Controller on the nodes.
+type Nodes interface {
+	control.VolumeNodes
+	// PullImage makes a node download the image of a revision, and returns when the node has the image.
+	PullImage(ctx context.Context, nodeID, revisionID string) error
+}
+
 // New returns a Controller. Call Run to start it.
-func New(s *store.Store, nodes control.VolumeNodes, log *zap.Logger) *Controller {
+func New(s *store.Store, nodes Nodes, log *zap.Logger) *Controller {
 	return &Controller{store: s, nodes: nodes, log: log.Named("volumes")}
 }
 

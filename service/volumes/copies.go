@@ -48,6 +48,9 @@ func (p *planner) copies(g Group) {
 			}
 		}
 	}
+	if s.HA {
+		p.pullImages(g, keep)
+	}
 	if !homeHasData {
 		return
 	}

@@ -12,7 +12,6 @@ import (
 
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/reconcile"
-	"shoal/service/control"
 )
 
 const (
@@ -26,7 +25,7 @@ const (
 
 // jobRunner runs the jobs and queries that plans request, and stores their results.
 type jobRunner struct {
-	nodes control.VolumeNodes
+	nodes Nodes
 	// workers runs the volume jobs and the requests for node inventories, one goroutine per work key.
 	workers reconcile.Workers[string]
 	// asking tracks the queries to nodes about volumes that are in progress. One request to a node can answer
@@ -50,7 +49,7 @@ type attempt struct {
 	result *result // nil until the work has finished, and while it is being repeated
 }
 
-func newJobRunner(nodes control.VolumeNodes, log *zap.Logger) *jobRunner {
+func newJobRunner(nodes Nodes, log *zap.Logger) *jobRunner {
 	return &jobRunner{nodes: nodes, log: log, finished: notify.NewChan(), running: map[string]*attempt{}, slots: map[string]chan struct{}{}}
 }
 
@@ -102,6 +101,8 @@ func (c *jobRunner) assign(ctx context.Context, list []work) {
 			switch {
 			case w.inventory:
 				c.workers.Start(ctx, w.key, func(ctx context.Context) { c.takeInventory(ctx, a) })
+			case w.imageOf != "":
+				c.workers.Start(ctx, w.key, func(ctx context.Context) { c.pullImage(ctx, a) })
 			case w.about != "":
 				questions[w.nodeID] = append(questions[w.nodeID], a)
 			default:
@@ -214,6 +215,19 @@ func (c *jobRunner) ask(ctx context.Context, nodeID string, asked []*attempt) {
 		}
 		c.finish(ctx, a, r)
 	}
+}
+
+// pullImage makes a node download an image. Only a failed download is repeated.
+func (c *jobRunner) pullImage(ctx context.Context, a *attempt) {
+	err := c.nodes.PullImage(ctx, a.nodeID, a.imageOf)
+	switch {
+	case errdefs.IsUnavailable(err):
+		a.again = checkAgain
+	case err != nil && ctx.Err() == nil:
+		a.again = pullAgain
+		c.log.Warn("cannot prepare an image for a failover", zap.String("node", a.nodeID), zap.Error(err))
+	}
+	c.finish(ctx, a, result{err: err})
 }
 
 // takeInventory asks a node for the list of all its volumes and volume replicas.

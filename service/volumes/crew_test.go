@@ -8,12 +8,11 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
-	"shoal/service/control"
 )
 
 // countingNodes counts the queries about volumes.
 type countingNodes struct {
-	control.VolumeNodes
+	Nodes
 	queries atomic.Int32
 }
 

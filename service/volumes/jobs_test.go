@@ -96,7 +96,7 @@ func (w *world) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJ
 		w.take(ctx, 10*time.Millisecond)
 		return r, err
 	}
-	if !w.take(ctx, time.Second) && w.record.intN(2) == 0 {
+	if !w.take(ctx, max(time.Second, job.Continuous)) && w.record.intN(2) == 0 {
 		return r, ctx.Err()
 	}
 	w.locked(func() {
@@ -107,6 +107,9 @@ func (w *world) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJ
 		}
 		w.record.note("%s: job %s of %s %s: %v", nodeID, job.Kind, job.Volumes[0].Name, job.To, err)
 	})
+	if job.Continuous > 0 {
+		r.Replication = &api.ReplicationReport{Period: job.Continuous, Rounds: 1, Lag: reportedLag}
+	}
 	return r, err
 }
 

@@ -35,6 +35,8 @@ type work struct {
 	about string
 	// inventory is set for a query that asks a node for all its volumes.
 	inventory bool
+	// imageOf is set instead of job. It is the ID of a revision whose image the node downloads.
+	imageOf string
 	// again is the interval after which the work is repeated, if plans still request it.
 	again time.Duration
 }

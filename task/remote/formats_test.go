@@ -33,6 +33,7 @@ func TestFormats(t *testing.T) {
 		"image-copy-calls":  []string{imageInventoryCall.Name, imageCopyCall.Name},
 		"image-question":    new(api.ImageQuestion),
 		"image-inventory":   new(api.ImageInventory),
+		"image-pull-call":   imagePullCall.Name,
 		"image-copy":        new(api.ImageCopy),
 		"image-copy-result": new(copyResult),
 		"host-calls":        []string{hostCall.Name, stageCall.Name},

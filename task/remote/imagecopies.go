@@ -75,18 +75,23 @@ func (n *Nodes) ImageInventory(ctx context.Context, nodeID string, q api.ImageQu
 
 // copyImage downloads a spare copy of an image. The download is canceled when the leader stops waiting for it.
 func (n *Node) copyImage(ctx context.Context, c api.ImageCopy, w io.Writer) error {
+	return reportDownload(w, func() error { return n.Images.Copy(ctx, c) })
+}
+
+// reportDownload runs the download of an image, and writes its result for awaitDownload.
+func reportDownload(w io.Writer, download func() error) error {
 	// Send an empty write first, because the leader waits only briefly for the start of an answer.
 	if _, err := w.Write(nil); err != nil {
 		return err
 	}
 	result := copyResult{}
-	if err := n.Images.Copy(ctx, c); err != nil {
+	if err := download(); err != nil {
 		result.Error = err.Error()
 	}
 	return json.NewEncoder(w).Encode(result)
 }
 
-// copyResult is the output of imageCopyCall.
+// copyResult is the output of imageCopyCall and imagePullCall.
 type copyResult struct {
 	Error string `json:",omitempty"`
 }
@@ -99,6 +104,11 @@ func (n *Nodes) CopyImage(ctx context.Context, nodeID string, c api.ImageCopy) e
 	if err != nil {
 		return err
 	}
+	return awaitDownload(ctx, out)
+}
+
+// awaitDownload reads the result of a download from a node, and closes the stream.
+func awaitDownload(ctx context.Context, out io.ReadCloser) error {
 	defer out.Close()
 	// Closing the stream unblocks a pending read and cancels the download.
 	defer context.AfterFunc(ctx, func() { _ = out.Close() })()

@@ -113,6 +113,7 @@ func (n *Node) Methods() map[string]session.Method {
 		addressesCall.Handle(n.takenAddresses),
 		imageInventoryCall.Handle(n.imageInventory),
 		imageCopyCall.Handle(n.copyImage),
+		imagePullCall.Handle(n.pullImage),
 	)
 }
 

@@ -30,14 +30,8 @@ type need struct {
 	platforms   []swarm.Platform
 }
 
-// hasNoRegistry reports whether a spec's image exists only on nodes and not in a registry.
-func hasNoRegistry(spec *swarm.ServiceSpec, images api.ImageSet) bool {
-	c := spec.TaskTemplate.ContainerSpec
-	return c != nil && len(images.IDs) > 0 && !strings.Contains(c.Image, "@") && (images.Built || api.IsBuilt(c.Image))
-}
-
 func newNeed(service string, spec *swarm.ServiceSpec, images api.ImageSet) (need, bool) {
-	if !hasNoRegistry(spec, images) {
+	if !images.HasNoRegistry(spec) {
 		return need{}, false
 	}
 	n := need{service: service, name: spec.TaskTemplate.ContainerSpec.Image, ids: images.IDs, key: strings.Join(images.IDs, " ")}

@@ -1,0 +1,165 @@
+package volumes_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/health"
+	"shoal/service/volumes/volumeapi"
+)
+
+// reportedLag is the lag that the simulated nodes report for continuous replication.
+const reportedLag = 1500 * time.Millisecond
+
+func (w *world) PullImage(_ context.Context, nodeID, _ string) error {
+	w.record.note("%s pulls an image", nodeID)
+	return nil
+}
+
+// withHA deploys the service db with a highly available volume on n1, and a volume replica on n2.
+func (w *world) withHA(options ...option) {
+	w.t.Helper()
+	w.availability("n2", swarm.NodeAvailabilityPause)
+	w.availability("n3", swarm.NodeAvailabilityPause)
+	w.create("db", append(options, mounts("data", "shoal.ha=true"))...)
+	w.runs("db", "n1")
+	w.availability("n2", swarm.NodeAvailabilityActive)
+	w.copied("data", "n2")
+	w.availability("n3", swarm.NodeAvailabilityActive)
+}
+
+// failsOverBetween cuts n1 off, and checks when db runs on n2.
+func (w *world) failsOverBetween(least, most time.Duration, meanwhile func()) {
+	w.t.Helper()
+	began := time.Now()
+	w.lose("n1")
+	meanwhile()
+	w.runs("db", "n2")
+	if took := time.Since(began); took < least || took > most {
+		w.t.Fatalf("the failover took %s, want %s to %s", took, least, most)
+	}
+}
+
+func (w *world) status(name string) api.VolumeStatus {
+	s, err := volumeapi.Get(w.ctx, w.Control, name, false)
+	w.must(err)
+	return s
+}
+
+func TestHAFailover(t *testing.T) {
+	const killedAfter, promised = 14500 * time.Millisecond, 25 * time.Second
+	scenarios{
+		"the whole group fails over, and gets a new replica": func(w *world) {
+			w.withHA(mounts("log", "shoal.copies=2"))
+			if !w.record.has("n2 pulls an image") || w.record.has("n3 pulls an image") {
+				w.t.Fatal("only the node of the replica should have pulled the image")
+			}
+			w.failsOverBetween(killedAfter, promised, func() {})
+			w.copied("data", "n3")
+			w.copied("log", "n3")
+			w.reconnect("n1")
+			w.await("the old data is set aside", func() bool {
+				former := w.volume("data").Former
+				return len(former) == 1 && former[0].Aside != ""
+			})
+			w.until(w.unfinished)
+		},
+		"the leader is lost, too": func(w *world) {
+			w.withHA()
+			w.failsOverBetween(killedAfter, promised, func() {
+				time.Sleep(2 * time.Second)
+				w.lead()
+			})
+		},
+		"only the daemon is down": func(w *world) {
+			w.withHA()
+			w.failsOverBetween(killedAfter, promised, func() {
+				time.Sleep(5 * time.Second)
+				w.editNode("n1", func(n *api.Node) { n.HostUp = true })
+			})
+		},
+		"the home node returns within the lease": func(w *world) {
+			w.withHA(labeled("shoal.exclusive.lease=1m"))
+			w.lose("n1")
+			time.Sleep(45 * time.Second)
+			w.reconnect("n1")
+			time.Sleep(2 * time.Minute)
+			w.runs("db", "n1")
+		},
+		"a writer without a lease": func(w *world) {
+			w.withHA()
+			w.create("tool", mounts("data"))
+			w.runs("tool", "n1")
+			w.failsOverBetween(api.DefaultFailover, api.DefaultFailover+time.Minute, func() {})
+		},
+		"a replica that is far behind": func(w *world) {
+			w.withHA()
+			if s := w.status("data"); s.Copies[0].Lag != reportedLag || health.LagProblem(s) != "" {
+				w.t.Fatalf("replicas: %+v", s.Copies)
+			}
+			w.failJobs(api.JobSend, false)
+			time.Sleep(6 * time.Minute)
+			if got := health.LagProblem(w.status("data")); !strings.Contains(got, "behind: no space left") {
+				w.t.Fatalf("the problem is %q", got)
+			}
+			w.failsOverBetween(api.DefaultFailover, api.DefaultFailover+time.Minute, func() {})
+		},
+		"the node of the replica is lost": func(w *world) {
+			w.withHA()
+			w.lose("n2")
+			time.Sleep(90 * time.Second)
+			if got := w.completeCopies("data"); !slices.Contains(got, "n3") {
+				w.t.Fatalf("the replicas are on %q", got)
+			}
+		},
+	}.run(t)
+}
+
+func TestHAEvacuation(t *testing.T) {
+	scenarios{
+		"a drain": func(w *world) {
+			w.withHA(mounts("log"))
+			w.availability("n1", swarm.NodeAvailabilityDrain)
+			w.reaches("data", api.PhasePreparing)
+			if on := w.runsOn("db"); !slices.Equal(on, []string{"n1"}) {
+				w.t.Fatalf("db runs on %q while its data is copied", on)
+			}
+			w.ends("log", false, "moved from n1 to n2")
+			w.runs("db", "n2")
+			w.copied("data", "n3")
+		},
+		"a reboot": func(w *world) {
+			w.withHA()
+			w.editNode("n1", func(n *api.Node) { n.Rebooting, n.Spec.Availability = true, swarm.NodeAvailabilityPause })
+			w.runs("db", "n2")
+			w.ends("data", false, "moved from n1 to n2")
+			w.copied("data", "n1")
+		},
+		"no other node takes the volume at first": func(w *world) {
+			w.withHA(constrained("node.hostname!=n3"))
+			w.availability("n2", swarm.NodeAvailabilityPause)
+			w.availability("n1", swarm.NodeAvailabilityDrain)
+			w.runs("db")
+			if got := strings.Join(w.status("data").Warnings, "\n"); !strings.Contains(got, "cannot move away from node n1") {
+				w.t.Fatalf("warnings: %s", got)
+			}
+			w.availability("n2", swarm.NodeAvailabilityActive)
+			w.runs("db", "n2")
+		},
+		"a failed move is repeated": func(w *world) {
+			w.withHA()
+			w.failJobs(api.JobSend, false)
+			w.availability("n1", swarm.NodeAvailabilityDrain)
+			w.runs("db")
+			w.failJobs("", false)
+			w.runs("db", "n2")
+			w.ends("data", false, "moved from n1 to n2")
+		},
+	}.run(t)
+}
