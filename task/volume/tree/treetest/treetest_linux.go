@@ -68,6 +68,30 @@ func XFS(t *testing.T) string {
 	return dir
 }
 
+// Ext4 mounts a new ext4 file system with the given mount options, and returns its path. No other process writes to it.
+func Ext4(t *testing.T, options ...string) string {
+	if _, err := exec.LookPath("mkfs.ext4"); err != nil {
+		t.Skip("needs e2fsprogs")
+	}
+	image, dir := Tmpfs(t, "256m")+"/image", t.TempDir()
+	if out, err := exec.Command("mkfs.ext4", "-b", "4096", "-I", "256", image, "256m").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if out, err := exec.Command("mount", "-o", strings.Join(append(options, "loop"), ","), image, dir).CombinedOutput(); err != nil {
+		t.Skipf("needs loop devices and ext4: %s", out)
+	}
+	t.Cleanup(func() { Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	return dir
+}
+
+// NeedTracepoints skips the test unless the kernel has tracepoints.
+func NeedTracepoints(t testing.TB) {
+	NeedRoot(t)
+	if _, err := os.Stat("/sys/bus/event_source/devices/tracepoint"); err != nil {
+		t.Skip("needs a kernel with tracepoints")
+	}
+}
+
 // Bytes returns n pseudo-random bytes that depend only on the seed.
 func Bytes(seed byte, n int) []byte {
 	b := make([]byte, n)
