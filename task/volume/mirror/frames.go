@@ -23,7 +23,8 @@ const format = "shoal mirror 1"
 // These are the frame types, each with a description of its content. The numeric values are stored on disk
 // and sent over the network, so they must not change.
 const (
-	frameHello = iota + 1 // the format identifier; in a response, also the checksum of the index on which the response is based
+	// the format identifier, and the checksum of the index on which a response is based, or which was omitted
+	frameHello = iota + 1
 	// a file entry and its stamp (change-detection metadata); in the index on disk, also the stamp of the
 	// replica's own file
 	frameEntry

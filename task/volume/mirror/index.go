@@ -23,6 +23,7 @@ type index struct {
 	// the replica. They are not sent to the source.
 	local    []tree.Stamp
 	sum      uint64   // the checksum of the stream that the index was read from or saved to
+	omitted  uint64   // if not 0, the stream has no files, and stands for the index with this checksum
 	maxPath  int      // the maximum path length that the node that wrote the stream accepts
 	warnings []string // the warnings of the commit that produced this index; not saved
 }
@@ -34,9 +35,14 @@ const (
 	oldMaxPath = 4095
 )
 
+// limits returns the limits of the node that wrote the index.
+func (x *index) limits() tree.Limits {
+	return tree.Limits{Path: x.maxPath, Name: maxName, Reason: "which is the limit until shoal is upgraded on the receiving node"}
+}
+
 // write writes the index to out and returns the checksum of the stream.
 func (x *index) write(out io.Writer) (uint64, error) {
-	w := newFrameWriter(out, 0)
+	w := newFrameWriter(out, x.omitted)
 	for i := range x.files {
 		f := &x.files[i]
 		body := tree.AppendStamp(tree.AppendEntry(w.body, &f.Entry), f.Stamp)
@@ -72,6 +78,7 @@ func readIndex(in io.Reader) (index, error) {
 			f.Extents, err = extend(f.Extents, r.Extents())
 		case kind == frameEnd:
 			x.version, x.sum = r.String("the version's length", maxVersion), r.sum
+			x.omitted = r.base
 			x.maxPath = oldMaxPath
 			if len(r.Rest) > 0 {
 				x.maxPath = int(min(r.number(), tree.MaxPath))

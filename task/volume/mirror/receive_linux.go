@@ -16,6 +16,11 @@ import (
 // discards data that was received but not committed. It calls stat on every file, but only reads the files
 // that an interrupted initial transfer left behind or that were modified (see ErrModified).
 func (r *Replica) WriteIndex(ctx context.Context, w io.Writer) error {
+	return r.WriteIndexUnless(ctx, w, 0)
+}
+
+// WriteIndexUnless is like WriteIndex, but only confirms an index that the sender already has. See History.Index.
+func (r *Replica) WriteIndexUnless(ctx context.Context, w io.Writer, senderHas uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.failed != nil {
@@ -23,9 +28,18 @@ func (r *Replica) WriteIndex(ctx context.Context, w io.Writer) error {
 	}
 	r.offered, r.received, r.direct = 0, nil, nil
 	err := r.refresh(ctx)
-	if err == nil {
-		r.offered, err = (&index{files: r.index.files}).write(w)
+	if err != nil {
+		return err
 	}
+	x := index{files: r.index.files}
+	if senderHas != 0 {
+		if sum, _ := x.write(io.Discard); sum == senderHas { // Discarding cannot fail.
+			r.offered = sum
+			_, err = (&index{omitted: sum}).write(w)
+			return err
+		}
+	}
+	r.offered, err = x.write(w)
 	return err
 }
 

@@ -29,6 +29,11 @@ type SendOptions struct {
 	// store, and copies the rest of the tree. See Stats.Warnings and Replica.Warnings. Without this option,
 	// the round fails. It must not be set for a volume move.
 	SkipUnsupported bool
+	// History, if set, is used and updated by repeated transfers to the same replica.
+	History *History
+	// Verify repeats the last transfer of History without reading the directory. It fails with ErrOutdated unless the
+	// replica already has that data.
+	Verify bool
 	// Progress, if set, is called with the current value of Stats.Sent. It is called often and must return quickly.
 	Progress func(sent int64)
 }
@@ -38,6 +43,10 @@ type SendOptions struct {
 // nothing while the writers of dir are paused. Canceling ctx does not interrupt a blocked read or write.
 func Send(ctx context.Context, w io.Writer, index io.Reader, dir string, o SendOptions) (Stats, error) {
 	known, err := readIndex(index)
+	if o.History != nil && known.omitted != 0 && known.omitted == o.History.Index() {
+		known.files = o.History.sent.files
+		known.sum = known.omitted
+	}
 	s := sender{w: newFrameWriter(w, known.sum), progress: o.Progress}
 	if err != nil {
 		err = fmt.Errorf("read the index of the copy: %w", err)
@@ -59,20 +68,25 @@ type sender struct {
 	progress func(int64)
 }
 
-func (s *sender) send(ctx context.Context, replica index, dir string, o SendOptions) error {
-	known := replica.files
+// capture takes a snapshot of dir, and sends the file content that the replica does not have.
+func (s *sender) capture(ctx context.Context, replica index, dir string, o SendOptions) (tree.Snapshot, error) {
+	if o.Verify {
+		if digest(replica.files) != digest(o.History.sent.files) {
+			return tree.Snapshot{}, ErrOutdated
+		}
+		return tree.Snapshot{Files: o.History.checked, Warnings: o.History.warnings}, nil
+	}
 	options := tree.Options{
-		Known:           known,
+		Known:           replica.files,
 		Store:           s.store,
 		Busy:            o.Busy,
 		Renames:         true,
 		SpoolDir:        o.SpoolDir,
 		SkipUnsupported: o.SkipUnsupported,
-		Limits: tree.Limits{
-			Path:   replica.maxPath,
-			Name:   maxName,
-			Reason: "which is the limit until shoal is upgraded on the receiving node",
-		},
+		Limits:          replica.limits(),
+	}
+	if o.History != nil {
+		options.Hashes = o.History.Hashes
 	}
 	if o.Pause != nil {
 		options.Pause = func(ctx context.Context) (func() error, error) {
@@ -82,10 +96,18 @@ func (s *sender) send(ctx context.Context, replica index, dir string, o SendOpti
 			return o.Pause(ctx)
 		}
 	}
-	snapshot, err := tree.Capture(ctx, dir, options)
+	return tree.Capture(ctx, dir, options)
+}
+
+func (s *sender) send(ctx context.Context, replica index, dir string, o SendOptions) error {
+	snapshot, err := s.capture(ctx, replica, dir, o)
 	if err != nil {
 		return err
 	}
+	if o.History != nil {
+		o.History.record(snapshot, replica.maxPath)
+	}
+	known := replica.files
 	for i := range snapshot.Files {
 		f := &snapshot.Files[i]
 		for ; len(known) > 0 && tree.ComparePaths(known[0].Path, f.Path) < 0; known = known[1:] {

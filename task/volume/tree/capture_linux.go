@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"shoal/task/volume/writes"
 )
 
 // PauseFunc pauses all processes that write to a directory, until resume is called. If resume returns an
@@ -22,6 +24,8 @@ type Options struct {
 	// Known is the result of an earlier snapshot whose data is still stored. Files whose inode, size and
 	// timestamps are unchanged are not read again. The list must be sorted by path, and is not modified.
 	Known []File
+	// Hashes, if set, limits the reading of a changed file to the ranges that were written since an earlier capture.
+	Hashes *HashCache
 	// Store stores the ranges in c.Changed, and returns sorted extents that cover exactly these ranges, with
 	// the hashes of the bytes that it read. It is called for each regular file that is new or may have
 	// changed, and again if the file changes again. Calls are never concurrent, and never happen while the
@@ -66,6 +70,8 @@ type Snapshot struct {
 const (
 	smallPass = 16 << 20
 	fileCost  = 16 << 10
+	// smallCachedPass is how much the last live pass with a HashCache may store without being followed by passes into the spool.
+	smallCachedPass = 2 << 20
 )
 
 var errWritten = errors.New("the file changed although all writers were paused")
@@ -98,7 +104,7 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 		isCaughtUp, err = c.storeLive(ctx)
 	}
 	if err == nil && !isCaughtUp {
-		err = c.spoolLive(ctx)
+		err = c.repeatPass(ctx, c.toSpool)
 	}
 	if err != nil {
 		return Snapshot{}, err
@@ -108,7 +114,11 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 
 // storeLive stores the changes in one or more passes. It reports whether the last pass has found few changes.
 func (c *capture) storeLive(ctx context.Context) (isCaughtUp bool, _ error) {
-	for before := int64(math.MaxInt64); ; before, c.stored = c.stored, 0 {
+	if c.Hashes != nil && c.Pause != nil {
+		err := c.repeatPass(ctx, c.compareAndStore)
+		return c.stored <= smallCachedPass, err
+	}
+	for before := int64(math.MaxInt64); ; before = c.stored {
 		if err := c.pass(ctx, c.compareAndStore); err != nil {
 			return false, err
 		}
@@ -165,6 +175,7 @@ type contentFunc func(context.Context, *File, *Content) error
 // pass scans the directory once and brings the file list c.files up to date. It reads only the files whose
 // inode, size or timestamps have changed.
 func (c *capture) pass(ctx context.Context, take contentFunc) error {
+	c.stored = 0
 	c.skipped = new(Warnings)
 	found, err := c.dir.walk(ctx, c.Limits, c.skipped)
 	if err != nil {
@@ -173,6 +184,7 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 	if err := c.checkSkipped(); err != nil {
 		return err
 	}
+	c.Hashes.beginPass(found)
 	var former map[string]*File
 	if c.Renames && c.Pause == nil && !c.Busy {
 		former = detectRenames(c.files, found)
@@ -189,6 +201,9 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 		case f.Kind == Hardlink:
 		case same && known[0].Stamp.Matches(f.Stamp):
 			*f = known[0]
+		case same && c.spooled[f.Path] == nil && c.Hashes.confirms(f.Stamp, &known[0]):
+			*f = known[0]
+			f.Stamp = Stamp{}
 		case same:
 			err = c.read(ctx, f, known[0].Extents, take)
 		case former[f.Path] != nil:
@@ -264,7 +279,14 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 	// later snapshot then reads the file again and notices the missing attributes.
 	trusted := c.reliable && idle > 0 && complete
 	if content != nil {
-		trusted = trusted && (hasNoWriter(fd) || c.live && idle > directWriteTime && exposeWriters(fd))
+		content.reading = new(reading)
+		if trusted {
+			content.reading.stamp = h.Stamp
+		}
+		c.Hashes.beginReading(content, fd, !c.live)
+		// A file that is read only in part gets no stamp. So a capture without the cache, as for a move, compares all of it.
+		trusted = trusted && content.previous == nil
+		trusted = trusted && (hasNoWriter(fd) || c.live && idle > writes.DirectWriteTime && exposeWriters(fd))
 		content.isTrusted = trusted
 		if content.data, err = dataRanges(fd, f.Size); err != nil {
 			return c.dir.fail("find the holes of", f.Path, err)
@@ -304,5 +326,7 @@ func (c *capture) store(ctx context.Context, f *File, content *Content) error {
 		c.stored += r.Length
 	}
 	f.Extents = Merge(content.Kept, added)
+	content.reading.extents = f.Extents
+	content.reading.entry = new(f.Entry)
 	return nil
 }

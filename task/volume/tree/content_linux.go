@@ -40,6 +40,11 @@ type Content struct {
 	blocks []block // where the Changed ranges are in source, if source holds only those ranges
 	// isCompared is set once Kept and Changed are known. isTrusted is set if every later change alters the file's stamp.
 	isCompared, isTrusted bool
+
+	// reading receives the hashes for the HashCache. previous is the reading before it, and unwritten has the ranges that
+	// were not written in between. Both are nil if the writes are not known.
+	reading, previous *reading
+	unwritten         []Range
 }
 
 // Open returns a reader for the data of the range Changed[i]. The reader always returns the full length of
@@ -97,19 +102,33 @@ func (c *Content) compare(ctx context.Context, candidates []Extent) error {
 	if n := len(kept); n > 0 && kept[n-1] == c.Known[len(c.Known)-1] && kept[n-1].End() < c.data[len(c.data)-1].End() {
 		kept = kept[:n-1]
 	}
+	cached := c.reading.extents
+	isCached := func(e Extent) bool {
+		for len(cached) > 0 && cached[0].Offset < e.Offset {
+			cached = cached[1:]
+		}
+		return len(cached) > 0 && cached[0] == e
+	}
 	var batches [][]Extent // groups of nearby extents; each group is read with one call
 	for rest := kept; len(rest) > 0; {
+		if isCached(rest[0]) {
+			rest = rest[1:]
+			continue
+		}
 		n := 1
-		for n < len(rest) && rest[n].End()-rest[0].Offset <= readSize {
+		for n < len(rest) && rest[n].End()-rest[0].Offset <= readSize && !isCached(rest[n]) {
 			n++
 		}
 		batches, rest = append(batches, rest[:n]), rest[n:]
 	}
-	err := eachBatch(ctx, batches, c.clearChanged)
+	if err := eachBatch(ctx, batches, c.clearChanged); err != nil {
+		return err
+	}
 	c.Kept = slices.DeleteFunc(kept, func(e Extent) bool { return e.Length == 0 })
 	c.Changed = Subtract(c.data, Ranges(c.Kept))
 	c.isCompared = true
-	return err
+	c.reading.extents = c.Kept
+	return nil
 }
 
 // eachBatch calls do for the batches of a file on several goroutines.

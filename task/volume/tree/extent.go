@@ -1,9 +1,6 @@
 package tree
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/zeebo/xxh3"
 )
 
@@ -28,14 +25,24 @@ type Extent struct {
 	Hash Hash
 }
 
-// Merge returns the extents of both lists, sorted by offset. The result may reuse the memory of a.
+// Merge returns the extents of two sorted lists, sorted by offset. If one list is empty, the result is the other list.
 func Merge(a, b []Extent) []Extent {
 	if len(a) == 0 {
 		return b
 	}
-	a = append(a, b...)
-	slices.SortFunc(a, func(x, y Extent) int { return cmp.Compare(x.Offset, y.Offset) })
-	return a
+	if len(b) == 0 {
+		return a
+	}
+	all := make([]Extent, 0, len(a)+len(b))
+	for _, e := range b {
+		n := 0
+		for n < len(a) && a[n].Offset < e.Offset {
+			n++
+		}
+		all = append(append(all, a[:n]...), e)
+		a = a[n:]
+	}
+	return append(all, a...)
 }
 
 // Ranges returns the byte ranges that the sorted extents cover. Adjacent extents are joined into one range.

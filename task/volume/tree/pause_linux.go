@@ -17,15 +17,23 @@ import (
 // pass, the pause takes its time to compare the files, and not to copy the changes.
 const slowSpoolPass = 3 * time.Second
 
-// spoolLive copies changes into the spool while the writers run.
-func (c *capture) spoolLive(ctx context.Context) error {
+// slowCachedPass replaces slowSpoolPass if there is a HashCache. The pause then reads only what was written during the
+// last pass, so each shorter pass also shortens the pause.
+const slowCachedPass = 20 * time.Millisecond
+
+// repeatPass makes live passes until a pass is short, or is not much shorter than the pass before.
+func (c *capture) repeatPass(ctx context.Context, take contentFunc) error {
+	slow := slowSpoolPass
+	if c.Hashes != nil {
+		slow = slowCachedPass
+	}
 	for before := time.Duration(math.MaxInt64); ; {
 		start := time.Now()
-		if err := c.pass(ctx, c.toSpool); err != nil {
+		if err := c.pass(ctx, take); err != nil {
 			return err
 		}
 		took := time.Since(start)
-		if took <= slowSpoolPass || took > before/2 {
+		if took <= slow || took > before/2 {
 			return nil
 		}
 		before = took
@@ -67,8 +75,12 @@ func (c *capture) toSpool(ctx context.Context, f *File, content *Content) error 
 	}
 	candidates := content.Known
 	var blocks []block
+	var unwritten []Range
 	if earlier != nil && earlier.isCompared {
 		blocks = earlier.blocks
+		if content.previous == earlier.reading {
+			unwritten = content.unwritten
+		}
 		// Extents that have changed before are not compared again, so that each byte is read only once.
 		if len(candidates) > 0 {
 			candidates = earlier.Kept
@@ -77,7 +89,7 @@ func (c *capture) toSpool(ctx context.Context, f *File, content *Content) error 
 	if err := content.compare(ctx, candidates); err != nil {
 		return err
 	}
-	return c.dir.fail("capture", f.Path, c.spool.copy(ctx, content, blocks))
+	return c.dir.fail("capture", f.Path, c.spool.copy(ctx, content, blocks, unwritten))
 }
 
 func (c *capture) storeSpooled(ctx context.Context) error {

@@ -92,13 +92,24 @@ func (s *spool) canClone(c *Content) bool {
 }
 
 // copy copies the changed ranges of c's file into the spool file, and makes c read from the copy. earlier has the blocks
-// that an earlier pass has spooled for the file: only those that differ are written again.
-func (s *spool) copy(ctx context.Context, c *Content, earlier []block) error {
+// that an earlier pass has spooled for the file: only those that differ are written again, and those within
+// unwritten are not even read.
+func (s *spool) copy(ctx context.Context, c *Content, earlier []block, unwritten []Range) error {
 	blocks := cutIntoBlocks(c.Changed, earlier)
+	isCurrent := func(b block) bool {
+		for len(unwritten) > 0 && unwritten[0].End() < b.End() {
+			unwritten = unwritten[1:]
+		}
+		return b.at != unspooled && len(unwritten) > 0 && unwritten[0].Offset <= b.Offset
+	}
 	var batches [][]block
 	for rest := blocks; len(rest) > 0; {
+		if isCurrent(rest[0]) {
+			rest = rest[1:]
+			continue
+		}
 		n := 1
-		for n < len(rest) && rest[n].Offset == rest[n-1].End() && rest[n].End()-rest[0].Offset <= readSize {
+		for n < len(rest) && rest[n].Offset == rest[n-1].End() && rest[n].End()-rest[0].Offset <= readSize && !isCurrent(rest[n]) {
 			n++
 		}
 		batches, rest = append(batches, rest[:n]), rest[n:]

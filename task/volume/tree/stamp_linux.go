@@ -6,10 +6,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// directWriteTime is the assumed maximum duration of an asynchronous direct I/O write. Such a write updates
-// the file's timestamps when it is submitted, and a reader has no way to wait for the write to complete.
-const directWriteTime = 5 * time.Second
-
 // hasReliableStamps reports whether the file system updates a file's timestamps on the first write to each
 // clean memory-mapped page. tmpfs does not, and the behavior of the file systems not listed here is unknown.
 func hasReliableStamps(fd int) bool {
