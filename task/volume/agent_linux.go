@@ -60,6 +60,7 @@ type Agent struct {
 	Config
 	locks   locks
 	commits namedBarriers
+	streams streams
 	pausing contextMutex // Only one job may pause containers at a time, because ending one pause would also end the other.
 	// Only one backup repository is opened at a time, because deriving its key from the passphrase takes 256
 	// MiB of memory for a second.
@@ -85,6 +86,7 @@ func New(c Config) *Agent {
 	a := &Agent{Config: c, pausing: newContextMutex(), opening: newContextMutex(), trashChanged: notify.NewChan(), usedPercent: usedPercent}
 	a.points = points{background: make(chan func(context.Context)), changed: notify.NewChan(), saves: map[*pointSave]bool{}}
 	a.spaceAt = spaceAt
+	a.streams = streams{interval: roundInterval, longestPause: shortPause, all: map[streamKey]*stream{}}
 	return a
 }
 

@@ -81,7 +81,7 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 			paused = append(paused, m.JobVolume)
 		}
 	}
-	pause := c.agent.pauser(paused, cmp.Or(c.pauseLimit, maxPause), &c.read)
+	pause := c.agent.pauser(paused, pauseLimit{longest: cmp.Or(c.pauseLimit, maxPause)}, &c.read)
 	captured := c.announcer(members)
 	momentID := api.NewID()
 	own := members[0]

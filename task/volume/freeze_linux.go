@@ -95,8 +95,8 @@ const thawScript = `trap '' HUP INT TERM; read -r _; while [ $# -gt 0 ]; do echo
 
 // freeze suspends all processes of the given containers. A guard process unfreezes the containers if the
 // daemon is killed. If the daemon and the guard are both killed, the containers stay frozen until the next
-// pause of the same containers ends.
-func freeze(ctx context.Context, containers []task.VolumeUser) (thaw func(), err error) {
+// pause of the same containers ends. began is when the first process was asked to stop.
+func freeze(ctx context.Context, containers []task.VolumeUser, limit pauseLimit) (thaw func(), began time.Time, err error) {
 	var all []freezer
 	// the guard process must not have "shoal" in its name, or "pkill -f shoal" would kill both the daemon and
 	// the guard
@@ -104,12 +104,12 @@ func freeze(ctx context.Context, containers []task.VolumeUser) (thaw func(), err
 	for _, c := range containers {
 		f, err := freezerOf(c)
 		if err != nil {
-			return nil, err
+			return nil, began, err
 		}
 		all, args = append(all, f), append(args, f.off, f.file)
 	}
 	if len(all) == 0 {
-		return func() {}, nil
+		return func() {}, time.Now(), nil
 	}
 	guard := exec.Command("/bin/sh", args...)
 	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -118,29 +118,37 @@ func freeze(ctx context.Context, containers []task.VolumeUser) (thaw func(), err
 		err = guard.Start()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("start the process that unpauses containers if the daemon is killed: %w", err)
+		return nil, began, fmt.Errorf("start the process that unpauses containers if the daemon is killed: %w", err)
 	}
+	began = time.Now()
 	thaw = func() {
 		for _, f := range all {
 			_ = f.set(f.off) // the error can be ignored because the guard process unfreezes the cgroup again
 		}
+		if limit.ended != nil {
+			limit.ended(time.Since(began))
+		}
 		_ = alive.Close()
 		_ = guard.Wait()
 	}
-	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
+	timeout, tooLong := freezeTimeout, fmt.Errorf("a container did not pause within %s", freezeTimeout)
+	if limit.isStrict {
+		timeout, tooLong = limit.longest, errLongPause
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, tooLong)
 	defer cancel()
 	for _, f := range all {
 		// With cgroup v1, the freeze request must be repeated to catch processes that were just starting.
 		for err = f.set(f.on); err == nil && !f.isFrozen(); err = f.set(f.on) {
 			if !notify.Sleep(ctx, freezePoll) {
 				thaw()
-				return nil, fmt.Errorf("a container did not pause within %s", freezeTimeout)
+				return nil, began, context.Cause(ctx)
 			}
 		}
 		if err != nil {
 			thaw()
-			return nil, fmt.Errorf("pause a container: %w", err)
+			return nil, began, fmt.Errorf("pause a container: %w", err)
 		}
 	}
-	return thaw, nil
+	return thaw, began, nil
 }

@@ -48,7 +48,7 @@ func TestOnePauseForAllVolumes(t *testing.T) {
 	contained(t, func(t *testing.T, c task.VolumeUser, f freezer) {
 		a, e := newAgent(t)
 		e.users["a"], e.users["b"] = []task.VolumeUser{c}, []task.VolumeUser{c}
-		pause := a.pauser([]api.JobVolume{{Name: "a"}, {Name: "b"}}, maxPause, new(moment))
+		pause := a.pauser([]api.JobVolume{{Name: "a"}, {Name: "b"}}, pauseLimit{longest: maxPause}, new(moment))
 		var resume [2]func() error
 		var both sync.WaitGroup
 		for i := range resume {
@@ -84,7 +84,7 @@ func TestKilledInPause(t *testing.T) {
 	const variable = "SHOAL_TEST_FREEZE"
 	if id, pid, ok := strings.Cut(os.Getenv(variable), " "); ok {
 		n, _ := strconv.Atoi(pid)
-		_, err := freeze(t.Context(), []task.VolumeUser{{ID: id, PID: n}})
+		_, _, err := freeze(t.Context(), []task.VolumeUser{{ID: id, PID: n}}, pauseLimit{})
 		must(t, err, syscall.Kill(os.Getpid(), syscall.SIGKILL))
 	}
 	contained(t, func(t *testing.T, c task.VolumeUser, f freezer) {

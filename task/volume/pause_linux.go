@@ -21,10 +21,19 @@ const maxPause = 30 * time.Second
 
 var errLongPause = errors.New("the last changes could not be read within a pause")
 
+// pauseLimit limits the length of a pause.
+type pauseLimit struct {
+	longest time.Duration
+	// isStrict also counts the time until the last process has stopped, during which the other processes already wait.
+	isStrict bool
+	// ended, if set, is called with the whole length of a pause, even if the pause has failed.
+	ended func(time.Duration)
+}
+
 // pauser returns a function that pauses the containers that write to the given volumes. The capture of each
 // volume calls the function once. The containers are paused when the last capture calls it, and resumed when
 // the last capture is done, so that all volumes are captured at the same point in time. All captures get the same errors.
-func (a *Agent) pauser(volumes []api.JobVolume, longest time.Duration, paused *moment) tree.PauseFunc {
+func (a *Agent) pauser(volumes []api.JobVolume, limit pauseLimit, paused *moment) tree.PauseFunc {
 	var (
 		ready    namedBarriers
 		reading  sync.WaitGroup
@@ -39,7 +48,7 @@ func (a *Agent) pauser(volumes []api.JobVolume, longest time.Duration, paused *m
 			return nil, err
 		}
 		begin.Do(func() {
-			resume, pauseErr = a.pause(ctx, volumes, longest)
+			resume, pauseErr = a.pause(ctx, volumes, limit)
 			paused.set()
 		})
 		if pauseErr != nil {
@@ -73,35 +82,42 @@ func (m *moment) age() time.Duration {
 
 // pause freezes the containers that write to the given volumes, until resume is called, ctx is canceled, or
 // the longest time has passed.
-func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume, longest time.Duration) (resume func() error, err error) {
+func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume, limit pauseLimit) (resume func() error, err error) {
 	if err := a.pausing.take(ctx); err != nil {
 		return nil, err
 	}
 	before, err := a.writers(ctx, volumes)
 	var thaw func()
+	var began time.Time
 	if err == nil {
-		thaw, err = freeze(ctx, before)
+		thaw, began, err = freeze(ctx, before, limit)
 	}
 	if err != nil {
 		a.pausing.release()
 		return nil, err
 	}
-	limit, cancel := context.WithTimeout(ctx, longest)
+	deadline := time.Now().Add(limit.longest)
+	if limit.isStrict && len(before) > 0 {
+		deadline = began.Add(limit.longest)
+	} else if limit.isStrict {
+		deadline = began.Add(maxPause) // No container waits.
+	}
+	frozen, cancel := context.WithDeadline(ctx, deadline)
 	thawed := make(chan struct{})
-	context.AfterFunc(limit, func() {
+	context.AfterFunc(frozen, func() {
 		thaw()
 		a.pausing.release()
 		close(thawed)
 	})
 	return func() error {
-		late := limit.Err()
+		late := frozen.Err()
 		cancel()
 		<-thawed
 		if errors.Is(late, context.DeadlineExceeded) && ctx.Err() == nil {
 			return fmt.Errorf(
 				"%w of %s: put the engine's volumes on a file system with reflinks (XFS, btrfs), or do without the pause (%s=false)",
 				errLongPause,
-				longest,
+				limit.longest,
 				api.PauseLabel,
 			)
 		}

@@ -108,7 +108,7 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), got *
 	if err != nil {
 		return err
 	}
-	if err := replica.WriteIndex(ctx, index); err != nil {
+	if err := replica.WriteIndexUnless(ctx, index, o.Index); err != nil {
 		return err
 	}
 	endIndex()

@@ -52,6 +52,8 @@ type offer struct {
 	Guarded bool `json:",omitempty"`
 	// EmptiedAt is when the volume was last found to have been emptied.
 	EmptiedAt time.Time `json:",omitzero"`
+	// Index is the checksum of the index that the sender expects. If it is right, the receiver need not send the index.
+	Index uint64 `json:",omitempty"`
 }
 
 // receipt is the receiver's final message in the transfer of one volume.
@@ -63,10 +65,16 @@ type receipt struct {
 }
 
 // send brings the volume replicas on another node up to date.
-func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
-	var read moment
-	read.set()
+func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (api.JobResult, error) {
 	progress.Store(0)
+	if job.Continuous > 0 {
+		return a.sendContinuously(ctx, job, progress)
+	}
+	defer a.streams.invalidate(job)
+	return a.sendAll(ctx, newTransfer(job, progress))
+}
+
+func newTransfer(job api.VolumeJob, progress *atomic.Uint64) transfer {
 	t := transfer{job: job, progress: progress, offer: offer{Transfer: api.NewID(), Of: len(job.Volumes), Guarded: job.Guarded}}
 	// Record the transfer's start time only for a point-in-time snapshot of the volume. An early copy pass of
 	// a volume move is not such a snapshot.
@@ -76,16 +84,24 @@ func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Ui
 	t.offer.Version = cmp.Or(job.Version, t.offer.Transfer)
 	t.options.Busy = !job.Pause && !job.Final
 	t.options.SkipUnsupported = job.SkipUnsupported
-	if job.Pause {
-		t.options.Pause = a.pauser(job.Volumes, maxPause, &read)
-	}
+	t.pause.longest = maxPause
 	if job.Limit > 0 {
 		t.limit = rate.NewLimiter(rate.Limit(job.Limit), limitBurst)
+	}
+	return t
+}
+
+// sendAll makes one transfer of all volumes of a job.
+func (a *Agent) sendAll(ctx context.Context, t transfer) (r api.JobResult, err error) {
+	var read moment
+	read.set()
+	if t.job.Pause {
+		t.options.Pause = a.pauser(t.job.Volumes, t.pause, &read)
 	}
 	var mu sync.Mutex
 	r.Bytes = map[string]uint64{}
 	all, each := errgroup.WithContext(ctx)
-	for _, v := range job.Volumes {
+	for _, v := range t.job.Volumes {
 		all.Go(func() error {
 			stats, err := a.sendOne(each, t, v)
 			mu.Lock()
@@ -107,6 +123,8 @@ type transfer struct {
 	job      api.VolumeJob
 	offer    offer
 	options  mirror.SendOptions
+	pause    pauseLimit
+	stream   *stream       // nil unless the replication is continuous
 	limit    *rate.Limiter // nil if the bandwidth is not limited
 	progress *atomic.Uint64
 }
@@ -123,6 +141,10 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 	t.offer.Volume, t.options.SpoolDir = name, filepath.Dir(v.Dir)
 	t.offer.Data, t.offer.Labels = own.Data, offeredLabels(volume.Labels)
 	t.offer.EmptiedAt = own.EmptiedAt
+	if t.stream != nil {
+		t.options.History = &t.stream.volumes[name].history
+		t.offer.Index = t.options.History.Index()
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	body, w := io.Pipe()
