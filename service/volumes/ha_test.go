@@ -11,7 +11,6 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/health"
-	"shoal/service/volumes/volumeapi"
 )
 
 // reportedLag is the lag that the simulated nodes report for continuous replication.
@@ -44,12 +43,6 @@ func (w *world) failsOverBetween(least, most time.Duration, meanwhile func()) {
 	if took := time.Since(began); took < least || took > most {
 		w.t.Fatalf("the failover took %s, want %s to %s", took, least, most)
 	}
-}
-
-func (w *world) status(name string) api.VolumeStatus {
-	s, err := volumeapi.Get(w.ctx, w.Control, name, false)
-	w.must(err)
-	return s
 }
 
 func TestHAFailover(t *testing.T) {
