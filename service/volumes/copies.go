@@ -155,7 +155,8 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	case g.CopiedAt(nodeID).IsZero():
 		wait = 0
 	}
-	if !p.due(last.TriedAt, wait) {
+	// Without a wait, the clock of the leader that recorded the last transfer must not delay the next one.
+	if wait > 0 && !p.due(last.TriedAt, wait) {
 		return
 	}
 	w := work{

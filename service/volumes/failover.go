@@ -24,7 +24,8 @@ func (p *planner) failOver(g Group) bool {
 	if s.HA && g.holdsLease(home) {
 		return false
 	}
-	if p.isRebooting(home) {
+	// A node is only paused while its tasks and volumes move away, so it has not been told to reboot yet.
+	if p.isRebooting(home) && (!s.HA || p.node(home).Spec.Availability != swarm.NodeAvailabilityPause) {
 		return false
 	}
 	if p.stayingTask(g) != nil || g.WhyNoFailover() != "" {

@@ -134,6 +134,12 @@ func TestHAEvacuation(t *testing.T) {
 			w.ends("data", false, "moved from n1 to n2")
 			w.copied("data", "n1")
 		},
+		"the node fails before its reboot": func(w *world) {
+			w.withHA()
+			w.editNode("n1", func(n *api.Node) { n.Rebooting, n.Spec.Availability = true, swarm.NodeAvailabilityPause })
+			w.reaches("data", api.PhasePreparing)
+			w.failsOverBetween(api.DefaultLease, 30*time.Second, func() {})
+		},
 		"no other node takes the volume at first": func(w *world) {
 			w.withHA(constrained("node.hostname!=n3"))
 			w.availability("n2", swarm.NodeAvailabilityPause)
