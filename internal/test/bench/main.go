@@ -31,11 +31,14 @@ func main() {
 		volumeGB     = flag.Float64("volume-gb", 10, "size of the large file of volumes; the disk needs twice that")
 		volumeRounds = flag.Int("volume-rounds", 1, "how often volumes are copied")
 		volumeParts  = flag.String("volume-parts", "large,small,limit,postgres", "what to measure of volumes")
+
+		replicationGB = flag.Float64("replication-gb", 1, "size of the database for replication; the disk needs three times that")
 	)
 	flag.Parse()
 	l := &lab{
 		shoalPath: *shoal, manyName: *bed + "-many", rounds: *rounds,
 		volumeGB: *volumeGB, volumeRounds: max(*volumeRounds, 1), volumeParts: strings.Split(*volumeParts, ","),
+		replicationGB: *replicationGB,
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -81,6 +84,7 @@ func experiments() []experiment {
 		{"ha", highAvailability},
 		{"writes", writes},
 		{"volumes", volumes},
+		{"replication", replication},
 		{"points", restorePoints},
 		{"backups", backups},
 	}
@@ -105,6 +109,8 @@ type lab struct {
 	volumeGB     float64
 	volumeRounds int
 	volumeParts  []string
+
+	replicationGB float64
 }
 
 func (l *lab) measure(ctx context.Context, bedName, only string) (err error) {

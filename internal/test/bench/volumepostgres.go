@@ -76,9 +76,20 @@ func (m *many) postgres(ctx context.Context, l *lab) error {
 	return nil
 }
 
+const pgData = "/var/lib/postgresql/data"
+
+// postgresArgs returns the flags, image and command of a PostgreSQL server with its data in pgData.
+func postgresArgs() []string {
+	// SIGINT is the stop signal of the public PostgreSQL image. With this signal the server does not wait for
+	// its clients to disconnect.
+	return []string{
+		"--stop-signal", "SIGINT", "--env", "PGDATA=" + pgData + "/files", "--env", "POSTGRES_PASSWORD_FILE=/tmp/given", "--entrypoint", "sh", testbed.Postgres,
+		"-c", "echo " + pgPassword + " >/tmp/given; rm -f /tmp/password; exec postgres-entrypoint postgres -c jit=off",
+	}
+}
+
 // databases starts two identical PostgreSQL servers: one as a service with a volume, and one as a plain container.
 func (m *many) databases(ctx context.Context) (v volume, service, plain *database, err error) {
-	const data = "/var/lib/postgresql/data"
 	debian, err := testbed.MakeDebian(ctx)
 	if err != nil {
 		return v, nil, nil, err
@@ -87,16 +98,11 @@ func (m *many) databases(ctx context.Context) (v volume, service, plain *databas
 	if err := errors.Join(debian.Import(ctx, h), debian.Import(ctx, m.hosts[1])); err != nil {
 		return v, nil, nil, err
 	}
-	// SIGINT is the stop signal of the public PostgreSQL image. With this signal the server does not wait for
-	// its clients to disconnect.
-	server := []string{
-		"--stop-signal", "SIGINT", "--env", "PGDATA=" + data + "/files", "--env", "POSTGRES_PASSWORD_FILE=/tmp/given", "--entrypoint", "sh", testbed.Postgres,
-		"-c", "echo " + pgPassword + " >/tmp/given; rm -f /tmp/password; exec postgres-entrypoint postgres -c jit=off",
-	}
-	if v, err = m.newVolume(ctx, "db", data, slices.Concat([]string{"--publish", "5432:5432"}, server)...); err != nil {
+	server := postgresArgs()
+	if v, err = m.newVolume(ctx, "db", pgData, slices.Concat([]string{"--publish", "5432:5432"}, server)...); err != nil {
 		return v, nil, nil, err
 	}
-	if err := h.EngineDocker(slices.Concat([]string{"run", "--detach", "--name", "plain", "--publish", "5433:5432", "--volume", "plain:" + data}, server)...).Err(); err != nil {
+	if err := h.EngineDocker(slices.Concat([]string{"run", "--detach", "--name", "plain", "--publish", "5433:5432", "--volume", "plain:" + pgData}, server)...).Err(); err != nil {
 		return v, nil, nil, err
 	}
 	service = &database{debian: debian, client: m.bed.Client(), host: h.IP.String(), port: "5432"}
