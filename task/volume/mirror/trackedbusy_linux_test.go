@@ -15,6 +15,41 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
+// BenchmarkBusyTable measures the rounds for a file of 1 GiB with 200 scattered writes, with and without write tracking.
+func BenchmarkBusyTable(b *testing.B) {
+	const size = 1 << 30
+	p := newPair(b, b.TempDir(), b.TempDir())
+	p.write("table", make([]byte, size))
+	f, err := os.OpenFile(p.src+"/table", os.O_WRONLY, 0)
+	must(b, err, f.Sync())
+	defer func() { must(b, f.Close()) }()
+	write := func() {
+		_, err := f.WriteAt(treetest.Bytes(byte(rand.Int()), page), rand.Int64N(size/page)*page)
+		must(b, err)
+	}
+	for name, hashes := range map[string]*tree.HashCache{"untracked": nil, "tracked": tree.NewHashCache(watcherOf(b, p.src))} {
+		o := SendOptions{History: &History{Hashes: hashes}, Pause: pauseWith(write, func() {})}
+		b.Run(name, func(b *testing.B) {
+			round := func() time.Duration {
+				for range 200 {
+					write()
+				}
+				answer, _, err := p.trackedAnswer(o)
+				must(b, err)
+				stats, err := p.accept(answer, "1")
+				must(b, err)
+				return stats.Pause
+			}
+			round()
+			var paused time.Duration
+			for b.Loop() {
+				paused += round()
+			}
+			b.ReportMetric(paused.Seconds()*1000/float64(b.N), "ms-paused/op")
+		})
+	}
+}
+
 // TestTrackedBusyWriters lets buffered and direct writes race with the passes. Sending is slow, so the passes do not catch up,
 // and use the spool.
 func TestTrackedBusyWriters(t *testing.T) {
