@@ -188,6 +188,19 @@ var KnownSettings = []Setting{
 		read: readPrefer,
 	},
 	{
+		Label: ApartLabel, Value: "a name of letters, digits, - and _, such as db",
+		Meaning: "anti-affinity: the replicas of a stack's services with the same value run on different nodes, " +
+			"and updates, drains and reboots stop one of them at a time",
+		read: readPlacementName,
+		Log:  LogValue, Since: Version05,
+	},
+	{
+		Label: NearLabel, Value: "the name of a service in the same stack",
+		Meaning: "affinity: new tasks prefer the nodes on which the named service runs",
+		read:    readPlacementName,
+		Log:     LogValue, Since: Version05,
+	},
+	{
 		Label: PrivilegedLabel, Value: "true or false",
 		Meaning: "runs containers in privileged mode, with root access to their node, if the swarm allows privileged services",
 		read:    func(v string, s *Settings) (err error) { s.Privileged, err = parse.Bool(v); return err },

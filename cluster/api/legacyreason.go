@@ -58,6 +58,8 @@ func legacyReason(field statusText, text string) Reason {
 			r.Code = ReasonWaitsForLease
 		case begins("one writer: "):
 			r.Code = ReasonWaitsForWriter
+		case begins(WaitsForMemberPrefix):
+			r.Code = ReasonWaitsForMember
 		case begins("image: "):
 			r.Code = ReasonPulling
 		case contains("no suitable node"):

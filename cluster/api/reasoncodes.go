@@ -13,6 +13,7 @@ const (
 	ReasonUnschedulable  ReasonCode = "Unschedulable"  // The task needs something other than a node, such as an IP address. Fields: Volume.
 	ReasonWaitsForWriter ReasonCode = "WaitsForWriter" // The task waits because another task still writes to the same volume.
 	ReasonWaitsForLease  ReasonCode = "WaitsForLease"  // The service allows only one task at a time, and another task may still be running.
+	ReasonWaitsForMember ReasonCode = "WaitsForMember" // An update or a move waits until another member of the anti-affinity group is healthy.
 	ReasonWaitsForGroup  ReasonCode = "WaitsForGroup"  // The task waits for another task of its sidecar group.
 	ReasonLeaseExpired   ReasonCode = "LeaseExpired"   // The leader has ended the task because its node did not renew the lease.
 	ReasonLeaseLost      ReasonCode = "LeaseLost"      // The node has stopped the task because it could not renew the lease.
@@ -108,6 +109,7 @@ const (
 	ReasonLifecycleHook      ReasonCode = "LifecycleHook"      // The note describes a lifecycle hook.
 	ReasonSidecarGroup       ReasonCode = "SidecarGroup"       // The note describes the service's part in a group of sidecars.
 	ReasonLeftToCronjob      ReasonCode = "LeftToCronjob"      // Only swarm-cronjob starts the job, until its next update.
+	ReasonAffinityUnmet      ReasonCode = "AffinityUnmet"      // Tasks are not placed as shoal.apart or shoal.near asks.
 	ReasonUnbalanced         ReasonCode = "Unbalanced"         // Some tasks would be on other nodes if they were placed now.
 	ReasonMissingRuntime     ReasonCode = "MissingRuntime"     // No node has the service's runtime.
 	ReasonIneffectiveSetting ReasonCode = "IneffectiveSetting" // A setting is in the wrong place, or cannot have its effect.

@@ -23,6 +23,7 @@ var kinds = []Kind{
 		oneKey(ByStack, func(s *api.Service) string { return s.Spec.Labels[api.StackLabel] }),
 		Index[*api.Service]{Name: ByVolume, Keys: volumeNames},
 		oneKey(ByOwner, func(s *api.Service) string { return s.Spec.Labels[api.SidecarOfLabel] }),
+		oneKey(ByApart, func(s *api.Service) string { return api.ApartKey(s.Spec.Labels) }),
 		oneKey(ByCanary, func(s *api.Service) string { return s.Spec.Labels[api.CanaryOfLabel] }),
 	),
 	newKind(api.KindRevision, func(v *View) *Table[*api.Revision] { return &v.Revisions },
