@@ -48,6 +48,7 @@ func (q *Request) filters() (all []filter, own int) {
 	add(q.Networks, networks{})
 	add(q.Encrypted, encryption{})
 	add(len(q.On) > 0, freeRanges{q.On, q.Pools})
+	add(q.keepsApart(), q.Apart)
 	add(q.MaxPerNode > 0, maxPerNode{service: q.ServiceID, limit: q.MaxPerNode})
 	add(q.Memory > 0, memory(q.Memory))
 	add(q.NanoCPUs > 0, cpus(q.NanoCPUs))

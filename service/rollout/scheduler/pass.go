@@ -35,7 +35,7 @@ type branch interface {
 // Pass starts a scheduling pass for a request.
 func (s *State) Pass(q Request) *Pass {
 	p := &Pass{state: s, req: q, why: newRefusals(&q)}
-	if len(q.Spread) > 0 {
+	if len(q.Spread) > 0 || q.Near != "" {
 		p.root = p.tree()
 	} else {
 		p.root = p.lazy()

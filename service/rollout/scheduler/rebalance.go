@@ -39,23 +39,28 @@ func (s *State) BetterNode(q Request, t *api.Task, r *api.Revision) (nodeID stri
 
 // score rates a node as the place for one more task. It compares the number of the service's tasks in the
 // node's spread groups, outermost group first, then the number of the service's tasks on the node, and then
-// the node's total number of tasks.
+// the node's total number of tasks. Anti-affinity comes before all of these, and api.NearLabel after the spread groups.
 type score struct {
-	groups        []int
-	values        []string
-	mine, overall int
+	groups            []int
+	values            []string
+	mine, overall     int
+	hasMember, isNear bool
 }
 
 func (s *State) standing(q *Request, n *node) score {
-	st := score{mine: n.services[q.ServiceID], overall: n.tasks}
+	st := score{mine: n.services[q.ServiceID], overall: n.tasks, isNear: q.isNear(n)}
+	used := s.services[q.ServiceID]
+	if q.Apart != nil {
+		st.hasMember, used = !q.Apart.accepts(n), s.nodes
+	}
 	for _, descriptor := range q.Spread {
 		st.values = append(st.values, property(n.Node, descriptor))
 	}
 	for depth := range q.Spread {
 		size := 0
-		for _, other := range s.services[q.ServiceID] {
+		for _, other := range used {
 			if sameGroup(q.Spread[:depth+1], n, other) {
-				size += other.services[q.ServiceID]
+				size += q.tasksOn(other)
 			}
 		}
 		st.groups = append(st.groups, size)
@@ -75,10 +80,16 @@ func sameGroup(labels []string, a, b *node) bool {
 // betterThan reports whether score a is strictly better than b, so that no task moves to an equally good
 // node. If the nodes are in different spread groups, only the groups are compared.
 func (a score) betterThan(b score) bool {
+	if a.hasMember != b.hasMember {
+		return b.hasMember
+	}
 	for i := range a.groups {
 		if a.values[i] != b.values[i] {
-			return a.groups[i] < b.groups[i]
+			return a.groups[i] < b.groups[i] || a.groups[i] == b.groups[i] && a.isNear && !b.isNear
 		}
+	}
+	if a.isNear != b.isNear {
+		return a.isNear
 	}
 	return cmp.Or(cmp.Compare(a.mine, b.mine), cmp.Compare(a.overall, b.overall)) < 0
 }

@@ -29,6 +29,8 @@ type Request struct {
 	On     []*api.Network
 	Pools  []netip.Prefix
 	Spread []string // the label descriptors to spread over, outermost first
+	Apart  *Apart   // nil if the service is in no anti-affinity group
+	Near   string   // the ID of the service whose nodes are preferred, or ""
 	// Avoid holds the number of recent task failures per node ID. Such a node is chosen only if no other node
 	// accepts the task, starting with the node that has the fewest failures.
 	Avoid map[string]int
@@ -41,7 +43,15 @@ type Request struct {
 }
 
 // share returns how many of the service's tasks a node has, excluding tasks that are about to be replaced.
-func (q *Request) share(n *node) int { return n.services[q.ServiceID] - q.Leaving[n.ID] }
+func (q *Request) share(n *node) int { return q.tasksOn(n) - q.Leaving[n.ID] }
+
+// tasksOn counts the tasks on a node that new tasks are spread away from: those of the service or its anti-affinity group.
+func (q *Request) tasksOn(n *node) int {
+	if q.Apart != nil {
+		return q.Apart.tasksOn(n)
+	}
+	return n.services[q.ServiceID]
+}
 
 // Port is a host-mode port that a task uses on its node.
 type Port struct {

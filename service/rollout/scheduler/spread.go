@@ -26,6 +26,9 @@ func (p *Pass) tree() branch {
 
 // grow builds the spread tree for the given nodes, which must be sorted by load.
 func (p *Pass) grow(nodes []*node, labels []string) branch {
+	if len(labels) == 0 && p.req.Near != "" {
+		return p.nearFirstOf(nodes)
+	}
 	if len(labels) == 0 {
 		return p.leafOf(nodes)
 	}
@@ -37,7 +40,11 @@ func (p *Pass) grow(nodes []*node, labels []string) branch {
 	g := &group{}
 	for _, v := range slices.Sorted(maps.Keys(byValue)) {
 		b := p.grow(byValue[v], labels[1:])
-		g.branches = append(g.branches, b)
+		if p.req.Near != "" && slices.ContainsFunc(byValue[v], p.req.isNear) {
+			g.branches = slices.Insert(g.branches, 0, b) // Among branches of equal size, the first one gets the task.
+		} else {
+			g.branches = append(g.branches, b)
+		}
 		g.tasks += b.size()
 	}
 	return g
