@@ -50,7 +50,7 @@ type Rollout struct {
 	Failure   *swarm.Task // the task that failed last, or a task that cannot be scheduled
 	Culprit   string      // ID of the task whose failure paused or rolled back the update
 	Checking  *swarm.Task // a task that runs but is not healthy yet
-	Blocked   *swarm.Task // a task that waits for another writer of its data
+	Blocked   *swarm.Task // a task that waits for another writer of its data, or for a member of its anti-affinity group
 
 	change Change
 	watch  *Watch
@@ -200,7 +200,8 @@ func (r *Rollout) tally(o Observation, now time.Time) tally {
 			r.Started = true
 		default:
 			active = active || !api.Terminal(t.Status.State)
-			if task := o.Task(*t); task.Wanted && task.Reason.Code == api.ReasonWaitsForWriter {
+			task := o.Task(*t)
+			if task.Wanted && (task.Reason.Code == api.ReasonWaitsForWriter || task.Reason.Code == api.ReasonWaitsForMember) {
 				r.Blocked = t
 			}
 			if t.Status.State == swarm.TaskStateStarting && t.Status.ContainerStatus != nil && t.Status.ContainerStatus.PID > 0 {

@@ -63,7 +63,7 @@ func OfTask(t Task) Verdict {
 		return Verdict{api.Stopped, s.Err}
 	case api.Terminal(s.State):
 		return Verdict{api.Failing, cmp.Or(s.Err, s.Message)}
-	case t.Reason.Code == api.ReasonWaitsForWriter, t.Reason.Code == api.ReasonWaitsForLease:
+	case t.Reason.Code == api.ReasonWaitsForWriter, t.Reason.Code == api.ReasonWaitsForLease, t.Reason.Code == api.ReasonWaitsForMember:
 		return Verdict{api.Waiting, s.Err}
 	case t.Failures > 0:
 		return Verdict{api.Failing, cmp.Or(s.Err, "it is restarted after a failure")}

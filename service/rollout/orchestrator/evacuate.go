@@ -88,9 +88,7 @@ func HeldOn(v *store.View, t *api.Task) string {
 
 // placeHeld places a task on the rebooting node that has its data; see api.MaintenanceStep.Held.
 func (pl *placer) placeHeld(t *task, nodeID string) ([]swarm.GenericResource, error) {
-	bound := api.Clone(t.Task)
-	bound.Home = nodeID
-	generic, err := pl.pass.PlaceOn(bound)
+	generic, err := pl.placeOnOwnNode(t, nodeID)
 	if err != nil {
 		return nil, fmt.Errorf("%w; its data is on node %s, which is being rebooted", err, nodeName(pl.term.leases.view, nodeID))
 	}

@@ -31,6 +31,9 @@ func (p *movePlanner) evict() {
 			serves := t.serves() || t.servesWithoutSidecar()
 			leaves := movable && serves && !p.nodeLost(t) && (!p.mayStay(t) || moving[t] || p.movesToFiles(t))
 			t.outgoing = leaves && p.mayOutlast(t) || movable && p.keepsLease(t)
+			if leaves && !t.outgoing && p.pin(t).stopsForMove() {
+				t.outgoing = !p.takeTurn(t)
+			}
 		}
 		for _, t := range s.wanted() {
 			// A task that has exited for good still moves if it has sidecars, because they run only on its node.
@@ -85,15 +88,22 @@ func (p *movePlanner) replaceOutgoing(s *slot) {
 			p.cancelMove(s, last)
 			return
 		case next.running() || p.takesOver(next) || p.runsAlone(last) && p.progress.prepared(next):
-			last.stopOutgoing()
+			p.stopInTurn(last)
 			return
 		case p.movesOnlyForSidecar(last), p.movesToFiles(last):
 			// The task keeps running for as long as the new task or group does not.
 		case !p.replacementFailed(next, last), p.progress.updateDecides(s, next):
 		default:
-			last.stopOutgoing()
+			p.stopInTurn(last)
 			return
 		}
+	}
+}
+
+// stopInTurn stops an outgoing task, unless it must wait for another member of its anti-affinity group.
+func (p *movePlanner) stopInTurn(t *task) {
+	if p.takeTurn(t) {
+		t.stopOutgoing()
 	}
 }
 

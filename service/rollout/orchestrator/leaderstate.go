@@ -40,6 +40,8 @@ type leaderState struct {
 
 	// homesChosen holds the IDs of the volumes that were assigned a home node in this round.
 	homesChosen map[string]bool
+	// apartGroups holds the anti-affinity groups that plans have read in this round, by api.ApartKey.
+	apartGroups map[string][]apartMember
 
 	renewals *renewals
 	removed  map[string]string // names of removed services that still have tasks, by ID
@@ -63,6 +65,7 @@ func newLeaderState(s *store.Store, log *zap.Logger) *leaderState {
 	return &leaderState{
 		store: s, log: log, atOnce: maxOpenedAtOnce,
 		renewals: &renewals{}, removed: map[string]string{}, homesChosen: map[string]bool{}, future: futureTimes{},
+		apartGroups: map[string][]apartMember{},
 	}
 }
 
@@ -113,6 +116,7 @@ func (t *leaderState) applyChanges(v *store.View, dirty []store.Dirty) {
 			t.applyService(v, d.ID)
 			old, _ := d.Old.(*api.Service)
 			t.markGroup(v, old)
+			t.free(old != nil && old.Spec.Labels[api.ApartLabel] != "") // The service may have left its group.
 		case api.KindContainerAttachment:
 			t.applyAttachment(v, d.ID)
 		case api.KindVolume:
@@ -260,6 +264,7 @@ func (t *leaderState) round(ctx context.Context, v *store.View, now time.Time) {
 	}
 	t.leases.begin(v)
 	clear(t.homesChosen)
+	clear(t.apartGroups)
 	t.assignAttachments(ctx, v)
 	t.wakeWaiting(now)
 	t.followRemoved(v)
@@ -353,6 +358,7 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 		leaseEnd:   func(task *api.Task) time.Time { return t.renewals.end(v, task) },
 		namesakes:  t.namesakes(v, s),
 		group:      t.groupOf(v, s, now),
+		apart:      t.apartOf(v, s, now),
 		recovered:  t.recovered,
 	}
 	if s != nil && (RequestsHomes(s) || HasData(v) || in.group != nil || s.AwaitsRestore) {

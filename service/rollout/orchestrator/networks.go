@@ -50,6 +50,7 @@ func request(v *store.View, r *api.Revision) (scheduler.Request, error) {
 	q, err := ownRequest(v, r)
 	if s, ok := v.Services.Get(r.ServiceID); ok && err == nil && r.OneOff == "" && !isSidecar(&r.Spec) {
 		addSidecars(v, s, &q, sidecarRevision)
+		addAffinity(v, s, &q)
 	}
 	return q, err
 }

@@ -39,7 +39,8 @@ func (pl *placer) freeAddresses(p *planner, t *task, pin pin) {
 	pl.awaitsAddress = true
 	switch {
 	case len(full) == 0 || p.placing.isReplacingTask():
-	case p.progress.isUnprovenLast(s), pl.term.othersAwaitAddress(p.serviceID, full), pl.term.leases.expectsFreeAddress(p.serviceID, full):
+	case p.progress.isUnprovenLast(s), pl.term.othersAwaitAddress(p.serviceID, full), pl.term.leases.expectsFreeAddress(p.serviceID, full),
+		!p.takeTurn(old):
 		p.replanAt(p.now.Add(addressRetry))
 		pl.term.delayQueue.set(p.serviceID, p.wake)
 	default:

@@ -159,7 +159,7 @@ func (p *startPlanner) handOverVolumes() {
 			if old == nil || old.DesiredState != swarm.TaskStateRunning || old.RunsOnce() {
 				continue // The old task is already stopping, or it is a job task that exits when its work is done.
 			}
-			if old.outgoing || t.Revision == p.service.Revision {
+			if (old.outgoing || t.Revision == p.service.Revision) && p.takeTurn(old) {
 				old.stopOutgoing()
 				t.edit().StartBy = nil // The old task's stop grace period must not count toward the new task's start timeout.
 			}

@@ -188,7 +188,7 @@ func (p *settleView) openSlots(before *openSlots) *openSlots {
 	if p.service == nil || p.changed != nil || modeOf(p.service).Replicated == nil || p.service.Settings().Stopped || p.starting() || p.exclusive || p.held() {
 		return nil
 	}
-	if p.group != nil { // The slots of a group also depend on the tasks of other services.
+	if p.group != nil || p.apart != nil { // The slots of a group also depend on the tasks of other services.
 		return nil
 	}
 	o := before

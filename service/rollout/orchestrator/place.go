@@ -26,6 +26,11 @@ func (t *leaderState) allocate(v *store.View, p *planner, failed error) error {
 	if p.sidecars.awaitsSidecars() {
 		return failed
 	}
+	if t.awaitsNearTarget(v, p.service, p.now) {
+		p.replanAt(p.now.Add(nearRetry))
+		t.delayQueue.set(p.serviceID, p.wake)
+		return failed
+	}
 	unplaced := t.reserveForSidecars(v, p)
 	for s := range emptySlotsFirst(p.slots) {
 		if p.awaitsConfirmation(s) {
@@ -204,6 +209,7 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 	if withFiles == "" {
 		withFiles = nodeOfReadPath(pl.term.leases.view, p.service)
 	}
+	ofMember := pl.nodeOfMember(t)
 	switch withSidecars := p.placing.nodeOfSidecars(t); {
 	case isSidecar(&p.revision(t).Spec):
 		s.nodeID, err = pl.placeSidecar(p, t, pin)
@@ -217,6 +223,9 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 	case heldOn != "":
 		s.nodeID = heldOn
 		s.generic, err = pl.placeHeld(t, heldOn)
+	case ofMember != "":
+		s.nodeID = ofMember
+		s.generic, err = pl.placeOnOwnNode(t, ofMember)
 	case pl.fitsOn(withSidecars):
 		s.nodeID = withSidecars
 		s.generic, err = pl.placeOn(t, withSidecars)

@@ -80,6 +80,7 @@ func (pl *placer) placeWithPreviousSidecars(p *planner, t *task, pin pin) (spot 
 	v, nodes := pl.term.leases.view, pl.term.nodes
 	q, _ := ownRequest(v, p.revision(t)) // The placer has already parsed the revision.
 	addSidecars(v, p.service, &q, revisionBeforeUpdate)
+	addAffinity(v, p.service, &q)
 	pass := nodes.Pass(pin.restrict(v, q))
 	var err error
 	spot.nodeID, spot.forSidecars = t.Home, q.ForSidecars

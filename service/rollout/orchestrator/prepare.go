@@ -67,6 +67,9 @@ func (p *rolloutPlanner) stopOldTask(s *slot, current, old *task) {
 	switch {
 	case p.awaitsProof(current, old):
 	case p.progress.takesPlace(current, old):
+		if !p.takeTurn(old) {
+			return
+		}
 		old.stop()
 		if current.DesiredState == swarm.TaskStateReady && current.StartBy != nil {
 			current.edit().StartBy = nil // The old task's stop grace period must not count toward the new task's start timeout.
@@ -107,7 +110,7 @@ func (p *rolloutPlanner) limitPreparation(filled []*slot) {
 	}
 	for _, s := range filled {
 		current, old := s.split(p.service.Revision)
-		if current != nil && old != nil && current.StartBy == nil && !p.waitsToRestart(current) {
+		if current != nil && old != nil && current.StartBy == nil && !p.waitsToRestart(current) && s.turnWait == "" {
 			current.edit().StartBy = new(p.now.Add(limit))
 		}
 	}

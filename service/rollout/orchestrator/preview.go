@@ -123,7 +123,7 @@ func preview(v *store.View, s *scheduler.State, c PlannedChange, homes map[strin
 			}
 		}
 		if u := spec.UpdateConfig; u != nil && u.Order == swarm.UpdateOrderStartFirst {
-			blocked = startFirstRefusal(s, q, replaced)
+			blocked = startFirstRefusal(s, q.WithoutApart(), replaced)
 		}
 		for _, t := range replaced {
 			s.RemoveTask(t.ID)

@@ -21,12 +21,19 @@ func (p *startPlanner) promote() {
 				// it could be scheduled on the same node as the old task.
 				t.edit().DesiredState = swarm.TaskStateReady
 			}
+			showTurnWait(t)
 			if t.over() || p.heldByVolumes(t) || t.DesiredState != swarm.TaskStateReady {
 				continue
 			}
 			if p.waitsToRestart(t) {
 				p.replanAt(t.NotBefore)
 				p.showBackoff(t)
+				continue
+			}
+			if s.turnWait != "" && t.Status.State == swarm.TaskStateReady && (p.blockedByOld(s, t) || p.blockedByWriter(s, t)) {
+				if t.StartBy != nil {
+					t.edit().StartBy = nil // The wait for another member must not count toward the start timeout.
+				}
 				continue
 			}
 			if p.waitsForLease(t) || !s.ownerMayRun() {

@@ -120,7 +120,7 @@ func (p *rolloutView) inFlight(s *slot, t *task, c swarm.UpdateConfig) bool {
 	switch {
 	case t.over() || t.Passed || p.failed(s):
 		return false
-	case p.starting() && p.unschedulable(t):
+	case (p.starting() || p.apart != nil) && p.unschedulable(t):
 		return false // Other tasks do not wait for a task that cannot be scheduled.
 	case !t.running():
 		return true

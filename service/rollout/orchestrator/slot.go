@@ -19,6 +19,8 @@ type slot struct {
 	slotKey
 	tasks []*task
 	owner *api.Task // in the plan of a sidecar, the task that the slot's tasks run beside
+	// turnWait says why the plan has not stopped the slot's old task; see takeTurn.
+	turnWait string
 }
 
 func (s *slot) add(t *task) {

@@ -274,6 +274,9 @@ func (p *rolloutPlanner) finish(filled []*slot, c swarm.UpdateConfig) {
 	}
 	for _, s := range filled {
 		if _, old := s.split(p.service.Revision); old != nil && !p.progress.keepsOldTask(s) {
+			if !p.takeTurn(old) {
+				return
+			}
 			old.stop()
 		}
 	}

@@ -44,7 +44,8 @@ type input struct {
 	// leaseEnd returns when the lease of an exclusive task expires unless it is renewed.
 	leaseEnd  func(*api.Task) time.Time
 	namesakes []namesake
-	group     *group // nil if the service is in no group of sidecars
+	group     *group      // nil if the service is in no group of sidecars
+	apart     *apartInput // nil if the service is in no anti-affinity group
 	// recovered is when this manager replaced the former managers in a disaster recovery. It is zero if there
 	// was no recovery.
 	recovered time.Time

@@ -150,6 +150,7 @@ func (pl *placer) preferNode(p pin, nodeID string) pin {
 	preferring := p
 	preferring.nodeID = nodeID
 	q := preferring.restrict(pl.term.leases.view, pl.pass.Request())
+	q.Volume = nil // The data is not on the node yet, so the node must also suit an anti-affinity group.
 	if q.Avoid[nodeID] > 0 || pl.term.nodes.RefusalAt(q, nodeID) != "" {
 		return p
 	}
