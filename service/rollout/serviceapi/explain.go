@@ -121,7 +121,7 @@ func serviceNotes(c *control.Control, v *store.View, s *api.Service) (notes []ap
 	add(api.ReasonIneffectiveSetting, slices.Concat(misplacedSettings(s), scrapeProblems(v, s), preferProblems(v, s))...)
 	add(api.ReasonAbsentClient, absentClients(v, s)...)
 	add(api.ReasonMissingRuntime, missingRuntime(v, s)...)
-	notes = slices.Concat(notes, notListeningWarnings(v, s, nil), volumeapi.Notes(v, s))
+	notes = slices.Concat(notes, notListeningWarnings(v, s, nil), volumeapi.Notes(v, s), affinityNotes(v, s, c.Now()))
 	add(api.ReasonImageUpdates, followNotes(s)...)
 	add(api.ReasonSecretVariable, secretVariableNotes(&s.Spec)...)
 	add(api.ReasonLifecycleHook, api.DescribeHooks(s.Spec.Labels)...)

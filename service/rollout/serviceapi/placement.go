@@ -34,6 +34,7 @@ func Warnings(ctx context.Context, c *control.Control, ref string) []string {
 		api.NoteTexts(routes.Warnings(s)),
 		scrapeProblems(v, s),
 		preferProblems(v, s),
+		sharedNodes(v, s),
 		admission.Warnings(v, s.Problems),
 		volumeapi.Warnings(v, s),
 		emptyVolumeWarnings(&s.Spec),
@@ -41,7 +42,7 @@ func Warnings(ctx context.Context, c *control.Control, ref string) []string {
 	)
 	// skip this check for a new service in a stack, because the stack's other services may not be created yet
 	if s.Previous != nil || s.Spec.Labels[api.StackLabel] == "" {
-		out = append(out, absentClients(v, s)...)
+		out = slices.Concat(out, absentClients(v, s), missingNearTarget(v, s))
 	}
 	if s.Spec.TaskTemplate.Placement != nil {
 		out = slices.Concat(out, unmetConstraints(v, s), uselessPreferences(s))

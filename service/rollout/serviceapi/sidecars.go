@@ -35,7 +35,7 @@ func validateSidecar(s *swarm.ServiceSpec) error {
 // onlyForOwner names a setting in the spec of a sidecar that only its owner can have, or returns "".
 func onlyForOwner(s *swarm.ServiceSpec) string {
 	settings, _ := api.ReadSettings(s.Labels) // validateSettings reports errors.
-	labels := []string{api.AutoscaleLabel, api.StayLabel, api.SidecarsLabel}
+	labels := []string{api.AutoscaleLabel, api.StayLabel, api.SidecarsLabel, api.ApartLabel, api.NearLabel}
 	if settings.Exclusive {
 		labels = append(labels, api.ExclusiveLabel)
 	}

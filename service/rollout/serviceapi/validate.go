@@ -43,6 +43,7 @@ func validateSpec(s *swarm.ServiceSpec) error {
 		func(s *swarm.ServiceSpec) error { return validateTask(&s.TaskTemplate) },
 		validateHostname,
 		validateSidecar,
+		validateAffinity,
 		func(s *swarm.ServiceSpec) error { return validateUpdate("update", s.UpdateConfig) },
 		func(s *swarm.ServiceSpec) error { return validateUpdate("rollback", s.RollbackConfig) },
 		func(s *swarm.ServiceSpec) error { return validateEndpoint(s.EndpointSpec) },
