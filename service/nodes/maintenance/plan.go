@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/service/rollout/orchestrator"
 )
 
 // healthyFor is how long a node and the services must stay healthy before the next node begins.
@@ -154,6 +155,9 @@ func (p *planner) begin(step *api.MaintenanceStep, n *api.Node) {
 		return
 	}
 	if p.waitsFor(step, p.restartRisk(n), p.workInProgress(n.ID)) {
+		return
+	}
+	if p.run.Kind == api.MaintenanceReboot && p.waitsFor(step, orchestrator.MemberObstacle(p.view, n.ID, p.now)) {
 		return
 	}
 	if p.run.Baseline == nil {
