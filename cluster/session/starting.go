@@ -10,10 +10,11 @@ import (
 	"shoal/cluster/store"
 )
 
-// startingTasks returns Endpoint.Starting for a service. Only services of Compose projects have such tasks, because in
-// Swarm nothing reaches a task before it is ready.
+// startingTasks returns Endpoint.Starting for a service. In Swarm, nothing reaches a task before it is ready. So only
+// Compose projects have such tasks, and anti-affinity groups, whose members must find each other to become ready.
 func startingTasks(s *api.Service, v *store.View) (all []api.StartingTask) {
-	if !api.HasComposeRules(s.Spec.Labels) {
+	isCompose := api.HasComposeRules(s.Spec.Labels)
+	if !isCompose && api.ApartKey(s.Spec.Labels) == "" {
 		return nil
 	}
 	var tasks []*api.Task
@@ -30,7 +31,7 @@ func startingTasks(s *api.Service, v *store.View) (all []api.StartingTask) {
 		}
 		all = append(all, api.StartingTask{
 			TaskID: t.ID, NodeID: t.NodeID, Slot: t.Slot, Networks: networks, Hosts: hosts(t, v),
-			Started: t.Status.State == swarm.TaskStateStarting && t.DesiredState == swarm.TaskStateRunning,
+			Started: isCompose && t.Status.State == swarm.TaskStateStarting && t.DesiredState == swarm.TaskStateRunning,
 		})
 	}
 	return all

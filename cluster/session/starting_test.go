@@ -32,3 +32,11 @@ func TestStartingTasks(t *testing.T) {
 		}
 	}
 }
+
+func TestMembersHaveNamesBeforeTheyAreHealthy(t *testing.T) {
+	v := storeWithTasks(t, map[string]string{api.ApartLabel: "db"}, taskOn("up", swarm.TaskStateRunning, swarm.TaskStateStarting)).View()
+	s, _ := v.Services.Get("web")
+	if got := startingTasks(s, v); len(got) != 1 || got[0].Started {
+		t.Errorf("got %+v, want one task that gets no clients of the service", got)
+	}
+}
