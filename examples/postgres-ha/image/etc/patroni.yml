@@ -1,0 +1,44 @@
+scope: postgres
+
+restapi:
+  listen: 0.0.0.0:8008
+
+# The service's virtual IP never changes, and reaches only members that are up.
+etcd3:
+  hosts: [etcd:2379]
+  use_proxies: true
+
+bootstrap:
+  # After the first start, change these settings with patronictl edit-config.
+  dcs:
+    ttl: 15                        # seconds until a lost primary is replaced
+    loop_wait: 2
+    retry_timeout: 6
+    synchronous_mode: true         # only a standby that has every commit is promoted
+    synchronous_mode_strict: true  # without a standby, commits wait
+    postgresql:
+      use_pg_rewind: true          # a former primary returns as a standby
+      parameters:
+        max_slot_wal_keep_size: 4GB
+        wal_keep_size: 512MB
+        wal_receiver_timeout: 10s
+        wal_sender_timeout: 10s
+  initdb:
+    - encoding: UTF8
+    - data-checksums
+
+postgresql:
+  listen: 0.0.0.0:5432
+  data_dir: /data/postgres
+  pgpass: /tmp/pgpass
+  authentication:
+    superuser:
+      username: postgres
+    replication:
+      username: replicator
+  parameters:
+    unix_socket_directories: /tmp
+  pg_hba:
+    - local all all peer
+    - host all all all scram-sha-256
+    - host replication replicator all scram-sha-256
