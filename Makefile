@@ -102,8 +102,10 @@ $(COMPOSE):
 		-ldflags '-s -w -X github.com/docker/compose/v5/internal.Version=$(@:bin/docker-compose-%=%)' github.com/docker/compose/v5/cmd
 
 test-projects: setup build $(COMPOSE) ## run ten Compose projects, and a week with three real applications (as root)
+	@scripts/setup.sh mmdebstrap
 	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 30m -run 'TestRealSoftware$$/(Projects|Stores)' ./internal/test/e2e
 	SHOAL_COMPOSE_BIN=$(CURDIR)/$(COMPOSE) SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestWeek$$' ./internal/test/e2e
+	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 40m -run 'TestPatroniExample$$' ./internal/test/e2e
 
 # Without a package argument, go test prints each sequence's result at once.
 compare-compose: setup build $(COMPOSE) ## compare shoal compose with Docker Compose (SEEDS=1-100 PARALLEL=12; as root)
@@ -113,12 +115,13 @@ compare-compose: setup build $(COMPOSE) ## compare shoal compose with Docker Com
 # The go test commands measure single components: raft, the store, the scheduler,
 # the mesh's table, and the network between nodes.
 bench: build ## measure against Docker and Docker Swarm (as root)
-	@scripts/setup.sh wrk h2load=nghttp2-client haproxy openssl docker-compose restic
+	@scripts/setup.sh wrk h2load=nghttp2-client haproxy openssl docker-compose restic mmdebstrap
 	-@command -v nginx >/dev/null || $(MAKE) -s bin/nginx/usr/sbin/nginx
 	PATH="$$PATH:$(CURDIR)/bin/nginx/usr/sbin" $(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(ROUNDS) -volume-gb $(GB)
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime 1s ./cluster ./cluster/store ./service/rollout/scheduler ./lb/nft
 	$(GO) test -run '^$$' -bench BetweenNodes ./network/netkit/meshtest
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench GitPush -benchtime $(ROUNDS)x ./internal/test/e2e
+	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench PatroniFailover -benchtime $(ROUNDS)x -timeout 60m ./internal/test/e2e
 	$(GO) test -run '^$$' -bench Search -benchtime 3x ./task/logstore
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench KeepLogs -benchtime 1x ./internal/test/e2e
 	$(GO) test -run '^$$' -bench Meter -benchtime 60x ./network/netkit/meshtest

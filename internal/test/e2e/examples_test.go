@@ -14,7 +14,7 @@ import (
 const examplesDir = "../../../examples"
 
 // deployExamples deploys the projects in examples/ on hosts that have the images of testbed.Debian.
-// TestTutorial deploys the project shop.
+// TestTutorial deploys the project shop, and TestPatroniExample deploys postgres-ha.
 func deployExamples(t *testing.T, bed *testbed.Bed) {
 	h, outside := bed.Host(0), bed.Client()
 	for _, node := range bed.Hosts() {
@@ -45,7 +45,7 @@ func deployExamples(t *testing.T, bed *testbed.Bed) {
 		t.Fatal(err)
 	}
 	for _, entry := range entries {
-		if entry.IsDir() && entry.Name() != "shop" && tests[entry.Name()] == nil {
+		if entry.IsDir() && entry.Name() != "shop" && entry.Name() != "postgres-ha" && tests[entry.Name()] == nil {
 			t.Errorf("no test deploys the example %s", entry.Name())
 		}
 	}

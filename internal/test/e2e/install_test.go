@@ -28,7 +28,7 @@ func installation(t *testing.T, shoal string) string {
 	return dir
 }
 
-func output(t *testing.T, argv ...string) string {
+func output(t testing.TB, argv ...string) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), argv[0], argv[1:]...).CombinedOutput()
 	if err != nil {

@@ -85,7 +85,7 @@ func newFleet(t *testing.T, kinds ...release.Kind) fleet {
 }
 
 // checkIsolated stops the test unless the machine has its own processes and files.
-func checkIsolated(t *testing.T, m machine) {
+func checkIsolated(t testing.TB, m machine) {
 	for _, probe := range []string{"readlink /proc/self/ns/pid", "stat -c %d:%i /usr/bin", "stat -c %d:%i /etc", "stat -c %d:%i /run"} {
 		if m.sh(t, probe) == strings.TrimSpace(output(t, "sh", "-c", probe)) {
 			t.Fatalf("%s is not isolated from the real machine: %q gives the same on both", m.Name, probe)

@@ -22,7 +22,7 @@ type machine struct {
 	before string // the files with "shoal" in their name that existed before the installation
 }
 
-func newDebian(t *testing.T) testbed.Debian {
+func newDebian(t testing.TB) testbed.Debian {
 	t.Helper()
 	debian, err := testbed.MakeSystem(t.Context())
 	if err != nil {
@@ -48,7 +48,7 @@ func (m machine) try(script string) testbed.Result {
 	return m.Run(context.Background(), "/bin/sh", "-euc", script)
 }
 
-func (m machine) sh(t *testing.T, script string) string {
+func (m machine) sh(t testing.TB, script string) string {
 	t.Helper()
 	return strings.TrimSpace(testbed.Must(t, m.try(script)))
 }
