@@ -13,19 +13,19 @@ var update = flag.Bool("update", false, "write the tables in docs/reference/labe
 
 // settingPages maps reference pages to the settings that they explain. A name also covers the labels below it.
 var settingPages = map[string][]string{
-	"allowed-clients.md":    {"allow-from"},
-	"autoscaling.md":        {"autoscale", "idle", "wake"},
-	"canary.md":             {"canary"},
-	"edge-nodes.md":         {"stay"},
-	"exclusive-tasks.md":    {"exclusive"},
-	"host-ip.md":            {"host-ip"},
-	"image-updates.md":      {"follow"},
-	"lifecycle.md":          {"pre-start", "post-start", "pre-stop"},
-	"migrations.md":         {"before"},
-	"readiness.md":          {"ready", "start-timeout"},
-	"schedules.md":          {"schedule"},
-	"sidecars.md":           {"sidecar", "sidecar-of", "sidecars", "ipc"},
-	"zone-aware-routing.md": {"prefer"},
+	"firewall.md#allowed-clients-network-policies": {"allow-from"},
+	"autoscaling.md": {"autoscale", "idle", "wake"},
+	"updates.md#canary-and-blue-green-deployments":    {"canary"},
+	"multi-site.md#edge-nodes":                        {"stay"},
+	"exclusive-tasks.md":                              {"exclusive"},
+	"firewall.md#publishing-a-port-on-one-ip-address": {"host-ip"},
+	"gitops.md#automatic-image-updates":               {"follow"},
+	"sidecars.md#lifecycle-hooks":                     {"pre-start", "post-start", "pre-stop"},
+	"deployments.md#migrations-shoalbefore":           {"before"},
+	"updates.md#readiness":                            {"ready", "start-timeout"},
+	"schedules.md":                                    {"schedule"},
+	"sidecars.md":                                     {"sidecar", "sidecar-of", "sidecars", "ipc"},
+	"multi-site.md#zone-aware-routing":                {"prefer"},
 }
 
 // TestSettingsAreDocumented checks that the manual's table of labels matches KnownSettings.

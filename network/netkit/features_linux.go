@@ -18,7 +18,7 @@ type feature struct {
 }
 
 // features lists the required features that a kernel may lack because of its version or configuration. Linux
-// 4.18 is the first version that has all of them; docs/reference/daemon.md lists the versions that are tested. Newer
+// 4.18 is the first version that has all of them; docs/reference/installing.md lists the versions that are tested. Newer
 // features have a fallback and are not listed: per-rule conntrack timeouts (4.19, ForgetResets), listing
 // conntrack entries by address (5.8, FlowFilter), and, both in package wireguard, WireGuard (5.6) and large
 // packets on a tun device (6.17). Ranges in concatenated set keys (5.6) are not used.

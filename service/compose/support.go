@@ -245,13 +245,13 @@ var Fields = []Field{
 	{"services.*.ports[].protocol", Honored, "tcp, udp, sctp"},
 	{"services.*.ports[].published", Honored, ""},
 	{"services.*.ports[].target", Honored, ""},
-	{"services.*.post_start", Honored, "[runs in each task](lifecycle.md) before it gets traffic"},
+	{"services.*.post_start", Honored, "[runs in each task](sidecars.md#lifecycle-hooks) before it gets traffic"},
 	{"services.*.post_start[].command", Honored, ""},
 	{"services.*.post_start[].environment", Honored, ""},
 	{"services.*.post_start[].privileged", Honored, ""},
 	{"services.*.post_start[].user", Honored, ""},
 	{"services.*.post_start[].working_dir", Honored, ""},
-	{"services.*.pre_start", Honored, "[runs before each task](lifecycle.md); fields other than the following are refused"},
+	{"services.*.pre_start", Honored, "[runs before each task](sidecars.md#lifecycle-hooks); fields other than the following are refused"},
 	{"services.*.pre_start[].command", Honored, ""},
 	{"services.*.pre_start[].entrypoint", Honored, ""},
 	{"services.*.pre_start[].environment", Honored, ""},
@@ -261,7 +261,7 @@ var Fields = []Field{
 	{"services.*.pre_start[].privileged", Honored, ""},
 	{"services.*.pre_start[].user", Honored, ""},
 	{"services.*.pre_start[].working_dir", Honored, ""},
-	{"services.*.pre_stop", Honored, "[runs in each task](lifecycle.md) before the stop signal"},
+	{"services.*.pre_stop", Honored, "[runs in each task](sidecars.md#lifecycle-hooks) before the stop signal"},
 	{"services.*.pre_stop[].command", Honored, ""},
 	{"services.*.pre_stop[].environment", Honored, ""},
 	{"services.*.pre_stop[].privileged", Honored, ""},
@@ -356,7 +356,7 @@ var Fields = []Field{
 	{"volumes.*.name", Honored, ""},
 
 	{"secrets", Honored, ""},
-	{"secrets.*.driver", Honored, "`exec` [reads the secret from a command](secrets.md#from-a-vault); " +
+	{"secrets.*.driver", Honored, "`exec` [reads the secret from a command](variables.md#from-a-vault); " +
 		"the cluster rejects other drivers"},
 	{"secrets.*.driver_opts", Honored, ""},
 	{"secrets.*.environment", Honored, ""},

@@ -13,7 +13,7 @@ type difference struct {
 	explains func(comparison, mismatch) bool
 }
 
-// differences has the rows of the table in docs/reference/compose-commands.md, in the same order.
+// differences has the rows of the table in docs/reference/up.md, in the same order.
 var differences = []difference{
 	{"Failed deployments", keepsPreviousRelease},
 	{"Edited files", deploysEditedFiles},

@@ -9,7 +9,7 @@ import (
 )
 
 func TestManualListsTheDifferences(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/compose-commands.md")
+	page, err := os.ReadFile("../../../docs/reference/up.md")
 	must(t, err)
 	var rows, rules []string
 	for _, row := range regexp.MustCompile(`(?m)^\| \*\*(.+?)\*\* \|`).FindAllStringSubmatch(string(page), -1) {

@@ -15,7 +15,7 @@ type Kernel struct {
 	Release string // Release is the code name of the Debian release.
 }
 
-// kernels lists the tested kernels. docs/reference/daemon.md names the same ones.
+// kernels lists the tested kernels. docs/reference/installing.md names the same ones.
 var kernels = []Kernel{
 	{Version: "5.10", Release: "bullseye"},
 	{Version: "6.1", Release: "bookworm"},

@@ -107,7 +107,7 @@ func HasSpec(c engine.Container, spec *swarm.ServiceSpec) bool {
 	return slices.Contains([]string{wanted.Image, name, c.ImageID}, c.Image) && !slices.ContainsFunc(wanted.Env, lacks)
 }
 
-// Ready reports whether a container is ready as docs/reference/readiness.md defines it.
+// Ready reports whether a container is ready as docs/reference/updates.md defines it.
 func Ready(c engine.Container, spec *swarm.ServiceSpec) bool {
 	switch {
 	case !c.Running || c.Stopping:
