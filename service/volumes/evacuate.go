@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 	"shoal/service/rollout/orchestrator"
 )
 
@@ -82,10 +83,20 @@ func (s *Survey) NextHome(g Group) (nodeID, why string) {
 // Refusals returns a function that explains why a service that uses the group's volumes cannot run on a node.
 // The function returns "" if all these services can run there.
 func (s *Survey) Refusals(g Group) func(nodeID string) string {
+	return s.refusals(g, orchestrator.RefusalAt)
+}
+
+// RecoveryRefusals is like Refusals for a restore or a failover, which may put two members of an anti-affinity group on
+// one node. The cluster may have no other node left.
+func (s *Survey) RecoveryRefusals(g Group) func(nodeID string) string {
+	return s.refusals(g, orchestrator.RefusalAtHome)
+}
+
+func (s *Survey) refusals(g Group, refusalAt func(*store.View, *api.Service) func(string) string) func(nodeID string) string {
 	users := g.Users()
 	asks := make([]func(string) string, len(users))
 	for i, svc := range users {
-		asks[i] = orchestrator.RefusalAt(s.view, svc)
+		asks[i] = refusalAt(s.view, svc)
 	}
 	return func(nodeID string) string {
 		for i, ask := range asks {

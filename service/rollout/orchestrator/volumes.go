@@ -321,6 +321,15 @@ func (t *leaderState) applyVolume(v *store.View, d store.Dirty) {
 // RefusalAt returns a function that says why a node would not accept one more task of a service, ignoring the
 // service's volumes. The function returns "" if the node would accept the task.
 func RefusalAt(v *store.View, s *api.Service) func(nodeID string) string {
+	return refusalAt(v, s, func(q scheduler.Request) scheduler.Request { return q })
+}
+
+// RefusalAtHome is like RefusalAt for a node that has the service's data, which overrides anti-affinity.
+func RefusalAtHome(v *store.View, s *api.Service) func(nodeID string) string {
+	return refusalAt(v, s, scheduler.Request.WithoutApart)
+}
+
+func refusalAt(v *store.View, s *api.Service, adjust func(scheduler.Request) scheduler.Request) func(nodeID string) string {
 	nodes := nodesOf(v)
 	s = v.MainOf(s) // A sidecar moves with its whole group.
 	r, _ := v.Revisions.Get(s.Revision)
@@ -329,6 +338,6 @@ func RefusalAt(v *store.View, s *api.Service) func(nodeID string) string {
 		if err != nil {
 			return err.Error()
 		}
-		return nodes.RefusalAt(q, nodeID)
+		return nodes.RefusalAt(adjust(q), nodeID)
 	}
 }

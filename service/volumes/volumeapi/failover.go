@@ -35,7 +35,7 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 		return started, err
 	}
 	started = api.Started{ID: api.NewID(), Volumes: g.Names(), Node: control.NodeName(v, to)}
-	if why := survey.Refusals(g)(to); why != "" {
+	if why := survey.RecoveryRefusals(g)(to); why != "" {
 		started.Warnings = []string{fmt.Sprintf("on node %s, %s", started.Node, why)}
 	}
 	if home, _ := v.Nodes.Get(g[0].Home); home.ServesWithoutEngine() {

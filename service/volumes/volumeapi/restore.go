@@ -88,7 +88,7 @@ func newRestoration(
 // of the node with the data that the restore would replace, or "" if the volume has no data.
 func (r *restoration) checkDestination(ctx context.Context, u *volumes.Use) (holder string, _ error) {
 	node := r.survey.NodeName(r.nodeID)
-	if why := r.survey.Refusals(volumes.Group{u})(r.nodeID); why != "" && r.nodeID != u.Home {
+	if why := r.survey.RecoveryRefusals(volumes.Group{u})(r.nodeID); why != "" && r.nodeID != u.Home {
 		return "", refuse("on node %s, %s; --node chooses another", node, why)
 	}
 	if err := refuseOtherTasks(r.survey, volumes.Group{u}, r.nodeID); err != nil {

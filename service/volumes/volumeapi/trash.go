@@ -115,7 +115,7 @@ func Undelete(ctx context.Context, c *control.Control, name string, r api.Undele
 		}
 		g := volumes.Group{u}
 		started.Warnings = nil
-		if why := survey.Refusals(g)(entry.NodeID); why != "" && entry.NodeID != u.Home {
+		if why := survey.RecoveryRefusals(g)(entry.NodeID); why != "" && entry.NodeID != u.Home {
 			started.Warnings = append(started.Warnings, fmt.Sprintf("on node %s, %s; \"shoal volume move\" moves the data to another node", entry.Node, why))
 		}
 		if split := splitWarning(u, entry); split != "" {
