@@ -82,7 +82,8 @@ func servingTask(v *store.View, tasks []*api.Task) *api.Task {
 // has taken down never counts as broken, because the same operation would go on to take down the whole group.
 func outageOf(v *store.View, s *api.Service, tasks []*api.Task, now time.Time) (outage, drainedNode string) {
 	current, rollout := newestTask(tasks, scheduler.Wanted), s.Rollout()
-	if rollout.Kind == api.RolloutUpdate && rollout.Created(current) && !current.Passed {
+	replacesTasks := rollout.Kind == api.RolloutUpdate || rollout.Kind == api.RolloutRollback
+	if replacesTasks && rollout.Created(current) && !current.Passed {
 		isStarting := current.NodeID != "" && current.Failures == 0 && api.Before(current.Status.State, swarm.TaskStateRunning)
 		switch {
 		case rollout.Paused():
@@ -104,11 +105,20 @@ func outageOf(v *store.View, s *api.Service, tasks []*api.Task, now time.Time) (
 		mayRecover = mayRecover || isRecent(n.DownSince)
 	case current.NodeID == "": // The node may have just become available again.
 		mayRecover = mayRecover || isRecent(n.UpdatedAt)
+	case current.Status.State == swarm.TaskStateStarting:
+		mayRecover = mayRecover || now.Sub(current.UpdatedAt) < healthStartPeriod(&s.Spec)
 	}
 	if !mayRecover || current.Failures >= brokenFailures {
 		return "", ""
 	}
 	return "is not healthy", ""
+}
+
+func healthStartPeriod(spec *swarm.ServiceSpec) time.Duration {
+	if c := spec.TaskTemplate.ContainerSpec; c != nil && c.Healthcheck != nil {
+		return c.Healthcheck.StartPeriod
+	}
+	return 0
 }
 
 // sidecarOutage describes a sidecar of a slot that is down and not broken, or returns "".
@@ -170,6 +180,17 @@ func MemberObstacle(v *store.View, nodeID string, now time.Time) string {
 		}
 	}
 	return ""
+}
+
+// ApartGroupsOn returns the keys of the anti-affinity groups that have a member on a node.
+func ApartGroupsOn(v *store.View, nodeID string) (keys []string) {
+	for t := range v.Tasks.By(store.ByNode, nodeID) {
+		s, ok := v.Services.Get(t.ServiceID)
+		if ok && t.OneOff == nil && scheduler.Wanted(t) && api.ApartKey(s.Spec.Labels) != "" {
+			keys = append(keys, api.ApartKey(s.Spec.Labels))
+		}
+	}
+	return keys
 }
 
 // MemberOutages describes the members of a service's anti-affinity group that keep the healthy members from stopping.

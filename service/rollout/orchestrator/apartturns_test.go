@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 )
 
 // withThreeMembers runs a test with the services a, b and c, which have their volumes on n1, n2 and n3. n4 is empty.
@@ -149,5 +150,31 @@ func TestVolumeMoveWaitsForItsTurn(t *testing.T) {
 		w.putHome("a", "n4", nil)
 		w.wait(time.Minute)
 		w.expectPlaces("a-1@n4 b-1@n2 c-1@n3")
+	})
+}
+
+func TestUpdateBeginsWithTheUnhealthyMember(t *testing.T) {
+	inApartWorld(t, 3, func(w *world) {
+		w.putServices("web", "1", apart, replicas(3))
+		w.wait(time.Minute)
+		last := api.Clone(w.tasks(func(t *api.Task) bool { return t.Slot == 3 })[0])
+		last.Unhealthy = true
+		w.update(func(tx *store.Tx) error { return tx.Put(last) })
+		w.putServices("web", "2", apart, replicas(3), updating(swarm.UpdateConfig{Parallelism: 1}))
+		w.wait(time.Minute)
+		w.expectPlaces("web-2@n1 web-2@n2 web-2@n3")
+	})
+}
+
+func TestRestoredDataMayJoinAnotherMember(t *testing.T) {
+	withThreeMembers(t, func(w *world) {
+		v := w.store.View()
+		a, _ := v.Services.Get("a")
+		if RefusalAt(v, a)("n2") == "" {
+			t.Error("a move to the node of another member is accepted")
+		}
+		if why := RefusalAtHome(v, a)("n2"); why != "" {
+			t.Errorf("a restore on that node is refused: %s", why)
+		}
 	})
 }

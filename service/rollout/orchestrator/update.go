@@ -201,7 +201,7 @@ func (p *rolloutPlanner) replaceNext(filled []*slot, c swarm.UpdateConfig) {
 		}
 	}
 	slices.SortFunc(outdated, func(a, b *slot) int {
-		return cmp.Or(cmp.Compare(serving(a), serving(b)), cmp.Compare(a.number, b.number), cmp.Compare(a.home, b.home))
+		return cmp.Or(cmp.Compare(p.updateRank(a), p.updateRank(b)), cmp.Compare(a.number, b.number), cmp.Compare(a.home, b.home))
 	})
 	room := p.progress.remainingParallelism(filled, c)
 	if n := len(outdated); n > 0 && room >= n {
@@ -221,6 +221,15 @@ func (p *rolloutPlanner) replaceNext(filled []*slot, c swarm.UpdateConfig) {
 		}
 		p.create(s, p.service.Revision)
 	}
+}
+
+// updateRank ranks a slot for the order of an update. In an anti-affinity group, the healthy members would wait for an
+// unhealthy member, so that member comes first.
+func (p *rolloutPlanner) updateRank(s *slot) int {
+	if p.apart != nil && !slices.ContainsFunc(s.tasks, func(t *task) bool { return isHealthy(t.Task) }) {
+		return 0
+	}
+	return serving(s)
 }
 
 func serving(s *slot) int {
