@@ -93,7 +93,16 @@ func (p *planner) beginBatch() {
 	if p.isManager(pending[0].NodeID) {
 		size = 1
 	}
+	// Members of an anti-affinity group stop in turn. Two nodes with members of two groups could wait for each other.
+	var taken []string
 	for _, step := range pending[:size] {
+		if p.run.Kind == api.MaintenanceReboot {
+			groups := orchestrator.ApartGroupsOn(p.view, step.NodeID)
+			if slices.ContainsFunc(groups, func(key string) bool { return slices.Contains(taken, key) }) {
+				continue
+			}
+			taken = append(taken, groups...)
+		}
 		p.enter(step, api.StepWaiting)
 	}
 	p.run.Baseline = nil
