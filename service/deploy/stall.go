@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -20,6 +21,8 @@ type serviceProgress struct {
 	// most is the highest number of tasks that were running or complete at once. A task that restarts is no progress.
 	most    int
 	rollout string
+	// group is the key of the service's anti-affinity group, or "".
+	group string
 }
 
 // check fails a service that has made no progress for too long.
@@ -38,9 +41,17 @@ func (c *stallClock) check(f *follower, o health.Observation, now time.Time) {
 	if n := finishedTasks(o); n > last.most || isWorking(o) {
 		last.at, last.most = now, max(n, last.most)
 	}
+	last.group = api.ApartKey(o.Service.Spec.Labels)
+	if last.group != "" && f.Blocked != nil { // The service waits for its turn, so the progress of other members counts.
+		for _, other := range *c {
+			if other.group == last.group && other.at.After(last.at) {
+				last.at = other.at
+			}
+		}
+	}
 	if limit := progressDeadline + plannedWaits(&o.Service.Spec); !f.Done() && now.Sub(last.at) >= limit {
 		f.Result, f.Converged = health.Failed, false
-		f.Why = "no progress for " + limit.Round(time.Minute).String() + healthWait(f.Checking, now)
+		f.Why = "no progress for " + limit.Round(time.Minute).String() + healthWait(cmp.Or(f.Blocked, f.Checking), now)
 	}
 }
 

@@ -60,3 +60,27 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitingMemberSharesTheProgressOfItsGroup(t *testing.T) {
+	var spec swarm.ServiceSpec
+	spec.Labels = map[string]string{api.ApartLabel: "db"}
+	service := api.ServiceWithReason{Service: swarm.Service{Spec: spec}}
+	working := newFollower(&compose.Service{Spec: spec}, applied{changed: true}, nil)
+	waiting := newFollower(&compose.Service{Spec: spec}, applied{changed: true}, nil)
+	waiting.Blocked = &swarm.Task{Status: swarm.TaskStatus{Err: "it waits for db.1"}}
+	running := []api.TaskWithReason{{Task: swarm.Task{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}}
+	var clock stallClock
+	check := func(f *follower, tasks []api.TaskWithReason, minute int64) {
+		clock.check(f, health.NewObservation(service, tasks), time.Unix(minute*60, 0))
+	}
+	check(waiting, nil, 0)
+	check(working, running, 8)
+	check(waiting, nil, 17)
+	if waiting.Done() {
+		t.Fatalf("the waiting member has failed: %s", waiting.Why)
+	}
+	check(waiting, nil, 18)
+	if want := "no progress for 10m0s: it waits for db.1"; waiting.Why != want {
+		t.Errorf("got %q, want %q", waiting.Why, want)
+	}
+}
