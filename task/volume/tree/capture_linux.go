@@ -326,7 +326,7 @@ func (c *capture) store(ctx context.Context, f *File, content *Content) error {
 		c.stored += r.Length
 	}
 	f.Extents = Merge(content.Kept, added)
-	content.reading.extents = f.Extents
+	content.reading.set(f.Extents)
 	content.reading.entry = new(f.Entry)
 	return nil
 }

@@ -102,13 +102,7 @@ func (c *Content) compare(ctx context.Context, candidates []Extent) error {
 	if n := len(kept); n > 0 && kept[n-1] == c.Known[len(c.Known)-1] && kept[n-1].End() < c.data[len(c.data)-1].End() {
 		kept = kept[:n-1]
 	}
-	cached := c.reading.extents
-	isCached := func(e Extent) bool {
-		for len(cached) > 0 && cached[0].Offset < e.Offset {
-			cached = cached[1:]
-		}
-		return len(cached) > 0 && cached[0] == e
-	}
+	isCached := c.reading.matcher()
 	var batches [][]Extent // groups of nearby extents; each group is read with one call
 	for rest := kept; len(rest) > 0; {
 		if isCached(rest[0]) {
@@ -127,7 +121,7 @@ func (c *Content) compare(ctx context.Context, candidates []Extent) error {
 	c.Kept = slices.DeleteFunc(kept, func(e Extent) bool { return e.Length == 0 })
 	c.Changed = Subtract(c.data, Ranges(c.Kept))
 	c.isCompared = true
-	c.reading.extents = c.Kept
+	c.reading.set(c.Kept)
 	return nil
 }
 

@@ -79,14 +79,23 @@ func Subtract(a, b []Range) []Range {
 	return rest
 }
 
+// cursor is a sorted list of ranges that is searched in ascending order.
+type cursor []Range
+
+// covers reports whether r lies entirely inside one of the ranges.
+func (c *cursor) covers(r Range) bool {
+	for len(*c) > 0 && (*c)[0].End() < r.End() {
+		*c = (*c)[1:]
+	}
+	return len(*c) > 0 && (*c)[0].Offset <= r.Offset
+}
+
 // Within returns a new slice with the extents that lie entirely inside one of the given ranges.
 func Within(extents []Extent, ranges []Range) []Extent {
 	inside := make([]Extent, 0, len(extents))
+	rest := cursor(ranges)
 	for _, e := range extents {
-		for len(ranges) > 0 && ranges[0].End() < e.End() {
-			ranges = ranges[1:]
-		}
-		if len(ranges) > 0 && ranges[0].Offset <= e.Offset {
+		if rest.covers(e.Range) {
 			inside = append(inside, e)
 		}
 	}

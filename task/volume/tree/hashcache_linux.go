@@ -29,9 +29,30 @@ type cachedFile struct {
 type reading struct {
 	// extents have the hashes of the file's data. The slice is shared, and is never modified.
 	extents []Extent
+	// valid limits the extents to these ranges. Filtering the slice itself would make the pause longer.
+	valid []Range
 	// entry is set once extents cover all the data. stamp is zero unless it reveals each change of the metadata.
 	entry *Entry
 	stamp Stamp
+}
+
+func wholeFile() []Range { return []Range{{0, math.MaxInt64}} }
+
+// set records extents that were found equal to the file's data.
+func (r *reading) set(extents []Extent) {
+	r.extents = extents
+	r.valid = wholeFile()
+}
+
+// matcher returns a function that reports whether an extent is known to be current. It takes extents in ascending order.
+func (r *reading) matcher() func(Extent) bool {
+	extents, valid := r.extents, cursor(r.valid)
+	return func(e Extent) bool {
+		for len(extents) > 0 && extents[0].Offset < e.Offset {
+			extents = extents[1:]
+		}
+		return len(extents) > 0 && extents[0] == e && valid.covers(e.Range)
+	}
 }
 
 // NewHashCache returns an empty cache for a directory on the watcher's file system.
@@ -100,8 +121,9 @@ func (h *HashCache) beginReading(c *Content, fd int, isPaused bool) {
 			written[i] = Range(r)
 		}
 		c.previous = f.last
-		c.unwritten = Subtract([]Range{{0, math.MaxInt64}}, written)
-		c.reading.extents = Within(f.last.extents, c.unwritten)
+		c.unwritten = Subtract(wholeFile(), written)
+		c.reading.extents = f.last.extents
+		c.reading.valid = Subtract(f.last.valid, written)
 		if len(c.reading.extents) > 0 {
 			_ = unix.Fadvise(fd, 0, 0, unix.FADV_RANDOM) // Reading ahead would only load unchanged data.
 		}

@@ -94,14 +94,9 @@ func (s *spool) canClone(c *Content) bool {
 // copy copies the changed ranges of c's file into the spool file, and makes c read from the copy. earlier has the blocks
 // that an earlier pass has spooled for the file: only those that differ are written again, and those within
 // unwritten are not even read.
-func (s *spool) copy(ctx context.Context, c *Content, earlier []block, unwritten []Range) error {
+func (s *spool) copy(ctx context.Context, c *Content, earlier []block, unwritten cursor) error {
 	blocks := cutIntoBlocks(c.Changed, earlier)
-	isCurrent := func(b block) bool {
-		for len(unwritten) > 0 && unwritten[0].End() < b.End() {
-			unwritten = unwritten[1:]
-		}
-		return b.at != unspooled && len(unwritten) > 0 && unwritten[0].Offset <= b.Offset
-	}
+	isCurrent := func(b block) bool { return b.at != unspooled && unwritten.covers(b.Range) }
 	var batches [][]block
 	for rest := blocks; len(rest) > 0; {
 		if isCurrent(rest[0]) {
