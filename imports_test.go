@@ -60,7 +60,7 @@ var clientPackages = []string{
 	"cluster/access", "cluster/backup", "cluster/client", "cluster/endpoint", "cluster/tunnel", "lb/route",
 	"service/rollout/autoscale", "service/images/buildcontext", "service/compose", "service/deploy", "service/health", "service/rollout/manage",
 	"service/rollout/rolledback", "service/stacks/git", "service/stacks/isolation", "service/gitcontext", "service/policy/report", "service/policy/quota", "service/rollout/specs", "service/volumes/writers",
-	"task/logstream", "task/volume/backup", "task/volume/target", "task/volume/tree",
+	"task/logstream", "task/volume/backup", "task/volume/target", "task/volume/tree", "task/volume/writes",
 	"internal/doctor", "internal/idprovider", "internal/usageview",
 }
 

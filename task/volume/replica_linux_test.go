@@ -47,8 +47,7 @@ func newPair(t *testing.T) *pair {
 func exchange(ctx context.Context, server *httptest.Server, body io.Reader) (io.ReadCloser, error) {
 	request, _ := http.NewRequestWithContext(ctx, http.MethodPost, server.URL+CopyStream.Path, body)
 	// As between nodes, each transfer has its own connection, which the receiver may close.
-	request.Close = true
-	response, err := server.Client().Do(request)
+	response, err := server.Client().Transport.(*http.Transport).Clone().RoundTrip(request)
 	if err != nil {
 		return nil, err
 	}
