@@ -15,11 +15,13 @@ import (
 	"shoal/task/volume/tree/treetest"
 )
 
-// BenchmarkBusyTable measures the rounds for a file of 1 GiB with 200 scattered writes, with and without write tracking.
+// BenchmarkBusyTable measures the rounds for a file of 256 MiB with 200 scattered writes, with and without write tracking.
 func BenchmarkBusyTable(b *testing.B) {
-	const size = 1 << 30
+	const size = 256 << 20
 	p := newPair(b, b.TempDir(), b.TempDir())
-	p.write("table", make([]byte, size))
+	table := make([]byte, size)
+	p.write("table", table)
+	must(b, os.Mkdir(p.data, 0o755), os.WriteFile(p.data+"/table", table, 0o644)) // This spares the first transfer.
 	f, err := os.OpenFile(p.src+"/table", os.O_WRONLY, 0)
 	must(b, err, f.Sync())
 	defer func() { must(b, f.Close()) }()
