@@ -8,6 +8,7 @@ import (
 	"shoal/internal/test/simulation/areas/faults"
 	"shoal/internal/test/simulation/areas/fullbackups"
 	"shoal/internal/test/simulation/areas/nodes"
+	"shoal/internal/test/simulation/areas/placement"
 	"shoal/internal/test/simulation/areas/projects"
 	"shoal/internal/test/simulation/areas/restorepoints"
 	"shoal/internal/test/simulation/areas/services"
@@ -23,6 +24,6 @@ import (
 func All() []play.Area {
 	return []play.Area{
 		crashes.New(), faults.New(), nodes.New(), access.New(), volumes.New(), services.New(), stacks.New(),
-		sidecars.New(), projects.New(), restorepoints.New(), fullbackups.New(), variables.New(), coverage.New(),
+		sidecars.New(), placement.New(), projects.New(), restorepoints.New(), fullbackups.New(), variables.New(), coverage.New(),
 	}
 }

@@ -152,6 +152,8 @@ func (a *area) cannotServe(t *task) bool {
 		return true
 	case api.Terminal(t.Status.State) && limitsRestarts(t.spec):
 		return true
+	case t.StatusReason().Code == api.ReasonWaitsForMember: // The other member must serve, or have its own reason not to.
+		return true
 	case t.NodeID == "" && a.hasNoNode(t):
 		return true
 	case t.StatusReason().Code == api.ReasonWaitsForLease && strings.Contains(t.Status.Err, "node rm --force"):
