@@ -4,7 +4,9 @@ restapi:
   listen: 0.0.0.0:8008
 
 # The service's virtual IP never changes, and reaches only members that are up.
-etcd3:
+# This is version 2 of etcd's API. With etcd3, Patroni 3.0 hangs if it connects while a new
+# etcd cluster is still negotiating its version.
+etcd:
   hosts: [etcd:2379]
   use_proxies: true
 
