@@ -79,6 +79,7 @@ func TestEveryLabel(t *testing.T) {
 		api.CanaryOfLabel: "db", api.CanaryLabel: "10%", api.CanaryErrorsLabel: "1%", api.CanaryLatencyLabel: "500ms", api.CanaryForLabel: "30m",
 		api.BeforeLabel: "./manage.py migrate", api.BeforeEntrypointLabel: "env", api.BeforeTimeoutLabel: "10m",
 		api.PreStartLabel: "./prepare", api.PostStartLabel: "./warm", api.PreStopLabel: "./flush",
+		api.ApartLabel: "db", api.NearLabel: "cache",
 		api.AllowFromLabel: "stack:monitoring", api.PreferLabel: "node.labels.zone", api.StayLabel: "true",
 		api.PrivilegedLabel: "true", api.DevicesLabel: "/dev/fuse", api.GPUsLabel: "all", api.RuntimeLabel: "runsc",
 		api.HostNamespacesLabel: "pid", api.NetworkModeLabel: "none", api.ProjectFilesLabel: `[{"Source":"./conf","Target":"/conf"}]`,
