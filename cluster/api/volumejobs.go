@@ -232,6 +232,8 @@ type ReplicationReport struct {
 	InSync bool `json:",omitempty"`
 	// Slow explains why transfers are less frequent than they could be. The text contains no changing numbers.
 	Slow string `json:",omitempty"`
+	// Problem is set while rounds keep failing, so that only periodic transfers with longer pauses update the replica.
+	Problem string `json:",omitempty"`
 }
 
 // RepositoryReport describes what a job found and changed in the repository at a backup target.

@@ -27,6 +27,8 @@ const (
 // continuousWait returns the time between the end of the last job for a volume replica and the next job.
 func continuousWait(last api.VolumeCopy) time.Duration {
 	switch {
+	case last.Problem != "" && last.At.IsZero(): // The next job is an ordinary transfer, whose pause may be long.
+		return reconcile.Delay(continuousRetry, copyRetryMax, last.Failures-1)
 	case last.Problem != "":
 		return reconcile.Delay(continuousRetry, continuousRetryMax, last.Failures-1)
 	case last.Continuous:

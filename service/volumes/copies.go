@@ -196,6 +196,7 @@ func (u *Use) recordTransfer(nodeID string, r result) {
 		c.Continuous = true
 		c.Lag = report.Lag
 		c.Slow = report.Slow
+		c.Problem = report.Problem
 	}
 	u.Bytes = r.Bytes[u.Name]
 }

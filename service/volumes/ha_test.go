@@ -103,6 +103,16 @@ func TestHAFailover(t *testing.T) {
 			}
 			w.failsOverBetween(api.DefaultFailover, api.DefaultFailover+time.Minute, func() {})
 		},
+		"a fallback to periodic transfers stays visible": func(w *world) {
+			w.withHA()
+			for _, problem := range []string{"the pauses are too long", ""} {
+				w.locked(func() { w.replicationProblem = problem })
+				time.Sleep(time.Minute)
+				if c := w.status("data").Copies[0]; c.Problem != problem || c.Lag > 20*time.Second {
+					w.t.Fatalf("the replica is %+v, want a recent replica with the problem %q", c, problem)
+				}
+			}
+		},
 		"the node of the replica is lost": func(w *world) {
 			w.withHA()
 			w.lose("n2")

@@ -109,6 +109,7 @@ func (w *world) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJ
 	})
 	if job.Continuous > 0 {
 		r.Replication = &api.ReplicationReport{Period: job.Continuous, Rounds: 1, Lag: reportedLag}
+		w.locked(func() { r.Replication.Problem = w.replicationProblem })
 	}
 	return r, err
 }

@@ -48,6 +48,8 @@ type world struct {
 	// fault is called before each volume job and again after the job has taken effect. If it returns an
 	// error, the job fails with that error.
 	fault func(nodeID string, job api.VolumeJob, done bool) error
+	// replicationProblem is the problem that successful jobs of continuous replication report.
+	replicationProblem string
 }
 
 // simulate runs a test on a cluster with the nodes n1, n2 and so on, and then checks that the cluster reaches

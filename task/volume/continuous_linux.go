@@ -90,6 +90,9 @@ func (c *continuousJob) result(start time.Time) api.JobResult {
 	if !c.isIdle {
 		report.Lag = max(report.Lag, age)
 		report.Slow = c.slow
+		if c.longPauses >= maxLongPauses {
+			report.Problem = c.longPauseError().Error()
+		}
 	}
 	return api.JobResult{Bytes: c.last.Bytes, Warnings: c.last.Warnings, Sent: c.sent, Age: age, Paused: c.longestPause, Replication: &report}
 }
@@ -167,17 +170,27 @@ func (c *continuousJob) sendChanges(ctx context.Context) error {
 	start := time.Now()
 	var paused time.Duration
 	t := c.newTransfer()
-	t.pause = pauseLimit{longest: c.agent.streams.longestPause, isStrict: true, ended: func(length time.Duration) {
+	isFallback := c.isFallbackDue(start)
+	if !isFallback {
+		t.pause = pauseLimit{longest: c.agent.streams.longestPause, isStrict: true}
+	}
+	t.pause.ended = func(length time.Duration) {
 		paused = length
+		if isFallback {
+			length = min(length, shortPause) // The whole pause could delay the next transfer for half an hour.
+		}
 		c.budget.spend(time.Now(), length)
-	}}
+	}
 	err := c.transfer(ctx, t)
 	c.report.Paused += paused
 	c.longestPause = max(c.longestPause, paused)
 	c.schedule(start)
 	c.agent.Log.Debug("replication round ended", zap.String("volume", c.job.Volumes[0].Name),
 		zap.Duration("took", time.Since(start)), zap.Duration("paused", paused), zap.Error(err))
-	if errors.Is(err, errLongPause) {
+	if isFallback && err != nil && paused > 0 {
+		c.delayFallback(time.Now())
+	}
+	if errors.Is(err, errLongPause) && !isFallback {
 		return c.countLongPause()
 	} else if err != nil {
 		return err
@@ -186,7 +199,11 @@ func (c *continuousJob) sendChanges(ctx context.Context) error {
 		c.report.Lag = max(c.report.Lag, time.Since(c.syncedAt))
 	}
 	c.syncedAt = c.contactAt.Add(-c.last.Age)
-	c.longPauses = 0
+	if !isFallback || paused < c.agent.streams.longestPause {
+		c.longPauses = 0
+	}
+	c.failedFallbacks = 0
+	c.fallbackRetryAt = time.Time{}
 	c.report.Rounds++
 	return nil
 }
@@ -207,11 +224,15 @@ func (c *continuousJob) schedule(start time.Time) {
 
 func (c *continuousJob) countLongPause() error {
 	c.longPauses++
-	if c.longPauses < maxLongPauses {
+	if c.longPauses < maxLongPauses || c.isFallbackDue(time.Now()) {
 		return nil
 	}
+	return c.longPauseError()
+}
+
+func (c *continuousJob) longPauseError() error {
 	const likely = "the disk may be overloaded, or the volume may have very many files, or large files whose writes cannot be tracked"
-	return fmt.Errorf("%w of %s: %s; periodic replication (%s) allows longer pauses",
+	return fmt.Errorf("%w of %s: %s; meanwhile, the volume is replicated periodically with longer pauses, as with %s",
 		errLongPause, c.agent.streams.longestPause, cmp.Or(c.whyUntracked(), likely), api.CopiesLabel)
 }
 

@@ -119,19 +119,48 @@ func TestStrictPauseEndsAtItsLimit(t *testing.T) {
 	})
 }
 
-func TestRepeatedLongPausesFailTheJob(t *testing.T) {
+func TestRepeatedLongPausesFallBackToPeriodicTransfers(t *testing.T) {
 	contained(t, func(t *testing.T, c task.VolumeUser, _ freezer) {
 		p, job := newContinuousPair(t, treetest.Tmpfs(t, "8m"))
 		p.from.users["a"] = []task.VolumeUser{c}
-		p.home.streams.interval = time.Millisecond
+		p.home.streams.interval = 20 * time.Millisecond // longer than a job, which therefore ends with its first complete round
 		p.home.streams.longestPause = time.Nanosecond
+		replica := filepath.Join(p.to.data(copyPrefix+"a"), dataDir)
+		expectTransfer := func(hasProblem bool) {
+			t.Helper()
+			r, err := job()
+			must(t, err)
+			if got := r.Replication.Problem; strings.Contains(got, "not ext4") != hasProblem {
+				t.Errorf("the reported problem is %q", got)
+			}
+			treetest.Same(t, replica, treetest.Describe(t, p.from.data("a")))
+		}
+		expectTransfer(true)
+
+		before := treetest.Describe(t, p.from.data("a"))
+		p.from.put("a", "more rows")
 		if _, err := job(); !errors.Is(err, errLongPause) || !strings.Contains(err.Error(), "not ext4") {
-			t.Errorf("the job has ended with %v", err)
+			t.Errorf("with a recent replica, the job has ended with %v", err)
 		}
-		if p.replicaFacts().Complete {
-			t.Error("data from an incomplete pause was committed")
-		}
+		treetest.Same(t, replica, before)
+
+		p.home.streams.all[streamKey{volumes: "a/b"}].syncedAt = time.Now().Add(-fallbackAge)
+		expectTransfer(true)
+
+		p.home.streams.longestPause = maxPause
+		p.from.put("a", "the last rows")
+		expectTransfer(false)
 	})
+}
+
+func TestFailedFallbacksBackOff(t *testing.T) {
+	s := stream{longPauses: maxLongPauses}
+	for _, delay := range []time.Duration{time.Minute, 2 * time.Minute, 4 * time.Minute} {
+		s.delayFallback(occasion)
+		if s.isFallbackDue(occasion.Add(delay-time.Second)) || !s.isFallbackDue(occasion.Add(delay)) {
+			t.Errorf("the delay is %s, want %s", s.fallbackRetryAt.Sub(occasion), delay)
+		}
+	}
 }
 
 func TestPausesStayWithinTwoPercent(t *testing.T) {

@@ -55,6 +55,9 @@ type stream struct {
 	isCommitted, isIdle bool
 	longPauses          int    // the number of consecutive rounds that have reached the limit of a pause
 	slow                string // see api.ReplicationReport
+
+	failedFallbacks int
+	fallbackRetryAt time.Time
 }
 
 // streamVolume is the state of one volume of a stream.
