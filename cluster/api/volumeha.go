@@ -61,12 +61,16 @@ func (s *VolumeSettings) haConflicts(labels map[string]string) (problems []error
 	if s.Overlap {
 		conflict(VolumeOverlapLabel, "that only one task of a service writes at a time")
 	}
+	if s.NoPause {
+		conflict(PauseLabel, "pauses for a consistent volume replica")
+	}
 	return problems
 }
 
 // applyHA changes the settings that HALabel implies.
 func (s *VolumeSettings) applyHA(labels map[string]string) {
 	s.Home = true
+	s.NoPause = false
 	s.Copies = max(s.Copies, 2)
 	s.CopyEvery = HACopyEvery
 	if _, isSet := labels[FailoverLabel]; !isSet {

@@ -11,6 +11,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/health"
+	"shoal/service/volumes/volumeapi"
 )
 
 // reportedLag is the lag that the simulated nodes report for continuous replication.
@@ -171,4 +172,16 @@ func TestHAEvacuation(t *testing.T) {
 			w.ends("data", false, "moved from n1 to n2")
 		},
 	}.run(t)
+}
+
+func TestHAGroupKeepsItsPauses(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		w.withHA(mounts("log"))
+		change := api.VolumeChange{AddLabels: map[string]string{api.PauseLabel: "false"}}
+		for _, name := range []string{"data", "log"} {
+			if err := volumeapi.Update(w.ctx, w.Control, name, change); err == nil || !strings.Contains(err.Error(), "requires pauses") {
+				w.t.Errorf("volume %s: got the error %v", name, err)
+			}
+		}
+	})
 }

@@ -114,12 +114,7 @@ func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume, limit pauseL
 		cancel()
 		<-thawed
 		if errors.Is(late, context.DeadlineExceeded) && ctx.Err() == nil {
-			return fmt.Errorf(
-				"%w of %s: put the engine's volumes on a file system with reflinks (XFS, btrfs), or do without the pause (%s=false)",
-				errLongPause,
-				limit.longest,
-				api.PauseLabel,
-			)
+			return fmt.Errorf("%w of %s: %s", errLongPause, limit.longest, longPauseRemedy(volumes))
 		}
 		after, err := a.writers(ctx, volumes)
 		if i := slices.IndexFunc(after, func(u task.VolumeUser) bool { return !slices.Contains(before, u) }); i >= 0 {
@@ -127,6 +122,14 @@ func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume, limit pauseL
 		}
 		return errors.Join(late, err)
 	}, nil
+}
+
+func longPauseRemedy(volumes []api.JobVolume) string {
+	const remedy = "put the engine's volumes on a file system with reflinks (XFS, btrfs)"
+	if slices.ContainsFunc(volumes, func(v api.JobVolume) bool { return api.IsHA(v.Labels) }) {
+		return remedy
+	}
+	return remedy + ", or do without the pause (" + api.PauseLabel + "=false)"
 }
 
 // usersOf returns the containers that mount a volume or a host path.

@@ -266,6 +266,13 @@ func relabel(v *store.View, u *volumes.Use, change api.VolumeChange) error {
 			return control.Invalid("%v", problem)
 		}
 	}
+	if _, isAdded := change.AddLabels[api.PauseLabel]; isAdded {
+		group := labelsOfGroup(u)
+		group[u.Name] = labels
+		if err := group.checkPauses(); err != nil {
+			return err
+		}
+	}
 	if labels[api.ShrinkLabel] != u.Labels[api.ShrinkLabel] {
 		volumes.Group{u}.RetryRefusedTransfers()
 	}

@@ -37,6 +37,8 @@ func TestHARefusals(t *testing.T) {
 		"shoal.ha=maybe: must be true or false":      {mounts("data", "shoal.ha=maybe")},
 		"shoal.copies=1: shoal.ha=true requires":     {mounts("data", haLabel, "shoal.copies=1")},
 		"shoal.overlap=true: shoal.ha=true requires": {mounts("data", haLabel, "shoal.overlap=true")},
+		"shoal.pause=false: shoal.ha=true requires":  {mounts("data", haLabel, "shoal.pause=false")},
+		"volume log: label shoal.pause=false":        {mounts("data", haLabel), mounts("log", "shoal.pause=false")},
 		"label shoal.home=false":                     {mounts("data", haLabel, "shoal.home=false")},
 		"shoal.ha on volume data: only one task":     {mounts("data", haLabel), replicas(2)},
 		"it has shoal.exclusive=false":               {mounts("data", haLabel), label(api.ExclusiveLabel, "false")},
@@ -49,6 +51,7 @@ func TestHARefusals(t *testing.T) {
 	for _, change := range []api.VolumeChange{{RemoveLabels: []string{api.HALabel}}, {AddLabels: map[string]string{api.HALabel: "false"}}} {
 		wantRefusal(t, volumeapi.Update(t.Context(), w.Control, "files", change), "set it in the stack file")
 	}
+	wantRefusal(t, w.updateError(db, mounts("files"), mounts("log", "shoal.pause=false")), "together with volume files")
 	wantRefusal(t, control.CheckManagerVersion(w.View(), api.Version04, "upgrade it"), "volume files has the label shoal.ha")
 	w.editNode("node3", func(n *api.Node) { n.Features = api.FeaturesOf(api.Version04) })
 	wantRefusal(t, w.updateError(db, mounts("data", haLabel)), "needs cluster version 0.5")

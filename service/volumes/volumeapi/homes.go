@@ -52,6 +52,9 @@ func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
 			homes = append(homes, m.Source)
 		}
 	}
+	if err := checkGroupPauses(v, s, before); err != nil {
+		return nil, err
+	}
 	return homes, nil
 }
 
