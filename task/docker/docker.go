@@ -110,6 +110,7 @@ type Executor struct {
 	received  *received
 	debug     debugSessions
 	copies    copyLocks
+	execs     execGate
 	preStarts preStarts
 	// companions records the plain containers that have run beside tasks.
 	companions companions

@@ -29,6 +29,8 @@ type Exec struct {
 	tty    bool
 	conn   types.HijackedResponse // the zero value if the command is detached
 	detach bool
+	// leaveGate tells the execGate that pauses need not wait for the command.
+	leaveGate func()
 
 	sizing sync.WaitGroup
 	once   sync.Once
@@ -49,7 +51,7 @@ func (e *Executor) taskContainer(ctx context.Context, taskID string) (*client.Cl
 	return c, found[0].ID, err
 }
 
-// Exec starts a command in a task's container. The caller must close the returned Exec.
+// Exec starts a command in a task's container, after a pause of the container has ended. The caller must close the returned Exec.
 func (e *Executor) Exec(ctx context.Context, taskID string, o api.ExecOptions) (*Exec, error) {
 	c, id, err := e.taskContainer(ctx, taskID)
 	if err != nil {
@@ -68,16 +70,34 @@ func (e *Executor) Exec(ctx context.Context, taskID string, o api.ExecOptions) (
 		return nil, translateError(err)
 	}
 	x.id = made.ID
+	start := &execStart{containerID: id, isPending: x.isStarting}
+	x.leaveGate = func() { e.execs.leave(start) }
+	if err := e.execs.enter(ctx, start); err != nil {
+		return nil, err
+	}
 	if o.Detach {
+		defer x.leaveGate() // For a detached command, the engine responds after the start.
 		return x, translateError(c.ContainerExecStart(ctx, x.id, container.ExecStartOptions{Detach: true, Tty: o.TTY}))
 	}
 	if x.conn, err = c.ContainerExecAttach(ctx, x.id, container.ExecAttachOptions{Tty: o.TTY, ConsoleSize: size}); err != nil {
+		x.Close()
 		return nil, translateError(err)
 	}
 	if size != nil {
 		x.sizing.Go(func() { x.firstSize(ctx, o.Size) })
 	}
 	return x, nil
+}
+
+// isStarting reports whether the runtime has yet to start the command. The engine reports it as running before that.
+func (x *Exec) isStarting(ctx context.Context) bool {
+	select {
+	case <-x.closed:
+		return false
+	default:
+	}
+	in, err := x.engine.ContainerExecInspect(ctx, x.id)
+	return err == nil && in.Pid == 0 && in.ExitCode == 0
 }
 
 // firstSize sets the initial size of the terminal, and retries until the terminal exists. Retries are needed
@@ -163,6 +183,7 @@ func (x *Exec) Result(ctx context.Context) (int, error) {
 func (x *Exec) Close() {
 	x.once.Do(func() {
 		close(x.closed)
+		x.leaveGate()
 		if x.conn.Conn != nil {
 			x.conn.Close()
 		}

@@ -31,6 +31,8 @@ type Engine interface {
 	PathUsers(ctx context.Context, hostPath string) ([]task.VolumeUser, error)
 	RootDir(ctx context.Context) (string, error)
 	Shell(ctx context.Context, taskID, line string) error
+	// HoldExecs keeps commands from starting in the containers until release is called.
+	HoldExecs(ctx context.Context, containerIDs []string) (release func())
 }
 
 // Config configures an Agent.

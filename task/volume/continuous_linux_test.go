@@ -119,6 +119,24 @@ func TestStrictPauseEndsAtItsLimit(t *testing.T) {
 	})
 }
 
+func TestPauseHoldsCommands(t *testing.T) {
+	contained(t, func(t *testing.T, c task.VolumeUser, _ freezer) {
+		a, e := newAgent(t)
+		volumes, limit := []api.JobVolume{{Name: "a"}}, pauseLimit{longest: maxPause}
+		e.users["a"] = []task.VolumeUser{c}
+		resume, err := a.pause(t.Context(), volumes, limit)
+		must(t, err)
+		if e.held.Load() != 1 {
+			t.Error("commands may start during the pause")
+		}
+		must(t, resume())
+		e.users["a"] = []task.VolumeUser{{Name: "cannot be paused", Writes: true}}
+		if _, err := a.pause(t.Context(), volumes, limit); err == nil || e.held.Load() != 0 {
+			t.Errorf("%d containers are held after a pause that has ended with %v", e.held.Load(), err)
+		}
+	})
+}
+
 func TestRepeatedLongPausesFallBackToPeriodicTransfers(t *testing.T) {
 	contained(t, func(t *testing.T, c task.VolumeUser, _ freezer) {
 		p, job := newContinuousPair(t, treetest.Tmpfs(t, "8m"))

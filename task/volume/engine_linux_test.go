@@ -24,6 +24,8 @@ var must = treetest.Must
 type engine struct {
 	t   *testing.T
 	dir string
+	// held counts the containers in which no command may start.
+	held atomic.Int32
 
 	mu       sync.Mutex
 	users    map[string][]task.VolumeUser
@@ -40,6 +42,11 @@ func newAgent(t *testing.T) (*Agent, *engine) {
 	a := New(Config{Engine: e, State: func() *api.NodeState { return nil }, Log: zap.NewNop()})
 	a.usedPercent = func(string) float64 { return 0 }
 	return a, e
+}
+
+func (e *engine) HoldExecs(_ context.Context, ids []string) func() {
+	e.held.Add(int32(len(ids)))
+	return func() { e.held.Add(-int32(len(ids))) }
 }
 
 func (e *engine) call() error {

@@ -90,7 +90,7 @@ func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume, limit pauseL
 	var thaw func()
 	var began time.Time
 	if err == nil {
-		thaw, began, err = freeze(ctx, before, limit)
+		thaw, began, err = a.freezeBetweenExecs(ctx, before, limit)
 	}
 	if err != nil {
 		a.pausing.release()
@@ -122,6 +122,24 @@ func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume, limit pauseL
 		}
 		return errors.Join(late, err)
 	}, nil
+}
+
+// freezeBetweenExecs freezes containers while no command starts in them, because the runtime would refuse that command.
+func (a *Agent) freezeBetweenExecs(ctx context.Context, containers []task.VolumeUser, limit pauseLimit) (func(), time.Time, error) {
+	var ids []string
+	for _, c := range containers {
+		ids = append(ids, c.ID)
+	}
+	release := a.Engine.HoldExecs(ctx, ids)
+	thaw, began, err := freeze(ctx, containers, limit)
+	if err != nil {
+		release()
+		return nil, began, err
+	}
+	return func() {
+		thaw()
+		release()
+	}, began, nil
 }
 
 func longPauseRemedy(volumes []api.JobVolume) string {

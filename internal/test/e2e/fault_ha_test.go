@@ -139,15 +139,7 @@ func (c *haCluster) awaitReplicas(manager *testbed.Host) map[string][]writerRun 
 
 func (c *haCluster) checkIntegrity(manager *testbed.Host, name string) {
 	c.t.Helper()
-	var check testbed.Result
-	testbed.Eventually(c.t, patience, func() error {
-		check = manager.Shoal("exec", name, "sh", "/shared/database.sh", "check", name)
-		// The runtime refuses to start a command during a pause for replication. A check that has started is not repeated.
-		if !strings.Contains(check.Stdout, "checking") {
-			return check.Err()
-		}
-		return nil
-	})
+	check := manager.Shoal("exec", name, "sh", "/shared/database.sh", "check", name)
 	contains(c.t, testbed.Must(c.t, check), "consistent")
 }
 
