@@ -52,6 +52,8 @@ type VolumeStatus struct {
 	Unwritten bool `json:",omitempty"`
 	// HA is true if the volume, or a volume that is replicated together with it, has HALabel.
 	HA bool `json:",omitempty"`
+	// MovesOnDrain is true if a drain of the home node would now move the volume to another node automatically.
+	MovesOnDrain bool `json:",omitempty"`
 }
 
 // Values of VolumeStatus.State that need a user's attention.

@@ -47,6 +47,15 @@ func (g Group) MovesAutomatically() bool {
 	return slices.ContainsFunc(g, func(u *Use) bool { return api.IsHA(u.Labels) && u.Created && len(u.Users) > 0 })
 }
 
+// CanEvacuate reports whether a group moves automatically, and has a node to move to.
+func (s *Survey) CanEvacuate(g Group) bool {
+	if !g.MovesAutomatically() || !s.Up(g[0].Home) {
+		return false
+	}
+	to, _ := s.EvacuationTarget(g)
+	return to != ""
+}
+
 // FailedMove returns the outcome of the group's last operation if that was a move and has failed, and otherwise nil.
 func (g Group) FailedMove() *api.VolumeOutcome {
 	if o := g[0].Outcome; o != nil && o.Failed && o.Kind == api.OperationMove {

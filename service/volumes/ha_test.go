@@ -153,7 +153,11 @@ func TestHAEvacuation(t *testing.T) {
 		},
 		"no other node takes the volume at first": func(w *world) {
 			w.withHA(constrained("node.hostname!=n3"))
+			couldMove := w.status("data").MovesOnDrain
 			w.availability("n2", swarm.NodeAvailabilityPause)
+			if canMove := w.status("data").MovesOnDrain; !couldMove || canMove {
+				w.t.Fatalf("MovesOnDrain is %t with n2, and %t without n2", couldMove, canMove)
+			}
 			w.availability("n1", swarm.NodeAvailabilityDrain)
 			w.runs("db")
 			if got := strings.Join(w.status("data").Warnings, "\n"); !strings.Contains(got, "cannot move away from node n1") {

@@ -129,6 +129,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	s.Prunable = u.Prunable
 	s.Type = u.Type
 	s.HA = settings.HA
+	s.MovesOnDrain = s.HA && survey.CanEvacuate(volumes.GroupOf(u))
 	if u.Type == api.DataHostPath {
 		s.HostPath = u.HostPath
 		s.Unwritten = u.Content.Digest != ""
