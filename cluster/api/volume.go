@@ -100,6 +100,8 @@ type Volume struct {
 	OtherBackups []VolumeBackup `json:",omitempty"`
 	// Stranded says why a highly available volume cannot leave its home node, which is drained or about to reboot.
 	Stranded string `json:",omitempty"`
+	// TriedTargets lists the nodes to which such a volume has tried to move, the latest last.
+	TriedTargets []string `json:",omitempty"`
 	// Files is set for the type DataProjectFiles.
 	Files WrittenFiles `json:",omitzero"`
 }

@@ -25,6 +25,9 @@ func (p *planner) evacuate(g Group) bool {
 	isEmptied := p.Up(g[0].Home) && (home.Rebooting || home.Spec.Availability == swarm.NodeAvailabilityDrain)
 	if !isEmptied || !g.MovesAutomatically() {
 		g.setStranded("")
+		if g.FailedMove() == nil { // A failed move cancels a reboot, and the next reboot should try another node.
+			g.setTriedTargets(nil)
+		}
 		return false
 	}
 	if slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
@@ -38,6 +41,8 @@ func (p *planner) evacuate(g Group) bool {
 	if why != "" || !p.confirmHostPaths(g, to) {
 		return false
 	}
+	others := slices.DeleteFunc(slices.Clone(g[0].TriedTargets), func(id string) bool { return id == to })
+	g.setTriedTargets(append(others, to))
 	g.Begin(api.VolumeOperation{ID: p.newID(), Kind: api.OperationMove, From: home.ID, To: to, Limit: g.Settings().CopyLimit}, p.now)
 	return true
 }
@@ -73,13 +78,20 @@ func (s *Survey) EvacuationTarget(g Group) (nodeID, why string) {
 	if why := g.WhyNoFailover(); why != "" {
 		return "", why
 	}
-	return s.NextHome(g)
+	// Nodes that have not been tried come first, and then the node whose attempt is the oldest.
+	candidates, tried := s.Candidates(g), g[0].TriedTargets
+	slices.SortStableFunc(candidates, func(a, b *api.Node) int { return cmp.Compare(slices.Index(tried, a.ID), slices.Index(tried, b.ID)) })
+	return s.firstPossibleHome(g, candidates)
 }
 
 // NextHome returns the best other node on which the group's services can run, or the reason why there is none.
 func (s *Survey) NextHome(g Group) (nodeID, why string) {
+	return s.firstPossibleHome(g, s.Candidates(g))
+}
+
+func (s *Survey) firstPossibleHome(g Group, candidates []*api.Node) (nodeID, why string) {
 	refusal := s.Refusals(g)
-	for _, n := range s.Candidates(g) {
+	for _, n := range candidates {
 		refused := refusal(n.ID)
 		if refused == "" {
 			return n.ID, ""
@@ -121,6 +133,14 @@ func (g Group) setStranded(why string) {
 	for _, u := range g {
 		if u.Stranded != why {
 			u.Edit().Stranded = why
+		}
+	}
+}
+
+func (g Group) setTriedTargets(nodeIDs []string) {
+	for _, u := range g {
+		if !slices.Equal(u.TriedTargets, nodeIDs) {
+			u.Edit().TriedTargets = nodeIDs
 		}
 	}
 }

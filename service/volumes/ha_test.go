@@ -166,8 +166,22 @@ func TestHAEvacuation(t *testing.T) {
 			w.availability("n2", swarm.NodeAvailabilityActive)
 			w.runs("db", "n2")
 		},
-		"a failed move is repeated": func(w *world) {
+		"the nodes are tried in turn": func(w *world) {
 			w.withHA()
+			w.failJobs(api.JobSend, false)
+			w.availability("n1", swarm.NodeAvailabilityDrain)
+			for _, want := range [][]string{{"n2"}, {"n2", "n3"}, {"n3", "n2"}} {
+				w.await("the next move has failed", func() bool {
+					v := w.volume("data")
+					return v.Operation == nil && slices.Equal(v.TriedTargets, want)
+				})
+			}
+			w.failJobs("", false)
+			w.runs("db", "n3")
+			w.await("the attempts are forgotten", func() bool { return len(w.volume("data").TriedTargets) == 0 })
+		},
+		"a failed move to the only possible node is repeated": func(w *world) {
+			w.withHA(constrained("node.hostname!=n3"))
 			w.failJobs(api.JobSend, false)
 			w.availability("n1", swarm.NodeAvailabilityDrain)
 			w.runs("db")
