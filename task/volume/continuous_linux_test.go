@@ -43,11 +43,14 @@ func newContinuousPair(t *testing.T, dir string) (*pair, func() (api.JobResult, 
 }
 
 func TestContinuousReplication(t *testing.T) {
-	t.Run("tracked", func(t *testing.T) { testContinuousReplication(t, treetest.Ext4(t)) })
-	t.Run("untracked", func(t *testing.T) { testContinuousReplication(t, treetest.Tmpfs(t, "8m")) })
+	t.Run("tracked", func(t *testing.T) {
+		treetest.NeedTracepoints(t)
+		testContinuousReplication(t, treetest.Ext4(t), true)
+	})
+	t.Run("untracked", func(t *testing.T) { testContinuousReplication(t, treetest.Tmpfs(t, "8m"), false) })
 }
 
-func testContinuousReplication(t *testing.T, dir string) {
+func testContinuousReplication(t *testing.T, dir string, isTracked bool) {
 	p, job := newContinuousPair(t, dir)
 	var requests atomic.Int32
 	exchange := p.home.Exchange
@@ -64,6 +67,9 @@ func testContinuousReplication(t *testing.T, dir string) {
 			t.Fatalf("%s: %+v, %+v", what, r, got)
 		}
 		for _, name := range []string{"a", "b"} {
+			if v := p.home.streams.all[streamKey{volumes: "a/b"}].volumes[name]; (v.watcher != nil) != isTracked {
+				t.Fatalf("%s: tracking of volume %s should be %t: %v", what, name, isTracked, v.untracked)
+			}
 			treetest.Same(t, filepath.Join(p.to.data(copyPrefix+name), dataDir), treetest.Describe(t, p.from.data(name)))
 		}
 	}

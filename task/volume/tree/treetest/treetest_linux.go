@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -84,12 +85,29 @@ func Ext4(t *testing.T, options ...string) string {
 	return dir
 }
 
-// NeedTracepoints skips the test unless the kernel has tracepoints.
+// NeedTracepoints skips the test unless the kernel has tracepoints, and this process may use them.
 func NeedTracepoints(t testing.TB) {
 	NeedRoot(t)
 	if _, err := os.Stat("/sys/bus/event_source/devices/tracepoint"); err != nil {
 		t.Skip("needs a kernel with tracepoints")
 	}
+	dir := t.TempDir()
+	if err := unix.Mount("tracefs", dir, "tracefs", 0, ""); err != nil {
+		t.Skipf("needs tracefs: %v", err)
+	}
+	defer func() { Must(t, unix.Unmount(dir, unix.MNT_DETACH)) }()
+	text, err := os.ReadFile(filepath.Join(dir, "events/ext4/ext4_write_end/id"))
+	if err != nil {
+		t.Skipf("needs the tracepoints of ext4: %v", err)
+	}
+	id, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
+	Must(t, err)
+	attr := unix.PerfEventAttr{Type: unix.PERF_TYPE_TRACEPOINT, Config: id, Sample_type: unix.PERF_SAMPLE_RAW, Bits: unix.PerfBitDisabled}
+	fd, err := unix.PerfEventOpen(&attr, -1, 0, -1, unix.PERF_FLAG_FD_CLOEXEC)
+	if err != nil {
+		t.Skipf("needs perf_event_open: %v", err)
+	}
+	Must(t, unix.Close(fd))
 }
 
 // Bytes returns n pseudo-random bytes that depend only on the seed.
