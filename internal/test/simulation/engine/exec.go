@@ -64,6 +64,7 @@ type execution struct {
 	options          container.ExecOptions
 	started, running bool
 	exitCode         int
+	pid              int
 }
 
 func (c *instance) checkExec() error {
@@ -118,6 +119,7 @@ func (e *Engine) startExec(r *call) (any, error) {
 	x.started = true
 	x.running = true
 	p := x.container.process
+	x.pid = p.pid // Commands have no process of their own.
 	if options.Detach {
 		go e.execute(r.life, x, p)
 		return struct{}{}, nil
@@ -158,5 +160,5 @@ func (e *Engine) inspectExec(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return container.ExecInspect{ExecID: r.PathValue("id"), ContainerID: x.container.id, Running: x.running, ExitCode: x.exitCode}, nil
+	return container.ExecInspect{ExecID: r.PathValue("id"), ContainerID: x.container.id, Running: x.running, ExitCode: x.exitCode, Pid: x.pid}, nil
 }

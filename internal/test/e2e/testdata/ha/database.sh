@@ -57,7 +57,6 @@ transactions() {
 }
 
 if [ "$1" = check ]; then
-	echo checking
 	integrity
 	echo "select 'consistent' from counter where n = (select count(*) from ledger) and n = (select max(id) from ledger);" | sql
 	exit
