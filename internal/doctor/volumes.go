@@ -81,8 +81,12 @@ func (f *findings) copies(v api.VolumeStatus, now time.Time, todo string) {
 		}
 	}
 	if has < v.WantedCopies && v.Problem == "" {
-		f.warn(CheckVolumes, v.Name, fmt.Sprintf("the volume should be on %d nodes, but is available on only %d", v.WantedCopies, has), "make more nodes "+
-			"ready and active, or lower the value of the volume's label "+api.CopiesLabel)
+		otherwise := "lower the value of the volume's label " + api.CopiesLabel
+		if v.HA && v.WantedCopies == 2 {
+			otherwise = "remove the label " + api.HALabel
+		}
+		f.warn(CheckVolumes, v.Name, fmt.Sprintf("the volume should be on %d nodes, but is available on only %d", v.WantedCopies, has),
+			"make more nodes ready and active, or "+otherwise)
 	}
 	for _, c := range v.Copies {
 		switch {

@@ -59,7 +59,7 @@ func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollba
 func noPoint(stack string, target api.Rollback, points []api.PointStatus) error {
 	why := fmt.Sprintf("release %d of stack %s has no restore point", target.DataRelease, stack)
 	if target.DataRelease == 0 {
-		why = fmt.Sprintf("the last deployment of stack %s has made no release, so there is no data to return to", stack)
+		why = fmt.Sprintf("the last deployment of stack %s has made no release, so it has no writes to undo", stack)
 	}
 	var numbers []string
 	for _, p := range points {
@@ -154,7 +154,7 @@ func (d *deployment) prepareAndCommit(ctx context.Context, restore api.PointRest
 			return err
 		}
 	}
-	d.emit(Notice{Text: "Replacing the data"})
+	d.emit(Notice{Text: "Replacing the data of stack " + d.stack.Name})
 	restore.Step = api.RestoreCommit
 	if err := d.cluster.RestoreFromPoint(ctx, d.stack.Name, restore); err != nil {
 		return fmt.Errorf("failed to replace the data: %w", err)

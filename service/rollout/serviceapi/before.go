@@ -50,7 +50,7 @@ func validateBefore(s *swarm.ServiceSpec) error {
 // returns "" if a command can run.
 func noOneOff(s *swarm.ServiceSpec) string {
 	if api.Exclusive(s) {
-		return fmt.Sprintf("has %s, but the command would run at the same time as its only task: "+
+		return fmt.Sprintf("has %s, but the command could run at the same time as its only task: "+
 			"run the command inside that task, at its start or with 'shoal exec'", api.ExclusiveCause(s))
 	}
 	for _, m := range api.VolumeMounts("", new(compose.WithNewAnonymousVolumes(*s)), 1) {
