@@ -11,8 +11,9 @@ import (
 // pause, it falls back to an occasional round with the pause limit of an ordinary transfer.
 
 const (
-	// fallbackAge is the age of a replica at which a fallback is due. The leader may take another minute to repeat a failed job.
-	fallbackAge = api.DefaultCopyEvery - time.Minute
+	// fallbackAge is the age of a replica at which a fallback is due. The leader may take another minute to repeat a failed job,
+	// and the transfer takes time, too. A replica that is more than five minutes old would lose the fast failover.
+	fallbackAge = api.DefaultCopyEvery - 2*time.Minute
 	// fallbackRetry and fallbackRetryMax limit the backoff after a fallback that has paused the containers and failed.
 	fallbackRetry, fallbackRetryMax = time.Minute, 30 * time.Minute
 )
