@@ -125,8 +125,15 @@ func (d *deployment) restoreTakeovers(plan *Plan) {
 //
 // Comparing the specs would not tell, because the leader may store a spec in another form than it was sent.
 func (d *deployment) earlierStep(rollouts api.Rollouts) string {
+	if !d.isResumed {
+		return ""
+	}
 	since := rollouts.FromRelease(d.id)
-	if !d.isResumed || len(since) == 0 {
+	// The stop for replacing the data is not the service's step, which still has to start the service.
+	if d.checkpoint.Data.IsReplaced && len(since) > 0 && since[0].Kind == api.RolloutStop {
+		since = since[1:].FromRelease(d.id)
+	}
+	if len(since) == 0 {
 		return ""
 	}
 	// The deployment has then undone the step because of a failed takeover, whose failure it did not get to record.
