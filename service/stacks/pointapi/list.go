@@ -7,17 +7,22 @@ import (
 	"sync"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// listTimeout is how long a list of points waits for the nodes.
-const listTimeout = 5 * time.Second
+// listTimeout is how long a list of points waits for the nodes. listRetry is the time between its attempts.
+const (
+	listTimeout = 5 * time.Second
+	listRetry   = 250 * time.Millisecond
+)
 
 // List returns the newest point of each release of a stack, the newest first. It asks the nodes, because they remove
 // points themselves when a disk gets full.
@@ -72,11 +77,16 @@ func askNodes(ctx context.Context, c *control.Control, points []*api.RestorePoin
 			continue
 		}
 		asking.Go(func() {
-			if r, err := runJob(ctx, c, nodeID, job); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				held[nodeID] = r.Points
-			}
+			// After a change of the leader, a node needs a moment to connect again.
+			notify.Until(ctx, listRetry, func() bool {
+				r, err := runJob(ctx, c, nodeID, job)
+				if err == nil {
+					mu.Lock()
+					defer mu.Unlock()
+					held[nodeID] = r.Points
+				}
+				return !errdefs.IsUnavailable(err)
+			})
 		})
 	}
 	asking.Wait()
