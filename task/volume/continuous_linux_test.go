@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -52,6 +53,18 @@ func TestContinuousReplication(t *testing.T) {
 
 func testContinuousReplication(t *testing.T, dir string, isTracked bool) {
 	p, job := newContinuousPair(t, dir)
+	var isRefused atomic.Bool
+	var refusals sync.WaitGroup
+	refusals.Add(2)
+	p.replica.Permit = func(context.Context, api.CopyPermission) error {
+		if isRefused.Load() {
+			// The requests of both volumes are refused together, so that neither arrives during the next job.
+			refusals.Done()
+			refusals.Wait()
+			return errors.New("no leader")
+		}
+		return nil
+	}
 	var requests atomic.Int32
 	exchange := p.home.Exchange
 	p.home.Exchange = func(ctx context.Context, node, addr string, body io.Reader) (io.ReadCloser, error) {
@@ -94,13 +107,12 @@ func testContinuousReplication(t *testing.T, dir string, isTracked bool) {
 	p.home.streams.all[streamKey{volumes: "a/b"}].contactAt = time.Time{}
 	expect("lost replica", 1)
 
-	permit := p.replica.Permit
-	p.replica.Permit = func(context.Context, api.CopyPermission) error { return errors.New("no leader") }
+	isRefused.Store(true)
 	p.from.put("a", "last")
 	if _, err := job(); err == nil {
 		t.Fatal("a refused transfer has succeeded")
 	}
-	p.replica.Permit = permit
+	isRefused.Store(false)
 	expect("after a failure", 1)
 	_, err := run(t, p.replica, api.VolumeJob{Kind: api.JobActivate, Until: occasion}, "a", "b")
 	must(t, err)
