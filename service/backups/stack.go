@@ -118,7 +118,7 @@ func (r *restorer) restoreStack(ctx context.Context) error {
 		return err
 	}
 	p.leaveSharedData(r.View())
-	if r.hasReplaced(p.stack) {
+	if r.hasRelease(p.stack, api.ReleaseConverging) { // An earlier leader has written the whole stack.
 		r.notes = append(r.notes, p.notes...)
 		return nil
 	}
@@ -128,8 +128,11 @@ func (r *restorer) restoreStack(ctx context.Context) error {
 	}
 	r.notes = append(r.notes, p.notes...)
 	release := api.Deployment{ID: r.id, Source: "backup " + r.backup.ID, Result: api.ReleaseDeploying}
-	if _, err := releaseapi.Record(ctx, r.Control, p.stack, release); err != nil {
-		return errors.Join(err, restoration.Cancel(ctx, r.Control))
+	// Opening the release again would record an earlier leader's partial work as a release of its own.
+	if !r.hasRelease(p.stack, api.ReleaseDeploying) {
+		if _, err := releaseapi.Record(ctx, r.Control, p.stack, release); err != nil {
+			return errors.Join(err, restoration.Cancel(ctx, r.Control))
+		}
 	}
 	release.Result, release.After = api.ReleaseConverging, map[string][]api.Dependency{}
 	for _, s := range p.services {
@@ -143,10 +146,10 @@ func (r *restorer) restoreStack(ctx context.Context) error {
 	return cmp.Or(err, recordErr)
 }
 
-// hasReplaced reports whether an earlier leader has written the whole stack, and recorded its release.
-func (r *restorer) hasReplaced(stack string) bool {
+// hasRelease reports whether the restore has recorded a release of the stack with the given result.
+func (r *restorer) hasRelease(stack string, result api.ReleaseResult) bool {
 	return slices.ContainsFunc(releases.Of(r.View(), stack), func(had *api.StoredRelease) bool {
-		return had.Release.ID == r.id && had.Result == api.ReleaseConverging
+		return had.Release.ID == r.id && had.Result == result
 	})
 }
 
