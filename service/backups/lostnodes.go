@@ -149,16 +149,16 @@ func (r *restorer) removeNode(ctx context.Context, id string) error {
 	for t := range r.View().Tasks.By(store.ByNode, id) {
 		taskIDs = append(taskIDs, t.ID)
 	}
-	err := r.Store.Update(ctx, func(tx *store.Tx) error {
+	// The node goes last, so that the next leader finds it and its remaining tasks.
+	if err := r.Store.UpdateEach(ctx, taskIDs, dropTask); err != nil {
+		return err
+	}
+	return r.Store.Update(ctx, func(tx *store.Tx) error {
 		if _, exists := tx.Nodes.Get(id); !exists {
 			return nil
 		}
 		return tx.Delete(api.KindNode, id)
 	})
-	if err != nil {
-		return err
-	}
-	return r.Store.UpdateEach(ctx, taskIDs, dropTask)
 }
 
 // standIn lets this node run all services, also those whose placement constraints ask for a lost node.
