@@ -2,6 +2,6 @@
 cluster managers=1 workers=1
 vault-deploy files=h2
 +2s full-backup must-succeed=true every=1d
-+1s crash-point
+crash-point
 cluster-restore managers=off all=true
 full-restore-repeat
