@@ -254,8 +254,8 @@ browser: # the console's tests use a real one
 gcc: # the race detector needs it
 	@scripts/setup.sh gcc /usr/include/stdlib.h=libc6-dev
 
-reflinks: # the tests of volumes make a file system that has them
-	@scripts/setup.sh mkfs.xfs=xfsprogs
+reflinks: # the tests of volumes make a file system that has them, and an ext4 for write tracking
+	@scripts/setup.sh mkfs.xfs=xfsprogs mkfs.ext4=e2fsprogs
 
 setup: ## install missing tools for building and testing
 	@scripts/setup.sh
