@@ -102,7 +102,8 @@ func (m *many) databases(ctx context.Context) (v volume, service, plain *databas
 	if v, err = m.newVolume(ctx, "db", pgData, slices.Concat([]string{"--publish", "5432:5432"}, server)...); err != nil {
 		return v, nil, nil, err
 	}
-	if err := h.EngineDocker(slices.Concat([]string{"run", "--detach", "--name", "plain", "--publish", "5433:5432", "--volume", "plain:" + pgData}, server)...).Err(); err != nil {
+	runArgs := slices.Concat([]string{"run", "--detach", "--name", "plain", "--publish", "5433:5432", "--volume", "plain:" + pgData}, server)
+	if err := h.EngineDocker(runArgs...).Err(); err != nil {
 		return v, nil, nil, err
 	}
 	service = &database{debian: debian, client: m.bed.Client(), host: h.IP.String(), port: "5432"}
