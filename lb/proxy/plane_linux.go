@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
+	"shoal/cluster/lib/notify"
 	"shoal/lb"
 	"shoal/network/netkit"
 )
@@ -44,6 +45,8 @@ type Plane struct {
 	closed  bool
 	life    context.Context // the context of the open TCP connections; canceling it closes them
 	cut     context.CancelFunc
+
+	incomplete notify.Chan // tells Run that a port could not be opened
 
 	buffers sync.Pool      // a pool of buffers with bufferSize bytes each
 	work    sync.WaitGroup // tracks all goroutines of the plane except the one that calls Run
@@ -106,6 +109,7 @@ type server interface {
 func New(log *zap.Logger, takes func(lb.Port) bool, ask func(service string)) *Plane {
 	p := &Plane{
 		log: log, takes: takes, ask: ask, wanted: map[key]lb.Port{}, ports: map[key]server{}, traffic: map[key]*traffic{}, refused: map[key]error{},
+		incomplete:    notify.NewChan(),
 		buffers:       sync.Pool{New: func() any { return new([bufferSize]byte) }},
 		acceptWarning: rate.Sometimes{Interval: warnInterval},
 	}
@@ -185,6 +189,9 @@ func (p *Plane) serve() {
 		}
 	}
 	p.refused = refused
+	if len(p.ports) < len(p.wanted) {
+		p.incomplete.Notify()
+	}
 }
 
 // Holds reports whether this plane listens on a port.
@@ -219,8 +226,7 @@ func (p *Plane) open(k key, port lb.Port, from netip.Addr) (server, error) {
 // Run retries ports that could not be opened, until ctx is canceled. It then closes all ports and
 // connections, because they cannot outlive the process.
 func (p *Plane) Run(ctx context.Context) error {
-	again := time.NewTicker(retryEvery)
-	defer again.Stop()
+	var retry <-chan time.Time // nil while all ports are open, so that an idle node does not wake up
 	for {
 		select {
 		case <-ctx.Done():
@@ -230,7 +236,10 @@ func (p *Plane) Run(ctx context.Context) error {
 			p.mu.Unlock()
 			p.work.Wait()
 			return ctx.Err()
-		case <-again.C:
+		case <-p.incomplete:
+			retry = time.After(retryEvery)
+		case <-retry:
+			retry = nil
 			p.mu.Lock()
 			if len(p.ports) < len(p.wanted) {
 				p.serve()
