@@ -3,10 +3,10 @@ package cli
 import (
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
 	"shoal/cli/command"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 func writeExamples(w io.Writer, examples []command.Example, width int) {
@@ -22,14 +22,14 @@ func writeExamples(w io.Writer, examples []command.Example, width int) {
 const shellWord = `(?:'[^']*'|"(?:\\.|[^"])*"|\\.|\S)`
 
 // unbreakable matches a word of a shell command with its quotes. A flag includes the next word, which may be its value.
-var unbreakable = regexp.MustCompile(`-[-\w]+ (?:'[^']*'|[\w/.])` + shellWord + `*|` + shellWord + `+`)
+var unbreakable = lazyregexp.New(`-[-\w]+ (?:'[^']*'|[\w/.])` + shellWord + `*|` + shellWord + `+`)
 
 // breakCommand breaks a shell command into lines that end with a backslash, so that it can still be pasted.
 func breakCommand(line string, width int) []string {
 	if len(line) <= width {
 		return []string{line}
 	}
-	words := unbreakable.FindAllString(line, -1)
+	words := unbreakable().FindAllString(line, -1)
 	lines := []string{words[0]}
 	for _, word := range words[1:] {
 		last := len(lines) - 1

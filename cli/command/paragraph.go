@@ -1,15 +1,15 @@
 package command
 
 import (
-	"regexp"
 	"strings"
 
 	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/lib/visible"
 )
 
 // unbreakable matches a word and the spaces before it. Text in double quotes is one word, so that a command can be copied.
-var unbreakable = regexp.MustCompile(` *(?:"[^"]*"|[^ ])+`)
+var unbreakable = lazyregexp.New(` *(?:"[^"]*"|[^ ])+`)
 
 // AddParagraph adds a label and a text to a page. Text beyond width continues on indented lines. A width of 0 means no limit.
 func AddParagraph(p *format.Page, width int, label, text string) {
@@ -18,7 +18,7 @@ func AddParagraph(p *format.Page, width int, label, text string) {
 		return
 	}
 	line := label
-	for i, word := range unbreakable.FindAllString(visible.Sprintf("%s", text), -1) {
+	for i, word := range unbreakable().FindAllString(visible.Sprintf("%s", text), -1) {
 		if i > 0 && format.Width(line+word) > width {
 			p.Line("%s", line)
 			line, word = strings.Repeat(" ", format.Width(label)), strings.TrimLeft(word, " ")

@@ -10,9 +10,9 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/lib/secret"
 	"shoal/internal/idprovider"
 )
@@ -39,7 +39,7 @@ const (
 )
 
 // loginName matches the names that Docker accepts for a context.
-var loginName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.+-]+$`)
+var loginName = lazyregexp.New(`^[a-zA-Z0-9][a-zA-Z0-9_.+-]+$`)
 
 // home returns the directory that has one subdirectory for each login.
 func home() (string, error) {
@@ -52,7 +52,7 @@ func home() (string, error) {
 
 // New returns a new login for a cluster. The login has no access token yet.
 func New(name, host string) (*Login, error) {
-	if !loginName.MatchString(name) || name == "default" {
+	if !loginName().MatchString(name) || name == "default" {
 		return nil, fmt.Errorf("invalid login name %q: must have two or more characters from [a-zA-Z0-9_.+-], begin with a "+
 			"letter or digit, and not be \"default\": choose another name with --name", name)
 	}

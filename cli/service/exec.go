@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"sync"
 
@@ -16,6 +15,7 @@ import (
 	"shoal/cli/flags"
 	"shoal/cli/spec"
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/lib/visible"
 )
 
@@ -197,7 +197,7 @@ func terminalSize(fd uintptr) api.Size {
 }
 
 // missingProgram matches the error that the engine sends as the output of a command that does not exist.
-var missingProgram = regexp.MustCompile(`^OCI runtime exec failed: .*exec: ".*(executable file not found|no such file or directory)`)
+var missingProgram = lazyregexp.New(`^OCI runtime exec failed: .*exec: ".*(executable file not found|no such file or directory)`)
 
 // show prints the command's output and returns its exit code as an error.
 func (x *execution) show(ctx context.Context, task string, from io.Reader) error {
@@ -223,7 +223,7 @@ func (x *execution) show(ctx context.Context, task string, from io.Reader) error
 			}
 			return err
 		}
-		isMissing = isMissing || missingProgram.Match(payload)
+		isMissing = isMissing || missingProgram().Match(payload)
 		if err != nil {
 			return err
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/service/deploy"
 )
 
@@ -114,7 +114,7 @@ func whyClosed(s swarm.Service, p swarm.PortConfig, checked map[string]deploy.Po
 }
 
 // simpleRule matches a routing rule that stands for one URL.
-var simpleRule = regexp.MustCompile("^Host\\(`([^`]+)`\\)(?: *&& *Path(?:Prefix)?\\(`([^`]+)`\\))?$")
+var simpleRule = lazyregexp.New("^Host\\(`([^`]+)`\\)(?: *&& *Path(?:Prefix)?\\(`([^`]+)`\\))?$")
 
 // routeURLs returns the URLs of a route, or its rule if the rule is more than a list of URLs.
 func routeURLs(r api.HTTPRoute) (urls []string) {
@@ -123,7 +123,7 @@ func routeURLs(r api.HTTPRoute) (urls []string) {
 		scheme = "https://"
 	}
 	for part := range strings.SplitSeq(r.Rule, "||") {
-		match := simpleRule.FindStringSubmatch(strings.TrimSpace(part))
+		match := simpleRule().FindStringSubmatch(strings.TrimSpace(part))
 		if match == nil {
 			return []string{"requests that match " + r.Rule}
 		}

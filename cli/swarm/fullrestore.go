@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"shoal/cli/flags"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 func restoreFlags() flags.Set {
@@ -33,7 +33,7 @@ func restoreFlags() flags.Set {
 	)
 }
 
-var backupID = regexp.MustCompile(`^[0-9]+-[0-9a-f]{8}$`)
+var backupID = lazyregexp.New(`^[0-9]+-[0-9a-f]{8}$`)
 
 // parseAt reads the value of --at. A time without seconds, or a date, includes all of that minute or day.
 func parseAt(text string, now time.Time) (at time.Time, id string, _ error) {
@@ -49,7 +49,7 @@ func parseAt(text string, now time.Time) (at time.Time, id string, _ error) {
 			return at.Add(span - time.Second), "", nil
 		}
 	}
-	if backupID.MatchString(text) {
+	if backupID().MatchString(text) {
 		return at, text, nil
 	}
 	return at, "", fmt.Errorf(`--at %q: must be a time in UTC such as "2026-05-17 14:00", an age such as 2d, or an ID from "shoal backup ls TARGET"`, text)
@@ -142,15 +142,15 @@ func describeDNS(ctx context.Context, cli *command.CLI, p *format.Page) {
 }
 
 var (
-	hostMatcher = regexp.MustCompile(`\bHost(?:SNI)?\(([^)]*)\)`)
-	quotedName  = regexp.MustCompile("[`\"]([^`\"]+)[`\"]")
+	hostMatcher = lazyregexp.New(`\bHost(?:SNI)?\(([^)]*)\)`)
+	quotedName  = lazyregexp.New("[`\"]([^`\"]+)[`\"]")
 )
 
 // hostNames returns the domain names in the rules of routes.
 func hostNames(routes []api.HTTPRoute) (names []string) {
 	for _, route := range routes {
-		for _, matcher := range hostMatcher.FindAllStringSubmatch(route.Rule, -1) {
-			for _, quoted := range quotedName.FindAllStringSubmatch(matcher[1], -1) {
+		for _, matcher := range hostMatcher().FindAllStringSubmatch(route.Rule, -1) {
+			for _, quoted := range quotedName().FindAllStringSubmatch(matcher[1], -1) {
 				name := quoted[1]
 				if _, err := netip.ParseAddr(name); err != nil && strings.Contains(name, ".") && !strings.HasSuffix(name, ".localhost") {
 					names = append(names, name)

@@ -2,12 +2,13 @@ package swarmimport
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // service converts a Docker Swarm service for the new cluster. References to IDs of the old cluster are
@@ -162,12 +163,12 @@ func keepPorts(spec *swarm.ServiceSpec, has swarm.Endpoint) {
 	}
 }
 
-var newIDs = regexp.MustCompile(`\{\{[^}]*\.(Node|Service|Task)\.ID[^}]*\}\}`)
+var newIDs = lazyregexp.New(`\{\{[^}]*\.(Node|Service|Task)\.ID[^}]*\}\}`)
 
 // noteIDTemplates adds a note for each mount whose volume name or path contains a node, service or task ID template.
 func noteIDTemplates(spec *swarm.ServiceSpec, note func(string, ...any)) {
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
-		if id := newIDs.FindString(m.Source); id != "" {
+		if id := newIDs().FindString(m.Source); id != "" {
 			note("mount %s: the name %s contains an ID, and IDs change in the new cluster: the data stays under the old name", m.Target, m.Source)
 		}
 	}
@@ -304,7 +305,7 @@ func (p *planner) dependencies() {
 	}
 }
 
-var byNode = regexp.MustCompile(`^(?i:\s*node\.id)\s*(==|!=)\s*(\S+)\s*$`)
+var byNode = lazyregexp.New(`^(?i:\s*node\.id)\s*(==|!=)\s*(\S+)\s*$`)
 
 // constraints rewrites placement constraints to refer to nodes by hostname instead of by ID, because node IDs
 // change in the migration.
@@ -313,7 +314,7 @@ func (p *planner) constraints(in *swarm.Placement, note func(string, ...any)) er
 		return nil
 	}
 	for i, text := range in.Constraints {
-		m := byNode.FindStringSubmatch(text)
+		m := byNode().FindStringSubmatch(text)
 		if m == nil {
 			continue
 		}
@@ -330,14 +331,14 @@ func (p *planner) constraints(in *swarm.Placement, note func(string, ...any)) er
 	return nil
 }
 
-var byName = regexp.MustCompile(`^\s*(?:(?i:node\.(hostname))|node\.labels\.(\S+?))\s*(==|!=)\s*(.*\S)\s*$`)
+var byName = lazyregexp.New(`^\s*(?:(?i:node\.(hostname))|node\.labels\.(\S+?))\s*(==|!=)\s*(.*\S)\s*$`)
 
 // allowed returns the nodes whose hostnames and labels satisfy a service's placement constraints.
 func (p *planner) allowed(in *swarm.Placement) (names []string) {
 	for _, n := range p.state.Nodes {
 		name := n.Description.Hostname
 		if in == nil || !slices.ContainsFunc(in.Constraints, func(text string) bool {
-			m := byName.FindStringSubmatch(text)
+			m := byName().FindStringSubmatch(text)
 			if m == nil {
 				return false // Constraints on other properties are ignored, because they do not select a single node.
 			}

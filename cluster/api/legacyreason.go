@@ -1,10 +1,11 @@
 package api
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // The files legacy*.go are the only code that interprets shoal's messages. They derive a Reason from a text that came
@@ -21,11 +22,11 @@ const (
 )
 
 var (
-	legacyBackoff  = regexp.MustCompile(`(?s)^restart (?:\d+ )?waits until \S+ UTC( after a failure| after (\d+) failures in a row)?(?:: (.*))?`)
-	legacyPort     = regexp.MustCompile(` is already in use on .*? by (.*)$`)
-	legacyCulprit  = regexp.MustCompile(`due to failure or early termination of task (\w+)`)
-	legacyFailures = regexp.MustCompile(` with failures in (\d+) `)
-	legacyNextRun  = regexp.MustCompile(`^next run at (\S+ \S+) (\S+)$`)
+	legacyBackoff  = lazyregexp.New(`(?s)^restart (?:\d+ )?waits until \S+ UTC( after a failure| after (\d+) failures in a row)?(?:: (.*))?`)
+	legacyPort     = lazyregexp.New(` is already in use on .*? by (.*)$`)
+	legacyCulprit  = lazyregexp.New(`due to failure or early termination of task (\w+)`)
+	legacyFailures = lazyregexp.New(` with failures in (\d+) `)
+	legacyNextRun  = lazyregexp.New(`^next run at (\S+ \S+) (\S+)$`)
 )
 
 // legacyReason derives a reason from the text of a status that has none: release 0.3.0 and Docker Swarm store and
@@ -38,7 +39,7 @@ func legacyReason(field statusText, text string) Reason {
 	case taskError:
 		switch {
 		case begins("restart "):
-			m := legacyBackoff.FindStringSubmatch(text)
+			m := legacyBackoff().FindStringSubmatch(text)
 			if m == nil {
 				break
 			}
@@ -79,7 +80,7 @@ func legacyReason(field statusText, text string) Reason {
 		case begins("volume "):
 			r.Code, r.Volume = ReasonUnschedulable, true
 		case contains(" is already in use on "):
-			if m := legacyPort.FindStringSubmatch(text); m != nil {
+			if m := legacyPort().FindStringSubmatch(text); m != nil {
 				r.Code, r.Owner = ReasonPortInUse, m[1]
 			}
 		}
@@ -87,10 +88,10 @@ func legacyReason(field statusText, text string) Reason {
 	case updateMessage:
 		text, r.NoNode, _ = strings.Cut(text, "; it waits for a node: ")
 		r.OldTaskKept = strings.HasSuffix(text, "; the old task was not stopped")
-		if m := legacyCulprit.FindStringSubmatch(text); m != nil {
+		if m := legacyCulprit().FindStringSubmatch(text); m != nil {
 			r.Task = m[1]
 		}
-		if m := legacyFailures.FindStringSubmatch(text); m != nil {
+		if m := legacyFailures().FindStringSubmatch(text); m != nil {
 			r.Failures, _ = strconv.Atoi(m[1]) // The error is ignored, because the matched text contains only digits.
 		}
 		head, cause, beforeFailed := strings.Cut(text, ": shoal.before failed: ")
@@ -154,7 +155,7 @@ func legacyRunStatus(text string) RunStatus {
 	case strings.Contains(last, " failed since "):
 		s.State = RunRetrying
 	}
-	if m := legacyNextRun.FindStringSubmatch(next); m != nil {
+	if m := legacyNextRun().FindStringSubmatch(next); m != nil {
 		s.Next, _ = time.Parse(time.DateTime, m[1]) // An invalid time counts as none.
 		s.Zone = m[2]
 	}

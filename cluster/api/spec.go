@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,8 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // Global reports whether the service mode is global or global job, in which each task is tied to a node.
@@ -256,10 +257,10 @@ func parseTemplate(text []byte, from Sources) (*template.Template, error) {
 }
 
 // templateErrorLine matches the line number in the template engine's errors.
-var templateErrorLine = regexp.MustCompile(`^template: :(\d+):`)
+var templateErrorLine = lazyregexp.New(`^template: :(\d+):`)
 
 func templateError(err error, what string) error {
-	if m := templateErrorLine.FindStringSubmatch(err.Error()); m != nil {
+	if m := templateErrorLine().FindStringSubmatch(err.Error()); m != nil {
 		return fmt.Errorf("placeholder in line %s: %s", m[1], what)
 	}
 	return fmt.Errorf("placeholder: %s", what)

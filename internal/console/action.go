@@ -7,7 +7,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"regexp"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/service/rollout/manage"
 )
 
@@ -81,10 +81,10 @@ func (b button) Allowed(r rights) bool { return r.May(b.needs) }
 // left for the browser to fill in.
 func (b button) Command() string { return "shoal " + fill(b.command, b.Values, shellWord) }
 
-var placeholder = regexp.MustCompile(`\{[a-z]+\}`)
+var placeholder = lazyregexp.New(`\{[a-z]+\}`)
 
 func fill(command string, values map[string]string, quote func(string) string) string {
-	return placeholder.ReplaceAllStringFunc(command, func(p string) string {
+	return placeholder().ReplaceAllStringFunc(command, func(p string) string {
 		if v, ok := values[p[1:len(p)-1]]; ok {
 			return quote(v)
 		}
@@ -92,11 +92,11 @@ func fill(command string, values map[string]string, quote func(string) string) s
 	})
 }
 
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@%+=-]+$`)
+var plainWord = lazyregexp.New(`^[A-Za-z0-9_./:@%+=-]+$`)
 
 // shellWord quotes a value for a shell.
 func shellWord(s string) string {
-	if plainWord.MatchString(s) {
+	if plainWord().MatchString(s) {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
@@ -104,7 +104,7 @@ func shellWord(s string) string {
 
 // check returns an error if the form does not have a value for each placeholder of the command.
 func (a action) check(form url.Values) error {
-	for _, p := range placeholder.FindAllString(a.command, -1) {
+	for _, p := range placeholder().FindAllString(a.command, -1) {
 		if field := p[1 : len(p)-1]; form.Get(field) == "" {
 			return errdefs.ErrInvalidArgument.WithMessage(field + " is missing")
 		}

@@ -75,7 +75,7 @@ type draftVariable struct {
 
 // Masked reports whether the page hides the value.
 func (v draftVariable) Masked() bool {
-	return v.Secret || credentialName.MatchString(v.Name) || maskedName.MatchString(v.Name)
+	return v.Secret || credentialName().MatchString(v.Name) || maskedName().MatchString(v.Name)
 }
 
 // problem is an error or warning about a stack file. Line is 0 if the problem does not refer to a specific line.

@@ -1,24 +1,25 @@
 package console
 
 import (
-	"regexp"
 	"strings"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // difference is a change to a service: the field's name in a stack file, the old value and the new value.
 type difference struct{ Field, Old, New string }
 
-var imageDigest = regexp.MustCompile(`@[a-z0-9+]+:([0-9a-f]{7})[0-9a-f]{57}`)
+var imageDigest = lazyregexp.New(`@[a-z0-9+]+:([0-9a-f]{7})[0-9a-f]{57}`)
 
 // shortDigests cuts the digests in a text to their first digits.
-func shortDigests(text string) string { return imageDigest.ReplaceAllString(text, "@$1") }
+func shortDigests(text string) string { return imageDigest().ReplaceAllString(text, "@$1") }
 
-var imageChange = regexp.MustCompile(`image (\S+):([^\s/]+) -> (\S+):([^\s/]+)`)
+var imageChange = lazyregexp.New(`image (\S+):([^\s/]+) -> (\S+):([^\s/]+)`)
 
 // briefChange shortens a change of a release or revision. If an image only gets another tag, its name appears once.
 func briefChange(text string) string {
-	return imageChange.ReplaceAllStringFunc(shortDigests(text), func(change string) string {
-		parts := imageChange.FindStringSubmatch(change)
+	return imageChange().ReplaceAllStringFunc(shortDigests(text), func(change string) string {
+		parts := imageChange().FindStringSubmatch(change)
 		if parts[1] != parts[3] {
 			return change
 		}

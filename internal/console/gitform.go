@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/service/stacks/git"
 )
 
@@ -97,13 +97,13 @@ func readGitDraft(v *visit) (*gitDraft, error) {
 }
 
 // gitServer matches the part of a repository's URL before its path.
-var gitServer = regexp.MustCompile(`^(\w+://[^/]*|[^:]*)`)
+var gitServer = lazyregexp.New(`^(\w+://[^/]*|[^:]*)`)
 
 // withholdCredentials removes a secret that the form has filled in for another server. A warning in the plan would be
 // too late, because the plan already sends the credentials.
 func (d *gitDraft) withholdCredentials(form url.Values) error {
-	name, server := d.Credentials, gitServer.FindString(d.URL)
-	if name == "" || name != form.Get("shown-credentials") || server == gitServer.FindString(form.Get("shown-url")) {
+	name, server := d.Credentials, gitServer().FindString(d.URL)
+	if name == "" || name != form.Get("shown-credentials") || server == gitServer().FindString(form.Get("shown-url")) {
 		return nil
 	}
 	d.Credentials = ""

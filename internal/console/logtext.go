@@ -2,12 +2,13 @@ package console
 
 import (
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // level is the severity of a log line. It is 0 if the severity is not recognized.
@@ -77,8 +78,8 @@ func logfmtLevel(text string) level {
 
 var (
 	// levelWord matches a possible log level name: a word in uppercase, in brackets, or followed by a colon.
-	levelWord = regexp.MustCompile(`\b[A-Z]{3,11}\b|[\[<(][A-Za-z]{3,11}[\])>]|\b[A-Za-z]{3,11}:`)
-	trouble   = regexp.MustCompile(`(?i)error|fail|fatal|panic|exception|refused|denied`)
+	levelWord = lazyregexp.New(`\b[A-Z]{3,11}\b|[\[<(][A-Za-z]{3,11}[\])>]|\b[A-Za-z]{3,11}:`)
+	trouble   = lazyregexp.New(`(?i)error|fail|fatal|panic|exception|refused|denied`)
 )
 
 // levelWithin is how many bytes at the start of a line are searched for the log level. The level may follow a
@@ -89,9 +90,9 @@ const levelWithin = 64
 // it is treated as an error, because hiding it from a user who filters for errors is worse than showing an
 // extra line.
 func plainLevel(text string) level {
-	for _, word := range levelWord.FindAllString(text[:min(len(text), levelWithin)], -1) {
+	for _, word := range levelWord().FindAllString(text[:min(len(text), levelWithin)], -1) {
 		if l := levelWords[strings.ToLower(strings.Trim(word, "[]<>():"))]; l != 0 {
-			if l < errorLevel && trouble.MatchString(text) {
+			if l < errorLevel && trouble().MatchString(text) {
 				return errorLevel
 			}
 			return l

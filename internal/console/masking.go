@@ -4,17 +4,18 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // A generated stack file has a required variable in place of each credential. The console fills it in from the running
 // service. Anywhere else, the file is refused instead of being deployed with a wrong password.
 
-var maskedName = regexp.MustCompile(`\bMASKED_[0-9A-F]{12}\b`)
+var maskedName = lazyregexp.New(`\bMASKED_[0-9A-F]{12}\b`)
 
 // maskedNameOf depends on the service's ID, so that a file from a stranger cannot refer to a credential.
 func maskedNameOf(serviceID, variable string) string {
@@ -43,7 +44,7 @@ func maskCredentials(services []swarm.Service) map[string]string {
 
 // withMaskedVariables turns the names that maskCredentials has inserted into required variables.
 func withMaskedVariables(file string, values map[string]string) string {
-	return maskedName.ReplaceAllStringFunc(file, func(name string) string {
+	return maskedName().ReplaceAllStringFunc(file, func(name string) string {
 		if _, ok := values[name]; !ok {
 			return name
 		}
@@ -53,7 +54,7 @@ func withMaskedVariables(file string, values map[string]string) string {
 
 // unmask looks up the masked values of a draft. A value that no service has any more keeps its field in the form.
 func (s *console) unmask(d *draft, r *http.Request) error {
-	if !maskedName.MatchString(d.Text) {
+	if !maskedName().MatchString(d.Text) {
 		return nil
 	}
 	v, err := s.visit(r)

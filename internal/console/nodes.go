@@ -119,7 +119,7 @@ func (v *visit) members() ([]member, error) {
 	for _, n := range list {
 		m := newMember(n.Node)
 		m.ShoalVersion = n.ShoalVersion
-		if names[m.Name] > 1 || !plainWord.MatchString(m.Name) || strings.Contains(m.Name, "/") {
+		if names[m.Name] > 1 || !plainWord().MatchString(m.Name) || strings.Contains(m.Name, "/") {
 			m.Ref = n.ID
 		}
 		out = append(out, m)

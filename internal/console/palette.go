@@ -106,7 +106,7 @@ func (v *visit) paletteSources(r rights) []paletteSource {
 
 func domainsOfRoutes(routes []api.HTTPRoute) (domains []string) {
 	for _, r := range routes {
-		for _, match := range hostRule.FindAllStringSubmatch(r.Rule, -1) {
+		for _, match := range hostRule().FindAllStringSubmatch(r.Rule, -1) {
 			domains = append(domains, match[1])
 		}
 	}

@@ -1,12 +1,12 @@
 package console
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/service/health"
 )
 
@@ -61,8 +61,8 @@ func httpRoutes(v *visit) (any, error) {
 
 var (
 	// hostRule matches the host names in a routing rule written in Traefik's syntax.
-	hostRule  = regexp.MustCompile("Host\\(`([A-Za-z0-9.-]+)`\\)")
-	onlyHosts = regexp.MustCompile("^(Host\\(`[A-Za-z0-9.-]+`\\)( \\|\\| )?)+$")
+	hostRule  = lazyregexp.New("Host\\(`([A-Za-z0-9.-]+)`\\)")
+	onlyHosts = lazyregexp.New("^(Host\\(`[A-Za-z0-9.-]+`\\)( \\|\\| )?)+$")
 )
 
 func newRouteRow(r api.HTTPRoute, now time.Time) routeRow {
@@ -87,13 +87,13 @@ func newRouteRow(r api.HTTPRoute, now time.Time) routeRow {
 			out.Condition = api.Warned
 		}
 	}
-	out.Simple = onlyHosts.MatchString(r.Rule)
+	out.Simple = onlyHosts().MatchString(r.Rule)
 	if r.HTTP || r.HTTPS {
 		scheme := "http://"
 		if r.HTTPS {
 			scheme = "https://"
 		}
-		for _, m := range hostRule.FindAllStringSubmatch(r.Rule, -1) {
+		for _, m := range hostRule().FindAllStringSubmatch(r.Rule, -1) {
 			out.Hosts = append(out.Hosts, link{scheme + m[1], m[1]})
 		}
 	}

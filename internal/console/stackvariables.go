@@ -119,5 +119,5 @@ func revealVariable(ctx context.Context, o *operation) error {
 // usesVariables reports whether a draft has variables of its own. A file that the console has generated has none, and
 // must not replace the sources that the stack's variables are deployed with.
 func (d *draft) usesVariables() bool {
-	return slices.ContainsFunc(d.Variables, func(v draftVariable) bool { return !maskedName.MatchString(v.Name) })
+	return slices.ContainsFunc(d.Variables, func(v draftVariable) bool { return !maskedName().MatchString(v.Name) })
 }

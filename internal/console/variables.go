@@ -3,26 +3,27 @@ package console
 import (
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 const maskedValue = "••••••••"
 
 var (
-	credentialName  = regexp.MustCompile(`(?i)passw|passphrase|secret|token|credential|webhook|authorization|(key|pass|pwd|salt|auth|dsn)s?(_|$)`)
-	credentialValue = regexp.MustCompile(`(?i):[^\s/@]+@|://\S+@|PRIVATE KEY|(password|pwd|secret|token|key)=`)
+	credentialName  = lazyregexp.New(`(?i)passw|passphrase|secret|token|credential|webhook|authorization|(key|pass|pwd|salt|auth|dsn)s?(_|$)`)
+	credentialValue = lazyregexp.New(`(?i):[^\s/@]+@|://\S+@|PRIVATE KEY|(password|pwd|secret|token|key)=`)
 )
 
 // looksLikeCredential reports whether pages mask a variable's value. In doubt, the value is masked.
 func looksLikeCredential(name, value string) bool {
 	isReference := strings.HasSuffix(name, "_FILE") || strings.HasPrefix(value, "secret://") && !strings.Contains(value, " ")
-	return value != "" && !isReference && (credentialName.MatchString(name) || credentialValue.MatchString(value))
+	return value != "" && !isReference && (credentialName().MatchString(name) || credentialValue().MatchString(value))
 }
 
 // maskVariable masks the value of NAME=VALUE if it looks like a credential.
@@ -33,7 +34,7 @@ func maskVariable(variable string) string {
 	return variable
 }
 
-var notInShellName = regexp.MustCompile(`\W`)
+var notInShellName = lazyregexp.New(`\W`)
 
 // commandWord is like shellWord, but turns a masked value into a required shell variable. A copy of the command then
 // fails, instead of replacing a password with the mask.
@@ -42,7 +43,7 @@ func commandWord(word string) string {
 	if !masked {
 		return shellWord(word)
 	}
-	return shellWord(name+"=") + `"${VALUE_OF_` + notInShellName.ReplaceAllString(name, "_") + `:?}"`
+	return shellWord(name+"=") + `"${VALUE_OF_` + notInShellName().ReplaceAllString(name, "_") + `:?}"`
 }
 
 func variableName(variable string) string {

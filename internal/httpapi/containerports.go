@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/docker/go-connections/nat"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // The published ports of containers on cluster networks are served by the routing mesh. Docker Engine does
@@ -25,12 +25,12 @@ func (e *engine) showContainers(ctx context.Context, answer []byte) []byte {
 }
 
 // addressOfContainer matches a container's IP address on a network in any response from Docker Engine.
-var addressOfContainer = regexp.MustCompile(`"IPAddress":"([0-9.]+)"`)
+var addressOfContainer = lazyregexp.New(`"IPAddress":"([0-9.]+)"`)
 
 // showPorts adds the ports that the routing mesh publishes to a response about a container or a list of
 // containers. Most responses have no such ports and stay unchanged.
 func (e *engine) showPorts(answer []byte) []byte {
-	if e.published == nil || !slices.ContainsFunc(addressOfContainer.FindAllSubmatch(answer, -1), func(m [][]byte) bool {
+	if e.published == nil || !slices.ContainsFunc(addressOfContainer().FindAllSubmatch(answer, -1), func(m [][]byte) bool {
 		return len(e.portsAt(string(m[1]))) > 0
 	}) {
 		return answer

@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"context"
 	"net/http"
-	"regexp"
 	"strings"
 	"sync"
 
 	"github.com/docker/docker/api/types/filters"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // Containers are connected to a local Docker engine network that backs the cluster network and has its own
@@ -50,10 +51,10 @@ func (e *engine) shownID(ctx context.Context, id string) string {
 
 // networkOfContainer matches the ID of a container's network in any response from the Docker engine. The ID
 // is replaced directly in the JSON text, so that the rest of the response stays unchanged.
-var networkOfContainer = regexp.MustCompile(`"NetworkID":"[0-9a-f]{64}"`)
+var networkOfContainer = lazyregexp.New(`"NetworkID":"[0-9a-f]{64}"`)
 
 func (e *engine) showNetworks(ctx context.Context, answer []byte) []byte {
-	return networkOfContainer.ReplaceAllFunc(answer, func(field []byte) []byte {
+	return networkOfContainer().ReplaceAllFunc(answer, func(field []byte) []byte {
 		key, id, _ := bytes.Cut(field, []byte(":"))
 		return []byte(string(key) + `:"` + e.shownID(ctx, strings.Trim(string(id), `"`)) + `"`)
 	})

@@ -4,16 +4,17 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"regexp"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/volume"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // anonymous matches the names that Docker engines before API 1.42 give to anonymous volumes. On those
 // engines, only the name distinguishes an anonymous volume from a named volume.
-var anonymous = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var anonymous = lazyregexp.New(`^[0-9a-f]{64}$`)
 
 // pruneAll adds the filter all=true to a volume prune request from an older client, which expects "prune" to
 // remove all unused volumes.
@@ -67,7 +68,7 @@ func (e *engine) pruneVolumes(ctx context.Context, prefix string, f filters.Args
 	report := &volume.PruneReport{VolumesDeleted: []string{}}
 	var sizes map[string]int64
 	for _, v := range have.Volumes {
-		if !anonymous.MatchString(v.Name) || len(v.Options) > 0 ||
+		if !anonymous().MatchString(v.Name) || len(v.Options) > 0 ||
 			!f.MatchKVList("label", v.Labels) || f.Contains("label!") && f.MatchKVList("label!", v.Labels) {
 			continue
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/network/netkit"
 )
 
@@ -39,7 +39,7 @@ type hostAddr struct {
 }
 
 // ownNetworks matches the names of the host-local bridge interfaces that Docker creates.
-var ownNetworks = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
+var ownNetworks = lazyregexp.New(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
 
 // hostAddrs returns this host's IP addresses on the interfaces that can hold floating IPs.
 func hostAddrs() (all []hostAddr, err error) {
@@ -95,7 +95,7 @@ func ifaceOf(index int) (*iface, error) {
 	at := link.Attrs()
 	const up = unix.IFF_UP | unix.IFF_RUNNING
 	if at.RawFlags&up != up || at.RawFlags&(unix.IFF_LOOPBACK|unix.IFF_NOARP) != 0 || len(at.HardwareAddr) != len(broadcastMAC) ||
-		strings.HasPrefix(at.Name, netkit.IfacePrefix) || strings.HasPrefix(at.Name, netkit.Tunnel) || ownNetworks.MatchString(at.Name) {
+		strings.HasPrefix(at.Name, netkit.IfacePrefix) || strings.HasPrefix(at.Name, netkit.Tunnel) || ownNetworks().MatchString(at.Name) {
 		return nil, nil
 	}
 	return &iface{index, at.Name, at.HardwareAddr}, nil

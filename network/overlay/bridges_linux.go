@@ -3,18 +3,18 @@ package overlay
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
 	"go.uber.org/zap"
 
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/network/netkit"
 )
 
 // bridgeName matches the interface names that container engines give to the bridges of their local networks.
-var bridgeName = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
+var bridgeName = lazyregexp.New(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
 
 // listBridgesTimeout is the timeout for listing the container engine's bridges, because the engine may hang.
 const listBridgesTimeout = 2 * time.Second
@@ -38,7 +38,7 @@ func (o *Overlay) bridges(ctx context.Context) ([]string, error) {
 	var out []string
 	for _, l := range links {
 		name := l.Attrs().Name
-		if l.Type() == "bridge" && (bridgeName.MatchString(name) || slices.Contains(o.named, name)) {
+		if l.Type() == "bridge" && (bridgeName().MatchString(name) || slices.Contains(o.named, name)) {
 			out = append(out, name)
 		}
 	}

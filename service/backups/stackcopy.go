@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/service/stacks/isolation"
 	"shoal/service/stacks/releases"
 )
@@ -210,7 +210,7 @@ func (c copier) copyFileReferences(spec *swarm.ServiceSpec) {
 	}
 }
 
-var serviceNamePlaceholder = regexp.MustCompile(`\{\{ *\.Service\.Name *\}\}`)
+var serviceNamePlaceholder = lazyregexp.New(`\{\{ *\.Service\.Name *\}\}`)
 
 // copyMount changes a mount of the service with the name original, so that it writes nothing that the original has.
 func (c copier) copyMount(original string, m *mount.Mount) {
@@ -249,7 +249,7 @@ func (c copier) copyMount(original string, m *mount.Mount) {
 			c.note("service %s gets an empty volume for %s, because its driver would write to the original", service, m.Source)
 			options.DriverConfig = nil
 		}
-		m.Source = c.rename(serviceNamePlaceholder.ReplaceAllLiteralString(m.Source, original))
+		m.Source = c.rename(serviceNamePlaceholder().ReplaceAllLiteralString(m.Source, original))
 	}
 	options.Labels = c.volumeLabels(options.Labels)
 	m.VolumeOptions = &options

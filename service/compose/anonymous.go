@@ -45,7 +45,7 @@ func nameVolume(m *mount.Mount, spec *swarm.ServiceSpec, slot string) {
 
 func anonymousVolumeName(service, target, slot string) string {
 	target = pathpkg.Clean(target)
-	base := notInName.ReplaceAllString(pathpkg.Base(target), "-")
+	base := notInName().ReplaceAllString(pathpkg.Base(target), "-")
 	return strings.Join([]string{service, base, shortHash(target), slot}, "-")
 }
 

@@ -8,12 +8,12 @@ import (
 	"net/url"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/distribution/reference"
 
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/lib/secret"
 )
 
@@ -42,8 +42,8 @@ func (g *GitContext) String() string {
 }
 
 var (
-	shortSSHURL = regexp.MustCompile(`^[\w.-]+@[\w.-]+:`)
-	archiveName = regexp.MustCompile(`\.(tar|tgz|gz|bz2|xz|zst|zip)$`)
+	shortSSHURL = lazyregexp.New(`^[\w.-]+@[\w.-]+:`)
+	archiveName = lazyregexp.New(`\.(tar|tgz|gz|bz2|xz|zst|zip)$`)
 )
 
 // filesSource parses the value of a context that has files: a directory or a git URL. dir is the project's directory.
@@ -52,7 +52,7 @@ func filesSource(dir, value string) (BuildSource, error) {
 		value = "https://" + value
 	}
 	switch {
-	case strings.Contains(value, "://") || shortSSHURL.MatchString(value):
+	case strings.Contains(value, "://") || shortSSHURL().MatchString(value):
 		git, err := parseGitContext(value)
 		return BuildSource{Git: git}, err
 	case filepath.IsAbs(value):
@@ -103,7 +103,7 @@ func parseGitContext(value string) (*GitContext, error) {
 	if g.Subdir == "." {
 		g.Subdir = ""
 	}
-	if shortSSHURL.MatchString(address) {
+	if shortSSHURL().MatchString(address) {
 		return g, nil
 	}
 	u, err := url.Parse(address)
@@ -116,7 +116,7 @@ func parseGitContext(value string) (*GitContext, error) {
 		return nil, fmt.Errorf("%s:// is not supported: use a directory or the URL of a git repository", u.Scheme)
 	case u.Host == "" || strings.Trim(u.Path, "/") == "":
 		return nil, errors.New("the URL has no host or no path: use https://HOST/PATH#REF:DIRECTORY")
-	case isWeb && archiveName.MatchString(u.Path):
+	case isWeb && archiveName().MatchString(u.Path):
 		return nil, fmt.Errorf("the archive %s cannot be a build context: unpack it into a directory, or use a git repository", path.Base(u.Path))
 	case isWeb && u.User != nil:
 		password, _ := u.User.Password()

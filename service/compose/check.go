@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/lib/nearest"
 )
 
@@ -324,7 +325,7 @@ func (c *checker) locate(err error) (Pos, error) {
 	}
 	// compose-go writes list indexes as command.1 or volumes.[0], but the recorded positions use command[1]
 	// and volumes[0].
-	plain := listIndex.ReplaceAllString(err.Error(), "[$1]")
+	plain := listIndex().ReplaceAllString(err.Error(), "[$1]")
 	words := strings.FieldsFunc(plain, func(r rune) bool { return strings.ContainsRune(" \t\n'\"`,:()", r) })
 	slices.SortStableFunc(words, func(a, b string) int { return len(b) - len(a) })
 	for _, word := range words {
@@ -347,7 +348,7 @@ func (c *checker) locate(err error) (Pos, error) {
 var sections = []string{"services", "networks", "volumes", "secrets", "configs"}
 
 // listIndex matches a list index in a field path as compose-go writes it.
-var listIndex = regexp.MustCompile(`\.\[?(\d+)\]?`)
+var listIndex = lazyregexp.New(`\.\[?(\d+)\]?`)
 
 // libraryErrorRewrites lists the replacements for compose-go error messages that users would not understand.
 var libraryErrorRewrites = []struct {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"sort"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/template"
 
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/lib/secret/redact"
 )
@@ -100,9 +100,9 @@ func decryptedError(path string, line int, reason string) error {
 
 // dotenvLine matches the line number in an error from the dotenv parser. Not every error has a line number,
 // and for an unclosed quote the number points to the end of the file.
-var dotenvLine = regexp.MustCompile(`^line \d+: `)
+var dotenvLine = lazyregexp.New(`^line \d+: `)
 
-func dotenvMessage(err error) string { return dotenvLine.ReplaceAllString(err.Error(), "") }
+func dotenvMessage(err error) string { return dotenvLine().ReplaceAllString(err.Error(), "") }
 
 // dotenvReason returns a constant message to show instead of an error from the dotenv parser, because the
 // parser's error quotes the decrypted file.

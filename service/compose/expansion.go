@@ -2,11 +2,12 @@ package compose
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 
 	"go.yaml.in/yaml/v4"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // expansion counts the entries that each service expands to. A short Compose file can expand to any number of
@@ -17,7 +18,7 @@ type expansion map[string]int // keyed by service name
 var errTooManyEntries = fmt.Errorf("the stack has more than %d entries after extends and port ranges are expanded (each port "+
 	"counts as one entry)", maxNodes)
 
-var portRange = regexp.MustCompile(`(\d{1,5})-(\d{1,5})`)
+var portRange = lazyregexp.New(`(\d{1,5})-(\d{1,5})`)
 
 // add counts the entries of a service as it is written, with all YAML aliases expanded. The text function
 // interpolates variables.
@@ -35,7 +36,7 @@ func portsInRanges(service *yaml.Node, text func(string) string) (n int) {
 		if published := child(entry, "published"); published != nil {
 			entry = published
 		}
-		for _, m := range portRange.FindAllStringSubmatch(text(entry.Value), -1) {
+		for _, m := range portRange().FindAllStringSubmatch(text(entry.Value), -1) {
 			first, _ := strconv.Atoi(m[1])
 			last, _ := strconv.Atoi(m[2])
 			n = min(n+max(0, last-first), maxNodes+1)

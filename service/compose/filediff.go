@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 const (
@@ -127,7 +127,7 @@ var fileNames = map[string]string{
 var (
 	// mapFields are followed in a path by a key that the user has chosen.
 	mapFields = []string{"Labels", "Sysctls", "Options", "DriverOpts"}
-	wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
+	wordStart = lazyregexp.New(`([a-z])([A-Z])`)
 )
 
 // fileField translates a path such as TaskTemplate.ContainerSpec.Mounts[0].ReadOnly to volumes[0].read_only.
@@ -150,7 +150,7 @@ func fileField(path string) string {
 			name, known = fileNames[field]
 		}
 		if !known {
-			name = strings.ToLower(wordStart.ReplaceAllString(field, "${1}_$2"))
+			name = strings.ToLower(wordStart().ReplaceAllString(field, "${1}_$2"))
 		}
 		if name != "" {
 			out = append(out, name+step[len(field):])

@@ -3,13 +3,13 @@ package compose
 import (
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // rewriteFixedAddresses expresses ipv4_address by api.FixedAddressOption. It refuses an ipv6_address that a service
@@ -66,7 +66,7 @@ func (p *Project) mayOwnAddress(s types.ServiceConfig) bool {
 	return false
 }
 
-var possibleAddress = regexp.MustCompile(`\d+(\.\d+){3}|[0-9a-fA-F]*(:[0-9a-fA-F]*){2,}`)
+var possibleAddress = lazyregexp.New(`\d+(\.\d+){3}|[0-9a-fA-F]*(:[0-9a-fA-F]*){2,}`)
 
 // addressUsers returns the IP addresses that services may connect to, each with one service that names it.
 func (p *Project) addressUsers() map[netip.Addr]string {
@@ -74,7 +74,7 @@ func (p *Project) addressUsers() map[netip.Addr]string {
 	for _, key := range slices.Sorted(maps.Keys(p.model.Services)) {
 		s := p.model.Services[key]
 		texts := slices.Concat(s.Command, s.Entrypoint, []string(s.DNS), s.ExtraHosts.AsList("="), environ(s.Environment))
-		for _, text := range possibleAddress.FindAllString(strings.Join(texts, " "), -1) {
+		for _, text := range possibleAddress().FindAllString(strings.Join(texts, " "), -1) {
 			if address, err := netip.ParseAddr(text); err == nil {
 				users[address] = key
 			}

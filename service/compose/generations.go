@@ -2,10 +2,11 @@ package compose
 
 import (
 	pathpkg "path"
-	"regexp"
 	"strings"
 
 	"github.com/docker/docker/api/types/mount"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // To renew an anonymous volume, a deployment gives it another name, by inserting a generation before the slot:
@@ -23,8 +24,8 @@ type AnonymousVolume struct {
 const generationPattern = `r[0-9a-f]{6}-`
 
 var (
-	leadingGeneration = regexp.MustCompile(`^` + generationPattern)
-	generationInName  = regexp.MustCompile(`(-[0-9a-f]{6}-)` + generationPattern + `(\d+)$`)
+	leadingGeneration = lazyregexp.New(`^` + generationPattern)
+	generationInName  = lazyregexp.New(`(-[0-9a-f]{6}-)` + generationPattern + `(\d+)$`)
 )
 
 // NewGeneration returns the generation that the deployment with an ID gives to the volumes that it renews.
@@ -38,7 +39,7 @@ func AnonymousVolumeOf(m mount.Mount) (v AnonymousVolume, ok bool) {
 		return v, false
 	}
 	v.Prefix = m.Source[:i+len(marker)]
-	v.Generation = leadingGeneration.FindString(m.Source[len(v.Prefix):])
+	v.Generation = leadingGeneration().FindString(m.Source[len(v.Prefix):])
 	v.slot = m.Source[len(v.Prefix)+len(v.Generation):]
 	return v, true
 }
@@ -52,4 +53,4 @@ func (v AnonymousVolume) IsOwnedBy(service, target string) bool {
 }
 
 // withoutGeneration returns the name that a volume had before it was first renewed.
-func withoutGeneration(name string) string { return generationInName.ReplaceAllString(name, "$1$2") }
+func withoutGeneration(name string) string { return generationInName().ReplaceAllString(name, "$1$2") }

@@ -205,7 +205,7 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 	if !in.Verbatim {
 		p.warnMissing(missing, r)
 		for _, text := range slices.Sorted(maps.Keys(odd)) {
-			name := variableName.FindString(text[1:])
+			name := variableName().FindString(text[1:])
 			p.Warnings = append(p.Warnings, fmt.Sprintf("%s: docker stack deploy treats the text after the variable name as the "+
 				"variable's default value: write ${%s}%s", text, name, text[1+len(name):]))
 		}

@@ -2,9 +2,10 @@ package compose
 
 import (
 	"errors"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // Problem is an error or a warning about a stack. Pos is zero if it is not about a line of a file.
@@ -42,13 +43,13 @@ func Problems(err error) (problems []Problem) {
 }
 
 // positionPrefix matches a "file:line: " prefix at the start of a message, in the format of Pos.String.
-var positionPrefix = regexp.MustCompile(`^(the file|[^:\s]+):(\d+): `)
+var positionPrefix = lazyregexp.New(`^(the file|[^:\s]+):(\d+): `)
 
 // ProblemsIn converts each line of the given messages, such as Project.Warnings, to a Problem.
 func ProblemsIn(messages ...string) (problems []Problem) {
 	for line := range strings.Lines(strings.Join(messages, "\n")) {
 		p := Problem{Text: strings.TrimSpace(line)}
-		if at := positionPrefix.FindStringSubmatch(p.Text); at != nil {
+		if at := positionPrefix().FindStringSubmatch(p.Text); at != nil {
 			number, _ := strconv.Atoi(at[2])
 			p = Problem{Pos: Pos{File: at[1], Line: number}, Text: p.Text[len(at[0]):]}
 		}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	pathpkg "path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/service/compose/projectdir"
 )
 
@@ -140,13 +140,13 @@ func (c converter) newProjectPath(name, where string) *projectPath {
 // maxPathObjectName leaves room for the number of a part in the name of a secret.
 const maxPathObjectName = 60
 
-var nonAlphanumeric = regexp.MustCompile(`[^a-zA-Z0-9]+`)
+var nonAlphanumeric = lazyregexp.New(`[^a-zA-Z0-9]+`)
 
 // pathObjectName returns the name of the volume or the secrets for a path. The hash keeps ./a/b apart from ./a-b, and
 // ./data from a volume named data. The name must never change, because it is how a project finds its data.
 func (c converter) pathObjectName(path string) string {
 	hash := fmt.Sprintf("-%.3x", sha256.Sum256([]byte(path)))
-	words := cmp.Or(strings.Trim(nonAlphanumeric.ReplaceAllString(path, "-"), "-"), "project")
+	words := cmp.Or(strings.Trim(nonAlphanumeric().ReplaceAllString(path, "-"), "-"), "project")
 	room := max(1, maxPathObjectName-len(scope(c.stack, hash)))
 	return scope(c.stack, words[:min(len(words), room)]+hash)
 }

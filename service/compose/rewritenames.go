@@ -4,22 +4,23 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // maxName is the length up to which the cluster accepts the names of services, networks, secrets and configs.
 const maxName = 63
 
-var notInName = regexp.MustCompile(`[^a-zA-Z0-9_-]`)
+var notInName = lazyregexp.New(`[^a-zA-Z0-9_-]`)
 
 // validName returns a name of at most limit characters that the cluster accepts. A name that must change ends with a
 // hash of the original, so that two names stay different.
 func validName(name string, limit int) string {
-	valid := strings.TrimRight(notInName.ReplaceAllString(name, "-"), "-_")
+	valid := strings.TrimRight(notInName().ReplaceAllString(name, "-"), "-_")
 	if valid == name && len(name) <= limit {
 		return name
 	}

@@ -2,10 +2,11 @@ package compose
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/template"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // substitution substitutes variables the way docker stack deploy does: a default value after ":-" or "-" is
@@ -22,9 +23,9 @@ type substitution struct {
 }
 
 var (
-	variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*`)
+	variableName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*`)
 	// oddDefault matches text that looks like a default value after a variable without braces.
-	oddDefault = regexp.MustCompile(`^:?[-?]`)
+	oddDefault = lazyregexp.New(`^:?[-?]`)
 )
 
 // These limits are needed because a short file can expand to any size by using a long variable many times.
@@ -49,13 +50,13 @@ func (s substitution) replace(text string) (string, error) {
 			text = rest
 			continue
 		}
-		if name := variableName.FindString(after); name != "" {
+		if name := variableName().FindString(after); name != "" {
 			value, ok := s.lookup(name)
 			if !ok {
 				s.missing(name)
 			}
 			text = after[len(name):]
-			if s.semantics == SwarmSemantics && oddDefault.MatchString(text) {
+			if s.semantics == SwarmSemantics && oddDefault().MatchString(text) {
 				s.odd("$" + name + text[:min(len(text), 80)])
 			}
 			out.WriteString(value)
@@ -87,7 +88,7 @@ func (s substitution) replace(text string) (string, error) {
 
 // braced returns the value of a variable expression in braces, such as ${NAME:-default}.
 func (s substitution) braced(inner string) (string, error) {
-	name := variableName.FindString(inner)
+	name := variableName().FindString(inner)
 	rest := inner[len(name):]
 	value, ok := s.lookup(name)
 	switch otherwise, soft := strings.CutPrefix(rest, ":-"); {

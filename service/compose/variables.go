@@ -111,7 +111,7 @@ func (u *uses) passed(line string) {
 	}
 }
 
-func isName(text string) bool { return text != "" && variableName.FindString(text) == text }
+func isName(text string) bool { return text != "" && variableName().FindString(text) == text }
 
 // noteEnvironment records the variables that a service takes from the environment by name, without a dollar
 // sign. It also records the service's env files.
@@ -254,13 +254,13 @@ func variablesIn(text string, add func(Declared)) {
 		if text != after { // $$ is an escaped dollar sign.
 			continue
 		}
-		if name := variableName.FindString(after); name != "" {
+		if name := variableName().FindString(after); name != "" {
 			add(Declared{Variable: Variable{Name: name}})
 			continue
 		}
 		if end := matchingBrace(after); strings.HasPrefix(after, "{") && end > 0 {
 			inner := after[1:end]
-			name := variableName.FindString(inner)
+			name := variableName().FindString(inner)
 			rest := inner[len(name):]
 			v := Declared{Variable: Variable{Name: name}}
 			switch operand := strings.TrimPrefix(rest, ":"); {

@@ -3,41 +3,42 @@ package compose
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 var (
 	// yamlLine matches a line number in an error of the YAML library.
-	yamlLine = regexp.MustCompile(`line (\d+)`)
+	yamlLine = lazyregexp.New(`line (\d+)`)
 	// yamlPlace matches the last line and column position in an error of the YAML library.
-	yamlPlace = regexp.MustCompile(`^(.*)line (\d+)(?:, column (\d+))?: (.*)$`)
+	yamlPlace = lazyregexp.New(`^(.*)line (\d+)(?:, column (\d+))?: (.*)$`)
 	// yamlOffset matches a YAML error that gives a byte offset instead of a line number.
-	yamlOffset = regexp.MustCompile(`^offset (\d+): (.*)$`)
+	yamlOffset = lazyregexp.New(`^offset (\d+): (.*)$`)
 	// yamlOpen matches YAML errors about an unterminated construct, such as a missing quote or bracket. For
 	// these errors, the useful position is the line where the construct begins.
-	yamlOpen = regexp.MustCompile(`at line (\d+).*: (?:found unexpected end of stream|could not find expected ':'|did not find expected ',' or '[]}]')$`)
+	yamlOpen = lazyregexp.New(`at line (\d+).*: (?:found unexpected end of stream|could not find expected ':'|did not find expected ',' or '[]}]')$`)
 )
 
 // yamlError returns an error for a file with invalid YAML, with the line number that editors show.
 func yamlError(name string, content []byte, err error) error {
 	text := strings.TrimPrefix(err.Error(), "yaml: ")
 	if strings.Contains(text, "while parsing") { // The YAML library's parser counts lines from 0, but its scanner counts from 1.
-		text = yamlLine.ReplaceAllStringFunc(text, func(place string) string {
+		text = yamlLine().ReplaceAllStringFunc(text, func(place string) string {
 			n, _ := strconv.Atoi(strings.TrimPrefix(place, "line "))
 			return fmt.Sprintf("line %d", n+1)
 		})
 	}
-	if at := yamlOffset.FindStringSubmatch(text); at != nil {
+	if at := yamlOffset().FindStringSubmatch(text); at != nil {
 		offset, _ := strconv.Atoi(at[1])
 		return fmt.Errorf("%s:%d: yaml: %s", name, 1+bytes.Count(content[:min(offset, len(content))], []byte("\n")), at[2])
 	}
-	place := yamlPlace.FindStringSubmatch(text)
+	place := yamlPlace().FindStringSubmatch(text)
 	if place == nil {
 		if _, message, ok := strings.Cut(text, " at line "); ok && strings.Contains(message, ": ") {
-			place = yamlPlace.FindStringSubmatch("line " + message)
+			place = yamlPlace().FindStringSubmatch("line " + message)
 		}
 	}
 	if place == nil {
@@ -68,7 +69,7 @@ func yamlError(name string, content []byte, err error) error {
 	if strings.HasSuffix(text, "mapping values are not allowed in this context") {
 		text += "; a value that contains a colon followed by a space has to be in quotes"
 	}
-	if open := yamlOpen.FindStringSubmatch(text); open != nil {
+	if open := yamlOpen().FindStringSubmatch(text); open != nil {
 		number, _ = strconv.Atoi(open[1])
 	}
 	return fmt.Errorf("%s:%d: yaml: %s", name, number, text)

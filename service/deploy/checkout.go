@@ -5,17 +5,17 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // statusTimeout limits the time for "git status", so that a very large checkout does not delay a deployment.
 const statusTimeout = 5 * time.Second
 
-var commitHash = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
+var commitHash = lazyregexp.New(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 
 // CheckoutOf describes the git checkout that a folder is in. The result is zero if there is none, or if it has no commit.
 // Only the state needs the git command. Changes outside the folder count, because a build context may be there.
@@ -34,7 +34,7 @@ func CheckoutOf(ctx context.Context, dir string) api.Checkout {
 	if err != nil {
 		checkout = api.Checkout{Commit: headCommit(root)}
 	}
-	if !commitHash.MatchString(checkout.Commit) {
+	if !commitHash().MatchString(checkout.Commit) {
 		return api.Checkout{}
 	}
 	return checkout

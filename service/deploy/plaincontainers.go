@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/service/compose"
 	"shoal/service/compose/projectdir"
 )
@@ -32,7 +32,7 @@ const (
 )
 
 // anonymousName matches the names that the engine gives to anonymous volumes. Older engines do not label these volumes.
-var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var anonymousName = lazyregexp.New(`^[0-9a-f]{64}$`)
 
 // plainContainers returns the containers that are not tasks. It returns none if the caller may not list them or the
 // engine is unavailable, because a deployment needs neither.
@@ -144,7 +144,7 @@ func (p *planner) askAboutAnonymousVolumes(ctx context.Context) {
 		}
 		for _, m := range c.Mounts {
 			next := compose.AnonymousVolumes(spec)[m.Destination]
-			if next == "" || api.IsScratchPath(m.Destination) || api.HasNoHome(spec.Labels, m.Destination) || !anonymousName.MatchString(m.Name) {
+			if next == "" || api.IsScratchPath(m.Destination) || api.HasNoHome(spec.Labels, m.Destination) || !anonymousName().MatchString(m.Name) {
 				continue
 			}
 			if _, err := p.cluster.Volume(ctx, next, endpoint.VolumeParams{}); err == nil {

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/service/policy/cosign"
 	"shoal/service/policy/report"
 )
@@ -20,11 +20,11 @@ const (
 	maxText = 500
 )
 
-var policyName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$`)
+var policyName = lazyregexp.New(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$`)
 
 // Validate checks a policy. The error names the command-line flag that sets the invalid field.
 func Validate(name string, p *api.PolicySpec) error {
-	if !policyName.MatchString(name) {
+	if !policyName().MatchString(name) {
 		return fmt.Errorf("invalid name %q: must contain only letters, digits, '-', '_' and '.', and be at most 63 characters long", name)
 	}
 	if p.Mode != api.PolicyWarn && p.Mode != api.PolicyEnforce {

@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // The compiler for policy conditions uses Go's type names in its errors. This file rewords those errors in
@@ -79,11 +81,11 @@ func word(t reflect.Type) string {
 }
 
 var (
-	noField    = regexp.MustCompile(`^type (\S+) has no (?:field|method) (\S+)$`)
-	noName     = regexp.MustCompile(`^unknown name (\S+)$`)
-	mismatched = regexp.MustCompile(`^invalid operation: (\S+) \(mismatched types? (.+)\)$`)
-	function   = regexp.MustCompile(`\bfunc\([^)]*\)(?: [^ )]+)?`)
-	notBool    = regexp.MustCompile(`^expected bool, but got (.+)$`)
+	noField    = lazyregexp.New(`^type (\S+) has no (?:field|method) (\S+)$`)
+	noName     = lazyregexp.New(`^unknown name (\S+)$`)
+	mismatched = lazyregexp.New(`^invalid operation: (\S+) \(mismatched types? (.+)\)$`)
+	function   = lazyregexp.New(`\bfunc\([^)]*\)(?: [^ )]+)?`)
+	notBool    = lazyregexp.New(`^expected bool, but got (.+)$`)
 )
 
 // phrases replaces other programming jargon in the compiler's error messages with plain language.
@@ -96,16 +98,16 @@ var phrases = strings.NewReplacer(
 
 // plain rewords an error message from the condition compiler so that it contains no Go type names.
 func plain(text string) string {
-	if m := noField.FindStringSubmatch(text); m != nil {
+	if m := noField().FindStringSubmatch(text); m != nil {
 		return "there is no field " + m[2] + fieldsOf(words().types[m[1]])
 	}
-	if m := noName.FindStringSubmatch(text); m != nil {
+	if m := noName().FindStringSubmatch(text); m != nil {
 		return "unknown name " + m[1] + ": a condition begins with spec, stack, preview or image"
 	}
-	if m := mismatched.FindStringSubmatch(text); m != nil {
+	if m := mismatched().FindStringSubmatch(text); m != nil {
 		return m[1] + " cannot be used with " + plainTypes(m[2])
 	}
-	if m := notBool.FindStringSubmatch(text); m != nil {
+	if m := notBool().FindStringSubmatch(text); m != nil {
 		return "the condition must be true or false, but it is " + plainTypes(m[1])
 	}
 	return plainTypes(phrases.Replace(text))
@@ -114,7 +116,7 @@ func plain(text string) string {
 // plainTypes replaces Go type names in a message with plain-language names.
 func plainTypes(text string) string {
 	v := words()
-	text = function.ReplaceAllString(text, "a function")
+	text = function().ReplaceAllString(text, "a function")
 	for range 2 { // Two passes are needed, because two adjacent type names may share one separator.
 		text = v.names.ReplaceAllStringFunc(text, func(found string) string {
 			m := v.names.FindStringSubmatch(found)

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"io"
 	"net"
-	"regexp"
 	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/client"
 
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/task/breaker"
 )
 
@@ -72,7 +72,7 @@ func lostEngine(err error) bool {
 }
 
 // wrapping matches the prefixes that engines and container runtimes put before the actual cause in an error message.
-var wrapping = regexp.MustCompile(`^(?:` + strings.Join([]string{
+var wrapping = lazyregexp.New(`^(?:` + strings.Join([]string{
 	`Error response from daemon: `, `Error: `,
 	`failed to create shim(?: task)?: `, `failed to create task for container: `, `failed to start shim: `,
 	`OCI runtime (?:create|start) failed: `, `(?:runc|crun) (?:create|start) failed: `,
@@ -83,26 +83,26 @@ var wrapping = regexp.MustCompile(`^(?:` + strings.Join([]string{
 }, `|`) + `)`)
 
 // request matches the HTTP method and URL that net/http includes in the error of a failed request.
-var request = regexp.MustCompile(`\b(?:Get|Head|Post|Put|Delete) "?[a-z]+://[^ ]*: `)
+var request = lazyregexp.New(`\b(?:Get|Head|Post|Put|Delete) "?[a-z]+://[^ ]*: `)
 
 // longID matches full container and endpoint IDs in error messages, so that they can be shortened. It does
 // not match image digests, which are useless when shortened.
-var longID = regexp.MustCompile(`(^|[^0-9a-z:])([0-9a-f]{12})[0-9a-f]{52}\b`)
+var longID = lazyregexp.New(`(^|[^0-9a-z:])([0-9a-f]{12})[0-9a-f]{52}\b`)
 
 // oneLine reduces an engine's error message to its cause, on a single line.
 func oneLine(text string) string {
 	text = strings.Join(strings.Fields(text), " ")
 	for {
-		cut := wrapping.ReplaceAllString(text, "")
+		cut := wrapping().ReplaceAllString(text, "")
 		if cut == text {
 			break
 		}
 		text = cut
 	}
-	text = longID.ReplaceAllString(text, "$1$2")
-	text = strings.TrimSuffix(request.ReplaceAllString(text, ""), ": unknown")
-	return noDriver.ReplaceAllString(text, "$0 (the node's kernel lacks the $1 driver: \"modprobe $1\" loads it where it is a module)")
+	text = longID().ReplaceAllString(text, "$1$2")
+	text = strings.TrimSuffix(request().ReplaceAllString(text, ""), ": unknown")
+	return noDriver().ReplaceAllString(text, "$0 (the node's kernel lacks the $1 driver: \"modprobe $1\" loads it where it is a module)")
 }
 
 // noDriver matches the engine's error when the kernel cannot create an interface.
-var noDriver = regexp.MustCompile(`failed to create the (\w+) port: operation not supported$`)
+var noDriver = lazyregexp.New(`failed to create the (\w+) port: operation not supported$`)

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/docker/go-connections/nat"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // A port in host mode is published by the Docker Engine if the task is on the engine's bridge network, and by
@@ -263,8 +263,8 @@ func (e *Executor) nodeNameForErrors(ctx context.Context) string {
 // portRefused matches the engine's errors for a port that is in use by a process or another container. The
 // port number is matched separately, because its format in these errors varies.
 var (
-	portRefused = regexp.MustCompile(`driver failed programming external connectivity .*(?:address already in use|port is already allocated)`)
-	portNumber  = regexp.MustCompile(`:([0-9]+)\b`)
+	portRefused = lazyregexp.New(`driver failed programming external connectivity .*(?:address already in use|port is already allocated)`)
+	portNumber  = lazyregexp.New(`:([0-9]+)\b`)
 )
 
 // addPortOwner names the process or container that uses a port, if a container failed to start because of a
@@ -272,7 +272,7 @@ var (
 // because the previous task may still be releasing the port.
 func (e *Executor) addPortOwner(ctx context.Context, id string, refusal error) error {
 	text := refusal.Error()
-	if !portRefused.MatchString(text) {
+	if !portRefused().MatchString(text) {
 		return refusal
 	}
 	c, err := e.engine(ctx)
@@ -284,7 +284,7 @@ func (e *Executor) addPortOwner(ctx context.Context, id string, refusal error) e
 		return refusal
 	}
 	named := map[string]bool{}
-	for _, m := range portNumber.FindAllStringSubmatch(text, -1) {
+	for _, m := range portNumber().FindAllStringSubmatch(text, -1) {
 		named[m[1]] = true
 	}
 	refused := nat.PortMap{}

@@ -76,7 +76,7 @@ func (a *Agent) fill(ctx context.Context, v local, archive io.Reader) error {
 func ownerOnHost(root string) func(uid, gid int) (int, int) {
 	var firstUser, firstGroup int
 	// Without userns-remap, there is nothing to read, and both offsets stay 0.
-	_, _ = fmt.Sscanf(remapped.FindString(filepath.Base(root)), "%d.%d", &firstUser, &firstGroup)
+	_, _ = fmt.Sscanf(remapped().FindString(filepath.Base(root)), "%d.%d", &firstUser, &firstGroup)
 	return func(uid, gid int) (int, int) { return firstUser + uid, firstGroup + gid }
 }
 

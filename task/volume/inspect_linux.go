@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/task"
 	"shoal/task/mountcheck"
 )
@@ -24,7 +24,7 @@ const measureTime = 3 * time.Second
 
 // remapped matches the name of the data directory of a Docker engine that uses userns-remap. The name
 // consists of the first remapped user ID and group ID.
-var remapped = regexp.MustCompile(`^\d+\.\d+$`)
+var remapped = lazyregexp.New(`^\d+\.\d+$`)
 
 // Inspect returns the state of the named volumes on this node's engine. If measure is set, the result also
 // includes the information that is needed to move a volume, such as sizes and free space. If names is empty,
@@ -66,7 +66,7 @@ func (a *Agent) Inspect(ctx context.Context, names []string, measure bool) (api.
 	if err != nil {
 		return out, err
 	}
-	out.Free, out.Owners = freeSpace(filepath.Join(root, "volumes")), remapped.FindString(filepath.Base(root))
+	out.Free, out.Owners = freeSpace(filepath.Join(root, "volumes")), remapped().FindString(filepath.Base(root))
 	for _, t := range trashAmong(all) { // count the trash as free space, because the trash is deleted when the disk fills up
 		if t.Bytes != nil && !t.empty {
 			out.Free += *t.Bytes

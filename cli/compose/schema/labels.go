@@ -1,11 +1,11 @@
 package schema
 
 import (
-	"regexp"
 	"strings"
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/lb/route"
 )
 
@@ -55,10 +55,10 @@ func volumeLabels() (labels []label) {
 
 // The declarations describe values in a few fixed phrases. A value that is described in other words is not checked.
 var (
-	choicesPhrase  = regexp.MustCompile(`^[a-z0-9]+((, [a-z0-9]+)* or [a-z0-9]+)?$`)
-	durationPhrase = regexp.MustCompile(`^a duration( of [^,]+| from [^,]+)?(, such as \S+)?$`)
-	numberPhrase   = regexp.MustCompile(`^a (number|port)( from [^,]+)?(, such as \S+)?$`)
-	examplePhrase  = regexp.MustCompile(`, such as (\S+)$`)
+	choicesPhrase  = lazyregexp.New(`^[a-z0-9]+((, [a-z0-9]+)* or [a-z0-9]+)?$`)
+	durationPhrase = lazyregexp.New(`^a duration( of [^,]+| from [^,]+)?(, such as \S+)?$`)
+	numberPhrase   = lazyregexp.New(`^a (number|port)( from [^,]+)?(, such as \S+)?$`)
+	examplePhrase  = lazyregexp.New(`, such as (\S+)$`)
 )
 
 // These patterns follow package parse.
@@ -70,7 +70,7 @@ const (
 
 // choices returns all values of a label that has a fixed list of them.
 func (l label) choices() []string {
-	if !choicesPhrase.MatchString(l.value) {
+	if !choicesPhrase().MatchString(l.value) {
 		return nil
 	}
 	return strings.Split(strings.ReplaceAll(l.value, " or ", ", "), ", ")
@@ -78,7 +78,7 @@ func (l label) choices() []string {
 
 // examples returns the value that the description gives as its only example.
 func (l label) examples() []string {
-	if match := examplePhrase.FindStringSubmatch(l.value); match != nil {
+	if match := examplePhrase().FindStringSubmatch(l.value); match != nil {
 		return match[1:]
 	}
 	return nil
@@ -94,9 +94,9 @@ func (l label) schema() object {
 		s = orVariable(text(booleanPattern), object{"type": "boolean"}, object{"type": "integer", "minimum": 0, "maximum": 1})
 	case l.choices() != nil:
 		s = orVariable(object{"enum": l.choices()})
-	case durationPhrase.MatchString(l.value):
+	case durationPhrase().MatchString(l.value):
 		s = orVariable(text(durationPattern), object{"type": "integer", "minimum": 0, "maximum": 0})
-	case numberPhrase.MatchString(l.value):
+	case numberPhrase().MatchString(l.value):
 		s = orVariable(text(numberPattern), object{"type": "integer", "minimum": 0})
 	}
 	if l.meaning != "" {

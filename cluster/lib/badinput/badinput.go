@@ -6,10 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"regexp"
 	"strings"
 
 	"github.com/containerd/errdefs"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // Public marks an argument of Errorf that is certainly not a secret.
@@ -43,8 +44,8 @@ func Reason(err error) string {
 const omitted = "..."
 
 var (
-	settingName  = regexp.MustCompile(`^shoal\.[a-z0-9.-]+$`)
-	settingError = regexp.MustCompile(`^label "?(shoal\.[a-z0-9.-]+)`)
+	settingName  = lazyregexp.New(`^shoal\.[a-z0-9.-]+$`)
+	settingError = lazyregexp.New(`^label "?(shoal\.[a-z0-9.-]+)`)
 )
 
 // redact returns what the audit log shows for an argument: numbers, durations and the names of shoal's labels are kept.
@@ -55,7 +56,7 @@ func redact(arg any) any {
 	case error:
 		return redactError(arg)
 	case string:
-		if settingName.MatchString(arg) {
+		if settingName().MatchString(arg) {
 			return arg
 		}
 	}
@@ -70,7 +71,7 @@ func redactError(err error) string {
 	if errors.As(err, &input) {
 		return input.redacted
 	}
-	if match := settingError.FindStringSubmatch(err.Error()); match != nil {
+	if match := settingError().FindStringSubmatch(err.Error()); match != nil {
 		return "label " + match[1] + " is unknown or has an invalid value"
 	}
 	return omitted

@@ -1,9 +1,10 @@
 package format
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // Docker's tables have these distances, and so do all tables that fit.
@@ -36,7 +37,7 @@ type column struct {
 
 type columns []*column
 
-var templateField = regexp.MustCompile(`\.(\w+)`)
+var templateField = lazyregexp.New(`\.(\w+)`)
 
 // fit lays out the default table, given as lines of tab-separated cells, within t.Width.
 func (t Table) fit(text string) string {
@@ -76,7 +77,7 @@ func (t Table) fit(text string) string {
 func splitColumns(template, text string) columns {
 	var all columns
 	for part := range strings.SplitSeq(strings.ReplaceAll(template, `\t`, "\t"), "\t") {
-		all = append(all, &column{field: strings.TrimPrefix(templateField.FindString(part), ".")})
+		all = append(all, &column{field: strings.TrimPrefix(templateField().FindString(part), ".")})
 	}
 	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 		for _, c := range all {

@@ -32,7 +32,7 @@ func (rawHeaders) String() string { return "RAW" }
 // names cannot come from the rows.
 func rawTitles(template string) rawHeaders {
 	titles := rawHeaders{}
-	for _, match := range templateField.FindAllStringSubmatch(template, -1) {
+	for _, match := range templateField().FindAllStringSubmatch(template, -1) {
 		titles[match[1]] = strings.ToUpper(match[1])
 	}
 	return titles

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"strings"
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // The Docker engine opens its own connections to registries, so shoal cannot restrict them directly. Instead,
@@ -74,7 +74,7 @@ func checkResolved(ctx context.Context, limit *api.OutboundLimit, host string, p
 }
 
 // numericHost matches host names such as 127.1 and 0x7f000001, which some resolvers interpret as IP addresses.
-var numericHost = regexp.MustCompile(`(^|\.)(0x[0-9a-f]*|[0-9]+)$`)
+var numericHost = lazyregexp.New(`(^|\.)(0x[0-9a-f]*|[0-9]+)$`)
 
 // checkLiteral checks a host against the outbound connection limit, as far as that is possible without a DNS lookup.
 func checkLiteral(limit *api.OutboundLimit, host string, port uint16) error {
@@ -85,7 +85,7 @@ func checkLiteral(limit *api.OutboundLimit, host string, port uint16) error {
 	switch {
 	case host == "localhost" || strings.HasSuffix(host, ".localhost"):
 		return check(limit, netip.AddrPortFrom(netip.IPv6Loopback(), port))
-	case limit != nil && numericHost.MatchString(host):
+	case limit != nil && numericHost().MatchString(host):
 		return ErrRefused
 	}
 	return nil

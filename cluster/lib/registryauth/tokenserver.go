@@ -7,15 +7,16 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"strings"
 	"sync"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // aliasDomain is the domain of the names that stand for IP addresses. No name below .invalid ever resolves.
 const aliasDomain = ".token-server.invalid"
 
-var realmParameter = regexp.MustCompile(`(?i)\brealm="([^"]*)"`)
+var realmParameter = lazyregexp.New(`(?i)\brealm="([^"]*)"`)
 
 // TokenServers is an HTTP transport that lets go-containerregistry log in to a self-hosted registry.
 //
@@ -55,7 +56,7 @@ func (t *TokenServers) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // withAlias replaces the token server's IP address in a challenge with a name, if the server belongs to the registry.
 func (t *TokenServers) withAlias(challenge string, registry *url.URL) string {
-	found := realmParameter.FindStringSubmatch(challenge)
+	found := realmParameter().FindStringSubmatch(challenge)
 	if found == nil {
 		return challenge
 	}

@@ -1,12 +1,13 @@
 package visible
 
 import (
-	"regexp"
 	"strings"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // colorCode matches the codes that set a color or a text style (SGR).
-var colorCode = regexp.MustCompile("\x1b\\[[0-9;:]*m")
+var colorCode = lazyregexp.New("\x1b\\[[0-9;:]*m")
 
 // WithColors returns a log line in which all control characters are escaped, except tabs and color codes. The colors end
 // with the line. It drops the final carriage return that the lines of a container with a terminal have.
@@ -14,7 +15,7 @@ func WithColors(line string) string {
 	line = strings.TrimSuffix(line, "\r")
 	var out strings.Builder
 	done := 0
-	for _, code := range colorCode.FindAllStringIndex(line, -1) {
+	for _, code := range colorCode().FindAllStringIndex(line, -1) {
 		out.WriteString(Lines(line[done:code[0]]))
 		out.WriteString(line[code[0]:code[1]])
 		done = code[1]

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"shoal/cluster/lib/bounded"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // ignoreRule is one pattern of a .gitignore file.
@@ -89,13 +90,13 @@ func parseRule(line string) (r ignoreRule, ok bool) {
 }
 
 // characterClass matches a bracket expression, such as [a-z] or [![:digit:]], at the start of a text.
-var characterClass = regexp.MustCompile(`^\[([!^]?)(\]?(?:\[:\w+:\]|\\.|[^\]])*)\]`)
+var characterClass = lazyregexp.New(`^\[([!^]?)(\]?(?:\[:\w+:\]|\\.|[^\]])*)\]`)
 
 // globToRegexp translates the pattern for one file name.
 func globToRegexp(glob string) string {
 	var expr strings.Builder
 	for i := 0; i < len(glob); i++ {
-		switch class := characterClass.FindStringSubmatch(glob[i:]); {
+		switch class := characterClass().FindStringSubmatch(glob[i:]); {
 		case class != nil && class[1] != "":
 			expr.WriteString("[^" + class[2] + "]")
 			i += len(class[0]) - 1

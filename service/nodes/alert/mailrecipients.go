@@ -7,9 +7,10 @@ import (
 	"net/mail"
 	"net/smtp"
 	"net/textproto"
-	"regexp"
 	"slices"
 	"strings"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // replyClosing is the SMTP reply code with which a server closes the connection, in response to any command.
@@ -32,18 +33,18 @@ func (r refusedRecipients) Error() string {
 func describeRefused(replies map[string]string) string {
 	var all []string
 	for _, to := range slices.Sorted(maps.Keys(replies)) {
-		all = append(all, fmt.Sprintf("the mail server refused recipient %s: %s", to, codesAtStart.FindString(replies[to])))
+		all = append(all, fmt.Sprintf("the mail server refused recipient %s: %s", to, codesAtStart().FindString(replies[to])))
 	}
 	return strings.Join(all, "; ")
 }
 
 // codesAtStart matches the code at the start of an SMTP reply, and the enhanced status code (RFC 3463) if the
 // reply has one.
-var codesAtStart = regexp.MustCompile(`^\d{3}( [245]\.\d{1,3}\.\d{1,3}\b)?`)
+var codesAtStart = lazyregexp.New(`^\d{3}( [245]\.\d{1,3}\.\d{1,3}\b)?`)
 
 // replyCodes returns only the codes of an SMTP reply, such as "550 5.1.1", without the reply text.
 func replyCodes(reply *textproto.Error) string {
-	return codesAtStart.FindString(fmt.Sprintf("%03d %s", reply.Code, reply.Msg))
+	return codesAtStart().FindString(fmt.Sprintf("%03d %s", reply.Code, reply.Msg))
 }
 
 func isPermanentReply(reply *textproto.Error) bool { return reply.Code >= 500 }

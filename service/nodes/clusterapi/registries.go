@@ -3,26 +3,26 @@ package clusterapi
 import (
 	"context"
 	"fmt"
-	"regexp"
 
 	"github.com/docker/docker/api/types/registry"
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
 	"shoal/service/control"
 )
 
 // registryHost matches a host with an optional port, as in image references.
-var registryHost = regexp.MustCompile(`^(?:[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?|\[[0-9a-fA-F:]+\])(?::[0-9]{1,5})?$`)
+var registryHost = lazyregexp.New(`^(?:[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?|\[[0-9a-fA-F:]+\])(?::[0-9]{1,5})?$`)
 
 // SetRegistry stores or replaces the cluster's credentials for a registry. Nodes use the new credentials for
 // their next image pull. Running tasks are not replaced.
 func SetRegistry(ctx context.Context, c *control.Control, l endpoint.RegistryLogin) error {
 	host := api.RegistryHost(l.Host)
 	switch {
-	case !registryHost.MatchString(host):
+	case !registryHost().MatchString(host):
 		return control.Invalid("invalid registry %q: must be a host name or IP address, with an optional port", l.Host)
 	case l.IdentityToken.IsZero() && (l.Username == "" || l.Password.IsZero()):
 		return control.Invalid("incomplete credentials for %s: provide a user name and password, or a token", host)

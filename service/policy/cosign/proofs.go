@@ -7,7 +7,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	protobundle "github.com/sigstore/protobuf-specs/gen/pb-go/bundle/v1"
@@ -15,6 +14,8 @@ import (
 	protorekor "github.com/sigstore/protobuf-specs/gen/pb-go/rekor/v1"
 	"github.com/sigstore/sigstore/pkg/signature"
 	"google.golang.org/protobuf/encoding/protojson"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // These are the annotations of a cosign signature that is stored in the tag sha256-DIGEST.sig; see
@@ -62,14 +63,14 @@ func proofsOf(s Signature) (*proofs, error) {
 }
 
 // bundleType matches the media types of the supported Sigstore bundle versions, which differ only slightly.
-var bundleType = regexp.MustCompile(`^application/vnd\.dev\.sigstore\.bundle(\+json;version=0\.[123]|\.v0\.[123](\.\d+)?\+json)$`)
+var bundleType = lazyregexp.New(`^application/vnd\.dev\.sigstore\.bundle(\+json;version=0\.[123]|\.v0\.[123](\.\d+)?\+json)$`)
 
 func parseBundle(raw []byte) (*protobundle.Bundle, error) {
 	b := &protobundle.Bundle{}
 	if err := protojson.Unmarshal(raw, b); err != nil {
 		return nil, fmt.Errorf("the signature must be a Sigstore bundle: %w", err)
 	}
-	if !bundleType.MatchString(b.GetMediaType()) {
+	if !bundleType().MatchString(b.GetMediaType()) {
 		return nil, fmt.Errorf("the Sigstore bundle type %q is not supported", b.GetMediaType())
 	}
 	return b, nil

@@ -3,11 +3,11 @@ package scheduler
 import (
 	"iter"
 	"net/netip"
-	"regexp"
 	"strings"
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/badinput"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // Constraint is one placement constraint, such as node.role == manager.
@@ -18,11 +18,11 @@ type Constraint struct {
 }
 
 // constraintForm is Swarm's constraint syntax: a field, == or !=, and a value.
-var constraintForm = regexp.MustCompile(`^\s*([a-zA-Z_][a-zA-Z0-9_.\-/]*)\s*(==|!=)\s*(.*\S)\s*$`)
+var constraintForm = lazyregexp.New(`^\s*([a-zA-Z_][a-zA-Z0-9_.\-/]*)\s*(==|!=)\s*(.*\S)\s*$`)
 
 // ParseConstraint parses a constraint and checks that its field exists.
 func ParseConstraint(s string) (Constraint, error) {
-	m := constraintForm.FindStringSubmatch(s)
+	m := constraintForm().FindStringSubmatch(s)
 	if m == nil {
 		return bad("constraint %q is not of the form field==value or field!=value", s)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/networks/routeapi"
@@ -32,7 +32,7 @@ const (
 	minHealth = time.Millisecond
 )
 
-var hostname = regexp.MustCompile(`^[A-Za-z0-9](?:[-._]*[A-Za-z0-9]+)*\.?$`)
+var hostname = lazyregexp.New(`^[A-Za-z0-9](?:[-._]*[A-Za-z0-9]+)*\.?$`)
 
 // validateSpec validates a normalized service spec without reading the store. Unsupported fields cause errors
 // and are never silently ignored.
@@ -297,7 +297,7 @@ func validateContainer(c *swarm.ContainerSpec) error {
 		return control.Invalid("ContainerSpec: %q is not a valid repository/tag: %v", c.Image, err)
 	}
 	// A hostname with a template can only be checked on the node.
-	if c.Hostname != "" && !strings.Contains(c.Hostname, "{{") && (len(c.Hostname) > control.MaxNameLen || !hostname.MatchString(c.Hostname)) {
+	if c.Hostname != "" && !strings.Contains(c.Hostname, "{{") && (len(c.Hostname) > control.MaxNameLen || !hostname().MatchString(c.Hostname)) {
 		return control.Invalid(
 			"ContainerSpec: %q is not valid hostname: --hostname takes up to %d letters and digits, with -, _ or . between them",
 			c.Hostname,

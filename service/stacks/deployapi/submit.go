@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/audit"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/control/feature"
@@ -75,14 +75,14 @@ func requireDeployments(c *control.Control) error {
 const maxSource = 1000
 
 var (
-	validID     = regexp.MustCompile(`^[0-9a-zA-Z]{1,40}$`)
-	validCommit = regexp.MustCompile(`^[0-9a-f]{0,64}$`)
+	validID     = lazyregexp.New(`^[0-9a-zA-Z]{1,40}$`)
+	validCommit = lazyregexp.New(`^[0-9a-f]{0,64}$`)
 )
 
 // validate checks what is stored outside the request. The stack itself is checked when the leader plans the deployment.
 func validate(r *api.DeploymentRequest) error {
 	switch {
-	case !validID.MatchString(r.ID):
+	case !validID().MatchString(r.ID):
 		return control.Invalid("ID %.50q of the deployment: must have 1 to 40 letters and digits", r.ID)
 	case len(r.Images) > 0 || len(r.After) > 0:
 		return control.Invalid("Images and After of a deployment are only for automatic image updates: send a Stack")
@@ -96,7 +96,7 @@ func validate(r *api.DeploymentRequest) error {
 		return control.Invalid("Source %.50q of the deployment: must have at most %d bytes", r.Source, maxSource)
 	case deploy.RedactionSize(r.Redaction) > deploy.MaxRedaction:
 		return control.Invalid("Redaction of the deployment takes %d bytes: must take at most %d MiB", deploy.RedactionSize(r.Redaction), deploy.MaxRedaction>>20)
-	case !validCommit.MatchString(r.Checkout.Commit):
+	case !validCommit().MatchString(r.Checkout.Commit):
 		return control.Invalid("Checkout.Commit %.70q of the deployment: must be the hash of a commit", r.Checkout.Commit)
 	case !control.OneOf(r.Checkout.State, "", api.CheckoutClean, api.CheckoutModified):
 		return control.Invalid("Checkout.State %.50q of the deployment: must be clean or modified", r.Checkout.State)

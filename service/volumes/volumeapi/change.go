@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/lib/nearest"
 	"shoal/cluster/store"
 	"shoal/service/control"
@@ -112,11 +112,11 @@ func stuckTransferAdvice(name string) string {
 
 // engineName matches the volume names that Docker Engine accepts. The pattern has no length limit, because
 // compiling a counted repetition would slow down every program start.
-var engineName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]+$`)
+var engineName = lazyregexp.New(`^[a-zA-Z0-9][a-zA-Z0-9_.-]+$`)
 
 // validName reports whether name is a valid volume name. The length limit leaves room for the longer name
 // under which replaced data is kept.
-func validName(name string) bool { return len(name) <= 200 && engineName.MatchString(name) }
+func validName(name string) bool { return len(name) <= 200 && engineName().MatchString(name) }
 
 // findOrAdd returns the named volume if it has a home node (primary). Otherwise it adds a new volume to the
 // in-memory list of volumes and their users (Survey), and checks that the volume may get a home node.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/rollout/scheduler"
@@ -23,7 +23,7 @@ import (
 // An import gives a new volume its first content. The volume gets its record only when a node has all the content, so a
 // deployment never mistakes an interrupted import for a volume that has data.
 
-var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,200}$`)
+var volumeName = lazyregexp.New(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,200}$`)
 
 // MayImport checks that the caller could create a service that writes to the volume.
 func MayImport(c *control.Control, name string, o api.VolumeImport) error {
@@ -46,7 +46,7 @@ func CheckImportSupport(c *control.Control) error {
 
 // BeginImport checks an import, and returns the ID of the node that is to receive the content.
 func BeginImport(ctx context.Context, c *control.Control, name string, o api.VolumeImport) (nodeID string, err error) {
-	if !volumeName.MatchString(name) {
+	if !volumeName().MatchString(name) {
 		return "", control.Invalid("invalid volume name %q: must match %s", name, volumeName)
 	}
 	// These names stand for data whose origin the cluster trusts: project files, volume replicas, restores and the trash.

@@ -6,17 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"github.com/moby/buildkit/frontend/dockerfile/command"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // remoteSource matches URLs and git's short SSH syntax (user@host:path).
-var remoteSource = regexp.MustCompile(`^([a-zA-Z0-9]+://|[\w.-]+@[\w.-]+:)`)
+var remoteSource = lazyregexp.New(`^([a-zA-Z0-9]+://|[\w.-]+@[\w.-]+:)`)
 
 // special lists the characters that the Docker engine interprets in a Dockerfile word.
 const special = `$\'"`
@@ -40,7 +41,7 @@ func rewriteAdd(ctx context.Context, n *parser.Node, v variables, node Node) (st
 		if repository, ok := parseRepository(source); ok && err == nil && len(sources) == 1 {
 			return copyRepository(ctx, repository, n.Flags, words[1], v, node)
 		}
-		if err == nil && remoteSource.MatchString(source) {
+		if err == nil && remoteSource().MatchString(source) {
 			source, err = relayed(source, node.Relay)
 		}
 		if err != nil {
@@ -100,7 +101,7 @@ func isHeredoc(word string) bool { return strings.HasPrefix(word, "<<") }
 // arePlainFiles reports whether all sources of an ADD instruction are certain to be files in the build
 // context, regardless of the values of variables.
 func arePlainFiles(sources []string) bool {
-	return !slices.ContainsFunc(sources, func(s string) bool { return strings.ContainsAny(s, special) || remoteSource.MatchString(s) })
+	return !slices.ContainsFunc(sources, func(s string) bool { return strings.ContainsAny(s, special) || remoteSource().MatchString(s) })
 }
 
 // parseTrigger parses and checks an ONBUILD instruction of a base image.

@@ -10,7 +10,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // Base is the base image of a build stage.
@@ -122,7 +122,7 @@ func (w *rewriter) write(line int, text string) {
 // writeInstruction writes the text of an instruction, preceded by the instruction's comment that configures
 // build checks, if there is one.
 func (w *rewriter) writeInstruction(n *parser.Node, text string) {
-	if i := slices.IndexFunc(n.PrevComment, checkComment.MatchString); i >= 0 {
+	if i := slices.IndexFunc(n.PrevComment, checkComment().MatchString); i >= 0 {
 		w.write(n.StartLine-1, "# "+n.PrevComment[i])
 	}
 	w.write(n.StartLine, text)
@@ -284,7 +284,7 @@ func readsAsInstructions(h parser.Heredoc) bool {
 const rewrittenRules = "ConsistentInstructionCasing,FromPlatformFlagConstDisallowed"
 
 // checkComment matches a comment that configures the build checks for the next instruction.
-var checkComment = regexp.MustCompile(`^check\s*=\s*[\w=,;]+$`)
+var checkComment = lazyregexp.New(`^check\s*=\s*[\w=,;]+$`)
 
 // skipRewrittenRules adds rewrittenRules to the skipped checks in the value of a Dockerfile's "check" directive.
 func skipRewrittenRules(directive string) string {

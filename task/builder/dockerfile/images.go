@@ -3,7 +3,6 @@ package dockerfile
 import (
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -11,10 +10,11 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // imageID matches strings that an engine may interpret as an image ID, which could refer to any image on that engine.
-var imageID = regexp.MustCompile(`^(sha256:)?[0-9a-f]+$`)
+var imageID = lazyregexp.New(`^(sha256:)?[0-9a-f]+$`)
 
 // checkReference runs checkName and also requires the text to be a valid image reference.
 func checkReference(image string, stacks []string) error {
@@ -33,7 +33,7 @@ func checkName(image string, stacks []string) error {
 	if len(stacks) == 0 {
 		return nil
 	}
-	if imageID.MatchString(image) {
+	if imageID().MatchString(image) {
 		return fmt.Errorf("%s could be the ID of another stack's image: use the name of an image or a stage", image)
 	}
 	repository, _ := api.SplitImage(image)

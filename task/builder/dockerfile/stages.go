@@ -6,7 +6,6 @@ import (
 	"encoding/csv"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 const scratch = "scratch"
@@ -44,8 +44,8 @@ type stage struct {
 }
 
 var (
-	stageName    = regexp.MustCompile(`^[a-z][a-z0-9_.-]*$`)
-	platformName = regexp.MustCompile(`^[\w./-]*$`)
+	stageName    = lazyregexp.New(`^[a-z][a-z0-9_.-]*$`)
+	platformName = lazyregexp.New(`^[\w./-]*$`)
 )
 
 func parse(ctx context.Context, r *api.BuildRequest, isClassic bool) (*file, error) {
@@ -92,7 +92,7 @@ func (f *file) addStage(n *parser.Node) error {
 	s := &stage{from: n}
 	words := arguments(n)
 	switch {
-	case len(words) == 3 && strings.EqualFold(words[1], "as") && stageName.MatchString(strings.ToLower(words[2])):
+	case len(words) == 3 && strings.EqualFold(words[1], "as") && stageName().MatchString(strings.ToLower(words[2])):
 		s.name = strings.ToLower(words[2])
 	case len(words) != 1:
 		return errors.New("expected FROM IMAGE or FROM IMAGE AS NAME, with a name of letters, digits and _.- that begins with a letter")
@@ -104,7 +104,7 @@ func (f *file) addStage(n *parser.Node) error {
 			return fmt.Errorf("unknown flag of FROM: %s", flag)
 		}
 		platform, err := f.globals.expand(value)
-		if !platformName.MatchString(platform) {
+		if !platformName().MatchString(platform) {
 			return fmt.Errorf("invalid platform %q", platform)
 		}
 		s.platform = platform

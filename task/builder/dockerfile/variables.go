@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/shell"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // maxExpanded limits the size of a Dockerfile word and of the variable values that it uses. Without a limit,
@@ -20,7 +20,7 @@ import (
 const maxExpanded = 8 << 10
 
 // replaceAll matches ${NAME//OLD/NEW}, whose result grows exponentially if it is nested.
-var replaceAll = regexp.MustCompile(`\$\{[^{}/:$]*//`)
+var replaceAll = lazyregexp.New(`\$\{[^{}/:$]*//`)
 
 // variables holds the ARG and ENV variables of a Dockerfile, keyed by name.
 type variables map[string]variable
@@ -92,7 +92,7 @@ func (v variables) evaluate(word string) variable {
 // expand replaces the variables in a word, and removes its quotes.
 func (v variables) expand(word string) (string, error) {
 	tooLarge := fmt.Errorf("%.60q is too long or too complex to expand: the limit is %d bytes and one ${NAME//OLD/NEW}", word, maxExpanded)
-	if len(word) > maxExpanded || len(replaceAll.FindAllString(word, 2)) > 1 {
+	if len(word) > maxExpanded || len(replaceAll().FindAllString(word, 2)) > 1 {
 		return "", tooLarge
 	}
 	env := &lookup{variables: v}

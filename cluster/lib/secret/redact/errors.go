@@ -7,9 +7,10 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"shoal/cluster/lib/lazyregexp"
 )
 
 // A server that has received a secret can echo it in any encoding and in any part of its response. No search
@@ -64,17 +65,17 @@ func ConnectionError(err error) error {
 }
 
 var (
-	storedStatus = regexp.MustCompile(`^(?:\S+: |it answered )([1-5]\d\d)\b`)
-	storedDial   = regexp.MustCompile(`^(?:\S+: )?dial (?:tcp|udp|unix)`)
+	storedStatus = lazyregexp.New(`^(?:\S+: |it answered )([1-5]\d\d)\b`)
+	storedDial   = lazyregexp.New(`^(?:\S+: )?dial (?:tcp|udp|unix)`)
 )
 
 // StoredProblem returns the safe part of an error message that an earlier release stored. Such a message may
 // quote a server's response.
 func StoredProblem(text string) string {
-	if text == "" || storedDial.MatchString(text) {
+	if text == "" || storedDial().MatchString(text) {
 		return text
 	}
-	if found := storedStatus.FindStringSubmatch(text); found != nil {
+	if found := storedStatus().FindStringSubmatch(text); found != nil {
 		return "the server answered with status " + found[1]
 	}
 	return "the last attempt failed"

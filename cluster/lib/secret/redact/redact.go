@@ -8,13 +8,13 @@ import (
 	"encoding/json"
 	"index/suffixarray"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"unicode/utf8"
 
+	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/lib/secret"
 )
 
@@ -97,7 +97,7 @@ func (r *Redactor) Text(text string) string {
 	return replace(text, r.find(text))
 }
 
-var word = regexp.MustCompile(`[\pL\pN]+`)
+var word = lazyregexp.New(`[\pL\pN]+`)
 
 // Error returns an error whose message is redacted as by Text. It also redacts fragments of the secrets that
 // were added with AddParsed. errors.Is and errors.As still find the cause.
@@ -110,7 +110,7 @@ func (r *Redactor) Error(err error) error {
 	text := err.Error()
 	hidden := r.find(text)
 	parsed := lower(strings.Join(secret.RevealAll(r.parsed), "\n"))
-	for _, at := range word.FindAllStringIndex(text, -1) {
+	for _, at := range word().FindAllStringIndex(text, -1) {
 		piece := lower(text[at[0]:at[1]])
 		if len(piece) >= minParsed && strings.Contains(parsed, piece) && !hasWord(r.public, piece) {
 			mark(hidden, at[0], at[1])
