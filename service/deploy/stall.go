@@ -38,7 +38,8 @@ func (c *stallClock) check(f *follower, o health.Observation, now time.Time) {
 	if id := o.Rollouts.Current().ID; id != last.rollout {
 		*last = serviceProgress{at: now, rollout: id}
 	}
-	if n := finishedTasks(o); n > last.most || isWorking(o) {
+	isFirstStart := f.Failure == nil && isStarting(o)
+	if n := finishedTasks(o); n > last.most || isWorking(o) || isFirstStart {
 		last.at, last.most = now, max(n, last.most)
 	}
 	last.group = api.ApartKey(o.Service.Spec.Labels)
@@ -72,6 +73,21 @@ func isWorking(o health.Observation) bool {
 		isPulling := t.Status.State == swarm.TaskStatePreparing && o.Task(t).Reason.Code == api.ReasonPulling
 		// A task on a node that is down keeps its last status.
 		if !o.Down[t.NodeID] && (isPulling || isMigration && t.Status.State == swarm.TaskStateRunning) {
+			return true
+		}
+	}
+	return false
+}
+
+// isStarting reports whether a task runs a lifecycle hook, or has a health check with retries left. A hook may be a
+// migration. The spec does not tell how long a health check allows, because the image can define the check.
+func isStarting(o health.Observation) bool {
+	hasPreStart := o.Service.Spec.Labels[api.PreStartLabel] != ""
+	for _, t := range o.Tasks {
+		if t.Status.State != swarm.TaskStateStarting || t.Status.Err != "" || o.Down[t.NodeID] || !o.Task(t).Wanted {
+			continue
+		}
+		if c := t.Status.ContainerStatus; hasPreStart || c != nil && c.PID > 0 {
 			return true
 		}
 	}

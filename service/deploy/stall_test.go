@@ -17,6 +17,11 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 		return api.TaskWithReason{Task: swarm.Task{ID: "t", Status: swarm.TaskStatus{State: state, Err: string(reason)}}, Reason: &api.Reason{Code: reason}}
 	}
 	starting, running := task(swarm.TaskStateStarting, ""), task(swarm.TaskStateRunning, "")
+	checking, unhealthy := starting, task(swarm.TaskStateStarting, api.ReasonNotHealthyYet)
+	checking.Status.ContainerStatus = &swarm.ContainerStatus{PID: 7}
+	unhealthy.Status.ContainerStatus = checking.Status.ContainerStatus
+	var withHook swarm.ServiceSpec
+	withHook.Labels = map[string]string{api.PreStartLabel: "migrate"}
 	always := func(t api.TaskWithReason) func(int) []api.TaskWithReason {
 		return func(int) []api.TaskWithReason { return []api.TaskWithReason{t} }
 	}
@@ -24,6 +29,7 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 		spec    swarm.ServiceSpec
 		tasks   func(minute int) []api.TaskWithReason
 		isDown  bool
+		failure *swarm.Task
 		failsAt int // 0 for never
 	}{
 		"never healthy": {tasks: always(starting), failsAt: 10},
@@ -42,10 +48,16 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 			}
 			return all
 		}},
+		"long hook":             {spec: withHook, tasks: always(starting)},
+		"retries left":          {tasks: always(checking)},
+		"no retries left":       {tasks: always(unhealthy), failsAt: 10},
+		"start on a lost node":  {tasks: always(checking), isDown: true, failsAt: 10},
+		"start after a failure": {tasks: always(checking), failure: &swarm.Task{}, failsAt: 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var clock stallClock
 			f, failedAt := newFollower(&compose.Service{Spec: c.spec}, applied{changed: true}, nil), 0
+			f.Failure = c.failure
 			for minute := 0; minute < 60 && failedAt == 0; minute++ {
 				seen := health.NewObservation(api.ServiceWithReason{Service: swarm.Service{Spec: c.spec}}, c.tasks(minute))
 				seen.Down = map[string]bool{"": c.isDown}
