@@ -3,10 +3,12 @@ package volumeapi_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
@@ -77,5 +79,24 @@ func TestHAWarnings(t *testing.T) {
 		if !strings.Contains(got, want) {
 			t.Errorf("the warnings do not contain %q:\n%s", want, got)
 		}
+	}
+}
+
+func TestReplicaOfALostNodeIsNotInSync(t *testing.T) {
+	const age = 5 * time.Second
+	w := newWorld(t)
+	w.Create(controltest.Spec("db", mounts("data", haLabel)))
+	w.follow()
+	v, _ := w.View().Volumes.One(store.ByName, "data")
+	v = api.Clone(v)
+	v.Home = "node2"
+	v.Copies = []api.VolumeCopy{{NodeID: "node3", At: time.Now().Add(-age), TriedAt: time.Now(), Continuous: true}}
+	w.Put(v)
+	if lag := volumeapi.In(w.View())[0].Copies[0].Lag; lag != 0 {
+		t.Errorf("the replica of an idle volume is %s behind", lag)
+	}
+	w.editNode("node2", func(n *api.Node) { n.Status.State = swarm.NodeStateDown })
+	if lag := volumeapi.In(w.View())[0].Copies[0].Lag; lag < age {
+		t.Errorf("the lag is %s, want the age of the replica", lag)
 	}
 }

@@ -153,6 +153,9 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 			}
 			if s.HA && !k.At.IsZero() {
 				replica.Lag = volumes.Lag(k, time.Now())
+				if !survey.Up(u.Home) { // The last report does not cover what the node has written since.
+					replica.Lag = max(time.Since(k.At), 0)
+				}
 				replica.Slow = k.Slow
 			}
 			s.Copies = append(s.Copies, replica)
