@@ -118,14 +118,10 @@ func copies(s api.VolumeStatus) string {
 
 // replicaAge formats the lag of a continuously updated volume replica, or the age of any other replica.
 func replicaAge(s api.VolumeStatus, c api.CopyStatus) string {
-	switch {
-	case !s.HA:
-		return ago(c.At)
-	case c.Lag == 0:
-		return "in sync"
+	if s.HA {
+		return health.DescribeLag(c.Lag)
 	}
-	const precision = 100 * time.Millisecond
-	return max(c.Lag.Round(precision), precision).String() + " behind"
+	return ago(c.At)
 }
 
 // backupAge formats the age of the latest backup. A zero time means that all backups were removed.

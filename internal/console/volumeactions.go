@@ -43,7 +43,7 @@ func volumeActions() map[string]action {
 		},
 		"replicate-volume": {
 			needs: needsAdmin, label: "Apply", run: replicateVolume, title: "Change the replication of {volume}?", plan: planReplication,
-			command: "volume update --label-add shoal.copies={copies} --label-add shoal.copies.every={every} {volume}",
+			command: "volume update --label-add shoal.copies={copies} {volume}",
 		},
 		"cancel-volume": {
 			needs: "update node", label: "Cancel the operation", command: "volume cancel {volume}", run: cancelVolumeOperation,
@@ -159,7 +159,11 @@ func failOverVolume(ctx context.Context, o *operation) error {
 }
 
 func replicationLabels(form url.Values) map[string]string {
-	return map[string]string{api.CopiesLabel: form.Get("copies"), api.CopyEveryLabel: form.Get("every")}
+	labels := map[string]string{api.CopiesLabel: form.Get("copies")}
+	if every := form.Get("every"); every != "" { // A highly available volume has no interval.
+		labels[api.CopyEveryLabel] = every
+	}
+	return labels
 }
 
 func replicateVolume(ctx context.Context, o *operation) error {

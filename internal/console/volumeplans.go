@@ -130,8 +130,12 @@ func planFailover(v *visit, c *confirmation) error {
 		return errdefs.ErrNotFound.WithMessage("Node " + node + " has no complete replica of volume " + s.Name + ".")
 	}
 	at := s.Copies[i].At
+	moment := fmt.Sprintf("%s UTC (%s)", at.UTC().Format(time.DateTime), format.Ago(at))
+	if s.HA {
+		moment += ", or of a few seconds later" // Transfers continue after the home node's last report.
+	}
 	c.Effects = []string{
-		fmt.Sprintf("The volume goes back to its data of %s UTC (%s).", at.UTC().Format(time.DateTime), format.Ago(at)),
+		"The volume goes back to its data of " + moment + ".",
 		"Later changes stay on " + s.Node + ", and are no longer used.",
 	}
 	for _, service := range s.Services {
@@ -151,7 +155,12 @@ func planReplication(v *visit, c *confirmation) error {
 		return err
 	}
 	c.Effects = []string{fmt.Sprintf("Nodes with the data: %d → %d.", s.WantedCopies, wanted.Copies)}
-	if wanted.Copies > 1 {
+	if every := c.Fields.Get("every"); every != "" {
+		c.Command += " --label-add " + api.CopyEveryLabel + "=" + shellWord(every)
+	}
+	if s.HA {
+		c.Effects = append(c.Effects, "Changes are replicated continuously.")
+	} else if wanted.Copies > 1 {
 		c.Effects = append(c.Effects, "Changes are replicated every "+format.Interval(wanted.CopyEvery)+". A failover loses newer changes.")
 	}
 	if wanted.Copies < s.WantedCopies {

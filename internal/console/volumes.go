@@ -30,7 +30,7 @@ func volumeArea() area {
 			"/trash":          {template: "trash", title: "Trash", section: "volumes", load: volumeTrash},
 		},
 		actions:   volumeActions(),
-		functions: template.FuncMap{"interval": format.Interval},
+		functions: template.FuncMap{"interval": format.Interval, "lag": health.DescribeLag},
 	}
 }
 
@@ -49,6 +49,10 @@ func newVolumeRow(s api.VolumeStatus) volumeRow {
 		Usable: health.UsableCopies(s), Users: s.Services,
 	}
 }
+
+// ShowsLag reports whether the volume's replicas are described by their lag instead of their time. Under continuous
+// replication, the time is only that of the home node's last report.
+func (r volumeRow) ShowsLag() bool { return r.HA && health.VolumeAvailable(*r.VolumeStatus) }
 
 // BackedUpAt returns the time of the newest backup that has the volume: its own backup, or a backup of everything.
 func (r volumeRow) BackedUpAt() time.Time {

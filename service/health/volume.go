@@ -72,6 +72,15 @@ func VolumeProblems(s api.VolumeStatus) (out []string) {
 	return slices.Concat(out, PruneProblems(s), s.Warnings)
 }
 
+// DescribeLag formats the lag of a complete replica of a highly available volume.
+func DescribeLag(lag time.Duration) string {
+	if lag == 0 {
+		return "in sync"
+	}
+	const precision = 100 * time.Millisecond
+	return max(lag.Round(precision), precision).String() + " behind"
+}
+
 // LagProblem describes a replica of a highly available volume that is too far behind. It returns "" if there is none, or
 // if a node that is down or has lost the data explains the lag.
 func LagProblem(s api.VolumeStatus) string {
