@@ -25,6 +25,7 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 			prunable = append(prunable, v.Name)
 		}
 		f.copies(v, now, inspect)
+		f.failoverObstacles(v, inspect)
 		for _, old := range v.Former {
 			if old.Volume == v.Name {
 				continue // The old data has not been set aside under another name yet, and may still be the only copy.
@@ -96,11 +97,30 @@ func (f *findings) copies(v api.VolumeStatus, now time.Time, todo string) {
 		case c.Problem != "":
 			f.warn(CheckVolumes, v.Name, "the volume's last replication to "+c.Node+" failed: "+oneLine(c.Problem), "fix the cause; "+
 				"replication is retried within half an hour")
-		case v.Problem == "" && v.CopyEvery > 0 && !c.At.IsZero() && now.Sub(c.At) > 3*v.CopyEvery+time.Minute:
+		case v.Problem == "" && c.Lag > api.HALagLimit:
+			text := "the volume's replica on " + c.Node + " is " + formatDuration(c.Lag) + " behind"
+			if c.Slow != "" {
+				text += ": " + oneLine(c.Slow)
+			}
+			f.warn(CheckVolumes, v.Name, text, todo)
+		case v.Problem == "" && !v.HA && v.CopyEvery > 0 && !c.At.IsZero() && now.Sub(c.At) > 3*v.CopyEvery+time.Minute:
 			f.warn(CheckVolumes, v.Name, "the volume's replica on "+c.Node+" is "+formatDuration(now.Sub(c.At))+" old", todo)
 		case c.Warning != "":
 			f.warn(CheckVolumes, v.Name, "the volume's replica on "+c.Node+" is not complete: "+oneLine(c.Warning), "remove or rename the "+
 				"files that could not be replicated")
+		}
+	}
+}
+
+// failoverObstacles reports why a replicated volume is less protected than its labels promise. The production checklist
+// looks only at the labels.
+func (f *findings) failoverObstacles(v api.VolumeStatus, todo string) {
+	if v.WantedCopies < 2 {
+		return
+	}
+	for _, warning := range v.Warnings {
+		if !strings.HasPrefix(warning, api.ImageVolumePrefix) { // unprotected reports these for the service.
+			f.warn(CheckVolumes, v.Name, oneLine(warning), todo)
 		}
 	}
 }

@@ -17,6 +17,12 @@ func TestVolumes(t *testing.T) {
 	storedOn := func(l location) func(*status) {
 		return func(v *status) { v.Backup.Locations = []location{l} }
 	}
+	continuous := func(lag time.Duration) func(*status) {
+		return func(v *status) {
+			v.HA, v.CopyEvery = true, api.HACopyEvery
+			v.Copies[0] = api.CopyStatus{Node: "n2", At: ago(2 * time.Minute), Lag: lag, Slow: "writes cannot be tracked"}
+		}
+	}
 	alsoTo := func(b api.BackupStatus) func(*status) {
 		return func(v *status) { v.Backups = []api.BackupStatus{*v.Backup, b} }
 	}
@@ -25,6 +31,10 @@ func TestVolumes(t *testing.T) {
 		want   string // text expected in the only finding; "" if there should be no finding
 	}{
 		{func(*status) {}, fine},
+		{continuous(0), fine},
+		{continuous(2 * time.Minute), " behind: writes cannot be tracked"},
+		{func(v *status) { v.Warnings = []string{"shoal.ha lowers availability"} }, "shoal.ha lowers availability"},
+		{func(v *status) { v.Warnings = []string{api.ImageVolume{Path: "/db", Mount: "data"}.String()} }, fine},
 		{func(v *status) { v.Node = "" }, ""},
 		{func(v *status) { v.Node, v.Problem = "", "it has data on n1 and n2" }, "it has data on n1 and n2"},
 		{func(v *status) { v.Problem, v.Copies[0].At = "node n1 is down", ago(day) }, "node n1 is down"},
