@@ -184,13 +184,15 @@ func (r *restorer) runPhase(ctx context.Context, status api.RestoreStatus) (next
 		return status.Phase, openErr
 	case status.Phase == api.RestoreNodes:
 		return api.RestoreData, r.replaceLostNodes(ctx)
+	case openErr != nil && status.Stack != "":
+		r.abandonStack(ctx, status, openErr)
 	case openErr != nil:
 		r.problem("%v", openErr)
 	case status.Stack == "":
 		r.restoreAwaited(ctx)
 	default:
 		if err := r.restoreStack(ctx); err != nil {
-			r.problem("%v", err)
+			r.abandonStack(ctx, status, err)
 		}
 	}
 	return api.RestoreStarting, nil

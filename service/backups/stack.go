@@ -122,14 +122,19 @@ func (r *restorer) restoreStack(ctx context.Context) error {
 		r.notes = append(r.notes, p.notes...)
 		return nil
 	}
+	hasBegun := r.hasRelease(p.stack, api.ReleaseDeploying)
 	restoration, bytes := r.placeData(p)
 	if err := r.download(ctx, p, restoration, bytes); err != nil {
-		return fmt.Errorf("%w; the stack's services and data were not changed", errors.Join(err, restoration.Cancel(ctx, r.Control)))
+		err = errors.Join(err, restoration.Cancel(ctx, r.Control))
+		if hasBegun {
+			return err
+		}
+		return fmt.Errorf("%w; the stack's services and data were not changed", err)
 	}
 	r.notes = append(r.notes, p.notes...)
 	release := api.Deployment{ID: r.id, Source: "backup " + r.backup.ID, Result: api.ReleaseDeploying}
 	// Opening the release again would record an earlier leader's partial work as a release of its own.
-	if !r.hasRelease(p.stack, api.ReleaseDeploying) {
+	if !hasBegun {
 		if _, err := releaseapi.Record(ctx, r.Control, p.stack, release); err != nil {
 			return errors.Join(err, restoration.Cancel(ctx, r.Control))
 		}
@@ -144,6 +149,25 @@ func (r *restorer) restoreStack(ctx context.Context) error {
 	}
 	_, recordErr := releaseapi.Record(ctx, r.Control, p.stack, release)
 	return cmp.Or(err, recordErr)
+}
+
+// abandonStack reports why the restore of a stack has failed, and ends what an earlier leader has left unfinished.
+func (r *restorer) abandonStack(ctx context.Context, status api.RestoreStatus, cause error) {
+	if ctx.Err() != nil {
+		return // The next leader continues.
+	}
+	r.problem("%v", cause)
+	if err := (volumeapi.Restoration{ID: r.id}).Cancel(ctx, r.Control); err != nil {
+		r.problem("cancel the restores of the volumes: %v", err)
+	}
+	if !r.hasRelease(status.Stack, api.ReleaseDeploying) {
+		return
+	}
+	r.problem("the services and data of stack %s may be partly replaced: fix the cause, and repeat the command", status.Stack)
+	release := api.Deployment{ID: r.id, Source: "backup " + status.Backup, Result: api.ReleaseFailed, Problem: cause.Error()}
+	if _, err := releaseapi.Record(ctx, r.Control, status.Stack, release); err != nil {
+		r.problem("record the failed release: %v", err)
+	}
 }
 
 // hasRelease reports whether the restore has recorded a release of the stack with the given result.
