@@ -26,6 +26,8 @@ type world struct {
 	// refusal is the node's error for backups. held is what it lists.
 	refusal error
 	held    []api.NodePoint
+	// isConnecting makes the next job fail, as after a change of the leader.
+	isConnecting bool
 }
 
 func newWorld(t *testing.T) *world {
@@ -47,6 +49,10 @@ func (w *world) InspectVolumes(_ context.Context, names []string, _ bool, _ ...s
 }
 
 func (w *world) RunVolumeJob(_ context.Context, _ string, job api.VolumeJob, _ func(uint64)) (api.JobResult, error) {
+	if w.isConnecting {
+		w.isConnecting = false
+		return api.JobResult{}, errdefs.ErrUnavailable
+	}
 	if job.Kind == api.JobListPoints {
 		return api.JobResult{Points: w.held}, nil
 	}
@@ -226,5 +232,16 @@ func TestListShowsWhatTheNodesStillHave(t *testing.T) {
 	w.service("blog", "web", "shop_data")
 	if points, _ = List(t.Context(), w.Control, "shop"); !strings.Contains(points[0].Problem, "another stack") {
 		t.Errorf("a volume that another stack writes can be rolled back: %+v", points)
+	}
+}
+
+func TestListWaitsForANodeThatConnects(t *testing.T) {
+	w := newWorld(t)
+	w.point(1)
+	w.held = []api.NodePoint{{ID: "p1", Volume: "shop_data", Snapshot: "1"}}
+	w.isConnecting = true
+	points, err := List(t.Context(), w.Control, "shop")
+	if err != nil || len(points) != 1 || points[0].Problem != "" {
+		t.Errorf("got %+v, %v", points, err)
 	}
 }
