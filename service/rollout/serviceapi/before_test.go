@@ -271,3 +271,12 @@ func TestRunFollowsPolicies(t *testing.T) {
 	_, err := serviceapi.NewRun(t.Context(), w.Control, s.ID, api.RunOptions{Image: "busybox"})
 	controltest.WantError(t, err, errdefs.IsPermissionDenied, "ours")
 }
+
+func TestRunOfAStoppedExclusiveServiceSaysWhatToDo(t *testing.T) {
+	w := upgradedWorld(t)
+	s := w.Create(controltest.Spec("db", func(s *swarm.ServiceSpec) {
+		s.Labels = api.SetStopped(map[string]string{api.ExclusiveLabel: "true"}, true)
+	}))
+	_, err := serviceapi.NewRun(t.Context(), w.Control, s.ID, api.RunOptions{})
+	controltest.WantError(t, err, errdefs.IsInvalidArgument, "start the service and use 'shoal exec', or remove that label")
+}
