@@ -221,3 +221,53 @@ func TestBrokenVersionLeavesAWorkerRunning(t *testing.T) {
 		}
 	})
 }
+
+func TestStandbyNeedNotOpenPublishedPorts(t *testing.T) {
+	check := func(test ...string) option {
+		return func(s *swarm.ServiceSpec) {
+			s.TaskTemplate.ContainerSpec.Healthcheck = &container.HealthConfig{Test: test}
+		}
+	}
+	checked := check("CMD", "true")
+	routed := func(s *swarm.ServiceSpec) {
+		s.Labels[api.HTTPLabel] = "a.test"
+		s.Labels["shoal.http.port"] = "80"
+	}
+	scale := func(w *world) { w.scale(3) }
+	crash := func(w *world) { w.report(w.tasks(nil)[0].ID, swarm.TaskStateFailed, "exit 1") }
+	update := func(w *world) { w.change("2s") }
+	drain := func(w *world) {
+		w.setNode(w.tasks(nil)[0].NodeID, func(n *api.Node) { n.Spec.Availability = swarm.NodeAvailabilityDrain })
+	}
+	for name, test := range map[string]struct {
+		replicas uint64
+		options  []option
+		act      func(*world)
+		must     []uint16
+	}{
+		"more replicas":    {1, []option{checked}, scale, nil},
+		"a restart":        {2, []option{checked}, crash, nil},
+		"the only replica": {1, []option{checked}, crash, []uint16{80}},
+		"an update":        {2, []option{checked}, update, []uint16{80}},
+		"a drain":          {2, []option{checked}, drain, []uint16{80}},
+		"a route":          {1, []option{checked, routed}, scale, []uint16{80}},
+		"no health check":  {1, nil, scale, []uint16{80}},
+		"a disabled check": {1, []option{check("NONE")}, scale, []uint16{80}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, 2, func(w *world) {
+				slowly(w)
+				w.create(test.replicas, "1s", append([]option{fromCompose, onPort(80)}, test.options...)...)
+				w.wait(time.Minute)
+				began := time.Now()
+				test.act(w)
+				w.wait(time.Minute)
+				added := w.tasks(func(t *api.Task) bool { return !t.CreatedAt.Before(began) })
+				differs := func(t *api.Task) bool { return !slices.Equal(t.MustListen, test.must) }
+				if len(added) == 0 || slices.ContainsFunc(added, differs) {
+					t.Errorf("want new tasks that must listen on %v%s", test.must, w.dump())
+				}
+			})
+		})
+	}
+}
