@@ -76,7 +76,7 @@ const (
 	ReasonOutOfSequence        ReasonCode = "OutOfSequence"        // The object has changed since the caller read it: read it again, and retry.
 	ReasonNetworkInUse         ReasonCode = "NetworkInUse"         // The network cannot be removed. Kind says what uses it. Fields: Kind.
 	ReasonVolumeInUse          ReasonCode = "VolumeInUse"          // A container on the node uses the volume. Fields: Name.
-	ReasonVolumeShrunk         ReasonCode = "VolumeShrunk"         // A node of release 0.4.0 refuses to replicate a volume that has shrunk. Fields: Name.
+	ReasonVolumeShrunk         ReasonCode = "VolumeShrunk"         // A node that is not upgraded yet refuses to replicate a volume that has shrunk. Fields: Name.
 	ReasonTargetFull           ReasonCode = "TargetFull"           // A backup target has refused a write, probably because it is full.
 	ReasonNotManager           ReasonCode = "NotManager"           // The node is not a manager, or cannot serve as one at the moment.
 	ReasonNoAdvertiseAddress   ReasonCode = "NoAdvertiseAddress"   // The node cannot choose an IP address to advertise: the request must name one.

@@ -81,7 +81,7 @@ func stepsOf(t *testing.T, table, doc string) []step {
 		case "differs", "adds":
 			known, adds = s.word == "differs", s.word == "adds"
 			if !strings.Contains(doc, "`"+s.rest+"`") {
-				t.Errorf("%s: docs/reference/compatibility.md does not say why", s.at)
+				t.Errorf("%s: docs/reference/compatibility.md does not list this difference", s.at)
 			}
 		case "$", "wait", "gone", "ended", "says":
 			steps, known, adds = append(steps, s), false, false
@@ -200,7 +200,7 @@ var evening = []struct {
 	{regexp.MustCompile(`\bh[12]\b`), "HOST"},
 	{regexp.MustCompile(`\.[0-9a-z]{12}@HOST`), ".ID@HOST"}, // The task ID in a log line may have no digit.
 	{regexp.MustCompile(`[ \t]+`), " "},
-	// The following texts differ between shoal and Docker Swarm in all commands; docs/reference/compatibility.md explains why.
+	// The following texts differ between shoal and Docker Swarm in all commands; docs/reference/compatibility.md lists them.
 	{regexp.MustCompile(`rpc error: code = [A-Za-z]+ desc = `), ""},
 	{regexp.MustCompile(`Invalid filter`), "invalid filter"},
 	{regexp.MustCompile(`,?\s*"Volumes": ?null`), ""},
