@@ -253,7 +253,7 @@ func searchedIn(decl ast.Node) map[ast.Expr]func(string) []string {
 				found[n.Args[1]] = formatPhrases
 				_, isVariable := n.Args[1].(*ast.Ident)
 				searchesForVariable = searchesForVariable || isVariable
-			case strings.HasPrefix(name, "regexp.") && len(n.Args) > 0:
+			case name == "lazyregexp.New", strings.HasPrefix(name, "regexp.") && len(n.Args) > 0:
 				found[n.Args[0]] = patternPhrases
 			}
 		case *ast.BinaryExpr:
