@@ -119,9 +119,7 @@ func (f *findings) failoverObstacles(v api.VolumeStatus, todo string) {
 		return
 	}
 	for _, warning := range v.Warnings {
-		if !strings.HasPrefix(warning, api.ImageVolumePrefix) { // unprotected reports these for the service.
-			f.warn(CheckVolumes, v.Name, oneLine(warning), todo)
-		}
+		f.warn(CheckVolumes, v.Name, oneLine(warning), todo)
 	}
 }
 

@@ -34,7 +34,7 @@ func TestVolumes(t *testing.T) {
 		{continuous(0), fine},
 		{continuous(2 * time.Minute), " behind: writes cannot be tracked"},
 		{func(v *status) { v.Warnings = []string{"shoal.ha lowers availability"} }, "shoal.ha lowers availability"},
-		{func(v *status) { v.Warnings = []string{api.ImageVolume{Path: "/db", Mount: "data"}.String()} }, fine},
+		{func(v *status) { v.Warnings = []string{api.ImageVolume{Path: "/db", Mount: "data"}.String()} }, "/db is not stored in data"},
 		{func(v *status) { v.Node = "" }, ""},
 		{func(v *status) { v.Node, v.Problem = "", "it has data on n1 and n2" }, "it has data on n1 and n2"},
 		{func(v *status) { v.Problem, v.Copies[0].At = "node n1 is down", ago(day) }, "node n1 is down"},
