@@ -52,9 +52,6 @@ func (p *draft) createAs(id string, s *slot, revision string) *task {
 		DesiredState: swarm.TaskStateReady,
 		Status:       swarm.TaskStatus{Timestamp: p.now, State: swarm.TaskStatePending, Message: "pending task scheduling"},
 	}}
-	if len(t.MustListen) > 0 && p.mayBeStandby(s) {
-		t.MustListen = onlyRouted(t.MustListen, p.service.Spec)
-	}
 	s.add(t)
 	p.attach(t, s.owner)
 	p.observeSidecarsOf(t)

@@ -128,29 +128,6 @@ func (p *serviceView) mustListen(revision string) []uint16 {
 	return ports
 }
 
-// mayBeStandby reports whether a new task in a slot is ready once it is healthy, even if its published ports are closed.
-// One of several replicas may open them only when it takes over. That is safe as long as no running task stops for it.
-func (p *serviceView) mayBeStandby(s *slot) bool {
-	spec := &p.service.Spec
-	if !api.HasComposeRules(spec.Labels) || p.sidecar() || p.rollout.Unfinished() || serving(s) > 0 {
-		return false
-	}
-	c := spec.TaskTemplate.ContainerSpec
-	hasHealthCheck := c != nil && c.Healthcheck != nil && !slices.Equal(c.Healthcheck.Test, []string{"NONE"})
-	return hasHealthCheck && (api.Global(spec.Mode) || api.Replicas(spec.Mode) > 1)
-}
-
-// onlyRouted returns those of the ports that clients would use if the service published none.
-func onlyRouted(ports []uint16, spec swarm.ServiceSpec) (routed []uint16) {
-	spec.EndpointSpec = nil
-	for _, port := range api.ClientPorts(&spec) {
-		if slices.Contains(ports, port) {
-			routed = append(routed, port)
-		}
-	}
-	return routed
-}
-
 // lacksPort reports whether a running task still refuses connections on a port that it must listen on. Its
 // node has already waited for the maximum start time.
 func (t *task) lacksPort() bool { return t.running() && len(t.MissingPorts()) > 0 }
