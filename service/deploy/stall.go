@@ -10,8 +10,13 @@ import (
 	"shoal/service/health"
 )
 
-// progressDeadline is how long a service of a deployment may go without progress.
-const progressDeadline = 10 * time.Minute
+const (
+	// progressDeadline is how long a service of a deployment may go without progress.
+	progressDeadline = 10 * time.Minute
+	// startDeadline replaces it while a task is starting. It is finite because a hook can hang, and in a stop-first
+	// update the service is down until the deployment fails.
+	startDeadline = time.Hour
+)
 
 // stallClock remembers the last progress of each service of a deployment. The zero value is ready to use.
 type stallClock map[*follower]*serviceProgress
@@ -38,8 +43,7 @@ func (c *stallClock) check(f *follower, o health.Observation, now time.Time) {
 	if id := o.Rollouts.Current().ID; id != last.rollout {
 		*last = serviceProgress{at: now, rollout: id}
 	}
-	isFirstStart := f.Failure == nil && isStarting(o)
-	if n := finishedTasks(o); n > last.most || isWorking(o) || isFirstStart {
+	if n := finishedTasks(o); n > last.most || isWorking(o) {
 		last.at, last.most = now, max(n, last.most)
 	}
 	last.group = api.ApartKey(o.Service.Spec.Labels)
@@ -50,7 +54,11 @@ func (c *stallClock) check(f *follower, o health.Observation, now time.Time) {
 			}
 		}
 	}
-	if limit := progressDeadline + plannedWaits(&o.Service.Spec); !f.Done() && now.Sub(last.at) >= limit {
+	deadline := progressDeadline
+	if isStarting(o) {
+		deadline = startDeadline
+	}
+	if limit := deadline + plannedWaits(&o.Service.Spec); !f.Done() && now.Sub(last.at) >= limit {
 		f.Result, f.Converged = health.Failed, false
 		f.Why = "no progress for " + limit.Round(time.Minute).String() + healthWait(cmp.Or(f.Blocked, f.Checking), now)
 	}

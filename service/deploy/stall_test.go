@@ -29,7 +29,6 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 		spec    swarm.ServiceSpec
 		tasks   func(minute int) []api.TaskWithReason
 		isDown  bool
-		failure *swarm.Task
 		failsAt int // 0 for never
 	}{
 		"never healthy": {tasks: always(starting), failsAt: 10},
@@ -48,17 +47,15 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 			}
 			return all
 		}},
-		"long hook":             {spec: withHook, tasks: always(starting)},
-		"retries left":          {tasks: always(checking)},
-		"no retries left":       {tasks: always(unhealthy), failsAt: 10},
-		"start on a lost node":  {tasks: always(checking), isDown: true, failsAt: 10},
-		"start after a failure": {tasks: always(checking), failure: &swarm.Task{}, failsAt: 10},
+		"long hook":            {spec: withHook, tasks: always(starting), failsAt: 60},
+		"retries left":         {tasks: always(checking), failsAt: 60},
+		"no retries left":      {tasks: always(unhealthy), failsAt: 10},
+		"start on a lost node": {tasks: always(checking), isDown: true, failsAt: 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var clock stallClock
 			f, failedAt := newFollower(&compose.Service{Spec: c.spec}, applied{changed: true}, nil), 0
-			f.Failure = c.failure
-			for minute := 0; minute < 60 && failedAt == 0; minute++ {
+			for minute := 0; minute <= 60 && failedAt == 0; minute++ {
 				seen := health.NewObservation(api.ServiceWithReason{Service: swarm.Service{Spec: c.spec}}, c.tasks(minute))
 				seen.Down = map[string]bool{"": c.isDown}
 				clock.check(f, seen, time.Unix(int64(minute)*60, 0))
