@@ -42,7 +42,7 @@ func TestHAFailoverStatesTheLargestLoss(t *testing.T) {
 	if strings.Contains(page, "in sync") {
 		t.Error("a replica is in sync with a node that is down")
 	}
-	f.open("do/fail-over", "volume=data&node=h2", "2026-01-02 03:04:05 UTC", "or of a few seconds later")
+	f.open("do/fail-over", "volume=data&node=h2", "2026-01-02 03:04:05 UTC", "may be a few seconds newer")
 }
 
 func TestHAVolumeGetsNoInterval(t *testing.T) {

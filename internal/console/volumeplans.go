@@ -132,7 +132,7 @@ func planFailover(v *visit, c *confirmation) error {
 	at := s.Copies[i].At
 	moment := fmt.Sprintf("%s UTC (%s)", at.UTC().Format(time.DateTime), format.Ago(at))
 	if s.HA {
-		moment += ", or of a few seconds later" // Transfers continue after the home node's last report.
+		moment += ". The volume replica may be a few seconds newer" // Transfers continue after the home node's last report.
 	}
 	c.Effects = []string{
 		"The volume goes back to its data of " + moment + ".",

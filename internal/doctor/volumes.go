@@ -25,7 +25,7 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 			prunable = append(prunable, v.Name)
 		}
 		f.copies(v, now, inspect)
-		f.failoverObstacles(v, inspect)
+		f.replicationWarnings(v, inspect)
 		for _, old := range v.Former {
 			if old.Volume == v.Name {
 				continue // The old data has not been set aside under another name yet, and may still be the only copy.
@@ -112,9 +112,9 @@ func (f *findings) copies(v api.VolumeStatus, now time.Time, todo string) {
 	}
 }
 
-// failoverObstacles reports why a replicated volume is less protected than its labels promise. The production checklist
+// replicationWarnings reports why a replicated volume is less protected than its labels promise. The production checklist
 // looks only at the labels.
-func (f *findings) failoverObstacles(v api.VolumeStatus, todo string) {
+func (f *findings) replicationWarnings(v api.VolumeStatus, todo string) {
 	if v.WantedCopies < 2 {
 		return
 	}

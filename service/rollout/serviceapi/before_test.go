@@ -278,5 +278,5 @@ func TestRunOfAStoppedExclusiveServiceSaysWhatToDo(t *testing.T) {
 		s.Labels = api.SetStopped(map[string]string{api.ExclusiveLabel: "true"}, true)
 	}))
 	_, err := serviceapi.NewRun(t.Context(), w.Control, s.ID, api.RunOptions{})
-	controltest.WantError(t, err, errdefs.IsInvalidArgument, "start the service and use 'shoal exec', or remove that label")
+	controltest.WantError(t, err, errdefs.IsInvalidArgument, "start the service and use 'shoal exec'")
 }

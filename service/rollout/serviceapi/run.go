@@ -147,8 +147,8 @@ func mayRun(c *control.Control, v *store.View, s *api.Service, spec *swarm.Servi
 	}
 	// A one-off task gets no lease, so nothing would keep it apart from a task that starts later.
 	if api.Exclusive(spec) && s.Settings().Stopped {
-		return control.Invalid("service %s has %s, which rules out one-off commands even while the service is stopped: "+
-			"start the service and use 'shoal exec', or remove that label first", s.Spec.Name, api.ExclusiveCause(spec))
+		return control.Invalid("service %s has %s, which does not allow one-off commands even while the service is stopped: "+
+			"start the service and use 'shoal exec'", s.Spec.Name, api.ExclusiveCause(spec))
 	}
 	if why := noOneOff(spec); why != "" {
 		return control.Invalid("service %s %s", s.Spec.Name, why)
