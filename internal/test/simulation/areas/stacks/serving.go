@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/engine"
@@ -98,6 +100,11 @@ func isServing(r *play.Run, w want) error {
 	}
 	serving := 0
 	for _, c := range containersOf(r, w.service) {
+		// An update completes when its last old task leaves the load balancers. The stop signal follows after
+		// connection draining.
+		if t, ok := r.State().Tasks.Get(c.Labels[play.TaskLabel]); ok && t.DesiredState == swarm.TaskStateShutdown {
+			continue
+		}
 		if !w.accepts(versionOf(c)) {
 			return fmt.Errorf("container %s runs %s instead of %s", c.Name, versionOf(c), w.version)
 		}
