@@ -47,7 +47,7 @@ func CheckImportSupport(c *control.Control) error {
 // BeginImport checks an import, and returns the ID of the node that is to receive the content.
 func BeginImport(ctx context.Context, c *control.Control, name string, o api.VolumeImport) (nodeID string, err error) {
 	if !volumeName().MatchString(name) {
-		return "", control.Invalid("invalid volume name %q: must match %s", name, volumeName)
+		return "", control.Invalid("invalid volume name %q: must match %s", name, volumeName())
 	}
 	// These names stand for data whose origin the cluster trusts: project files, volume replicas, restores and the trash.
 	_, isFiles := api.CutProjectFilesName(name)
