@@ -13,9 +13,9 @@ import (
 const (
 	// progressDeadline is how long a service of a deployment may go without progress.
 	progressDeadline = 10 * time.Minute
-	// startDeadline replaces it while a task is starting. It is finite because a hook can hang, and in a stop-first
-	// update the service is down until the deployment fails.
-	startDeadline = time.Hour
+	// maxExtension is the most that starting tasks add to the deadline. It is finite because a hook can hang, and in a
+	// stop-first update the service is down until the deployment fails.
+	maxExtension = time.Hour - progressDeadline
 )
 
 // stallClock remembers the last progress of each service of a deployment. The zero value is ready to use.
@@ -23,6 +23,8 @@ type stallClock map[*follower]*serviceProgress
 
 type serviceProgress struct {
 	at time.Time
+	// extension is how long after the last progress a task was last seen starting.
+	extension time.Duration
 	// most is the highest number of tasks that were running or complete at once. A task that restarts is no progress.
 	most    int
 	rollout string
@@ -45,20 +47,19 @@ func (c *stallClock) check(f *follower, o health.Observation, now time.Time) {
 	}
 	if n := finishedTasks(o); n > last.most || isWorking(o) {
 		last.at, last.most = now, max(n, last.most)
+		last.extension = 0
+	} else if isStarting(o) {
+		last.extension = min(now.Sub(last.at), maxExtension)
 	}
 	last.group = api.ApartKey(o.Service.Spec.Labels)
 	if last.group != "" && f.Blocked != nil { // The service waits for its turn, so the progress of other members counts.
 		for _, other := range *c {
-			if other.group == last.group && other.at.After(last.at) {
-				last.at = other.at
+			if active := other.at.Add(other.extension); other != last && other.group == last.group && active.After(last.at) {
+				last.at, last.extension = active, 0
 			}
 		}
 	}
-	deadline := progressDeadline
-	if isStarting(o) {
-		deadline = startDeadline
-	}
-	if limit := deadline + plannedWaits(&o.Service.Spec); !f.Done() && now.Sub(last.at) >= limit {
+	if limit := progressDeadline + last.extension + plannedWaits(&o.Service.Spec); !f.Done() && now.Sub(last.at) >= limit {
 		f.Result, f.Converged = health.Failed, false
 		f.Why = "no progress for " + limit.Round(time.Minute).String() + healthWait(cmp.Or(f.Blocked, f.Checking), now)
 	}

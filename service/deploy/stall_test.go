@@ -47,6 +47,12 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 			}
 			return all
 		}},
+		"unhealthy after a long start": {failsAt: 25, tasks: func(minute int) []api.TaskWithReason {
+			if minute <= 15 {
+				return []api.TaskWithReason{checking}
+			}
+			return []api.TaskWithReason{unhealthy}
+		}},
 		"long hook":            {spec: withHook, tasks: always(starting), failsAt: 60},
 		"retries left":         {tasks: always(checking), failsAt: 60},
 		"no retries left":      {tasks: always(unhealthy), failsAt: 10},
