@@ -78,7 +78,8 @@ func (p *planner) image(ctx context.Context, service *compose.Service, had swarm
 			return found.warnings
 		}
 		// An image without a digest may be in no registry at all. But an expired login hides every new image until it is renewed.
-		if hasDigest(current) || registryauth.IsExpired(found.failure.Error()) {
+		differsFromFile := !namesImage(spec.Labels[compose.LabelImage], current)
+		if hasDigest(current) || differsFromFile || registryauth.IsExpired(found.failure.Error()) {
 			p.result.warnings = append(p.result.warnings, fmt.Sprintf("service %s keeps its current image: cannot look up image %s in its registry: %s",
 				spec.Name, found.image, found.cause()))
 		}
