@@ -39,6 +39,8 @@ func (p *rolloutView) takesPlace(current, old *task) bool {
 		return true
 	case p.paused() && current.DesiredState == swarm.TaskStateReady:
 		return false // Do not stop the old task in this case. The cancelUnprepared method stops the new task instead.
+	case p.paused() && old.Status.State == swarm.TaskStateRunning && !p.stopsFirst(current, old):
+		return false // The old task may only be waiting for a sidecar to restart, while the new revision has already failed.
 	}
 	return p.prepared(current) && (p.stopsFirst(current, old) || !old.inUse())
 }

@@ -237,6 +237,30 @@ func TestOwnerServesWithoutSidecar(t *testing.T) {
 	}
 }
 
+// TestPausedUpdateKeepsOwnerWhileSidecarRestarts updates a sidecar while the owner's failed revision is starting again.
+func TestPausedUpdateKeepsOwnerWhileSidecarRestarts(t *testing.T) {
+	inGroup(t, func(w *world) {
+		w.startGroup(1)
+		old := w.runningOf("web")
+		w.imageDoes("crashes", "never") // The test reports the states of these tasks.
+		w.change("crashes", startsFirst("pause"))
+		for _, state := range []swarm.TaskState{swarm.TaskStateFailed, swarm.TaskStateStarting} {
+			w.wait(10 * time.Second)
+			attempts := w.tasks(func(t *api.Task) bool { return t.Revision == "web-2" && t.DesiredState == swarm.TaskStateRunning })
+			if len(attempts) != 1 {
+				w.t.Fatalf("want one task of the new revision%s", w.dump())
+			}
+			w.report(attempts[0].ID, state, "")
+		}
+		w.expectUpdate(swarm.UpdateStatePaused, "")
+		w.putSidecar("app", "network", "v2")
+		w.wait(time.Minute)
+		if got := w.task(old.ID); !isRunning(got) || got.WaitsForSidecar() {
+			w.t.Fatalf("the old group does not serve%s", w.dump())
+		}
+	})
+}
+
 func TestGroupReservationsAddUp(t *testing.T) {
 	inGroup(t, func(w *world) {
 		w.create(0, "vpn", reservingMiB(100))
