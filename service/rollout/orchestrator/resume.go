@@ -50,8 +50,21 @@ func (p *movePlanner) worthResuming(s *slot, t *task) bool {
 func (p *movePlanner) replaced(s *slot, t *task) bool {
 	return slices.ContainsFunc(s.wanted(), func(o *task) bool {
 		works := o.serves() && !o.lacksPort() && !p.nodeLost(o) || p.completedAsExpected(o)
-		return works && (o.Revision == t.Revision || o.CreatedAt.After(t.CreatedAt))
+		return works && (o.Revision == t.Revision || o.CreatedAt.After(t.CreatedAt) && !p.isUnproven(o, t))
 	})
+}
+
+// isUnproven reports whether the new task of a start-first update is still in its monitor period. The old task must be
+// able to resume until then, because the new task may crash.
+func (p *movePlanner) isUnproven(current, old *task) bool {
+	if current.Passed || !current.running() || p.rollingBack() || p.progress.stopsFirst(current, old) {
+		return false
+	}
+	end, waits := p.periodEnd(p.runningSince(current.ID), p.progress.lastTaskWait(p.config()))
+	if waits {
+		p.replanAt(end)
+	}
+	return waits
 }
 
 // resume handles the tasks that were stopped because their node went down and that may still resume. Each

@@ -72,6 +72,25 @@ func TestTaskResumesIfItsNodeReturnsFirst(t *testing.T) {
 	})
 }
 
+func TestOldTaskMayResumeDuringTheMonitorPeriod(t *testing.T) {
+	inWorld(t, 2, func(w *world) {
+		w.fate = badV2("never")
+		w.create(1, "v1")
+		w.wait(time.Minute)
+		original := w.tasks(isRunning)[0]
+		w.change("v2", startsFirst("rollback"))
+		w.wait(time.Second)
+		w.nodeDown(original.NodeID, false)
+		w.wait(2 * time.Second)
+		next := w.tasks(func(t *api.Task) bool { return t.Revision == "web-2" && t.DesiredState == swarm.TaskStateRunning })[0]
+		w.report(next.ID, swarm.TaskStateRunning, "")
+		w.wait(time.Second)
+		w.expectMayResume(original.ID, true)
+		w.wait(2 * time.Minute)
+		w.expectMayResume(original.ID, false)
+	})
+}
+
 func TestTaskStopsWhenItsReplacementServes(t *testing.T) {
 	withBlip(t, nil, func(w *world, original *api.Task) {
 		w.wait(30 * time.Second)
