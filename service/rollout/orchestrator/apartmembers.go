@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -81,7 +82,7 @@ func servingTask(v *store.View, tasks []*api.Task) *api.Task {
 // outageOf describes a slot without a serving task, or returns "" if the slot is broken. A slot that an update or a drain
 // has taken down never counts as broken, because the same operation would go on to take down the whole group.
 func outageOf(v *store.View, s *api.Service, tasks []*api.Task, now time.Time) (outage, drainedNode string) {
-	current, rollout := newestTask(tasks, scheduler.Wanted), s.Rollout()
+	current, rollout := currentTask(s, tasks), s.Rollout()
 	replacesTasks := rollout.Kind == api.RolloutUpdate || rollout.Kind == api.RolloutRollback
 	if replacesTasks && rollout.Created(current) && !current.Passed {
 		isStarting := current.NodeID != "" && current.Failures == 0 && api.Before(current.Status.State, swarm.TaskStateRunning)
@@ -125,7 +126,7 @@ func healthStartPeriod(spec *swarm.ServiceSpec) time.Duration {
 func sidecarOutage(v *store.View, sidecars []member, key slotKey, now time.Time) string {
 	for _, sidecar := range sidecars {
 		tasks := sidecar.slots[key]
-		current := newestTask(tasks, scheduler.Wanted)
+		current := currentTask(sidecar.Service, tasks)
 		if current == nil || current.Status.State == swarm.TaskStateComplete || servingTask(v, tasks) != nil {
 			continue
 		}
@@ -134,6 +135,13 @@ func sidecarOutage(v *store.View, sidecars []member, key slotKey, now time.Time)
 		}
 	}
 	return ""
+}
+
+// currentTask returns the task that is expected to serve a slot, or nil if no task is wanted. That is not always the newest
+// task: an outdated task may crash and restart while its replacement is being prepared.
+func currentTask(s *api.Service, tasks []*api.Task) *api.Task {
+	isUpToDate := func(t *api.Task) bool { return scheduler.Wanted(t) && t.Revision == s.Revision }
+	return cmp.Or(newestTask(tasks, isUpToDate), newestTask(tasks, scheduler.Wanted))
 }
 
 func newestTask(tasks []*api.Task, matches func(*api.Task) bool) (newest *api.Task) {

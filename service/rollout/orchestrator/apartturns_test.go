@@ -90,6 +90,23 @@ func TestFailedUpdateReachesOneMember(t *testing.T) {
 	})
 }
 
+func TestMemberThatCrashesWhileItsFixIsPreparedKeepsItsTurn(t *testing.T) {
+	withThreeMembers(t, func(w *world) {
+		w.imageDoes("bad", "crash 2s")
+		w.putServices("a", "bad", apart, ownVolume)
+		w.wait(3 * brokenAfter)
+		for len(w.tasks(isRunning)) < 3 {
+			w.wait(time.Second)
+		}
+		w.imageDoes("slow", "never")
+		w.putServices("a", "slow", apart, ownVolume)
+		w.wait(5 * time.Second) // The bad version crashes meanwhile, so its restart is the slot's newest task.
+		w.putServices("b c", "3", apart, ownVolume)
+		w.expectFewest(2)
+		w.expectTaskError(api.WaitsForMemberPrefix + "a.1")
+	})
+}
+
 func TestBrokenMemberDelaysUpdateOnlyForAWhile(t *testing.T) {
 	for name, breakMember := range map[string]func(*world){
 		"lost host": func(w *world) { w.down("n1") },
