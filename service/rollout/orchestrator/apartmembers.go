@@ -56,7 +56,7 @@ func apartMembers(v *store.View, of *api.Service, now time.Time) (members []apar
 			if m.serving == nil {
 				m.outage, m.drainedNode = outageOf(v, s, tasks, now)
 			} else {
-				m.outage = sidecarOutage(v, sidecars, key, now)
+				m.outage = sidecarOutage(v, sidecars, m.serving, now)
 			}
 			members = append(members, m)
 		}
@@ -109,7 +109,7 @@ func outageOf(v *store.View, s *api.Service, tasks []*api.Task, now time.Time) (
 	case current.Status.State == swarm.TaskStateStarting:
 		mayRecover = mayRecover || now.Sub(current.UpdatedAt) < healthStartPeriod(&s.Spec)
 	}
-	if !mayRecover || current.Failures >= brokenFailures {
+	if !mayRecover || newestTask(tasks, scheduler.Wanted).Failures >= brokenFailures {
 		return "", ""
 	}
 	return "is not healthy", ""
@@ -122,10 +122,12 @@ func healthStartPeriod(spec *swarm.ServiceSpec) time.Duration {
 	return 0
 }
 
-// sidecarOutage describes a sidecar of a slot that is down and not broken, or returns "".
-func sidecarOutage(v *store.View, sidecars []member, key slotKey, now time.Time) string {
+// sidecarOutage describes a sidecar of a serving task that is down and not broken, or returns "".
+func sidecarOutage(v *store.View, sidecars []member, owner *api.Task, now time.Time) string {
+	// The sidecars of the owner's replacement cannot start before the member has had its turn.
+	hasOtherOwner := func(t *api.Task) bool { return t.Sidecar != nil && !runsBeside(t, owner) }
 	for _, sidecar := range sidecars {
-		tasks := sidecar.slots[key]
+		tasks := slices.DeleteFunc(slices.Clone(sidecar.slots[keyOf(owner)]), hasOtherOwner)
 		current := currentTask(sidecar.Service, tasks)
 		if current == nil || current.Status.State == swarm.TaskStateComplete || servingTask(v, tasks) != nil {
 			continue

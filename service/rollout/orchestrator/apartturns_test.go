@@ -107,6 +107,22 @@ func TestMemberThatCrashesWhileItsFixIsPreparedKeepsItsTurn(t *testing.T) {
 	})
 }
 
+func TestMembersWithBrokenSidecarsDoNotWaitForEachOther(t *testing.T) {
+	inApartWorld(t, 2, func(w *world) {
+		w.imageDoes("bad", "reject")
+		order := updating(swarm.UpdateConfig{Order: swarm.UpdateOrderStopFirst})
+		w.putServices("web", "1", apart, replicas(2), order)
+		w.putSidecar("logs", "network", "bad")
+		w.wait(3 * brokenAfter)
+		w.depose()
+		w.putServices("web", "2", apart, replicas(2), order)
+		w.putSidecar("logs", "network", "2")
+		w.lead()
+		w.wait(2 * brokenAfter)
+		w.expectPlaces("logs-2@n1 logs-2@n2 web-2@n1 web-2@n2")
+	})
+}
+
 func TestBrokenMemberDelaysUpdateOnlyForAWhile(t *testing.T) {
 	for name, breakMember := range map[string]func(*world){
 		"lost host": func(w *world) { w.down("n1") },
