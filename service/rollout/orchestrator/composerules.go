@@ -80,7 +80,9 @@ func (p *serviceView) runsAlone(t *task) bool {
 	if p.service.Spec.Labels[api.DefaultOrderLabel] == "" {
 		return false
 	}
-	return !t.inUse() || t.Listening != nil && t.Listening.NoPorts
+	// A paused update keeps a task that only waits for its sidecar.
+	isUp := t.inUse() || p.paused() && t.Status.State == swarm.TaskStateRunning
+	return !isUp || t.Listening != nil && t.Listening.NoPorts
 }
 
 // wouldStopAllAtOnce reports whether the default parallelism would stop all replicas before a new task has run. That

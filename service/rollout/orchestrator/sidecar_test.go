@@ -239,11 +239,18 @@ func TestOwnerServesWithoutSidecar(t *testing.T) {
 
 // TestPausedUpdateKeepsOwnerWhileSidecarRestarts updates a sidecar while the owner's failed revision is starting again.
 func TestPausedUpdateKeepsOwnerWhileSidecarRestarts(t *testing.T) {
+	t.Run("explicit order", func(t *testing.T) { restartSidecarInPausedUpdate(t, startsFirst("pause")) })
+	t.Run("default order of Compose", func(t *testing.T) {
+		restartSidecarInPausedUpdate(t, startsFirst("pause"), withLabel(api.DefaultOrderLabel, "true"))
+	})
+}
+
+func restartSidecarInPausedUpdate(t *testing.T, update ...option) {
 	inGroup(t, func(w *world) {
 		w.startGroup(1)
 		old := w.runningOf("web")
 		w.imageDoes("crashes", "never") // The test reports the states of these tasks.
-		w.change("crashes", startsFirst("pause"))
+		w.change("crashes", update...)
 		for _, state := range []swarm.TaskState{swarm.TaskStateFailed, swarm.TaskStateStarting} {
 			w.wait(10 * time.Second)
 			attempts := w.tasks(func(t *api.Task) bool { return t.Revision == "web-2" && t.DesiredState == swarm.TaskStateRunning })
