@@ -81,11 +81,17 @@ func (p *rolloutView) isUnprovenLast(last *slot) bool {
 	return !p.settled.hasOutdated() && !slices.ContainsFunc(filled, hasOld) && p.keepsLastOldTask(last, filled, p.config())
 }
 
+// needsProof reports whether an old task stays available during the monitor period of its replacement.
+func (p *serviceView) needsProof(current, old *task) bool {
+	toleratesFailures := p.config().FailureAction == swarm.UpdateFailureActionContinue
+	return current.running() && !toleratesFailures && !p.rollingBack() && !p.stopsFirst(current, old)
+}
+
 // awaitsProof reports whether the last old task must keep serving, although its replacement is ready.
 func (p *rolloutPlanner) awaitsProof(current, old *task) bool {
 	c := p.config()
 	bothServe := current.running() && !current.lacksPort() && old.serves() && !p.nodeLost(old)
-	if !bothServe || p.stopsFirst(current, old) || p.rollingBack() || c.FailureAction == swarm.UpdateFailureActionContinue {
+	if !bothServe || !p.needsProof(current, old) {
 		return false
 	}
 	if p.settled.count() > 0 {

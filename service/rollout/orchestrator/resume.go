@@ -57,7 +57,7 @@ func (p *movePlanner) replaced(s *slot, t *task) bool {
 // isUnproven reports whether the new task of a start-first update is still in its monitor period. The old task must be
 // able to resume until then, because the new task may crash.
 func (p *movePlanner) isUnproven(current, old *task) bool {
-	if current.Passed || !current.running() || p.rollingBack() || p.progress.stopsFirst(current, old) {
+	if current.Passed || !p.needsProof(current, old) {
 		return false
 	}
 	end, waits := p.periodEnd(p.runningSince(current.ID), p.progress.lastTaskWait(p.config()))
