@@ -32,6 +32,8 @@ type serviceProgress struct {
 	group string
 }
 
+func (p *serviceProgress) lastActive() time.Time { return p.at.Add(p.extension) }
+
 // check fails a service that has made no progress for too long.
 func (c *stallClock) check(f *follower, o health.Observation, now time.Time) {
 	if *c == nil {
@@ -52,10 +54,11 @@ func (c *stallClock) check(f *follower, o health.Observation, now time.Time) {
 		last.extension = min(now.Sub(last.at), maxExtension)
 	}
 	last.group = api.ApartKey(o.Service.Spec.Labels)
-	if last.group != "" && f.Blocked != nil { // The service waits for its turn, so the progress of other members counts.
+	// While a service only waits for its turn, the progress of other members counts.
+	if last.group != "" && f.Blocked != nil && !isStarting(o) {
 		for _, other := range *c {
-			if active := other.at.Add(other.extension); other != last && other.group == last.group && active.After(last.at) {
-				last.at, last.extension = active, 0
+			if other.group == last.group && other.lastActive().After(last.lastActive()) {
+				last.at, last.extension = other.lastActive(), 0
 			}
 		}
 	}

@@ -99,3 +99,22 @@ func TestWaitingMemberSharesTheProgressOfItsGroup(t *testing.T) {
 		t.Errorf("got %q, want %q", waiting.Why, want)
 	}
 }
+
+func TestWaitingMembersDoNotExtendTheDeadlineOfAHungHook(t *testing.T) {
+	var spec swarm.ServiceSpec
+	spec.Labels = map[string]string{api.ApartLabel: "db", api.PreStartLabel: "migrate"}
+	service := api.ServiceWithReason{Service: swarm.Service{Spec: spec}}
+	hung := newFollower(&compose.Service{Spec: spec}, applied{changed: true}, nil)
+	waiting := newFollower(&compose.Service{Spec: spec}, applied{changed: true}, nil)
+	hung.Blocked, waiting.Blocked = &swarm.Task{}, &swarm.Task{} // The second replica of the first service waits, too.
+	starting := []api.TaskWithReason{{Task: swarm.Task{Status: swarm.TaskStatus{State: swarm.TaskStateStarting}}}}
+	var clock stallClock
+	for minute := range int64(61) {
+		now := time.Unix(minute*60, 0)
+		clock.check(hung, health.NewObservation(service, starting), now)
+		clock.check(waiting, health.NewObservation(service, nil), now)
+		if want := minute == 60; hung.Done() != want || waiting.Done() != want {
+			t.Fatalf("after %d minutes, the failures are %q and %q", minute, hung.Why, waiting.Why)
+		}
+	}
+}
