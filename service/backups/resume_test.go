@@ -85,6 +85,19 @@ func TestNewLeaderEndsARestoreThatItCannotRead(t *testing.T) {
 	}
 }
 
+func TestRestoreSaysThatItHasPartlyReplacedTheStack(t *testing.T) {
+	_, r := interruptedRestore(t)
+	saved := controltest.New(t)
+	web := api.Clone(saved.Create(controltest.Spec("shop_web", controltest.InStack("shop"))))
+	web.Spec.TaskTemplate.ContainerSpec.Image = "" // The service cannot be created.
+	saved.Put(web)
+	r.archive = stateArchive{state: saved.View()}
+	resume(t, r, api.ReleaseFailed)
+	if got := strings.Join(r.problems, "\n"); !strings.Contains(got, "create service shop_web") || !strings.Contains(got, "partly replaced") {
+		t.Errorf("the problems are %q", got)
+	}
+}
+
 // crashingLog commits one entry, and then fails as if the leader had crashed.
 type crashingLog struct {
 	state      *store.Store

@@ -2,7 +2,6 @@ package backups
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -143,15 +142,14 @@ func (r *restorer) restoreStack(ctx context.Context) error {
 	for _, s := range p.services {
 		release.After[s.Name] = s.After
 	}
-	if err = r.replaceStack(ctx, p, restoration); err != nil {
-		err = errors.Join(err, restoration.Cancel(ctx, r.Control))
-		release.Result, release.Problem = api.ReleaseFailed, err.Error()
+	if err := r.replaceStack(ctx, p, restoration); err != nil {
+		return err // The release stays open, so that abandonStack reports the partly replaced stack.
 	}
-	_, recordErr := releaseapi.Record(ctx, r.Control, p.stack, release)
-	return cmp.Or(err, recordErr)
+	_, err = releaseapi.Record(ctx, r.Control, p.stack, release)
+	return err
 }
 
-// abandonStack reports why the restore of a stack has failed, and ends what an earlier leader has left unfinished.
+// abandonStack reports why the restore of a stack has failed, and ends what it has left unfinished.
 func (r *restorer) abandonStack(ctx context.Context, status api.RestoreStatus, cause error) {
 	if ctx.Err() != nil {
 		return // The next leader continues.
@@ -273,7 +271,7 @@ func (r *restorer) replaceStack(ctx context.Context, p *stackPlan, restoration v
 		return err
 	}
 	if err := restoration.Commit(ctx, r.Control); err != nil {
-		return fmt.Errorf("%w; stack %s has no services now: fix the cause, and repeat the command", err, p.stack)
+		return fmt.Errorf("%w; stack %s has no services now", err, p.stack)
 	}
 	for _, d := range p.data {
 		if vol, exists := r.View().Volumes.One(store.ByName, d.name); exists && r.request.Force && vol.Outcome != nil {
