@@ -12,6 +12,7 @@ var (
 	CheckTimeout  = checkTimeout
 	DockerService = dockerService
 	DockerTask    = dockerTask
+	HandlePull    = handlePull
 	Reask         = maxRechecks
 )
 

@@ -21,6 +21,13 @@ func handlePull(ctx context.Context, c *control.Control, in feature.Body[endpoin
 	if in.Body.Image == "" {
 		return endpoint.PullResult{}, control.Invalid(`field Image is "": name the image to pull`)
 	}
+	s, err := control.FindService(c.Sees(c.View()), in.Ref)
+	if err != nil {
+		return endpoint.PullResult{}, err
+	}
+	if noOneOff(&s.Spec) != "" {
+		return endpoint.PullResult{}, nil // The update pulls the image before it stops the old task.
+	}
 	t, err := NewRun(ctx, c, in.Ref, api.RunOptions{Image: in.Body.Image})
 	if err != nil {
 		return endpoint.PullResult{}, err
