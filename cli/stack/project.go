@@ -192,7 +192,8 @@ func (c projectClaim) refusal(reason string) error {
 	}
 	return fmt.Errorf("stack %s %s, so nothing was changed.\n"+
 		"If this is a different project, choose another name with %s.\n"+
-		"If it is the same project, for example in a folder that was moved, add %[3]s %s once", c.stack, reason, c.flag, project)
+		"If it is the same project, for example in a folder that was moved, add %[3]s %s. "+
+		"After one deployment from this folder, the flag is no longer needed", c.stack, reason, c.flag, project)
 }
 
 // warnOfOtherOrigin warns if "stack deploy --compose", which always names its stack, replaces another folder's project.
