@@ -63,7 +63,8 @@ func (a *area) clone(r *play.Run, args story.Args) {
 
 // bootDuplicate boots a host with the identity of a working host, and reports whether it was refused. The manual
 // promises nothing for a duplicate that cannot reach the leader, so the duplicate is on only while there is no fault.
-// It also cannot reach the leader if the root CA is no longer that of the epoch in which the duplicate last ran.
+// It also cannot reach the leader if the root CA is no longer that of the epoch in which the duplicate last ran, or
+// if its disk has the IP address of no current manager.
 func (a *area) bootDuplicate(r *play.Run, duplicate, holder *world.Host, epoch uint64) (isRefused bool) {
 	isDisturbed := func() bool { return r.Facts.UnplannedFaultSince(time.Now().Add(-5 * time.Second)) }
 	time.Sleep(37 * time.Millisecond) // A fault in the next step of the story has begun by then.
@@ -77,12 +78,17 @@ func (a *area) bootDuplicate(r *play.Run, duplicate, holder *world.Host, epoch u
 		return false
 	}
 	began := time.Now()
+	knewManager := knowsManager(r, duplicate)
 	duplicate.SetOutsider(true)
 	duplicate.Plug()
 	for membership.LoadRefusal(duplicate.DataDir) == nil {
 		if isDisturbed() || time.Since(began) > refusalTime {
-			if isCalm(r, began) && r.State().Cluster().RootCA.Epoch == epoch {
+			switch {
+			case !isCalm(r, began) || r.State().Cluster().RootCA.Epoch != epoch:
+			case knewManager:
 				r.Violationf(cloneChecker, "%s has had the identity of %s for %s, and was not refused", duplicate.Name, holder.Name, refusalTime)
+			case !knowsManager(r, holder):
+				r.Violationf(cloneChecker, "%s has not saved the IP address of a current manager within %s", holder.Name, refusalTime)
 			}
 			duplicate.Unplug()
 			return false
@@ -92,6 +98,17 @@ func (a *area) bootDuplicate(r *play.Run, duplicate, holder *world.Host, epoch u
 	time.Sleep(3 * time.Second)
 	checkRefused(r, duplicate, holder)
 	return true
+}
+
+// knowsManager reports whether the manager list on the disk of a host has the address of a current manager.
+func knowsManager(r *play.Run, h *world.Host) bool {
+	saved := h.Identity().Managers
+	for n := range r.State().Nodes.All() {
+		if isManager(n) && slices.ContainsFunc(saved, func(p swarm.Peer) bool { return p.Addr == n.Addr }) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkRefused requires that a duplicate runs no task, and that the holder has kept the identity.
@@ -127,7 +144,16 @@ func (a *area) move(r *play.Run, args story.Args) {
 	moved, was := h.Clone(), a.member(h)
 	a.edit(moved, func(m *member) { m.role, m.isOld = was.role, was.isOld })
 	defer a.beginDowntime(r, moved)()
+	isAfterRecovery := r.Facts.HeldSince(began.Add(-reconnectTime), play.Fact{Kind: play.StateReplaced})
+	mustReconnect := isAfterRecovery && !knowsManager(r, moved)
 	moved.Plug()
+	if mustReconnect {
+		// The node has moved before its first session with the new manager, so neither knows the other's IP address.
+		// The manual prescribes this command for such a node.
+		retry(r, recoveryTime, func() bool {
+			return isReady(r, moved) || runOn(moved, "swarm", "reconnect", leader(r).Addr.String()).OK()
+		})
+	}
 	if !world.Until(takeoverTime, func() bool { return isReady(r, moved) }) {
 		if isCalm(r, began) {
 			r.Violationf(cloneChecker, "%s has not taken over node %s from %s, which is off", moved.Name, n.ID, h.Name)
