@@ -96,6 +96,11 @@ func (a *area) drawDeployment(d *play.Draft) (story.Args, bool) {
 
 func (a *area) deploy(r *play.Run, args story.Args) {
 	a.deployed.Store(&args)
+	deployStack(r, args)
+}
+
+// deployStack deploys the stack file that the arguments describe.
+func deployStack(r *play.Run, args story.Args) world.Outcome {
 	mode, volume := "replicas: "+args.Get("replicas"), "/logs"
 	if args.Bool("global") {
 		mode = "mode: global"
@@ -112,6 +117,7 @@ func (a *area) deploy(r *play.Run, args story.Args) {
 	if args.Bool("must-succeed") && !outcome.OK() {
 		r.Violationf(checker, "the deployment has failed: %s", outcome)
 	}
+	return outcome
 }
 
 // repair deploys working images again, and resumes the updates that a fault has paused.
@@ -131,9 +137,15 @@ func (a *area) repair(r *play.Run) {
 		}
 		return r.Shoal("service", "ls").OK()
 	})
-	a.deploy(r, *args)
+	outcome := deployStack(r, *args)
+	tags := map[string]string{logs: "1", app: args.Get("app"), proxy: "1", vpn: args.Get("vpn")}
 	for _, name := range []string{logs, app, proxy, vpn} {
-		r.Shoal("service", "update", "--detach", name)
+		command := []string{"service", "update", "--detach"}
+		// If the registry lookup fails, a deployment keeps even a broken image, and warns. The manual prescribes these flags.
+		if strings.Contains(outcome.Stderr, "service "+name+" keeps its current image: cannot look up") {
+			command = append(command, "--no-resolve-image", "--image", r.Image("web:"+tags[name]))
+		}
+		r.Shoal(append(command, name)...)
 	}
 }
 
