@@ -125,7 +125,7 @@ func healthStartPeriod(spec *swarm.ServiceSpec) time.Duration {
 // sidecarOutage describes a sidecar of a serving task that is down and not broken, or returns "".
 func sidecarOutage(v *store.View, sidecars []member, owner *api.Task, now time.Time) string {
 	// The sidecars of the owner's replacement cannot start before the member has had its turn.
-	hasOtherOwner := func(t *api.Task) bool { return t.Sidecar != nil && !runsBeside(t, owner) }
+	hasOtherOwner := func(t *api.Task) bool { return t.Sidecar != nil && !isInGroupOf(v, t, owner) }
 	for _, sidecar := range sidecars {
 		tasks := slices.DeleteFunc(slices.Clone(sidecar.slots[keyOf(owner)]), hasOtherOwner)
 		current := currentTask(sidecar.Service, tasks)
@@ -137,6 +137,21 @@ func sidecarOutage(v *store.View, sidecars []member, owner *api.Task, now time.T
 		}
 	}
 	return ""
+}
+
+// isInGroupOf reports whether a sidecar task belongs to a task of the main service, directly or through other sidecars.
+func isInGroupOf(v *store.View, t, main *api.Task) bool {
+	for range api.MaxGroupSize {
+		if runsBeside(t, main) {
+			return true
+		}
+		owner, ok := v.Tasks.Get(t.Sidecar.Owner)
+		if !ok || owner.Sidecar == nil {
+			return false
+		}
+		t = owner
+	}
+	return false
 }
 
 // currentTask returns the task that is expected to serve a slot, or nil if no task is wanted. That is not always the newest

@@ -75,6 +75,19 @@ func TestSidecarsOfMembersAreUpdatedInTurn(t *testing.T) {
 	})
 }
 
+func TestIndirectSidecarsOfMembersAreUpdatedInTurn(t *testing.T) {
+	inApartWorld(t, 2, func(w *world) {
+		ofApp := withLabel(api.SidecarOfLabel, "app")
+		w.putServices("web", "1", apart, replicas(2))
+		w.putSidecar("app", "", "1")
+		w.putSidecar("agent", "pid", "1", ofApp)
+		w.wait(brokenAfter + time.Minute)
+		w.putSidecar("agent", "pid", "2", ofApp, updating(swarm.UpdateConfig{}))
+		w.expectFewest(5)
+		w.expectPlaces("agent-2@n1 agent-2@n2 app-1@n1 app-1@n2 web-1@n1 web-1@n2")
+	})
+}
+
 func TestFailedUpdateReachesOneMember(t *testing.T) {
 	withThreeMembers(t, func(w *world) {
 		w.imageDoes("bad", "crash 2s")
