@@ -2,6 +2,7 @@ package backups
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -142,11 +143,17 @@ func (r *restorer) restoreStack(ctx context.Context) error {
 	for _, s := range p.services {
 		release.After[s.Name] = s.After
 	}
-	if err := r.replaceStack(ctx, p, restoration); err != nil {
-		return err // The release stays open, so that abandonStack reports the partly replaced stack.
+	if err = r.replaceStack(ctx, p, restoration); err != nil {
+		// A failed release also needs the dependencies, because the services that were created still start.
+		release.Result, release.Problem = api.ReleaseFailed, err.Error()
+		err = fmt.Errorf("%w; %s", err, partlyReplaced(p.stack))
 	}
-	_, err = releaseapi.Record(ctx, r.Control, p.stack, release)
-	return err
+	_, recordErr := releaseapi.Record(ctx, r.Control, p.stack, release)
+	return cmp.Or(err, recordErr)
+}
+
+func partlyReplaced(stack string) string {
+	return "the services and data of stack " + stack + " may be partly replaced: fix the cause, and repeat the command"
 }
 
 // abandonStack reports why the restore of a stack has failed, and ends what it has left unfinished.
@@ -161,7 +168,7 @@ func (r *restorer) abandonStack(ctx context.Context, status api.RestoreStatus, c
 	if !r.hasRelease(status.Stack, api.ReleaseDeploying) {
 		return
 	}
-	r.problem("the services and data of stack %s may be partly replaced: fix the cause, and repeat the command", status.Stack)
+	r.problem("%s", partlyReplaced(status.Stack))
 	release := api.Deployment{ID: r.id, Source: "backup " + status.Backup, Result: api.ReleaseFailed, Problem: cause.Error()}
 	if _, err := releaseapi.Record(ctx, r.Control, status.Stack, release); err != nil {
 		r.problem("record the failed release: %v", err)
