@@ -122,14 +122,14 @@ func BenchmarkIdleBytes(b *testing.B) {
 				}
 				return bytes
 			}
-			before := count()
+			before, alarmsOfSetup := count(), len(alarms(b, h1))
 			for b.Loop() {
 				time.Sleep(measure)
 			}
 			for name, bytes := range count() {
 				b.ReportMetric(float64(bytes-before[name])/b.Elapsed().Seconds()*month.Seconds()/1e6, name+"-MB/month")
 			}
-			if lines := alarms(b, h1); len(lines) > 0 {
+			if lines := alarms(b, h1)[alarmsOfSetup:]; len(lines) > 0 {
 				b.Errorf("nodes were not idle:\n%s", strings.Join(lines, ""))
 			}
 		})
