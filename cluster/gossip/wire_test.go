@@ -77,6 +77,8 @@ func TestGrammarFitsMemberlist(t *testing.T) {
 		w.setLoss(0.3)
 		w.hosts[3].kill()
 		time.Sleep(5 * time.Second)
+		w.mu.Lock() // The nodes still send packets.
+		defer w.mu.Unlock()
 		for _, kind := range []byte{msgPing, msgIndirectPing, msgAck, msgNack, msgCompound, 3, 4, msgDead} {
 			if seen[kind] == 0 {
 				t.Errorf("no message of type %d was seen", kind)

@@ -224,7 +224,7 @@ func (o *simOwner) spec() swarm.ServiceSpec {
 
 // change sends one request of the given kind. For an unknown kind, change only ensures that the service exists.
 func (o *simOwner) change(ctx context.Context, kind int) {
-	l := o.w.leader().alive()
+	l := o.w.leaderOrAny(o.rng).alive()
 	if l == nil {
 		return
 	}

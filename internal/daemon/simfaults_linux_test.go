@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 
 	"shoal/cluster"
@@ -58,7 +59,10 @@ func (w *simWorld) trouble(d time.Duration, faults []simFault) {
 }
 
 // leader returns a manager that considers itself the leader. If there is none, it returns an arbitrary manager.
-func (w *simWorld) leader() *simHost {
+func (w *simWorld) leader() *simHost { return w.leaderOrAny(w.rng) }
+
+// leaderOrAny is like leader, for goroutines that have their own random numbers.
+func (w *simWorld) leaderOrAny(rng *rand.Rand) *simHost {
 	for _, h := range w.order {
 		if l := h.alive(); l != nil {
 			if _, self := l.m.raft.Leader(); self {
@@ -66,7 +70,7 @@ func (w *simWorld) leader() *simHost {
 			}
 		}
 	}
-	return w.any()
+	return w.order[rng.IntN(len(w.order))]
 }
 
 func (w *simWorld) any() *simHost { return w.order[w.rng.IntN(len(w.order))] }
