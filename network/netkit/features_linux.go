@@ -102,7 +102,7 @@ func tryRule(in nftables.Chain, exprs []expr.Any, timeouts ...Timeouts) func() e
 		c.DelTable(c.AddTable(table))
 		c.AddTable(table)
 		for _, t := range timeouts {
-			c.AddObj(t.object(table))
+			t.queue(c, table)
 		}
 		chain := in
 		chain.Name, chain.Table = "try", table

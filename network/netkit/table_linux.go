@@ -329,7 +329,7 @@ func (t *Table) queue(conn *nftables.Conn, c *change) error {
 		conn.DelTable(conn.AddTable(table))
 		conn.AddTable(table)
 		for _, timeouts := range t.want.Timeouts {
-			conn.AddObj(timeouts.object(table))
+			timeouts.queue(conn, table)
 		}
 	}
 	sets := map[string]*nftables.Set{}

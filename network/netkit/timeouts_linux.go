@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -78,11 +79,17 @@ func (t Timeouts) Use() []expr.Any {
 	return []expr.Any{&expr.Objref{Type: int(nftables.ObjTypeCtTimeout), Name: t.Name}}
 }
 
-// object converts the timeouts to an nftables object. The nftables library fills in missing states from a
-// global map that it also writes to, so t.TCP must contain all states.
-func (t Timeouts) object(table *nftables.Table) *nftables.NamedObj {
-	return &nftables.NamedObj{
+// libraryTimeouts protects a global map of the nftables library, to which the library writes the timeouts that it encodes.
+// The tables for IPv4 and IPv6 are written at the same time, and concurrent writes to a map end the process.
+var libraryTimeouts sync.Mutex
+
+// queue adds the timeouts to a netlink batch. The library fills in missing states from its global map, so t.TCP must
+// contain all states.
+func (t Timeouts) queue(conn *nftables.Conn, table *nftables.Table) {
+	libraryTimeouts.Lock()
+	defer libraryTimeouts.Unlock()
+	conn.AddObj(&nftables.NamedObj{
 		Table: table, Name: t.Name, Type: nftables.ObjTypeCtTimeout,
 		Obj: &expr.CtTimeout{L3Proto: uint16(table.Family), L4Proto: unix.IPPROTO_TCP, Policy: t.TCP},
-	}
+	})
 }
