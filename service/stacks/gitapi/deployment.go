@@ -146,16 +146,16 @@ func (d *deployment) deploy(ctx context.Context) api.GitResult {
 	var meanwhile sync.WaitGroup
 	defer meanwhile.Wait()
 	meanwhile.Go(func() { d.report(ctx, git.Pending, string(api.GitDeploying)) })
-	ctx, cancel := context.WithTimeout(ctx, d.job.ConvergeWithin()+buildTime)
+	work, cancel := context.WithTimeout(ctx, d.job.ConvergeWithin()+buildTime)
 	defer cancel()
 	meanwhile.Go(func() {
-		for range notify.Every(ctx, outputEvery) {
+		for range notify.Every(work, outputEvery) {
 			output, skipped := d.out.read()
-			d.edit(ctx, func(now *api.GitDeployment) { now.Output, now.Skipped = output, skipped })
+			d.edit(work, func(now *api.GitDeployment) { now.Output, now.Skipped = output, skipped })
 		}
 	})
-	meanwhile.Go(d.listenForContexts(ctx))
-	return d.Deploy(ctx, d.dir, d.job, d.as, &d.out)
+	meanwhile.Go(d.listenForContexts(work))
+	return d.Deploy(work, d.dir, d.job, d.as, &d.out)
 }
 
 // finish stores the deployment's result and reports it to the git server as the commit status.
