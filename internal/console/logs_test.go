@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,7 +23,9 @@ type fakeAPI struct {
 	api.Overview
 	allowed []string
 	lines   map[string][]string // log lines by service ID
-	asked   []string
+
+	mu    sync.Mutex // A page reads the logs of its services at the same time.
+	asked []string
 }
 
 func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -30,7 +33,9 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !strings.HasPrefix(r.URL.Path, "/v") {
 		path = r.URL.Path
 	}
+	f.mu.Lock()
 	f.asked = append(f.asked, path)
+	f.mu.Unlock()
 	var out any
 	switch {
 	case path == "/shoal/rights":

@@ -3,6 +3,7 @@ package certstore
 import (
 	"context"
 	"maps"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +17,8 @@ import (
 // node is a running Store with its leader.
 type node struct {
 	*Store
+
+	mu           sync.Mutex
 	leader       api.TLSCertificates // nil while the leader is unreachable
 	served, kept api.TLSCertificates
 	requests     int
@@ -25,20 +28,36 @@ func newNode(t *testing.T) *node {
 	n := &node{}
 	n.Store = New(Config{
 		Changes: func(_ context.Context, have []string) (api.CertificateChanges, error) {
+			n.mu.Lock()
+			defer n.mu.Unlock()
 			return api.CertificateChanges{Outdated: have, New: n.leader}, n.request()
 		},
 		One: func(_ context.Context, name string) (api.TLSCertificate, time.Duration, error) {
+			n.mu.Lock()
+			defer n.mu.Unlock()
 			return n.leader[name], time.Second, n.request()
 		},
 		Serve: func(_ context.Context, all api.TLSCertificates) error {
+			n.mu.Lock()
+			defer n.mu.Unlock()
 			n.served = all
 			return nil
 		},
-		Changed: func(all api.TLSCertificates) { n.kept = all },
-		Log:     zap.NewNop(),
+		Changed: func(all api.TLSCertificates) {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			n.kept = all
+		},
+		Log: zap.NewNop(),
 	})
 	go func() { _ = n.Run(t.Context(), nil) }()
 	return n
+}
+
+func (n *node) setLeader(all api.TLSCertificates) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.leader = all
 }
 
 func (n *node) request() error {
@@ -53,6 +72,8 @@ func (n *node) expectLater(t *testing.T, served, kept api.TLSCertificates) {
 	t.Helper()
 	time.Sleep(2 * time.Hour)
 	synctest.Wait()
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	if !maps.Equal(n.served, served) || !maps.Equal(n.kept, kept) {
 		t.Fatalf("served %v and kept %v, want %v and %v", n.served, n.kept, served, kept)
 	}
@@ -66,7 +87,7 @@ var (
 func TestFollowsTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
-		n.leader = first
+		n.setLeader(first)
 		for _, version := range []string{first.Version(), api.CertificatesPending, first.Version()} {
 			n.Set(&api.NodeState{CertificateVersion: version})
 			n.expectLater(t, first, first)
@@ -74,12 +95,12 @@ func TestFollowsTheLeader(t *testing.T) {
 		if n.requests != 1 {
 			t.Errorf("%d requests for one version", n.requests)
 		}
-		n.leader = nil
+		n.setLeader(nil)
 		n.Set(&api.NodeState{CertificateVersion: renewed.Version()})
 		n.expectLater(t, first, first)
-		n.leader = renewed
+		n.setLeader(renewed)
 		n.expectLater(t, renewed, renewed)
-		n.leader = api.TLSCertificates{}
+		n.setLeader(api.TLSCertificates{})
 		n.Set(&api.NodeState{CertificateVersion: n.leader.Version()})
 		n.expectLater(t, nil, nil)
 	})
@@ -88,13 +109,13 @@ func TestFollowsTheLeader(t *testing.T) {
 func TestOldLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
-		n.leader = first
+		n.setLeader(first)
 		web := &api.Endpoint{ServiceID: "web", ServiceName: "web", HTTP: map[string]string{api.HTTPLabel: "a.test"}}
 		n.Set(&api.NodeState{Endpoints: map[string]*api.Endpoint{"web": web}})
 		n.expectLater(t, nil, first)
-		n.leader = nil
+		n.setLeader(nil)
 		n.expectLater(t, nil, first)
-		n.leader = renewed
+		n.setLeader(renewed)
 		n.expectLater(t, nil, renewed)
 	})
 }

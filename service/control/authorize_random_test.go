@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,12 +88,15 @@ type requests struct {
 	admin   *control.Control
 	caller  access.Caller
 
+	clockAhead atomic.Int64 // how many nanoseconds the leader's clock is ahead
+
 	mu        sync.Mutex // needed because the leader also logs its deployments
 	log       []string
 	succeeded map[string]int // the number of successes, by step
 }
 
 func (r *requests) prepare() {
+	r.Now = func() time.Time { return time.Now().Add(time.Duration(r.clockAhead.Load())) }
 	setClusterLabel(r.World, control.AllowPrivileged, "true")
 	r.Upgraded("node1", true)
 	node, _ := r.View().Nodes.Get("node1")
@@ -250,10 +254,10 @@ func (r *requests) endCanary(*api.Service) {
 		return
 	}
 	r.PutTask(canary.ID, swarm.TaskStateRunning)
-	r.Now = func() time.Time { return time.Now().Add(time.Hour) } // safe because the leader's components are idle
+	r.clockAhead.Store(int64(time.Hour))
 	err := serviceapi.FollowCanary(r.T.Context(), r.Control, r.View(), stable, canary, &serviceapi.Trial{})
 	synctest.Wait()
-	r.Now = time.Now
+	r.clockAhead.Store(0)
 	r.note("trial of canary", canary.Spec.Name, err)
 	if now, ok := r.View().Services.Get(stable.ID); ok && now.Revision != stable.Revision {
 		r.note("canary promoted", stable.Spec.Name, nil)

@@ -82,6 +82,7 @@ func TestSlowEngine(t *testing.T) {
 				}
 				return types.DiskUsage{LayersSize: int64(calls)}, fail
 			})
+			synctest.Wait() // The measurement shares calls and fail with the test.
 			if u == nil {
 				return 0, err
 			}
@@ -93,6 +94,7 @@ func TestSlowEngine(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
+		synctest.Wait()
 		fail = errors.New("broken")
 		if n, err := ask(); n != 1 || err != nil {
 			t.Errorf("after a minute there are %d and %v", n, err)

@@ -29,6 +29,11 @@ func (w *world) nodeBack(id string) {
 func TestJobSurvivesItsDaemon(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		_, tasks := w.starts("complete 10m")
+		tasksOfRun := func(run uint64) int {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return len(tasks[run])
+		}
 		w.create(0, "backup", scheduled("0 * * * *"))
 		w.wait(61 * time.Minute)
 		node := w.tasks(isRunning)[0].NodeID
@@ -38,14 +43,14 @@ func TestJobSurvivesItsDaemon(t *testing.T) {
 		w.nodeBack(node)
 		w.wait(20 * time.Minute)
 		w.expectRuns("01:00 complete")
-		if n := len(tasks[1]); n != 1 {
+		if n := tasksOfRun(1); n != 1 {
 			t.Errorf("it had %d tasks%s", n, w.dump())
 		}
 		w.wait(35 * time.Minute)
 		node = w.tasks(isRunning)[0].NodeID
 		w.nodeDown(node, true) // This time the node does not come back.
 		w.wait(55 * time.Minute)
-		if n := len(tasks[2]); n != 1 {
+		if n := tasksOfRun(2); n != 1 {
 			t.Errorf("it had %d tasks while its node was awaited%s", n, w.dump())
 		}
 		w.wait(20 * time.Minute)

@@ -74,7 +74,9 @@ func TestComposeServiceKeepsItsFirstReplicas(t *testing.T) {
 		}
 		w.wait(time.Second)
 		w.scale(2)
+		w.mu.Lock()
 		w.fate = func(*api.Task, string) string { return "" }
+		w.mu.Unlock()
 		w.wait(5 * time.Minute)
 		var slots []int
 		for _, task := range w.tasks(isRunning) {
