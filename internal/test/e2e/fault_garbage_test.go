@@ -39,6 +39,10 @@ func TestGarbage(t *testing.T) {
 	deploy(t, h, "web", 2, 8080)
 	before := mustLive(t, h, "web")
 	memory := residentBytes(t, h)
+	memoryLimit := memory + growth
+	if h.HasRaceDetector() {
+		memoryLimit = memory + 5*growth // The detector's shadow memory is several times as large as the heap.
+	}
 	peers := net.JoinHostPort(h.IP.String(), "2377")
 
 	t.Run("requests", func(t *testing.T) {
@@ -154,7 +158,7 @@ func TestGarbage(t *testing.T) {
 			}
 		}
 		works(t, h)
-		if got := residentBytes(t, h); got > memory+growth {
+		if got := residentBytes(t, h); got > memoryLimit {
 			t.Errorf("with %d idle connections the daemon takes %d MB, %d MB before", 2*idlers, got>>20, memory>>20)
 		}
 		// The daemon must close connections with an incomplete request before the test times out.
@@ -187,7 +191,7 @@ func TestGarbage(t *testing.T) {
 		works(t, h)
 	})
 
-	if got := residentBytes(t, h); got > memory+growth {
+	if got := residentBytes(t, h); got > memoryLimit {
 		t.Errorf("the daemon takes %d MB, %d MB before", got>>20, memory>>20)
 	} else {
 		t.Logf("the daemon takes %d MB, %d MB before", got>>20, memory>>20)

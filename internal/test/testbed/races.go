@@ -1,8 +1,11 @@
 package testbed
 
 import (
+	"debug/buildinfo"
 	"os"
 	"path/filepath"
+	"runtime/debug"
+	"slices"
 	"testing"
 )
 
@@ -14,6 +17,12 @@ const raceReports = "race"
 // command would wait a second before it exits.
 func (h *Host) raceSettings() string {
 	return "GORACE=atexit_sleep_ms=0 log_path=" + filepath.Join(h.LogDir(), raceReports)
+}
+
+// HasRaceDetector reports whether the host's shoal binary was built with the race detector.
+func (h *Host) HasRaceDetector() bool {
+	info, err := buildinfo.ReadFile(h.ShoalBinary())
+	return err == nil && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 // failOnRaces fails the test if the race detector has reported anything on one of the hosts.
