@@ -130,12 +130,14 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		parts.Go(func() { f.Encryption = n.encryptionFacts(state) })
 		f.NetworkProblem = n.Network.Problem()
 		parts.Go(func() { f.Traffic = n.trafficFacts(ctx, state) })
-	} else {
-		state = n.fallbackState()
 	}
-	parts.Go(func() { f.Underlay = n.underlayFacts(ctx, state) })
+	peerState := state
+	if peerState == nil {
+		peerState = n.fallbackState()
+	}
+	parts.Go(func() { f.Underlay = n.underlayFacts(ctx, peerState) })
 	parts.Go(func() { f.SelfTest = n.SelfTest(ctx) })
-	parts.Go(func() { f.Peers = n.probeAllPeers(ctx, state) })
+	parts.Go(func() { f.Peers = n.probeAllPeers(ctx, peerState) })
 	parts.Wait()
 	for _, p := range f.Peers {
 		f.Session = f.Session || p.Session
