@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -165,14 +166,14 @@ func TestRecord(t *testing.T) {
 		"sys/fs/cgroup/docker/" + container + "/memory.stat": "inactive_file 100\n",
 	})
 	synctest.Test(t, func(t *testing.T) {
-		var state *api.NodeState
-		s := New(Config{Root: root, State: func() *api.NodeState { return state }})
+		var state atomic.Pointer[api.NodeState]
+		s := New(Config{Root: root, State: state.Load})
 		s.Report([]api.TaskReport{report("t", swarm.TaskStateRunning, container, 7)})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- s.Record(ctx) }()
 		time.Sleep(2*step + time.Second)
-		state = &api.NodeState{Tasks: map[string]*api.Assignment{"t": {Task: &api.Task{ServiceID: "web"}}}}
+		state.Store(&api.NodeState{Tasks: map[string]*api.Assignment{"t": {Task: &api.Task{ServiceID: "web"}}}})
 		time.Sleep(step)
 		if err := os.WriteFile(filepath.Join(root, "sys/fs/cgroup/docker", container, "cpu.stat"), []byte("usage_usec 102000000\n"), 0o600); err != nil {
 			t.Fatal(err)
