@@ -112,6 +112,9 @@ func addressesChange(t *testing.T) {
 	t.Run("the worker", func(t *testing.T) { move(t, worker) })
 
 	testbed.Eventually(t, patience, running(t, h1, "web", 4))
+	if h1.HasRaceDetector() {
+		return // Such a daemon restarts so slowly that its node is Down meanwhile, and replacing its task is correct.
+	}
 	now := map[string]string{}
 	for _, task := range tasks(t, h1, "web") {
 		now[task.ID] = containerOf(task)
