@@ -94,6 +94,17 @@ func (v *Volume) IsPerNodeFor(s *Service) bool {
 	return v != nil && slices.Contains(v.Files.PerNode, s.Spec.Name)
 }
 
+// HasAbandonedFilesOf reports whether a task mounts lost project files that a user has decided to continue without. Unlike
+// a volume of the engine, such files can disappear while a container uses them. Only a new task creates the volume again.
+func (v *Volume) HasAbandonedFilesOf(t *Task) bool {
+	startsEmpty := v.Type == DataProjectFiles && !v.Created && !v.RepairedAt.IsZero()
+	isMoving := v.Operation != nil && v.Operation.Kind != OperationBackup
+	if !startsEmpty || isMoving || t.NodeID == "" || t.NodeID != v.Home {
+		return false
+	}
+	return !slices.ContainsFunc(t.HomeVolumes(), func(own TaskVolume) bool { return own.Name == v.Name && own.Data.ID == v.Data.ID })
+}
+
 // TaskFiles is the leader's information about a task's project files.
 type TaskFiles struct {
 	// Barriers has the FileBarrier.Revision of each path that has a barrier, by ProjectFilesName.

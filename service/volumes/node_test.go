@@ -217,6 +217,9 @@ func (n *node) create(t *api.Task, c *container) {
 			c.become(swarm.TaskStateRejected, api.VolumeMissing(v.Name, n.id, loss), 0)
 			return
 		}
+		if api.IsProjectFilesName(v.Name) && !v.Arriving {
+			n.dir(v.Name) // The home node unpacks project files into their volume.
+		}
 	}
 	for _, m := range c.mounts {
 		n.dir(m.Name)

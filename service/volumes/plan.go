@@ -215,7 +215,7 @@ func (u *Use) Follow() {
 		if t.NodeID != u.Home || !atWork(t, u.Home) || t.Status.ContainerStatus == nil || t.Status.ContainerStatus.PID == 0 {
 			continue
 		}
-		if !u.Created {
+		if !u.Created && !u.HasAbandonedFilesOf(t) {
 			u.Edit().Created = true
 		}
 		if u.Fresh && t.Status.State == running {

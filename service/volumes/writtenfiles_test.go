@@ -4,12 +4,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/volumes"
+	"shoal/service/volumes/volumeapi"
 )
 
 var (
@@ -142,4 +144,42 @@ func TestTaskServesUntilItsReplacementHasTheFiles(t *testing.T) {
 		})
 		w.runs("app", "n1")
 	})
+}
+
+// TestTasksStartAgainWithoutLostFiles removes written files while their tasks run, as happens with the data directory.
+func TestTasksStartAgainWithoutLostFiles(t *testing.T) {
+	decisions := map[string]func(*world) error{
+		"volume confirm":       func(w *world) error { return volumeapi.Confirm(w.ctx, w.Control, siteFiles) },
+		"volume update --home": func(w *world) error { return w.setHome(siteFiles, "n1", true) },
+	}
+	for name, decide := range decisions {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 2, func(w *world) {
+				hasHadTasks := func(want int) {
+					w.t.Helper()
+					time.Sleep(time.Hour)
+					for _, service := range []string{"before", "after"} {
+						w.runs(service, "n1")
+						if got := len(w.tasks(service)); got != want {
+							w.t.Fatalf("service %s has had %d tasks, want %d", service, got, want)
+						}
+					}
+				}
+				w.deploy("before", "n1", mountsSite())
+				w.writeSite("n1")
+				w.awaitSiteHome("n1")
+				w.deploy("after", "n1", mountsSite())
+				w.editNode("n1", func(n *api.Node) { n.WrittenFiles = nil })
+				w.removeByHand("n1", siteFiles)
+				w.shows(siteFiles, api.VolumeStateMissing)
+				hasHadTasks(1)
+
+				w.must(decide(w))
+				hasHadTasks(2)
+				if v := w.volume(siteFiles); v.Lost != "" || !v.Identified {
+					w.t.Errorf("the volume has not recovered: %+v", v)
+				}
+			})
+		})
+	}
 }

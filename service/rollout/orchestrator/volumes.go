@@ -195,7 +195,7 @@ func (p *serviceView) withData(t *task) bool {
 		return true
 	}
 	away := slices.ContainsFunc(pin.nodeIDs, func(id string) bool { return id != t.NodeID }) && !pin.awayFromFiles(t.Task)
-	away = away || pin.leftHostPath(t.Task) || pin.restoresOtherHostname(p.service, t.Task)
+	away = away || pin.leftHostPath(t.Task) || pin.restoresOtherHostname(p.service, t.Task) || pin.mountsAbandonedFiles(t.Task)
 	return !away && (!pin.hold || t.DesiredState != swarm.TaskStateRunning) && !pin.preparedInVain(t.Task)
 }
 

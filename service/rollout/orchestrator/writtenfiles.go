@@ -86,6 +86,12 @@ func (p pin) awayFromFiles(t *api.Task) (away bool) {
 	return away
 }
 
+// mountsAbandonedFiles reports whether a task must be replaced because what it writes to project files reaches no volume.
+func (p pin) mountsAbandonedFiles(t *api.Task) bool {
+	own := p.volumes[:len(p.volumes)-p.ofSidecars]
+	return slices.ContainsFunc(own, func(vol *api.Volume) bool { return vol.HasAbandonedFilesOf(t) })
+}
+
 // movesToFiles reports whether a task is replaced now to see what others have written to its project files. A task from
 // before the upgrade follows only when it is replaced for another reason.
 func (p *movePlanner) movesToFiles(t *task) bool {
