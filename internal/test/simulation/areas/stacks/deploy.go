@@ -91,6 +91,8 @@ func (a *area) deployAs(r *play.Run, f file, name string, args story.Args) bool 
 	op := a.beginOperation(name, operation{ordered: true, retries: true})
 	before, worked := a.takeSnapshot(r, name, op), a.works(f)
 	earlier := a.known(name).releases
+	// The canary of an earlier file can still change its service, and then even an unchanged file is a new release.
+	hadCanary := isBeingPromoted(r.State(), name+"_web")
 	outcome := r.Manager().Run(world.Command{Args: command, Timeout: args.Duration("interrupt")})
 	if outcome.Interrupted && args.Bool("await") {
 		a.checkWithoutClient(r, op, f, worked, earlier)
@@ -119,7 +121,7 @@ func (a *area) deployAs(r *play.Run, f file, name string, args story.Args) bool 
 			op.deployed, s.lastGood = &f, &f
 		}
 		isCertain := !excused && !op.overlapped && !outcome.Interrupted && !args.Bool("detach") && !args.Has("flag") && args.Get("via") != "oci"
-		s.releases = s.releases.afterDeployment(f, outcome.OK(), isCertain)
+		s.releases = s.releases.afterDeployment(f, outcome.OK(), isCertain && !hadCanary)
 	})
 	a.checkLaterWins(r, op)
 	return waited
