@@ -48,7 +48,7 @@ func Run(ctx context.Context, cfg Config) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() { _ = limitHeap(ctx) }() // The heap belongs to the process, in which RunOn may run many daemons.
-	return RunOn(ctx, cfg, hostPlatform(log), log)
+	return withFilesToKeep(RunOn(ctx, cfg, hostPlatform(log), log), cfg.DataDir)
 }
 
 // RunOn is like Run, but uses the given platform and logger.
