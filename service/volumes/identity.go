@@ -62,6 +62,7 @@ func (s *Survey) Confirm(u *Use, home api.VolumeFacts, now time.Time) {
 	if lost {
 		u.suspendPruning()
 		u.Edit().Created = home.Exists || home.Lost != ""
+		u.RepairedAt = now.UTC() // The leader may not have recorded the loss yet.
 	}
 	if lost || slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool { return c.Shrunk }) {
 		u.setData(u.Data.NextLine(now, home.Data))

@@ -150,6 +150,9 @@ func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.
 	u.decided(now)
 	v := u.Edit()
 	v.SetProblem("", nil)
+	if v.Created && !chosen.Exists {
+		v.RepairedAt = now.UTC() // The leader may not have recorded the loss yet.
+	}
 	v.Created = chosen.Exists || chosen.Lost != ""
 	v.Fresh, v.Notice, v.Bytes = false, "", 0
 	if u.stored == nil {

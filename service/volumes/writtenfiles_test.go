@@ -171,7 +171,7 @@ func TestTasksStartAgainWithoutLostFiles(t *testing.T) {
 				w.deploy("after", "n1", mountsSite())
 				w.editNode("n1", func(n *api.Node) { n.WrittenFiles = nil })
 				w.removeByHand("n1", siteFiles)
-				w.shows(siteFiles, api.VolumeStateMissing)
+				w.shows(siteFiles, api.VolumeStateMissing, "projects-volumes")
 				hasHadTasks(1)
 
 				w.must(decide(w))
@@ -179,6 +179,17 @@ func TestTasksStartAgainWithoutLostFiles(t *testing.T) {
 				if v := w.volume(siteFiles); v.Lost != "" || !v.Identified {
 					w.t.Errorf("the volume has not recovered: %+v", v)
 				}
+			})
+		})
+		t.Run(name+" before the leader notices the loss", func(t *testing.T) {
+			simulate(t, 1, func(w *world) {
+				w.deploy("app", "n1", mountsSite())
+				w.writeSite("n1")
+				w.awaitSiteHome("n1")
+				w.editNode("n1", func(n *api.Node) { n.WrittenFiles = nil })
+				w.removeByHand("n1", siteFiles)
+				w.must(decide(w))
+				w.awaitSiteHome("n1")
 			})
 		})
 	}
