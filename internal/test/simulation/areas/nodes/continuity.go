@@ -79,11 +79,24 @@ func isSteady(state *store.View, t *api.Task) bool {
 		}
 	}
 	hasConverged := s.Spec.Mode.Global != nil || wanted == api.Replicas(s.Spec.Mode)
-	return hasConverged && n.Spec.Availability != swarm.NodeAvailabilityDrain && play.MeetsConstraints(n, &s.Spec) && !volumesChange(state, t)
+	return hasConverged && n.Spec.Availability != swarm.NodeAvailabilityDrain && play.MeetsConstraints(n, &s.Spec) && !volumesChange(state, t, groupData(state, t))
 }
 
-func volumesChange(state *store.View, t *api.Task) bool {
-	return slices.ContainsFunc(t.PinnedData(), func(mounted api.TaskVolume) bool {
+// groupData returns the data that keeps a task on its node. A service and its sidecars move together.
+func groupData(state *store.View, t *api.Task) []api.TaskVolume {
+	data := t.PinnedData()
+	own, _ := state.Services.Get(t.ServiceID)
+	for other := range state.Tasks.By(store.ByNode, t.NodeID) {
+		s, exists := state.Services.Get(other.ServiceID)
+		if exists && s.ID != own.ID && state.MainOf(s).ID == state.MainOf(own).ID {
+			data = append(data, other.PinnedData()...)
+		}
+	}
+	return data
+}
+
+func volumesChange(state *store.View, t *api.Task, data []api.TaskVolume) bool {
+	return slices.ContainsFunc(data, func(mounted api.TaskVolume) bool {
 		v, exists := state.Volumes.One(store.ByName, mounted.Name)
 		return !exists || v.Operation != nil || v.Problem != "" || v.Lost != "" || v.Home != t.NodeID
 	})
@@ -106,7 +119,7 @@ func (a *area) checkContainers(r *play.Run, noted containers, downtimes int, ope
 		s, exists := r.State().Services.Get(t.ServiceID)
 		n, isMember := r.State().Nodes.Get(t.NodeID)
 		mustLeave := exists && isMember && !play.MeetsConstraints(n, &s.Spec) // A constraint can name the node's role.
-		isExplained := !exists || mustLeave || s.Revision != t.Revision || volumesChange(r.State(), t) ||
+		isExplained := !exists || mustLeave || s.Revision != t.Revision || volumesChange(r.State(), t, groupData(noted.state, t)) ||
 			r.Facts.HeldSince(noted.began, play.Fact{Kind: play.StopAsked, Service: name, Host: c.Host.Name}) ||
 			r.Facts.HeldSince(noted.began, play.Fact{Kind: play.Retired, Host: c.Host.Name})
 		if !isExplained && a.wasSignaled(c.ID) {
