@@ -35,7 +35,7 @@ type area struct {
 
 // New returns the area for one story.
 func New() play.Area {
-	a := &area{records: records{written: map[string][]string{}}}
+	a := &area{records: records{written: map[string][]string{}, split: map[string]bool{}}}
 	edit := func(name string, weight int, change func(*project, story.Args)) play.Action {
 		return play.Action{Name: name, Weight: weight, Draw: draw, Do: func(r *play.Run, args story.Args) { a.edit(r, args, change) }}
 	}

@@ -5,9 +5,11 @@ import (
 	"sync"
 	"time"
 
+	"shoal/cluster/store"
 	"shoal/internal/test/simulation/engine"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/world"
+	"shoal/service/rollout/orchestrator"
 )
 
 // records holds what the application has written, by the value of its containers' dataSetLabel.
@@ -16,6 +18,10 @@ type records struct {
 	written map[string][]string
 	// lastOpened is the container that has read the records last.
 	lastOpened engine.Container
+	// lastWriter is the name of the host that has written last.
+	lastWriter string
+	// split has the data sets whose project files have separate copies on several hosts, as the guarantees allow.
+	split map[string]bool
 }
 
 func (all *records) watch(r *play.Run) {
@@ -27,8 +33,14 @@ func (all *records) watch(r *play.Run) {
 		}
 		all.mu.Lock()
 		defer all.mu.Unlock()
+		isElsewhere := len(all.written[set]) > 0 && all.lastWriter != h.Name
+		if event.Kind == engine.Created && isElsewhere && cannotReportFirstWrite(r, all.lastWriter) {
+			all.split[set] = true
+		}
 		switch {
+		case all.split[set]:
 		case event.Kind == engine.Wrote:
+			all.lastWriter = h.Name
 			all.written[set] = append(all.written[set], event.Record)
 			// A database trusts its cache, so it never reads what another one writes after its start.
 			if next := all.lastOpened; next.ID != c.ID && next.Labels[dataSetLabel] == set {
@@ -53,6 +65,17 @@ func (all *records) check(r *play.Run, h *world.Host, c engine.Container, found 
 	} else if len(written) > 0 {
 		r.Reach("check: a Compose project reads back its data")
 	}
+}
+
+// cannotReportFirstWrite reports whether the leader still takes the project files for unwritten, while a host has a fault.
+func cannotReportFirstWrite(r *play.Run, host string) bool {
+	v := r.State()
+	for s := range v.Services.By(store.ByStack, stack) {
+		if len(orchestrator.UnwrittenFiles(v, &s.Spec)) > 0 {
+			return r.Facts.Holds(play.Fact{Kind: play.Fault, Host: host})
+		}
+	}
+	return false
 }
 
 // isExcused reports whether a host is gone for good, or the cluster was set back. The operator may then have to start empty.
