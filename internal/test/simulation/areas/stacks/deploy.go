@@ -108,6 +108,8 @@ func (a *area) deployAs(r *play.Run, f file, name string, args story.Args) bool 
 		a.checkUnchanged(r, claim, before)
 	case waited:
 		a.checkDeployed(r, claim, op, f)
+	case hadCanary && strings.Contains(outcome.Stderr, "the canary was promoted, and a later update has replaced its changes"):
+		// The deployment has undone the promotion of an earlier canary, which aborts that canary.
 	case outcome.Code != 0 && !outcome.Interrupted && worked && !excused && a.mustSucceed(r, op, args, outcome):
 		r.Violationf(deploymentChecker, "%s, although the file is good and nothing has interfered: %s", claim, outcome)
 	case !outcome.OK() && !outcome.Interrupted && name == projectStack:
