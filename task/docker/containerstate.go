@@ -85,13 +85,22 @@ func lastHealthOutput(log []*container.HealthcheckResult) (text string) {
 	for _, run := range slices.Backward(log) {
 		switch {
 		case run == nil || run.ExitCode == 0:
-		case !strings.HasPrefix(run.Output, notRun):
+		case checkHasRun(run):
 			return lastLine(run.Output)
 		case text == "":
 			text = lastLine(run.Output)
 		}
 	}
 	return text
+}
+
+// checkHasRun reports whether the engine could start a health check. The engine records the exit code -1 both for a
+// timeout and for its own errors, whose text depends on the versions of containerd and runc.
+func checkHasRun(run *container.HealthcheckResult) bool {
+	if run.ExitCode == -1 {
+		return strings.HasPrefix(run.Output, "Health check exceeded timeout")
+	}
+	return !strings.HasPrefix(run.Output, notRun)
 }
 
 func lastLine(output string) string {

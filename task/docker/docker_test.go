@@ -160,6 +160,7 @@ func TestComplaint(t *testing.T) {
 		"last line":      {[]*container.HealthcheckResult{run(1, "asking\n\tno  database\r\n")}, "no database"},
 		"last failure":   {[]*container.HealthcheckResult{run(1, "first"), run(-1, "Health check exceeded timeout (1s)"), nil, run(0, "fine")}, "Health check exceeded timeout (1s)"},
 		"while killed":   {[]*container.HealthcheckResult{run(1, "no database"), run(-1, notRun+": no such file"), run(-1, notRun+": cannot exec")}, "no database"},
+		"after the exit": {[]*container.HealthcheckResult{run(1, "no database"), run(-1, "cannot exec in a stopped state")}, "no database"},
 		"never started":  {[]*container.HealthcheckResult{run(-1, notRun+": no curl")}, notRun + ": no curl"},
 		"more than that": {[]*container.HealthcheckResult{run(1, long)}, long[:maxHealthOutputBytes] + "..."},
 	} {
