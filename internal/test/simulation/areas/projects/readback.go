@@ -18,10 +18,30 @@ type records struct {
 	written map[string][]string
 	// lastOpened is the container that has read the records last.
 	lastOpened engine.Container
-	// lastWriter is the name of the host that has written last.
-	lastWriter string
+	// first is the first write to the latest data set.
+	first firstWrite
 	// split has the data sets whose project files have separate copies on several hosts, as the guarantees allow.
 	split map[string]bool
+}
+
+// firstWrite is the write that a node must report to turn project files into a volume.
+type firstWrite struct {
+	host string
+	at   time.Time
+	// isDue is true once the host has had enough time without a fault to report the write.
+	isDue bool
+}
+
+// reportTime is how long a healthy node may take to report a first write.
+const reportTime = 2 * time.Second
+
+func (all *records) noteWrite(r *play.Run, h *world.Host, set string) {
+	switch {
+	case len(all.written[set]) == 0:
+		all.first = firstWrite{host: h.Name, at: time.Now()}
+	case time.Since(all.first.at) > reportTime && !r.Facts.HeldSince(all.first.at, play.Fact{Kind: play.Fault}):
+		all.first.isDue = true
+	}
 }
 
 func (all *records) watch(r *play.Run) {
@@ -33,14 +53,14 @@ func (all *records) watch(r *play.Run) {
 		}
 		all.mu.Lock()
 		defer all.mu.Unlock()
-		isElsewhere := len(all.written[set]) > 0 && all.lastWriter != h.Name
-		if event.Kind == engine.Created && isElsewhere && cannotReportFirstWrite(r, all.lastWriter) {
+		isElsewhere := len(all.written[set]) > 0 && all.first.host != h.Name
+		if event.Kind == engine.Created && isElsewhere && !all.first.isDue && cannotReportFirstWrite(r, all.first.host) {
 			all.split[set] = true
 		}
 		switch {
 		case all.split[set]:
 		case event.Kind == engine.Wrote:
-			all.lastWriter = h.Name
+			all.noteWrite(r, h, set)
 			all.written[set] = append(all.written[set], event.Record)
 			// A database trusts its cache, so it never reads what another one writes after its start.
 			if next := all.lastOpened; next.ID != c.ID && next.Labels[dataSetLabel] == set {
