@@ -79,7 +79,8 @@ func isSteady(state *store.View, t *api.Task) bool {
 		}
 	}
 	hasConverged := s.Spec.Mode.Global != nil || wanted == api.Replicas(s.Spec.Mode)
-	return hasConverged && n.Spec.Availability != swarm.NodeAvailabilityDrain && play.MeetsConstraints(n, &s.Spec) && !volumesChange(state, t, groupData(state, t))
+	return hasConverged && n.Spec.Availability != swarm.NodeAvailabilityDrain && play.MeetsConstraints(n, &s.Spec) &&
+		!volumesChange(state, t, groupData(state, t))
 }
 
 // groupData returns the data that keeps a task on its node. A service and its sidecars move together.
