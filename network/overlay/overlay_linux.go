@@ -58,6 +58,8 @@ type Overlay struct {
 
 	state       atomic.Pointer[api.NodeState] // the node state from the last call to Set
 	keysChanged notify.Chan
+	// keysBeforeStep holds the keys to publish while a step of the key rotation runs. It is nil at other times.
+	keysBeforeStep atomic.Pointer[api.WireGuard]
 }
 
 // Option configures an optional part of an Overlay.

@@ -20,7 +20,11 @@ func (o *Overlay) WireGuard() api.WireGuard {
 	if o.keys == nil {
 		return api.WireGuard{}
 	}
+	// The order matters: a step that has changed the keys has stored keysBeforeStep first.
 	w := o.keys.Public()
+	if before := o.keysBeforeStep.Load(); before != nil {
+		w = *before
+	}
 	if err := o.broken.Load(); err != nil && *err != nil && w.Error == "" {
 		w.Error = (*err).Error()
 	}
@@ -53,7 +57,13 @@ func (o *Overlay) RotateKeys(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// stepKeys performs the next step of the key rotation, and publishes the result only after it has configured the device.
+// The device ignores a handshake for a key that it does not have yet, and the peer then waits five seconds to retry.
 func (o *Overlay) stepKeys(ctx context.Context, s *api.NodeState) error {
+	before := o.keys.Public()
+	o.keysBeforeStep.Store(&before)
+	defer o.keysBeforeStep.Store(nil)
+
 	changed, err := o.keys.Step(keyRotationFacts(s, time.Now()))
 	if err != nil || !changed {
 		return err

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"shoal/cluster/api"
 	"shoal/network/wireguard"
 )
@@ -30,5 +32,46 @@ func TestChangeOfKeys(t *testing.T) {
 		if got := keyRotationFacts(s, now); got != want {
 			t.Errorf("%s: %+v, want %+v", name, got, want)
 		}
+	}
+}
+
+// switchingKeys switches to its next key at the first step, and then closes switched.
+type switchingKeys struct {
+	keys
+	switched chan struct{}
+}
+
+func (k switchingKeys) Step(wireguard.Facts) (bool, error) {
+	close(k.switched)
+	return true, nil
+}
+
+func (k switchingKeys) Public() api.WireGuard {
+	select {
+	case <-k.switched:
+		return api.WireGuard{Key: "new", Last: "old"}
+	default:
+		return api.WireGuard{Key: "old", Next: "new"}
+	}
+}
+
+func TestKeyIsPublishedAfterTheDeviceHasIt(t *testing.T) {
+	ring := switchingKeys{switched: make(chan struct{})}
+	o := New(zap.NewNop(), WithEncryption(nil, ring))
+
+	o.mu.Lock() // Another change of the kernel's configuration is still running.
+	done := make(chan error)
+	go func() { done <- o.stepKeys(t.Context(), &api.NodeState{Node: &api.Node{}}) }()
+	<-ring.switched
+	if got := o.WireGuard().Key; got != "old" {
+		t.Errorf("before the device is configured, the published key is %q", got)
+	}
+
+	o.mu.Unlock()
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+	if got := o.WireGuard().Key; got != "new" {
+		t.Errorf("after the step, the published key is %q", got)
 	}
 }
