@@ -370,7 +370,7 @@ func saveAndLoad(t *testing.T, key *seal.Key) {
 	}
 
 	write(certFile, next.CertPEM[:len(next.CertPEM)/2])
-	if _, err := Load(dir, key); err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "join again") {
+	if _, err := Load(dir, key); !errdefs.IsDataLoss(err) || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "join again") {
 		t.Errorf("a damaged certificate: %v", err)
 	}
 }

@@ -140,7 +140,7 @@ func Load(dir string, key *seal.Key) (*Credentials, error) {
 		return nil, firstErr
 	}
 	return nil, fmt.Errorf("the certificate or key material in %s is damaged (%w); "+
-		"move the data directory away and join again, or restore a backup (shoal backup restore)", dir, firstErr)
+		"move the data directory away and join again, or restore a backup (shoal backup restore): %w", dir, firstErr, errdefs.ErrDataLoss)
 }
 
 // ReadIdentity returns the node identity from the certificate in a directory. The certificate is never
@@ -160,7 +160,7 @@ func ReadIdentity(dir string) (Identity, error) {
 	}
 	if err != nil {
 		return Identity{}, fmt.Errorf("the certificate or key material in %s is damaged (%w); "+
-			"move the data directory away and join again, or restore a backup (shoal backup restore)", dir, err)
+			"move the data directory away and join again, or restore a backup (shoal backup restore): %w", dir, err, errdefs.ErrDataLoss)
 	}
 	return id, nil
 }

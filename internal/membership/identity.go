@@ -107,7 +107,7 @@ func loadIdentity(dir string) (id Identity, ok bool, err error) {
 	}
 	if err != nil || !id.complete() {
 		return Identity{}, false, fmt.Errorf("%s is damaged: move the directory %s away and initialize or join again, or restore "+
-			"a backup (shoal backup restore)", path, dir)
+			"a backup (shoal backup restore): %w", path, dir, errdefs.ErrDataLoss)
 	}
 	return id, true, nil
 }

@@ -44,7 +44,7 @@ func TestIdentityFile(t *testing.T) {
 		if err := part.save(dir); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := loadIdentity(dir); err == nil || !strings.Contains(err.Error(), filepath.Join(dir, identityFile)+" is damaged") {
+		if _, _, err := loadIdentity(dir); !errdefs.IsDataLoss(err) || !strings.Contains(err.Error(), filepath.Join(dir, identityFile)+" is damaged") {
 			t.Errorf("without its %s: %v", name, err)
 		}
 	}

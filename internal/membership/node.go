@@ -291,8 +291,8 @@ func (l *nodeLoop) resume() error {
 	plan, err := l.openKeys(id)
 	if errdefs.IsNotFound(err) {
 		return fmt.Errorf("%s says that this node is in a cluster, but the node's certificate or key is missing: %w; "+
-			"move the data directory away and join again, or restore a backup (shoal backup restore)",
-			filepath.Join(l.dir, identityFile), err)
+			"move the data directory away and join again, or restore a backup (shoal backup restore): %w",
+			filepath.Join(l.dir, identityFile), err, errdefs.ErrDataLoss)
 	}
 	if err != nil {
 		return err

@@ -29,8 +29,8 @@ func (l *nodeLoop) openKeys(id Identity) (Plan, error) {
 	if got.NodeID != id.NodeID || got.ClusterID != id.ClusterID {
 		return Plan{}, fmt.Errorf("data directory %s is mixed from different nodes: "+
 			"%s is for node %s in cluster %s, but the certificate is for node %s in cluster %s; "+
-			"restore the directory from a single backup, or move it away and join again",
-			l.dir, identityFile, id.NodeID, id.ClusterID, got.NodeID, got.ClusterID)
+			"restore the directory from a single backup, or move it away and join again: %w",
+			l.dir, identityFile, id.NodeID, id.ClusterID, got.NodeID, got.ClusterID, errdefs.ErrDataLoss)
 	}
 	creds, err := ca.Load(cluster.TLSDir(l.dir), nil)
 	if !errors.Is(err, ca.ErrKeySealed) {
