@@ -11,7 +11,6 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/notify"
-	"shoal/service/compose"
 	"shoal/service/deploy"
 )
 
@@ -40,7 +39,7 @@ func removeServices(ctx context.Context, cli *command.CLI, in command.Input, wha
 	}
 	volumes.all = slices.DeleteFunc(volumes.all, func(v api.VolumeStatus) bool {
 		wasUsed := slices.ContainsFunc(v.Services, func(name string) bool { return volumes.services[name] })
-		return !wasUsed || what.OnlyAnonymous && !compose.IsAnonymousVolume(v.Labels)
+		return !wasUsed || what.OnlyAnonymous && !api.IsAnonymousVolume(v.Labels)
 	})
 	return volumes.remove(ctx, cli, endpoint.RemoveVolumeParams{Purge: in.Bool("purge")}, in.Bool("quiet"))
 }

@@ -67,6 +67,15 @@ func PathAnswers(labels map[string]string) (answers map[string]Answer) {
 // ImageVolumeLabel marks a volume that stands for a VOLUME instruction of the service's image.
 const ImageVolumeLabel = "com.shoal.image-volume"
 
+// AnonymousVolumeLabel marks a volume of one slot that has a name only so that it survives updates. The volume stands
+// for an anonymous volume of a Compose file, or for a VOLUME instruction of an image.
+const AnonymousVolumeLabel = "com.shoal.anonymous-volume"
+
+// IsAnonymousVolume reports whether the labels of a volume say that the Compose files give it no name.
+func IsAnonymousVolume(labels map[string]string) bool {
+	return labels[AnonymousVolumeLabel] != "" || labels[ImageVolumeLabel] != ""
+}
+
 // LastMount records how a service has mounted a volume. The record outlasts the service.
 type LastMount struct {
 	// Target is empty if the service has since been deployed without the volume.

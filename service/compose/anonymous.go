@@ -18,15 +18,6 @@ import (
 // labelImageVolume marks a volume that stands for a VOLUME instruction of the service's image.
 const labelImageVolume = api.ImageVolumeLabel
 
-// labelAnonymousVolume marks a volume of one slot that has a name only so that it survives updates. The volume stands
-// for an anonymous volume of a Compose file, or for a VOLUME instruction of an image.
-const labelAnonymousVolume = "com.shoal.anonymous-volume"
-
-// IsAnonymousVolume reports whether the labels of a volume say that the Compose files give it no name.
-func IsAnonymousVolume(labels map[string]string) bool {
-	return labels[labelAnonymousVolume] != "" || labels[labelImageVolume] != ""
-}
-
 // everySlot gives each replica of a service its own volume.
 const everySlot = "{{.Task.Slot}}"
 
@@ -39,7 +30,7 @@ func nameVolume(m *mount.Mount, spec *swarm.ServiceSpec, slot string) {
 	m.VolumeOptions = cmp.Or(m.VolumeOptions, &mount.VolumeOptions{})
 	m.VolumeOptions.Labels = withStackLabel(spec.Labels[LabelNamespace], m.VolumeOptions.Labels)
 	if slot == everySlot {
-		m.VolumeOptions.Labels[labelAnonymousVolume] = "true"
+		m.VolumeOptions.Labels[api.AnonymousVolumeLabel] = "true"
 	}
 }
 
@@ -181,10 +172,10 @@ func MountsPath(spec *swarm.ServiceSpec, path string) bool {
 }
 
 // WithNewAnonymousVolumes returns a spec that mounts a new anonymous volume in place of each volume that has
-// labelAnonymousVolume. A one-off task uses such a spec, as with "docker compose run".
+// api.AnonymousVolumeLabel. A one-off task uses such a spec, as with "docker compose run".
 func WithNewAnonymousVolumes(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	isAnonymous := func(m mount.Mount) bool {
-		return m.Type == mount.TypeVolume && m.VolumeOptions != nil && m.VolumeOptions.Labels[labelAnonymousVolume] != ""
+		return m.Type == mount.TypeVolume && m.VolumeOptions != nil && m.VolumeOptions.Labels[api.AnonymousVolumeLabel] != ""
 	}
 	if c := spec.TaskTemplate.ContainerSpec; c == nil || !slices.ContainsFunc(c.Mounts, isAnonymous) {
 		return spec

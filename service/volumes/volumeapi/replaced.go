@@ -129,7 +129,9 @@ func (m missingData) inspectNames() []string {
 func (m missingData) question(v *store.View, answers api.VolumeAnswers) (api.Question, bool) {
 	// Nodes report only on whole volumes, which says nothing about another subpath of the same volume.
 	isFilled := m.next.inspectName() != m.old.inspectName() && m.next.hasData(v, answers)
-	if isFilled || !m.old.mayHaveData(v, answers) {
+	// A user who names storage with data has chosen that data. An anonymous volume only has what an earlier release left.
+	isLeftOver := m.next.isAnonymous && !m.old.isAnonymous
+	if isFilled && !isLeftOver || !m.old.mayHaveData(v, answers) {
 		return api.Question{}, false
 	}
 	q := api.Question{Kind: api.QuestionReplaceData, Subject: m.old.service + ":" + m.old.target + ":" + m.old.inspectName(), Text: m.text()}

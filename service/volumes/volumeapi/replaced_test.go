@@ -32,6 +32,12 @@ func shopMount(kind mount.Type, source, target string) option {
 func TestReplacedDataIsAQuestion(t *testing.T) {
 	volume := func(name string) option { return shopMount(mount.TypeVolume, name, "/db/data") }
 	bind := func(path string) option { return shopMount(mount.TypeBind, path, "/db/data") }
+	anonymous := func(name string) option {
+		return func(s *swarm.ServiceSpec) {
+			volume(name)(s)
+			s.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions.Labels[api.AnonymousVolumeLabel] = "true"
+		}
+	}
 	for name, c := range map[string]struct {
 		old, next option
 		empty     string
@@ -48,6 +54,9 @@ func TestReplacedDataIsAQuestion(t *testing.T) {
 		"unchanged":         {old: volume("a"), next: volume("a")},
 		"old is empty":      {old: volume("a"), next: volume("b"), empty: "a"},
 		"new has data":      {old: volume("a"), next: bind("/srv/full")},
+		"volume has data":   {old: volume("a"), next: volume("full")},
+		"back to anonymous": {old: volume("a"), next: anonymous("full"), asks: true},
+		"renewal undone":    {old: anonymous("a"), next: anonymous("full")},
 		"mistyped target":   {old: volume("a"), next: shopMount(mount.TypeVolume, "a", "/dta"), asks: true},
 		"empty and moved":   {old: volume("a"), next: shopMount(mount.TypeVolume, "a", "/dta"), empty: "a"},
 		"parent host path":  {old: bind("/srv/full"), next: shopMount(mount.TypeBind, "/srv", "/db"), asks: true},
@@ -57,6 +66,7 @@ func TestReplacedDataIsAQuestion(t *testing.T) {
 			s := w.Create(controltest.Spec("shop_db", c.old))
 			w.follow()
 			w.answers["node1"].Volumes["/srv/full"] = api.VolumeFacts{Exists: true, HasData: true}
+			w.answers["node1"].Volumes["full"] = api.VolumeFacts{Exists: true, HasData: true}
 			w.answers["node1"].Volumes[c.empty] = api.VolumeFacts{Exists: true}
 			check := func(id, service, former string) {
 				t.Helper()

@@ -27,6 +27,8 @@ type storage struct {
 	awaitsImage bool
 	// isExternal is true for a volume that the service's stack mounts, but does not define.
 	isExternal bool
+	// isAnonymous is true for a volume that has no name in the Compose files.
+	isAnonymous bool
 	// keepsData is true if the service can write data there that is meant to outlast the task.
 	keepsData bool
 }
@@ -70,6 +72,7 @@ func storageOf(s *api.Service) (all []storage) {
 			one.keepsData = one.keepsData && api.MayHoldData(one.hostPath)
 		case one.name != "" && !volume.Local:
 			one.text = volumeText(one.name, volume.Labels)
+			one.isAnonymous = api.IsAnonymousVolume(volume.Labels)
 			isDefined := len(volume.Labels) > 0 || volume.Driver
 			one.isExternal = s.Spec.Labels[api.StackLabel] != "" && m.VolumeOptions != nil && !isDefined && !strings.Contains(one.name, "{{")
 		default:
@@ -96,6 +99,7 @@ func storageOf(s *api.Service) (all []storage) {
 func recordedStorage(vol *api.Volume, m api.LastMount) storage {
 	one := storage{service: m.Service, target: m.Target, name: vol.Name, text: volumeText(vol.Name, vol.Labels), keepsData: !api.IsScratchPath(m.Target)}
 	one.awaitsImage = vol.Labels[api.ImageVolumeLabel] != ""
+	one.isAnonymous = api.IsAnonymousVolume(vol.Labels)
 	switch vol.Type {
 	case api.DataHostPath:
 		one.text = "the host path " + vol.HostPath
