@@ -20,7 +20,7 @@ func (o *Overlay) WireGuard() api.WireGuard {
 	if o.keys == nil {
 		return api.WireGuard{}
 	}
-	// The order matters: a step that has changed the keys has stored keysBeforeStep first.
+	// Read the keys before keysBeforeStep, because a step can begin between the two reads.
 	w := o.keys.Public()
 	if before := o.keysBeforeStep.Load(); before != nil {
 		w = *before
@@ -59,6 +59,7 @@ func (o *Overlay) RotateKeys(ctx context.Context) error {
 
 // stepKeys performs the next step of the key rotation, and publishes the result only after it has configured the device.
 // The device ignores a handshake for a key that it does not have yet, and the peer then waits five seconds to retry.
+// The result is also published after an error, because a WireGuard network between nodes already uses the new key.
 func (o *Overlay) stepKeys(ctx context.Context, s *api.NodeState) error {
 	before := o.keys.Public()
 	o.keysBeforeStep.Store(&before)

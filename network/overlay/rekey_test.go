@@ -55,7 +55,7 @@ func (k switchingKeys) Public() api.WireGuard {
 	}
 }
 
-func TestKeyIsPublishedAfterTheDeviceHasIt(t *testing.T) {
+func TestKeyIsNotPublishedDuringAStep(t *testing.T) {
 	ring := switchingKeys{switched: make(chan struct{})}
 	o := New(zap.NewNop(), WithEncryption(nil, ring))
 
