@@ -322,10 +322,10 @@ func (l *nodeLoop) checkUnused() error {
 	if _, err := os.Stat(cluster.RaftDir(l.dir)); err != nil {
 		return nil
 	}
-	return fmt.Errorf("%s holds the raft log of a node, but the identity file %s is missing: "+
+	return errdefs.ErrDataLoss.WithMessage(fmt.Sprintf("%s holds the raft log of a node, but the identity file %s is missing: "+
 		"move %s away and join again, or restore a backup (shoal backup restore); "+
 		"if the log was left by an interrupted \"swarm init\", nothing is lost",
-		l.dir, identityFile, l.dir)
+		l.dir, identityFile, l.dir))
 }
 
 // startAs starts a cluster member, which runs until the stop method is called.
