@@ -67,12 +67,14 @@ func (s *Survey) DescribeLoss(u *Use, why string) string {
 	if why == api.VolumeUnmounted {
 		ways[0] = "Mount the disk"
 	}
-	if why == api.VolumeRemoved && s.hasNodeDown() {
-		ways[0] = "Start the nodes that are down, in case the data has moved there"
-	}
 	if why == api.VolumeRemoved && u.Type == api.DataProjectFiles {
 		missing = api.VolumeMissing(u.Name, s.NodeName(u.Home), "it is not in projects-volumes in shoal's data directory")
-		missing += ". If you have replaced that directory, move the directories projects* back"
+		ways[0] = "Move the directories projects* back if you have replaced the data directory"
+		if s.hasNodeDown() {
+			ways = append(ways, "start the nodes that are down in case the data has moved there")
+		}
+	} else if why == api.VolumeRemoved && s.hasNodeDown() {
+		ways[0] = "Start the nodes that are down, in case the data has moved there"
 	}
 	if s.BestCopy(g) != "" {
 		ways = append(ways, fmt.Sprintf("promote a volume replica with \"shoal volume failover --force %s\"", u.Name))

@@ -129,7 +129,8 @@ func (m missingData) inspectNames() []string {
 func (m missingData) question(v *store.View, answers api.VolumeAnswers) (api.Question, bool) {
 	// Nodes report only on whole volumes, which says nothing about another subpath of the same volume.
 	isFilled := m.next.inspectName() != m.old.inspectName() && m.next.hasData(v, answers)
-	// A user who names storage with data has chosen that data. An anonymous volume only has what an earlier release left.
+	// A user who names storage with data has chosen that data. Data in an anonymous volume comes from an earlier
+	// deployment, and may be outdated. A rollback from one anonymous volume to another is meant to get that data.
 	isLeftOver := m.next.isAnonymous && !m.old.isAnonymous
 	if isFilled && !isLeftOver || !m.old.mayHaveData(v, answers) {
 		return api.Question{}, false
