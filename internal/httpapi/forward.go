@@ -141,9 +141,14 @@ func (s *server) forwardToLeader(w http.ResponseWriter, r *request, route *route
 	if len(body) > limit {
 		return errTooLarge{limit}
 	}
-	for until := time.Now().Add(s.leaderWait); ; {
+	var until time.Time
+	for {
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		err := s.tryLeader(w, r, route)
+		if until.IsZero() {
+			// The wait begins after the first attempt, because a slow request can lose the leader at its end.
+			until = time.Now().Add(s.leaderWait)
+		}
 		if !notApplied(err) || !notify.Sleep(r.Context(), leaderPollInterval) || time.Now().After(until) {
 			return err
 		}

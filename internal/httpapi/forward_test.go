@@ -146,3 +146,26 @@ func TestSentIsNotSentAgain(t *testing.T) {
 		t.Errorf("%d %s after %d tries", status, body, asked.Load())
 	}
 }
+
+// TestSlowRequestWaitsForALeader checks that the time which the old leader spent on a request does not count as
+// waiting for a new leader.
+func TestSlowRequestWaitsForALeader(t *testing.T) {
+	t.Parallel()
+	const wait = 2 * time.Second
+	var attempts atomic.Int32
+	port := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if attempts.Add(1) == 1 {
+			time.Sleep(wait)
+			w.Header().Set(undoneHeader, "true")
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	t.Cleanup(port.Close)
+	h := newHarness(t, noEngine)
+	h.node.set(follower, nil)
+	h.node.leader = Proxy(http.DefaultTransport, port.URL)
+	h.handler.(*server).leaderWait = wait
+	if status, _, body := h.call("DELETE", "/services/web", ""); status != http.StatusOK || attempts.Load() != 2 {
+		t.Fatalf("%d %s after %d attempts", status, body, attempts.Load())
+	}
+}
