@@ -440,5 +440,6 @@ func eventually(t *testing.T, ok func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatal("condition not met in time")
 		}
+		time.Sleep(time.Millisecond)
 	}
 }
