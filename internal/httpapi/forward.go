@@ -146,7 +146,7 @@ func (s *server) forwardToLeader(w http.ResponseWriter, r *request, route *route
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		err := s.tryLeader(w, r, route)
 		if until.IsZero() {
-			// The wait begins after the first attempt, because a slow request can lose the leader at its end.
+			// The wait begins after the first attempt, because the leader can change while a slow request is running.
 			until = time.Now().Add(s.leaderWait)
 		}
 		if !notApplied(err) || !notify.Sleep(r.Context(), leaderPollInterval) || time.Now().After(until) {
