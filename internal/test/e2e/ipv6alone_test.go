@@ -71,6 +71,18 @@ func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
 	restart(t, h1) // Restart the leader so that another manager becomes the leader.
 	whole()
 
+	// Node h2 is about to lose its IPv6 address, which it can report only to a leader that has IPv4.
+	if leaderAmong(t, bed.Hosts()) == h3 {
+		if err := h3.KillShoal(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		leaderAmong(t, []*testbed.Host{h1, h2})
+		if err := h3.StartShoal(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		whole()
+	}
+
 	address := h2.IPv6().String() + "/120"
 	testbed.Must(t, h2.Run(t.Context(), "ip", "addr", "del", address, "dev", "eth0"))
 	finds(t, h2, doctor.CheckReach, "h2 has only IPv4, and h3 has only IPv6")
