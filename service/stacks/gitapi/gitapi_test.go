@@ -179,8 +179,11 @@ func TestEachCommitIsDeployedOnce(t *testing.T) {
 		w.after(time.Minute, "a")
 		version := w.status().Version
 		w.after(time.Hour)
-		if w.set(func() { w.head = "b" }); w.fetches > 65 || w.status().Version != version {
-			t.Errorf("%d fetches in an hour, and version %d after %d", w.fetches, w.status().Version, version)
+		var fetches int
+		w.set(func() { fetches = w.fetches })
+		w.set(func() { w.head = "b" })
+		if fetches > 65 || w.status().Version != version {
+			t.Errorf("%d fetches in an hour, and version %d after %d", fetches, w.status().Version, version)
 		}
 		w.after(71*time.Second, "b")
 
