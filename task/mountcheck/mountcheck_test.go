@@ -38,6 +38,7 @@ func TestHungPaths(t *testing.T) {
 		}
 		<-c.Changed
 		close(serverIsBack)
+		synctest.Wait() // Both stuck reads notify Changed, in any order.
 		<-c.Changed
 		if hung := c.Hung(); hung != nil {
 			t.Errorf("%v still hang", hung)
