@@ -29,7 +29,7 @@ func (g Group) haFailover() (delay time.Duration) {
 
 // holdsLease reports whether an exclusive task may still use the group's volumes on a node.
 func (g Group) holdsLease(nodeID string) bool {
-	return slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return t.NodeID == nodeID && orchestrator.MayStillRun(t) })
+	return slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return isAssignedTo(t, nodeID) && orchestrator.MayStillRun(t) })
 }
 
 // failsOverFast reports whether a failover to a node may skip the precautions for ordinary volumes.

@@ -288,7 +288,13 @@ func ended(t *api.Task) bool {
 // placed reports whether a task is assigned to a node and should run there.
 func placed(t *api.Task) bool { return t.NodeID != "" && !ended(t) && scheduler.Wanted(t) }
 
+// isAssignedTo reports whether a task is assigned to the given node. The empty ID is no node: both an unassigned task
+// and the home of a volume that is being restored to a new cluster have it.
+func isAssignedTo(t *api.Task, nodeID string) bool {
+	return nodeID != "" && t.NodeID == nodeID
+}
+
 // atWork reports whether a task may be using its volumes on the given node, now or soon.
 func atWork(t *api.Task, nodeID string) bool {
-	return t.NodeID == nodeID && !ended(t) && t.DesiredState != swarm.TaskStateReady
+	return isAssignedTo(t, nodeID) && !ended(t) && t.DesiredState != swarm.TaskStateReady
 }
