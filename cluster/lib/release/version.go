@@ -19,7 +19,7 @@ import (
 )
 
 // Number is the version of this source tree. The Makefile reads it from this line.
-const Number = "0.5.0"
+const Number = "0.6.0"
 
 // DataFormat is the highest format of a node's data directory that this version reads.
 const DataFormat = 4
@@ -31,6 +31,8 @@ func KnownDataFormat(reported string) int {
 	switch {
 	case version.Compare(own) >= 0:
 		return DataFormat
+	case version.Compare(Version{Minor: 5}) >= 0:
+		return 4
 	case version.Compare(Version{Minor: 3}) >= 0:
 		return 3
 	}
