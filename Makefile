@@ -118,7 +118,7 @@ bench: build ## measure against Docker and Docker Swarm (as root)
 	@scripts/setup.sh wrk h2load=nghttp2-client haproxy openssl docker-compose restic mmdebstrap
 	-@command -v nginx >/dev/null || $(MAKE) -s bin/nginx/usr/sbin/nginx
 	PATH="$$PATH:$(CURDIR)/bin/nginx/usr/sbin" $(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(ROUNDS) -volume-gb $(GB)
-	$(GO) test -run '^$$' -bench . -benchmem -benchtime 1s ./cluster ./cluster/store ./service/rollout/scheduler ./lb/nft
+	$(GO) test -run '^$$' -bench . -benchmem -benchtime 1s ./cluster ./cluster/store ./service/rules/scheduler ./lb/nft
 	$(GO) test -run '^$$' -bench BetweenNodes ./network/netkit/meshtest
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench GitPush -benchtime $(ROUNDS)x ./internal/test/e2e
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench PatroniFailover -benchtime $(ROUNDS)x -timeout 60m ./internal/test/e2e

@@ -37,7 +37,7 @@ var limits = []struct {
 		why: "clients use the API, not the code that implements it",
 	},
 	{
-		folders: []string{"cluster/access", "service/rollout/scheduler", "service/rollout/autoscale", "service/policy/quota", "lb/route", "network/ipam"},
+		folders: []string{"cluster/access", "service/rules/scheduler", "service/rules/autoscale", "service/rules/quota", "lb/route", "network/ipam"},
 		why:     "planners are pure: values go in, and a decision comes out",
 	},
 	{
@@ -58,8 +58,8 @@ var ground = []string{"cluster/api", "cluster/lib"}
 // clientPackages lists the packages that work without a daemon.
 var clientPackages = []string{
 	"cluster/access", "cluster/backup", "cluster/client", "cluster/endpoint", "cluster/tunnel", "lb/route",
-	"service/rollout/autoscale", "service/images/buildcontext", "service/compose", "service/deploy", "service/health", "service/rollout/manage",
-	"service/rollout/rolledback", "service/stacks/git", "service/stacks/isolation", "service/gitcontext", "service/policy/report", "service/policy/quota", "service/rollout/specs", "service/volumes/writers",
+	"service/rules/autoscale", "service/images/buildcontext", "service/compose", "service/deploy", "service/health", "service/rollout/manage",
+	"service/rules/rolledback", "service/stacks/git", "service/rules/isolation", "service/gitcontext", "service/policy/report", "service/rules/quota", "service/rules/specs", "service/rules/writers",
 	"task/logstream", "task/volume/backup", "task/volume/target", "task/volume/tree", "task/volume/writes",
 	"internal/doctor", "internal/idprovider", "internal/usageview",
 }
@@ -161,7 +161,7 @@ func TestForbidden(t *testing.T) {
 		{"cli", "service/control"}:                         true,
 		{"cli/stack", "service/deploy"}:                    false,
 		{"service/deploy", "cluster/store"}:                true,
-		{"service/rollout/scheduler", "cluster/store"}:     true,
+		{"service/rules/scheduler", "cluster/store"}:       true,
 		{"task/docker", "cluster/store"}:                   true,
 		{"task/remote", "cluster/store"}:                   false,
 		{"network/plugin", "cluster/lib/notify"}:           false,

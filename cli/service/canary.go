@@ -17,7 +17,7 @@ import (
 	"shoal/service/compose"
 	"shoal/service/deploy"
 	"shoal/service/rollout/manage"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // A canary is a separate service that runs the new version of a service with a few tasks. The canary receives

@@ -16,7 +16,7 @@ import (
 	"shoal/cli/spec"
 	"shoal/service/deploy"
 	"shoal/service/rollout/manage"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 func runCreate(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {

@@ -14,7 +14,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/format"
 	"shoal/service/compose"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 func historyCommand() command.Spec {

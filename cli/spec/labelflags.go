@@ -10,8 +10,8 @@ import (
 
 	"shoal/cli/flags"
 	"shoal/cluster/api"
-	"shoal/service/rollout/autoscale"
 	"shoal/service/rollout/manage"
+	"shoal/service/rules/autoscale"
 )
 
 const httpPortLabel = api.HTTPLabel + ".port"

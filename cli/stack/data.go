@@ -9,7 +9,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
-	"shoal/service/stacks/isolation"
+	"shoal/service/rules/isolation"
 )
 
 // This file has the flags for restore points and for copies of a stack's data, and "stack allow".

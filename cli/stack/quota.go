@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
-	"shoal/service/policy/quota"
+	"shoal/service/rules/quota"
 )
 
 // QuotaCommands returns the subcommands of "shoal quota".

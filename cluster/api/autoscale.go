@@ -9,7 +9,7 @@ import (
 	"unicode"
 )
 
-// These service labels configure the autoscaler. Package service/rollout/autoscale parses their values.
+// These service labels configure the autoscaler. Package service/rules/autoscale parses their values.
 const (
 	AutoscaleLabel            = SettingPrefix + "autoscale"
 	AutoscaleCPULabel         = AutoscaleLabel + ".cpu"

@@ -6,7 +6,7 @@ const (
 	// OutboundLabel with the value false keeps the tasks of a service from opening connections to anything but the tasks on
 	// their own networks.
 	OutboundLabel = SettingPrefix + "outbound"
-	// IsolationLabel marks a service of an isolated copy of a stack. Package service/stacks/isolation reads and writes it.
+	// IsolationLabel marks a service of an isolated copy of a stack. Package service/rules/isolation reads and writes it.
 	IsolationLabel = "com.shoal.isolation"
 )
 

@@ -24,7 +24,7 @@ type Setting struct {
 	Label   string
 	Value   string // Value describes the accepted values to users.
 	Meaning string
-	// read parses the label's value. If it is nil, package service/rollout/autoscale validates the value.
+	// read parses the label's value. If it is nil, package service/rules/autoscale validates the value.
 	read func(value string, into *Settings) error
 
 	Tasks Effect // Tasks is the effect that changing the label has on running tasks.

@@ -3,7 +3,7 @@ package api
 import "github.com/docker/docker/api/types/swarm"
 
 // Part is the part of a service that a label belongs to. PartTasks and PartExposure together are the service's
-// workload: what the service runs. Package service/rollout/specs has the value, and the operations that copy it.
+// workload: what the service runs. Package service/rules/specs has the value, and the operations that copy it.
 type Part int
 
 const (

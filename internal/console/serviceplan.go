@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/deploy"
 	"shoal/service/health"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // addChanges shows the changes of a plan on the confirmation page.

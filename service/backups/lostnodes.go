@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 	"shoal/service/volumes"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/lazyregexp"
-	"shoal/service/stacks/isolation"
+	"shoal/service/rules/isolation"
 	"shoal/service/stacks/releases"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // Difference describes a change to one field of a service spec. Old or New is "" if the field is not set on

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // redeployment returns the stack that applies the differences between earlier conversions and the next conversion to the

@@ -4,7 +4,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"shoal/cluster/api"
-	"shoal/service/volumes/writers"
+	"shoal/service/rules/writers"
 )
 
 // checkWriters reports replicas that write to one volume, with their position in the file. It also marks a service with

@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/audit"
 	"shoal/cluster/store"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // audit records the changes of a transaction in the audit log, within that same transaction. Every change

@@ -23,7 +23,7 @@ import (
 	"shoal/service/nodes/clusterapi"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/secrets"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/policy/quota"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/quota"
+	"shoal/service/rules/specs"
 )
 
 // The audit log is read by people who may not be allowed to see the cluster's secrets, and it is forwarded to

@@ -17,7 +17,7 @@ import (
 	"shoal/service/control/controltest"
 	"shoal/service/images/buildapi"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/stacks/gitapi"
 	"shoal/service/stacks/hookapi"
 	"shoal/service/stacks/releaseapi"

@@ -14,7 +14,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/audit"
 	"shoal/cluster/store"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // check returns an error if a transaction lets what a limited caller's code writes to project files reach a task with

@@ -13,7 +13,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // routesOf lists the reverse proxy routes to a service, each with the service that defines it and its middlewares.

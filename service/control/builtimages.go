@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // This file prevents callers from using images that were built for other stacks, because those images contain

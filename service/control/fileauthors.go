@@ -7,7 +7,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // maxFileRecords is the number of a stack's records above which those of paths without services and data are dropped.

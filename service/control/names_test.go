@@ -16,7 +16,7 @@ import (
 	"shoal/service/networks/networkapi"
 	"shoal/service/nodes/clusterapi"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/secrets"
 )
 

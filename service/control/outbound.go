@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/lib/outbound"
 	"shoal/cluster/store"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // This file decides which outgoing connections are subject to the address restrictions of package outbound.

@@ -9,7 +9,7 @@ import (
 	"shoal/cluster/acme"
 	"shoal/cluster/acme/dns01"
 	"shoal/cluster/api"
-	"shoal/service/policy/cosign"
+	"shoal/service/rules/cosign"
 )
 
 // CanaryReader asks the nodes for the metrics of a service's canary.

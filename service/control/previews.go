@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // This file gives callers the same permissions in a preview environment as in its parent stack, and prevents

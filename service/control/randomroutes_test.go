@@ -17,7 +17,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // TestRandomRoutes lets an administrator and two users, each limited to one stack, create, update and remove

@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/audit"
 	"shoal/cluster/store"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // SetRequester records who requested a service's spec, and the scope in which the names in the spec are

@@ -17,7 +17,7 @@ import (
 	"shoal/service/control/controltest"
 	"shoal/service/nodes/clusterapi"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // silentNodes is a fake for nodes that report no canary metrics.

@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/audit"
 	"shoal/cluster/lib/parse"
 	"shoal/cluster/store"
-	"shoal/service/rollout/cron"
+	"shoal/service/rules/cron"
 )
 
 // These cluster labels store cluster settings.

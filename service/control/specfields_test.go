@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/control"
 	"shoal/service/control/controltest"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // checkPrivileges checks that every privilege that a service spec requires can be granted by a role.

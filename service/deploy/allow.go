@@ -11,7 +11,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
-	"shoal/service/stacks/isolation"
+	"shoal/service/rules/isolation"
 )
 
 // Allow gives the services of an isolated copy of a stack some of what the isolation has withheld. It does not wait for

@@ -15,7 +15,7 @@ import (
 	"shoal/cluster/endpoint"
 	"shoal/service/compose"
 	"shoal/service/health"
-	"shoal/service/rollout/autoscale"
+	"shoal/service/rules/autoscale"
 )
 
 // Apply has the leader run the operations of a plan with the options that the plan was made with, waits until the services

@@ -9,7 +9,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
-	"shoal/service/policy/quota"
+	"shoal/service/rules/quota"
 )
 
 // order returns the stack's services in the order in which to deploy them. A service that releases a

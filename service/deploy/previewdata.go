@@ -11,7 +11,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
-	"shoal/service/stacks/isolation"
+	"shoal/service/rules/isolation"
 )
 
 // This file is about preview environments that have a copy of their original stack's data.

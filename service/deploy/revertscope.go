@@ -10,7 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/health"
-	"shoal/service/volumes/writers"
+	"shoal/service/rules/writers"
 )
 
 // revertScope is the part of a rollback that reverts one deployment.

@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/compose"
 	"shoal/service/health"
-	"shoal/service/rollout/rolledback"
+	"shoal/service/rules/rolledback"
 )
 
 // rolledBackAction is what a deployment does if a service would get an image that it was rolled back from.

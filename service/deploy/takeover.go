@@ -12,7 +12,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
-	"shoal/service/volumes/writers"
+	"shoal/service/rules/writers"
 )
 
 // A service that has left the files must not run beside a service that begins to write its data, as after a rename. This

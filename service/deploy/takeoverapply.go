@@ -15,7 +15,7 @@ import (
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/notify"
 	"shoal/service/health"
-	"shoal/service/volumes/writers"
+	"shoal/service/rules/writers"
 )
 
 // undoTimeout limits the time for reverting takeovers, which also happens after a deployment was interrupted.

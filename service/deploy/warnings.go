@@ -6,7 +6,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
-	"shoal/service/volumes/writers"
+	"shoal/service/rules/writers"
 )
 
 // Warnings returns the cluster's warnings about a change. A dry run and a deployment both print this list.

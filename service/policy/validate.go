@@ -7,8 +7,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/lazyregexp"
-	"shoal/service/policy/cosign"
 	"shoal/service/policy/report"
+	"shoal/service/rules/cosign"
 )
 
 // These constants limit the size of a policy, because all policies are read for each new image.

@@ -16,7 +16,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // Secrets and configs are stored in the same way, as a "file" with a name, labels and immutable data. They

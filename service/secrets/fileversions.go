@@ -18,7 +18,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // Secrets and configs are immutable, both in Docker's API and in shoal. A task's revision therefore records

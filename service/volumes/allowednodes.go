@@ -7,7 +7,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // allows reports whether a service's placement constraints accept a node.

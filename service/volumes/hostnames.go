@@ -6,7 +6,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/volumes/writers"
+	"shoal/service/rules/writers"
 )
 
 // maxHostnames limits the size of a volume's record. Further slots keep their hostnames through their task history.

@@ -9,7 +9,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // A move, a failover and a restore all first put the data on the target node, next to the volume, and then

@@ -16,7 +16,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/volumes/volumeapi"
 )
 

@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // addWrittenFiles adds a volume for each project path that a node reports as written, and decides which services

@@ -15,7 +15,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/policy/admission"
-	"shoal/service/policy/cosign"
+	"shoal/service/rules/cosign"
 )
 
 // Facts is a fake registry and vulnerability scanner. It derives the digest of each image from the image's name.

@@ -22,7 +22,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/nodes/clusterapi"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/secrets"
 )
 

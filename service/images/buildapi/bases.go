@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // resolveBases sets the IDs of the images that a build uses as its bases, and returns the nodes that have all of them.

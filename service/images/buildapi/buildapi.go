@@ -17,7 +17,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // Allowed returns the access check for building a service's image. A caller may build the image if they may

@@ -14,7 +14,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // buildersOf returns the nodes that may build a service's image. These are the nodes that may run its tasks,

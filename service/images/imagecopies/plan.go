@@ -10,7 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // copiesAtOnce is the maximum number of concurrent image copies in the whole cluster. A node can send images

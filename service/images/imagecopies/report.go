@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // reportAfter is how long an image may have too few copies before that is reported as a problem.

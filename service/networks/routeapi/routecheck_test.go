@@ -16,7 +16,7 @@ import (
 	"shoal/service/control/controltest"
 	"shoal/service/networks/routeapi"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // names is a fake DNS resolver. Hosts without an entry do not exist, and lookups of hosts with an empty entry

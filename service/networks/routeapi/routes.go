@@ -14,7 +14,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/lb/route"
 	"shoal/service/control"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // An invalid shoal.http label is refused. An invalid Traefik label only causes a warning, because the user's

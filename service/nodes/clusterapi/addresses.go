@@ -16,7 +16,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/networks/floatingip"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // Addresses returns the cluster's floating IPs and the node that holds each of them.

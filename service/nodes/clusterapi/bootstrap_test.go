@@ -10,7 +10,7 @@ import (
 
 	"shoal/service/control/controltest"
 	"shoal/service/nodes/clusterapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 func TestBootstrapDefaults(t *testing.T) {

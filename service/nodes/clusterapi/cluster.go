@@ -21,7 +21,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/networks/routeapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // clusterName is the only name that a cluster can have, as in Swarm.

@@ -12,8 +12,8 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/scheduler"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/scheduler"
+	"shoal/service/rules/specs"
 )
 
 // normalizeLogDriver validates the cluster's default log driver, and replaces an empty driver with nil.

@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/nodes/clusterapi"
-	"shoal/service/rollout/cron"
+	"shoal/service/rules/cron"
 )
 
 // facts is all that the pure functions of this package decide on.

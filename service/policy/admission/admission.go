@@ -14,7 +14,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/policy"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // Decision is the result of checking a request against the policies. It is computed before the store

@@ -13,8 +13,8 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/policy"
-	"shoal/service/policy/cosign"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/cosign"
+	"shoal/service/rules/specs"
 )
 
 // These timeouts are short because users wait for registry and scanner requests.

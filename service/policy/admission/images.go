@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 const (

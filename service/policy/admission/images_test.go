@@ -13,7 +13,7 @@ import (
 	"shoal/service/control/controltest"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // engines simulates the local images of nodes. It maps image names to IDs for each node, and records when

@@ -9,7 +9,7 @@ import (
 	"shoal/cluster/endpoint"
 	"shoal/service/control"
 	"shoal/service/control/feature"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // handleImageVolumes handles the API request for the VOLUME instructions of an image. An image that neither the

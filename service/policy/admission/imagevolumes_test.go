@@ -11,7 +11,7 @@ import (
 	"shoal/service/control/controltest"
 	"shoal/service/control/feature"
 	"shoal/service/policy/admission"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // TestImageVolumesOfALocalImage asks about an image that is in no registry. Clients name it with a placeholder digest.

@@ -15,7 +15,7 @@ import (
 	"shoal/service/control/controltest"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 func mountedOf(s *api.Service) []string { return api.MountedImages(s.Spec.TaskTemplate.ContainerSpec) }

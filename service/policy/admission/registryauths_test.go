@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/lib/secret"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // login returns an X-Registry-Auth header value. Docker clients send the server name as it appears in their

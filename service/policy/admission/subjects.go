@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/policy"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // policySubjects returns the inputs (subjects) on which admission policies are evaluated for a service. There

@@ -18,7 +18,7 @@ import (
 
 	"shoal/cluster/lib/outbound"
 	"shoal/cluster/lib/registryauth"
-	"shoal/service/policy/cosign"
+	"shoal/service/rules/cosign"
 )
 
 // These constants limit how much data is accepted from a registry for one image.

@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/registry"
 
 	"shoal/cluster/api"
-	"shoal/service/policy/cosign"
+	"shoal/service/rules/cosign"
 )
 
 // verified asks the registry for an image's signatures and verifies them.

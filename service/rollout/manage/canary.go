@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // AbortCanary removes the canary of a service. It returns the service's name.

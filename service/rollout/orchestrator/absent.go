@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // A job should run only once. A job's task on a node that is DOWN is therefore stopped only after another

@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // absentNodes returns the unavailable nodes that the current job run still needs. For a global job, these are

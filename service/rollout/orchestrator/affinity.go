@@ -7,7 +7,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // addAffinity adds api.ApartLabel and api.NearLabel to a request. It reads the service instead of the task's revision,

@@ -11,7 +11,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // A member of an anti-affinity group is broken if it is down and has not changed for brokenAfter, or if it has failed

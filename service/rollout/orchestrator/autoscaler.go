@@ -14,8 +14,8 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/service/rollout/autoscale"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/autoscale"
+	"shoal/service/rules/scheduler"
 )
 
 // AutoscalerConfig holds the dependencies of an Autoscaler.

@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/health"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // commandFate returns a function that decides the simulated outcome of one-off tasks by their image.

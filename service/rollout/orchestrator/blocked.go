@@ -8,7 +8,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // maxBlockedServices is the maximum number of services that BlockedByAvailability checks.

@@ -14,7 +14,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/internal/test/repeat"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // TestChaos randomly combines everything that can happen to a service: scaling, working and broken updates,

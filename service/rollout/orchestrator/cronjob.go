@@ -4,7 +4,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // modeOf returns the effective mode of a service. A service with a schedule runs as a job, even if its spec

@@ -5,7 +5,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // followGroup restricts a task whose node will become the home of new data, so that the other services of its

@@ -10,7 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // Evacuation predicts which tasks could move away from a node.

@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // movePlanner moves tasks off nodes that are down, drained or no longer suitable, and resumes tasks whose node is back.

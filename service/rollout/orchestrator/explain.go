@@ -7,7 +7,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // Explain reports for every node whether it could run one more task of a revision in the given slot. It

@@ -4,7 +4,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // scaleGlobal creates a global service's task on each eligible node, and stops its tasks on all other nodes.

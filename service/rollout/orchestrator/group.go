@@ -9,7 +9,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // Each member of a group (see api.SidecarOfLabel) has its own plan, which changes only its own tasks. This file collects

@@ -12,7 +12,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/volumes/writers"
+	"shoal/service/rules/writers"
 )
 
 // Programs such as RabbitMQ store their data under their hostname, and the engine gives each container a new hostname. So

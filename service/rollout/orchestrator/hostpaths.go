@@ -7,7 +7,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // LocatesHostPaths reports whether host paths get a home node, which needs a report from every node.

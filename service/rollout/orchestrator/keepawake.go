@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/service/rollout/autoscale"
+	"shoal/service/rules/autoscale"
 )
 
 // KeepAwake starts a task of a service that is scaled to zero. The service counts as in use until release is called. This

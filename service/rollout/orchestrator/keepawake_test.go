@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/autoscale"
+	"shoal/service/rules/autoscale"
 )
 
 func TestToolsCountAsUse(t *testing.T) {

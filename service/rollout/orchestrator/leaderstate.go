@@ -11,7 +11,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // leaderState is the orchestrator's in-memory state while this manager is the leader. Only one goroutine uses it.

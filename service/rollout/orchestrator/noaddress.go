@@ -8,7 +8,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // On a full network that cannot grow, the new task of an update can only get the IP address of an old task. A container

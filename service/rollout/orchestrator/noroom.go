@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // A service update may find no node for its new tasks, either because no node accepts them or because the old

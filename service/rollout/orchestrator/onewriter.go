@@ -9,7 +9,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/autoscale"
+	"shoal/service/rules/autoscale"
 )
 
 // If a service writes to a volume that has a home node with only one task at a time, the volume must never

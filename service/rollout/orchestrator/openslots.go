@@ -11,7 +11,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // openSlots is the leader's state between two plans of a replicated service. It holds the open slots, which

@@ -14,7 +14,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // allocate assigns nodes and IP addresses to a service's tasks. If failed is set, the service's virtual IPs

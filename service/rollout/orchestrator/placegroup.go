@@ -9,7 +9,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // errGroupWait is returned for a task that waits for the plan of another member. It is not shown as a reason.

@@ -2,7 +2,7 @@ package orchestrator
 
 import (
 	"shoal/cluster/api"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // planner calls the parts of a plan in their order. Each part has one job, and can use only the parts that it has as fields.

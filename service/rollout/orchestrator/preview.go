@@ -8,7 +8,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // maxDryRunTasks is the maximum number of tasks of one service that a dry run places on nodes.

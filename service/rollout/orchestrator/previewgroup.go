@@ -6,7 +6,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // previewSidecar predicts the tasks of a sidecar from those of its main service. main is the result of the dry run for

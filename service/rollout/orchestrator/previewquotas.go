@@ -10,7 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/policy/quota"
+	"shoal/service/rules/quota"
 )
 
 // A preview environment inherits the quota of the stack that it was created from. In addition, all previews

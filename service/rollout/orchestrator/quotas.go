@@ -8,8 +8,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/policy/quota"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/quota"
+	"shoal/service/rules/scheduler"
 )
 
 // StackOf returns the stack that a service belongs to, based on the service's labels. A canary belongs to the

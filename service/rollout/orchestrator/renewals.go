@@ -9,7 +9,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // renewals holds the times at which the leases of exclusive tasks expire, on this manager's monotonic clock.

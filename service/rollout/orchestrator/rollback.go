@@ -9,8 +9,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/rolledback"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/rolledback"
+	"shoal/service/rules/specs"
 )
 
 // rollBack rolls a service back by swapping its current spec and its previous spec.

@@ -14,7 +14,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 func TestCreateScaleRemove(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // A sidecar has one slot for each task of its owner, as a global service has one for each node. So while the owner has an

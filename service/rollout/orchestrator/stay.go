@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // A task with the label api.StayLabel probably keeps running while its node is DOWN, so the task keeps its

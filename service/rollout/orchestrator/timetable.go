@@ -8,8 +8,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/cron"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/cron"
+	"shoal/service/rules/specs"
 )
 
 // defaultRunDeadline is how late a scheduled job run may still start. It is long enough for a leader change

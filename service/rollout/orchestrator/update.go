@@ -10,7 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/health"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // These are the defaults of a rolling update, as in Swarm. A missing UpdateConfig means a parallelism of 1.

@@ -10,7 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // pin holds the constraints that volumes with a home node put on the tasks in a slot. Package volumes decides

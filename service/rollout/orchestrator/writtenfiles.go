@@ -7,7 +7,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // Project files pin no task until a node reports that a container has written to them. Their tasks may run on several

@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/health"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // addActivity adds the fields to an overview that distinguish an outage from a service that needs no running task.

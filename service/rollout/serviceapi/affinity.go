@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // validateAffinity refuses api.ApartLabel and api.NearLabel where they cannot have an effect.

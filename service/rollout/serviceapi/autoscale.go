@@ -8,7 +8,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/control"
-	"shoal/service/rollout/autoscale"
+	"shoal/service/rules/autoscale"
 )
 
 // The autoscaler controls the number of replicas of a service with the label shoal.autoscale. Users may

@@ -12,7 +12,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 func replicas(n uint64) func(*swarm.ServiceSpec) {

@@ -14,9 +14,9 @@ import (
 	"shoal/service/compose"
 	"shoal/service/control"
 	"shoal/service/health"
-	"shoal/service/policy/quota"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/quota"
+	"shoal/service/rules/specs"
 )
 
 // maxSpecWithBefore is the maximum spec size for a service with a pre-deploy command. It is lower than

@@ -17,7 +17,7 @@ import (
 	"shoal/service/health"
 	"shoal/service/rollout/orchestrator"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 func withLabels(pairs ...string) func(*swarm.ServiceSpec) {

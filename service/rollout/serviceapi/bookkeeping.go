@@ -6,7 +6,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/health"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // onlyBookkeeping reports whether a change only stores a new build receipt or, during a stack deployment, the current

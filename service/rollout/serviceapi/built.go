@@ -8,7 +8,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // checkBuiltImages returns an error if a service would run a different image than the one that its deployment

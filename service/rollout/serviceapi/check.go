@@ -14,7 +14,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/networks/networkapi"
 	"shoal/service/nodes/clusterapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // These functions validate objects that come from another orchestrator, as far as that is possible without a

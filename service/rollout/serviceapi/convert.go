@@ -11,7 +11,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/networks/networkapi"
 	"shoal/service/networks/routeapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // The functions in this file convert stored objects to Docker's API types.

@@ -17,7 +17,7 @@ import (
 	"shoal/service/networks/routeapi"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 	"shoal/service/volumes/volumeapi"
 )
 

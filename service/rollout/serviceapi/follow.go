@@ -19,7 +19,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/policy/admission"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
 )

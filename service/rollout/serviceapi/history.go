@@ -16,7 +16,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/networks/routeapi"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // History returns the stored revisions of a service, newest first.

@@ -9,7 +9,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // TestHostIPLabel checks that published ports are never exposed on more IP addresses than the host IP label

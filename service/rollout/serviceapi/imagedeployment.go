@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
 )

@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // checkKeptImage returns an error if deploying a stack file would give new privileges to an image that is not

@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/health"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // runningTasks returns the tasks of a service that clients can be sent to.

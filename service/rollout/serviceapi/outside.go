@@ -15,7 +15,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // checkTimeout limits how long slow nodes can delay a request.

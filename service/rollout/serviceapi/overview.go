@@ -14,7 +14,7 @@ import (
 	"shoal/service/health"
 	"shoal/service/networks/routeapi"
 	"shoal/service/policy/admission"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // Overview returns the status of all nodes and of all services that the caller may see, or of only one

@@ -8,7 +8,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/health"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // minPeriod is the shortest restart delay that counts as a schedule. With a shorter delay, a service whose tasks keep

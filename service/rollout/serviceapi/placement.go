@@ -14,7 +14,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/networks/routeapi"
 	"shoal/service/policy/admission"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 	"shoal/service/volumes/volumeapi"
 )
 

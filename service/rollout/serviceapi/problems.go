@@ -11,8 +11,8 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/health"
-	"shoal/service/rollout/rolledback"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/rolledback"
+	"shoal/service/rules/scheduler"
 )
 
 // restartedFor is how long a task that replaces a failed task has to run before its service counts as running. A

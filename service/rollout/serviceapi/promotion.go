@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // Promote applies the changes of a canary to its stable service. Changes that were made to the stable service

@@ -15,7 +15,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 func env(list ...string) func(*swarm.ServiceSpec) {

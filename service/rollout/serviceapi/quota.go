@@ -9,8 +9,8 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/policy/quota"
 	"shoal/service/rollout/orchestrator"
+	"shoal/service/rules/quota"
 )
 
 // SetQuota creates or changes the quota of a stack. The stack does not have to exist yet. SetQuota returns

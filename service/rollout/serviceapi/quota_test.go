@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 func ofStack(stack string) func(*swarm.ServiceSpec) {

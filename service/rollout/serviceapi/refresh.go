@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // Refresher updates services to their newest image immediately. It caches registry responses, so that each

@@ -11,7 +11,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/networks/routeapi"
 	"shoal/service/policy/admission"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // Restored describes a service as it was in an earlier release of its stack.

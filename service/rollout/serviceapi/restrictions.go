@@ -8,7 +8,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/lb/route"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // keepRestrictions returns the exposure that a rollback to a revision restores. A rollback must not open a service to

@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // UpdateRevision sets the revision for the tasks of a changed service, like setRevision, and requests its rollout.

@@ -14,8 +14,8 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/scheduler"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/scheduler"
+	"shoal/service/rules/specs"
 )
 
 // Run starts a run of a job manually.

@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/parse"
 	"shoal/cluster/store"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // These are the labels that existing stack files use to mark services for scraping by Prometheus. The default

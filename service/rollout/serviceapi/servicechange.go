@@ -17,8 +17,8 @@ import (
 	"shoal/service/networks/routeapi"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/rolledback"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/rolledback"
+	"shoal/service/rules/specs"
 	"shoal/service/volumes/volumeapi"
 )
 

@@ -13,7 +13,7 @@ import (
 	"shoal/service/control/controltest"
 	"shoal/service/networks/networkapi"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // TestPredefinedNetworks checks that a service can use the Docker Engine's predefined networks, such as host

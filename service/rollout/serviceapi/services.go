@@ -17,7 +17,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/networks/routeapi"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // Create stores a new service and returns its ID. registryAuth is the

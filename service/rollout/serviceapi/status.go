@@ -8,7 +8,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/health"
 	"shoal/service/networks/routeapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // serviceStatus counts a service's tasks. Tasks on a node that is DOWN do not count as

@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/lib/secret"
 	"shoal/service/control"
 	"shoal/service/policy/admission"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // PortForwardCheck returns the additional access check for forwarding a port to a task. The loopback interface of a task on

@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // finishRollout does what the orchestrator does when all tasks of a service are up to date.

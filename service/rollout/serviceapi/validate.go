@@ -19,7 +19,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/networks/routeapi"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"shoal/service/compose"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // The expectations below do not use api.PartOf. They require that a new label is copied, unless it is listed here.

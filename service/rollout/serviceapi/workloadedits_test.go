@@ -13,7 +13,7 @@ import (
 	"shoal/lb/route"
 	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // This file derives valid changes of a spec from the declarations of all settings, so that the tests of workloads cover

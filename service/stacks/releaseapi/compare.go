@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/stacks/releases"
 	"shoal/service/stacks/variableapi"
 )

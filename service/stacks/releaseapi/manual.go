@@ -8,7 +8,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/compose"
 	"shoal/service/control"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/stacks/releases"
 )
 

@@ -17,7 +17,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/secrets"
 	"shoal/service/stacks/releases"
 	"shoal/service/stacks/variableapi"

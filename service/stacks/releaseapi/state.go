@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/rollout/orchestrator"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/stacks/releases"
 	"shoal/service/stacks/variableapi"
 )

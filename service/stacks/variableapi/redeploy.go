@@ -15,7 +15,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/compose"
 	"shoal/service/control"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releases"
 )

@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // SourcesOf returns the sources of a stack's last deployment, or nil. The caller must not modify the result.

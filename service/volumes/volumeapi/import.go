@@ -16,7 +16,7 @@ import (
 	"shoal/cluster/lib/lazyregexp"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 	"shoal/service/volumes"
 )
 

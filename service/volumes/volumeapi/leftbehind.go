@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 	"shoal/service/volumes"
 )
 

@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 	"shoal/service/volumes"
 )
 

@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/volumes/writers"
+	"shoal/service/rules/writers"
 )
 
 // startFirstWarnings returns warnings for a service with the update order start-first. Either the service's

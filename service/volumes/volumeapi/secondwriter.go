@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/rollout/orchestrator"
-	"shoal/service/volumes/writers"
+	"shoal/service/rules/writers"
 )
 
 // CheckWriters refuses a change that adds a writer to data that must have only one. The argument old is nil for a new

@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/engine"
 	"shoal/internal/test/simulation/world"
-	"shoal/service/rollout/scheduler"
+	"shoal/service/rules/scheduler"
 )
 
 // TaskLabel is the container label that has the ID of the container's task.

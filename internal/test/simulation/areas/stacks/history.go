@@ -9,7 +9,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
-	"shoal/service/rollout/specs"
+	"shoal/service/rules/specs"
 )
 
 // freshName is the name of the stack without a past. It must not be a part of any other word in a spec.

@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/autoscale"
+	"shoal/service/rules/autoscale"
 )
 
 // RolledBack returns the spec that a service has after a rollback from its present spec to an earlier one. Every kind

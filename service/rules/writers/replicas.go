@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/autoscale"
+	"shoal/service/rules/autoscale"
 )
 
 // MostReplicas returns the highest number of replicas that a spec allows, or 0 if the service is not replicated.
