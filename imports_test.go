@@ -58,8 +58,8 @@ var ground = []string{"cluster/api", "cluster/lib"}
 // clientPackages lists the packages that work without a daemon.
 var clientPackages = []string{
 	"cluster/access", "cluster/backup", "cluster/client", "cluster/endpoint", "cluster/tunnel", "lb/route",
-	"service/rules/autoscale", "service/images/buildcontext", "service/compose", "service/deploy", "service/health", "service/rollout/manage",
-	"service/rules/rolledback", "service/stacks/git", "service/rules/isolation", "service/gitcontext", "service/policy/report", "service/rules/quota", "service/rules/specs", "service/rules/writers",
+	"service/rules/autoscale", "service/buildcontext", "service/compose", "service/deploy", "service/health", "service/rollout/manage",
+	"service/rules/rolledback", "service/git", "service/rules/isolation", "service/gitcontext", "service/policy/report", "service/rules/quota", "service/rules/specs", "service/rules/writers",
 	"task/logstream", "task/volume/backup", "task/volume/target", "task/volume/tree", "task/volume/writes",
 	"internal/doctor", "internal/idprovider", "internal/usageview",
 }

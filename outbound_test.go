@@ -56,7 +56,7 @@ var connectingFiles = map[string]string{
 	"cluster/audit/outlet.go":             adminAddress,
 	"cluster/audit/syslog.go":             adminAddress,
 	"internal/daemon/console_linux.go":    clusterAddress,
-	"service/stacks/git/guard.go":         guardedAddress,
+	"service/git/guard.go":                guardedAddress,
 	"internal/httpapi/engine.go":          clusterAddress,
 	"internal/httpapi/forward.go":         clusterAddress,
 	"cluster/access/idtoken/keys.go":      adminAddress,

@@ -61,7 +61,7 @@ func TestFilesAreReadWithALimit(t *testing.T) {
 	reviewed := map[string]string{
 		"cli/access/audit.go: bufio.NewReader":                "reads the daemon's response",
 		"cli/access/role.go: yaml.NewDecoder":                 "after compose.CheckAliases",
-		"service/images/buildcontext/context.go: os.Open":     "streamed, within the limits of a context",
+		"service/buildcontext/context.go: os.Open":            "streamed, within the limits of a context",
 		"cli/command/greeting.go: bufio.NewReader":            "stops at maxGreeting",
 		"service/compose/encrypted/encrypted.go: io.ReadAll":  "decrypts what is in memory",
 		"service/compose/encrypted/yaml.go: yaml.NewDecoder":  "refuses aliases",
@@ -107,7 +107,7 @@ func TestFilesAreReadWithALimit(t *testing.T) {
 		}
 		return nil
 	}
-	for _, folder := range []string{"cli", "service/compose", "service/deploy", "service/images/buildcontext", "internal/console"} {
+	for _, folder := range []string{"cli", "service/compose", "service/deploy", "service/buildcontext", "internal/console"} {
 		if err := filepath.WalkDir(folder, check); err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/service/deploy"
-	"shoal/service/stacks/git"
+	"shoal/service/git"
 )
 
 func gitFlags() flags.Set {

@@ -6,7 +6,7 @@ import (
 	"shoal/cluster/lib/secret"
 )
 
-// The kinds in which managers store deployments. Package service/stacks/deployments reads and writes them.
+// The kinds in which managers store deployments. Package service/records/deployments reads and writes them.
 const (
 	KindDeployment    Kind = "deployment"
 	KindDeploymentLog Kind = "deployment-log"

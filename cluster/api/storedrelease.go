@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// The kinds in which managers store the history of stacks. Package service/stacks/releases reads and writes them.
+// The kinds in which managers store the history of stacks. Package service/records/releases reads and writes them.
 const (
 	KindRelease         Kind = "release"
 	KindStackOrigin     Kind = "stack-origin"

@@ -16,7 +16,7 @@ import (
 	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/lazyregexp"
-	"shoal/service/stacks/git"
+	"shoal/service/git"
 )
 
 // gitDraft is the form that deploys a stack from git, together with its plan.

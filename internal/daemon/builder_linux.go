@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 
 	"shoal/cluster/api"
+	"shoal/service/buildcontext"
 	"shoal/service/gitcontext"
 	"shoal/service/images/buildapi"
-	"shoal/service/images/buildcontext"
 	"shoal/task/builder"
 	"shoal/task/usage"
 )

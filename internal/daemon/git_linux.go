@@ -23,7 +23,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/internal/httpapi"
-	"shoal/service/stacks/git"
+	"shoal/service/git"
 	"shoal/service/stacks/gitapi"
 )
 

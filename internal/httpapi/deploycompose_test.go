@@ -10,8 +10,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/client"
+	"shoal/internal/test/controltest"
 	"shoal/service/compose"
-	"shoal/service/control/controltest"
 	"shoal/service/deploy"
 )
 

@@ -25,8 +25,8 @@ import (
 	"shoal/service/compose"
 	"shoal/service/deploy"
 	"shoal/service/health"
+	"shoal/service/records/deployments"
 	"shoal/service/stacks/deployapi"
-	"shoal/service/stacks/deployments"
 )
 
 // ledShop is a shop whose deployments the leader runs.

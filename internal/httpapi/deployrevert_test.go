@@ -17,8 +17,8 @@ import (
 	"shoal/cluster/lib/secret/redact"
 	"shoal/cluster/store"
 	"shoal/service/deploy"
+	"shoal/service/records/deployments"
 	"shoal/service/stacks/deployapi"
-	"shoal/service/stacks/deployments"
 
 	"github.com/docker/docker/api/types/swarm"
 )

@@ -8,8 +8,8 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
+	"shoal/service/records/deployments"
 	"shoal/service/stacks/deployapi"
-	"shoal/service/stacks/deployments"
 )
 
 // These tests check that no deployment replaces a value silently.

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 func backupAt(t *testing.T, at string, missing ...string) Backup {

@@ -11,9 +11,9 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
+	"shoal/service/records/releases"
 	"shoal/service/stacks/releaseapi"
-	"shoal/service/stacks/releases"
 )
 
 // stateArchive has only the state of a cluster.

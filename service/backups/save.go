@@ -15,7 +15,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/release"
 	"shoal/cluster/store"
-	"shoal/service/stacks/deployments"
+	"shoal/service/records/deployments"
 )
 
 // backUp runs the backup in progress at a target, and stores its outcome. It returns an error only if that fails.

@@ -13,8 +13,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/lazyregexp"
+	"shoal/service/records/releases"
 	"shoal/service/rules/isolation"
-	"shoal/service/stacks/releases"
 )
 
 // copier changes the plan of a stack into that of an isolated copy, which shares nothing writable with the original.

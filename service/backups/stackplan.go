@@ -11,8 +11,8 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/images/imagecopies"
+	"shoal/service/records/releases"
 	"shoal/service/stacks/releaseapi"
-	"shoal/service/stacks/releases"
 	"shoal/service/stacks/variableapi"
 	"shoal/service/volumes"
 )

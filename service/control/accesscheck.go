@@ -5,7 +5,7 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // A response can take a long time, for example when a client follows a log. During that time the caller's

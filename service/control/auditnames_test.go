@@ -7,7 +7,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/audit"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 )
 
 func TestAuditEntriesOfNodesGetNames(t *testing.T) {

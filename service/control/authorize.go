@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/rules/specs"
 )
 

@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/secrets"
 )

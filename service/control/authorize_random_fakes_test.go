@@ -13,7 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/outbound"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 )
 
 // loopback is an address that only the stack-limited caller in TestNoWayAround specifies. No real connection

@@ -10,9 +10,9 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/rollout/serviceapi"
 )
 

@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // This file prevents callers who are restricted to certain stacks from using names that other stacks rely on.

@@ -8,7 +8,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/lb/route"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // This file prevents callers who are restricted to certain stacks from intercepting the HTTP requests of

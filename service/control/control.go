@@ -22,7 +22,7 @@ import (
 	"shoal/cluster/lib/badinput"
 	"shoal/cluster/store"
 	"shoal/lb/route"
-	"shoal/service/stacks/deployments"
+	"shoal/service/records/deployments"
 )
 
 // PortChecker asks the nodes which of their ports are in use by processes that the cluster does not manage.

@@ -6,8 +6,8 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/stacks/deployments"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 )
 
 // Deployment identifies the deployment, rollback or removal of a stack that a request belongs to; see

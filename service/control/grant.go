@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // As returns a handle on the cluster state (Control) that acts with the given caller's current permissions.

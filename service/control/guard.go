@@ -3,7 +3,7 @@ package control
 import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // guard makes the final check of a caller's transaction once its changes are known, and writes the audit log.

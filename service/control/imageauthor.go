@@ -8,7 +8,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // AsImageAuthor returns the caller in the form that is stored with an image that the caller has chosen.

@@ -3,7 +3,7 @@ package control_test
 import (
 	"testing"
 
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 )
 
 func TestWhichLoginsMayBeOutlived(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/audit"
 	"shoal/cluster/store"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // MayReach returns an error unless the caller may give new containers access to everything that a service's

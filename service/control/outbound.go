@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/outbound"
 	"shoal/cluster/store"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/rules/specs"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/controltest"
 	"shoal/lb/route"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/rules/specs"
 )

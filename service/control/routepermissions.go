@@ -7,7 +7,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/lb/route"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // routePermissions checks that the caller is allowed to cause the effects that a service change has on all

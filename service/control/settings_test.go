@@ -7,8 +7,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/nodes/clusterapi"
 	"shoal/service/rollout/serviceapi"
 )

@@ -10,8 +10,8 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/rules/specs"
 )
 

@@ -8,8 +8,8 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/secrets"
 )
 

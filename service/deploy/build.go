@@ -16,9 +16,9 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/imagerefs"
 	"shoal/cluster/lib/secret"
+	"shoal/service/buildcontext"
 	"shoal/service/compose"
 	"shoal/service/gitcontext"
-	"shoal/service/images/buildcontext"
 )
 
 // BuildOptions controls how images are built for services that have a build section in the Compose file. The

@@ -12,8 +12,8 @@ import (
 
 	"shoal/cluster/lib/secret"
 	"shoal/service/compose"
+	"shoal/service/git"
 	"shoal/service/gitcontext"
-	"shoal/service/stacks/git"
 )
 
 // checkout holds the files of a commit.

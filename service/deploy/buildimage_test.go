@@ -14,8 +14,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/client"
+	"shoal/service/buildcontext"
 	"shoal/service/compose"
-	"shoal/service/images/buildcontext"
 )
 
 // buildLeader is a mock leader. It responds to each build request with an image whose ID is the name of the

@@ -15,8 +15,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/imagerefs"
+	"shoal/service/buildcontext"
 	"shoal/service/compose"
-	"shoal/service/images/buildcontext"
 )
 
 // largeContext is the size above which a build context most likely includes files by mistake.

@@ -16,7 +16,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/client"
 	"shoal/cluster/lib/format"
-	"shoal/service/images/buildcontext"
+	"shoal/service/buildcontext"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/stacks/git"
+	"shoal/service/git"
 )
 
 // Request names a commit of a repository.

@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/policy/admission"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 // orphanAge is how long a data chunk may exist without its secret or config before it is removed. Writing a

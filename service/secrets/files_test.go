@@ -14,7 +14,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/secrets"
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/rules/scheduler"
 )
 

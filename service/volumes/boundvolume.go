@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // An engine ignores the options of a mount if the volume exists already. So the engine's volume, and not the Compose file,

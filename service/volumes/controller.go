@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // Controller manages the cluster's volumes while this manager is the leader. It stores the planned changes to

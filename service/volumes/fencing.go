@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // A highly available volume fails over within seconds. That is safe only because its writers are exclusive tasks, which

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/rules/writers"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // The same path on two nodes is two directories, and a project may want that: a primary and a standby database with

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/go-units"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/rules/scheduler"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // Many writable mounts are never written, such as a configuration file without ":ro". Services lose nothing if they leave

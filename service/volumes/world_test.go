@@ -17,8 +17,8 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
-	"shoal/service/control/controltest"
-	"shoal/service/rollout/orchestrator"
+	"shoal/internal/test/controltest"
+	"shoal/service/orchestrator"
 	"shoal/service/volumes"
 )
 

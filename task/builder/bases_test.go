@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
-	"shoal/service/images/buildcontext"
+	"shoal/service/buildcontext"
 )
 
 func TestAdditionalContextBecomesAnImage(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
-	"shoal/service/images/buildcontext"
+	"shoal/service/buildcontext"
 )
 
 // rig is a test fixture with a build node whose fake engine reads the whole build context, and a client's

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"shoal/cluster/api"
-	"shoal/service/images/buildcontext"
+	"shoal/service/buildcontext"
 	"shoal/task/builder/dockerfile"
 )
 

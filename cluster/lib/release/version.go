@@ -1,5 +1,5 @@
 // Package release describes a published version of shoal: its number, its files, and how they are verified.
-// The releases of stacks are something else: see package service/stacks/releases.
+// The releases of stacks are something else: see package service/records/releases.
 //
 // A release is a flat directory, on a disk or under a base URL:
 //

@@ -29,7 +29,7 @@ import (
 	"shoal/service/networks/routeapi"
 	"shoal/service/nodes/alert"
 	"shoal/service/nodes/clusterapi"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/volumes/volumeapi"
 	"shoal/task"
 )

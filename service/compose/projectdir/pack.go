@@ -12,7 +12,7 @@ import (
 	"slices"
 
 	"shoal/cluster/api"
-	"shoal/service/stacks/git/placeholder"
+	"shoal/service/git/placeholder"
 )
 
 // These limits apply to an archive while the cluster has nodes of 0.4.0, because managers then keep the archives of all

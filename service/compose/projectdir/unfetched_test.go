@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/service/stacks/git/placeholder"
+	"shoal/service/git/placeholder"
 )
 
 func TestUnfetchedSubmoduleIsNotMounted(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/orchestrator"
 	"shoal/service/policy/admission"
-	"shoal/service/rollout/orchestrator"
 	"shoal/service/rules/specs"
 )
 

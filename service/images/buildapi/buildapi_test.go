@@ -15,7 +15,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/images/buildapi"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 )
 
 func TestLimitOf(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"shoal/cluster/api"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 )
 
 func TestMissingStacks(t *testing.T) {

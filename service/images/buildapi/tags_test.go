@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/images/buildapi"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 func TestLeaderChoosesTheTag(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/reconcile"
 	"shoal/cluster/store"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 func TestLostCopyIsReplaced(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/service/records/releases"
 	"shoal/service/rules/scheduler"
-	"shoal/service/stacks/releases"
 )
 
 // goodReleases is the number of a stack's successful releases whose images are kept replicated: the running

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/networks/networkapi"
 )
 

@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // CheckIPv6 returns an error if a prefix cannot be used as the IPv6 subnet of a network.

@@ -11,10 +11,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/networks/networkapi"
 	"shoal/service/nodes/clusterapi"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/rollout/serviceapi"
 )
 

@@ -12,8 +12,8 @@ import (
 	"shoal/cluster/acme/dns01"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/networks/routeapi"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/networks/routeapi"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 )
 
 // TestProblemsHaveNoTextOfTheReceiver checks that error texts contain nothing from the receiver's response.

@@ -17,7 +17,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/health"
-	"shoal/service/stacks/deployments"
+	"shoal/service/records/deployments"
 	"shoal/service/volumes/volumeapi"
 )
 

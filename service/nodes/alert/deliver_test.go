@@ -15,7 +15,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 )
 
 // outside is a cluster in simulated time with one alert receiver, whose responses the test controls.

@@ -14,7 +14,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 )
 
 // quorum is a fake raft log that commits transactions unless the quorum is marked as lost.

@@ -13,7 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 )
 
 // postfix behaves like Debian's mail server: it offers STARTTLS with a certificate that no client

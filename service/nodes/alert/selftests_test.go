@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 )
 
 func TestSelfTestAlerts(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 )
 
 // hostile is an alert message with malicious, untrusted text in its fields.

@@ -17,7 +17,7 @@ import (
 	"shoal/cluster/acme/dns01"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 )
 
 // world is a cluster in simulated time with one alert receiver.

@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/nodes/clusterapi"
 	"shoal/service/rules/specs"
 )

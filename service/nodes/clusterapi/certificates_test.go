@@ -15,7 +15,7 @@ import (
 	"shoal/cluster/ca"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/nodes/clusterapi"
 )
 

@@ -12,8 +12,8 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/seal"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/nodes/clusterapi"
 )
 

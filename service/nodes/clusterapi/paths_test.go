@@ -11,8 +11,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/nodes/clusterapi"
 )
 

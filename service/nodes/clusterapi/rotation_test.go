@@ -21,8 +21,8 @@ import (
 	"shoal/cluster/ca"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/nodes/clusterapi"
 )
 

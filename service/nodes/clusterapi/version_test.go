@@ -8,7 +8,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/nodes/clusterapi"
 	"shoal/service/rollout/serviceapi"
 )

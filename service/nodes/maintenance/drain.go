@@ -5,7 +5,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // This file has the phases that empty a node before its reboot. Tasks first move as in a rebalance, which keeps a task

@@ -13,8 +13,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
-	"shoal/service/control/controltest"
-	"shoal/service/rollout/orchestrator"
+	"shoal/internal/test/controltest"
+	"shoal/service/orchestrator"
 )
 
 func upgradeRequest() api.UpgradeRequest {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // healthyFor is how long a node and the services must stay healthy before the next node begins.

@@ -7,7 +7,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/control"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 func reboot(ctx context.Context, c *control.Control, request api.RebootRequest) (api.MaintenancePlan, error) {

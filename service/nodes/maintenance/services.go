@@ -12,7 +12,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/rules/scheduler"
 	"shoal/service/volumes/volumeapi"
 )

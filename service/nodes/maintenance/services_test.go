@@ -7,7 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 func TestGroupMovesOrWaitsTogether(t *testing.T) {

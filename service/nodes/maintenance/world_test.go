@@ -14,8 +14,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 )
 
 // world is a cluster with the nodes n1, n2 and so on, whose hosts restart at once. It has no orchestrator.

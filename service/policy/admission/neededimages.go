@@ -3,7 +3,7 @@ package admission
 import (
 	"shoal/cluster/api"
 	"shoal/service/control"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 // NeededImages returns the IDs of those images on a node that the cluster still needs. This includes the

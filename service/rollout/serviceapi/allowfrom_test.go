@@ -10,7 +10,7 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/networks/networkapi"
 	"shoal/service/rollout/serviceapi"
 )

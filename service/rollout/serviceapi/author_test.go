@@ -9,7 +9,7 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/rules/specs"
 )

@@ -14,7 +14,7 @@ import (
 	"shoal/service/compose"
 	"shoal/service/control"
 	"shoal/service/health"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/rules/quota"
 	"shoal/service/rules/specs"
 )

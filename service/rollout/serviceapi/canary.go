@@ -14,7 +14,7 @@ import (
 	"shoal/cluster/lib/poll"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/rules/specs"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/serviceapi"
 )

@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // RunningTask finds the running task that a user refers to. The reference can be an ID, an ID prefix, a

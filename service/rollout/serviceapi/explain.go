@@ -15,8 +15,8 @@ import (
 	"shoal/service/health"
 	"shoal/service/images/imagecopies"
 	"shoal/service/networks/routeapi"
+	"shoal/service/orchestrator"
 	"shoal/service/policy/admission"
-	"shoal/service/rollout/orchestrator"
 	"shoal/service/rules/scheduler"
 	"shoal/service/volumes/volumeapi"
 )

@@ -19,9 +19,9 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/policy/admission"
+	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 	"shoal/service/rules/specs"
-	"shoal/service/stacks/deployments"
-	"shoal/service/stacks/releases"
 )
 
 const (

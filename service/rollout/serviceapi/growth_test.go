@@ -7,8 +7,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/controltest"
 	"shoal/internal/test/growth"
-	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
 )
 

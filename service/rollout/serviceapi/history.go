@@ -15,7 +15,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/networks/routeapi"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 	"shoal/service/rules/specs"
 )
 

@@ -11,9 +11,9 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 	"shoal/service/rules/specs"
-	"shoal/service/stacks/deployments"
-	"shoal/service/stacks/releases"
 )
 
 // A service of a stack gets a new image from a registry through a deployment, so that the stack's migration jobs run

@@ -10,9 +10,9 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
+	"shoal/service/records/deployments"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/releaseapi"
 )
 

@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/lib/nearest"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // minIDPrefix is the length from which a name may be an abbreviated ID. A short mistyped name would otherwise often

@@ -10,8 +10,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/outbound"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
 )
 

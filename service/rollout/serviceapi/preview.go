@@ -15,8 +15,8 @@ import (
 	"shoal/service/control"
 	"shoal/service/networks/networkapi"
 	"shoal/service/networks/routeapi"
+	"shoal/service/orchestrator"
 	"shoal/service/policy/admission"
-	"shoal/service/rollout/orchestrator"
 	"shoal/service/rules/specs"
 	"shoal/service/volumes/volumeapi"
 )

@@ -5,7 +5,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/control/feature"
 	"shoal/service/rollout/serviceapi"
 )

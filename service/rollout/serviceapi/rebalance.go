@@ -11,7 +11,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // movesPerWrite is the number of tasks that one transaction marks for moving to another node. The number can

@@ -8,8 +8,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/service/orchestrator"
 	"shoal/service/policy/admission"
-	"shoal/service/rollout/orchestrator"
 	"shoal/service/rules/specs"
 )
 

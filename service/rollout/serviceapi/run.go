@@ -17,8 +17,8 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/compose"
 	"shoal/service/control"
+	"shoal/service/orchestrator"
 	"shoal/service/policy/admission"
-	"shoal/service/rollout/orchestrator"
 	"shoal/service/rules/specs"
 )
 

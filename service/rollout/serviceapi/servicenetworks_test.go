@@ -10,7 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/networks/networkapi"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/rules/specs"

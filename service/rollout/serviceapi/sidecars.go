@@ -10,7 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // validateSidecar refuses the settings that a sidecar cannot have, whatever its owner.

@@ -16,8 +16,8 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/controltest"
 	"shoal/service/compose"
-	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/rules/specs"
 )

@@ -24,7 +24,7 @@ import (
 	"shoal/cluster/rpc"
 	"shoal/cluster/seal"
 	"shoal/cluster/store"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/secrets"
 )
 

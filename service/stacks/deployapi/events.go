@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/control/feature"
-	"shoal/service/stacks/deployments"
+	"shoal/service/records/deployments"
 )
 
 // maxWait limits how long a request waits for news. The client's next request checks its rights again.

@@ -20,9 +20,9 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/deploy"
-	"shoal/service/stacks/deployments"
+	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 	"shoal/service/stacks/releaseapi"
-	"shoal/service/stacks/releases"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/stacks/deployments"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 )
 
 // retryDelay is the time between two attempts to run a deployment.

@@ -17,7 +17,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/control/feature"
 	"shoal/service/deploy"
-	"shoal/service/stacks/deployments"
+	"shoal/service/records/deployments"
 )
 
 // handleSubmit reads the body itself, because a deployment may be larger than other requests.

@@ -15,8 +15,8 @@ import (
 	"shoal/service/control"
 	"shoal/service/deploy"
 	"shoal/service/health"
-	"shoal/service/stacks/deployments"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 )
 
 // newRevisions returns the revisions with which a deployment has given new tasks to services, by the service's ID.

@@ -12,8 +12,8 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/stacks/gitapi"
 	"shoal/service/stacks/variableapi"
 )

@@ -12,8 +12,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/control/feature"
 	"shoal/service/stacks/gitapi"
 )

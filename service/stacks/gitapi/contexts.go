@@ -11,8 +11,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
+	"shoal/service/git"
 	"shoal/service/gitcontext"
-	"shoal/service/stacks/git"
 )
 
 // These limits apply to the repositories that the builds of one commit make the leader download. Their files stay on the

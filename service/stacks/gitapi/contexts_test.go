@@ -19,8 +19,8 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
+	"shoal/service/git"
 	"shoal/service/gitcontext"
-	"shoal/service/stacks/git"
 	"shoal/service/stacks/gitapi"
 )
 

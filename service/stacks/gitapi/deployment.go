@@ -16,9 +16,9 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/service/stacks/deployments"
-	"shoal/service/stacks/git"
-	"shoal/service/stacks/releases"
+	"shoal/service/git"
+	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"shoal/cluster/endpoint"
 	"shoal/service/control"
 	"shoal/service/control/feature"
-	"shoal/service/stacks/git"
+	"shoal/service/git"
 )
 
 // Feature returns the API endpoints and the background job for deploying stacks from git. The caller need not

@@ -22,8 +22,8 @@ import (
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/git"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/stacks/git"
 )
 
 const (

@@ -19,12 +19,12 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
+	"shoal/service/git"
 	"shoal/service/nodes/clusterapi"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/secrets"
-	"shoal/service/stacks/git"
 	"shoal/service/stacks/gitapi"
 )
 

@@ -20,8 +20,8 @@ import (
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/git"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/stacks/git"
 	"shoal/service/stacks/releaseapi"
 	"shoal/service/stacks/variableapi"
 )

@@ -11,8 +11,8 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/nodes/clusterapi"
 	"shoal/service/stacks/hookapi"
 )

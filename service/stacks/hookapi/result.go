@@ -14,8 +14,8 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/health"
+	"shoal/service/records/deployments"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/gitapi"
 )
 

@@ -18,8 +18,8 @@ import (
 	"shoal/cluster/lib/reconcile"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/records/deployments"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/stacks/deployments"
 	"shoal/service/stacks/gitapi"
 )
 

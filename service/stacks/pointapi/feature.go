@@ -14,7 +14,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/control/feature"
-	"shoal/service/stacks/deployments"
+	"shoal/service/records/deployments"
 )
 
 // Feature returns the endpoints for restore points, and the job that completes and removes them.

@@ -13,7 +13,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 	"shoal/service/volumes"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 // releaseOf returns the release of a point, or nil. A stack that was removed and deployed again has the same numbers.

@@ -9,8 +9,8 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/stacks/releaseapi"
 )

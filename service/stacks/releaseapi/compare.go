@@ -8,8 +8,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/service/records/releases"
 	"shoal/service/rules/specs"
-	"shoal/service/stacks/releases"
 	"shoal/service/stacks/variableapi"
 )
 

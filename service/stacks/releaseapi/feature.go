@@ -8,7 +8,7 @@ import (
 	"shoal/cluster/endpoint"
 	"shoal/service/control"
 	"shoal/service/control/feature"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 // Feature returns the part of the daemon that manages the releases and preview environments of stacks.

@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 // history holds the releases of a stack, as read from one view of the store.

@@ -8,8 +8,8 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/compose"
 	"shoal/service/control"
+	"shoal/service/records/releases"
 	"shoal/service/rules/specs"
-	"shoal/service/stacks/releases"
 )
 
 // ManualChanges returns the fields of a stack's services whose last change was not made by a deployment. A deployment

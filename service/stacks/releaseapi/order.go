@@ -8,7 +8,7 @@ import (
 
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 // This file keeps the order of a stack's deployments; see api.DeploymentHeader.

@@ -8,11 +8,11 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
+	"shoal/service/records/releases"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/stacks/releaseapi"
-	"shoal/service/stacks/releases"
 )
 
 // announce begins a deployment, and returns the context of its requests.

@@ -8,7 +8,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 // maxOrigin limits the total length of the fields of an origin.

@@ -8,9 +8,9 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
+	"shoal/service/records/releases"
 	"shoal/service/stacks/releaseapi"
-	"shoal/service/stacks/releases"
 )
 
 func TestOrigin(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"shoal/cluster/audit"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/records/releases"
 	"shoal/service/rollout/serviceapi"
-	"shoal/service/stacks/releases"
 )
 
 // This file records the stack releases that no client reports: manual changes, changes made with the Docker

@@ -16,9 +16,9 @@ import (
 	"shoal/service/control"
 	"shoal/service/deploy"
 	"shoal/service/networks/networkapi"
+	"shoal/service/records/releases"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/secrets"
-	"shoal/service/stacks/releases"
 	"shoal/service/volumes/volumeapi"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/serviceapi"
 )

@@ -12,8 +12,8 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/stacks/deployments"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 	"shoal/service/stacks/variableapi"
 )
 

@@ -16,10 +16,10 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/records/releases"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/rules/specs"
 	"shoal/service/secrets"
-	"shoal/service/stacks/releases"
 	"shoal/service/stacks/variableapi"
 )
 

@@ -12,9 +12,9 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 	"shoal/service/rules/specs"
-	"shoal/service/stacks/deployments"
-	"shoal/service/stacks/releases"
 )
 
 const (

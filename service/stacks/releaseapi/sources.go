@@ -7,7 +7,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 	"shoal/service/stacks/variableapi"
 )
 

@@ -11,10 +11,10 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
+	"shoal/service/records/releases"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/rules/specs"
-	"shoal/service/stacks/releases"
 	"shoal/service/stacks/variableapi"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
-	"shoal/service/stacks/deployments"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 )
 
 // defaultTarget returns the release that a rollback restores if the user does not specify a release, or nil

@@ -9,12 +9,12 @@ import (
 	"github.com/docker/docker/api/types/filters"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
+	"shoal/service/records/releases"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/secrets"
 	"shoal/service/stacks/releaseapi"
-	"shoal/service/stacks/releases"
 )
 
 // TestOlderManagersCanRead checks that a cluster with a node of release 0.4.0 stores releases only in kinds that this

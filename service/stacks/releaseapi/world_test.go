@@ -12,8 +12,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/internal/test/controltest"
 	"shoal/service/control"
-	"shoal/service/control/controltest"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/secrets"
 	"shoal/service/stacks/releaseapi"

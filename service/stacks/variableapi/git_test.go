@@ -6,7 +6,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/stacks/variableapi"
 )
 

@@ -15,9 +15,9 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/compose"
 	"shoal/service/control"
+	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 	"shoal/service/rules/specs"
-	"shoal/service/stacks/deployments"
-	"shoal/service/stacks/releases"
 )
 
 // renderTimeout limits the sandbox, because a client waits for it.

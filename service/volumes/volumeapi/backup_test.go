@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
-	"shoal/service/control/controltest"
+	"shoal/internal/test/controltest"
 	"shoal/service/volumes"
 	"shoal/service/volumes/volumeapi"
 )

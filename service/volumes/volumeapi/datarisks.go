@@ -8,7 +8,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // dataRisk is a change of a mount that may leave a service without its data. That depends on what the nodes have.

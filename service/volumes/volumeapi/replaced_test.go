@@ -8,8 +8,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/control/controltest"
-	orchestration "shoal/service/rollout/orchestrator"
+	"shoal/internal/test/controltest"
+	orchestration "shoal/service/orchestrator"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/volumes/volumeapi"
 )

@@ -10,7 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/stacks/git"
+	"shoal/service/git"
 )
 
 func TestFetchFromGit(t *testing.T) {

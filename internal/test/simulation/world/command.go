@@ -15,7 +15,7 @@ import (
 	"shoal/cli/swarmimport"
 	"shoal/cluster/lib/build"
 	"shoal/internal/daemon"
-	"shoal/service/stacks/git"
+	"shoal/service/git"
 	"shoal/service/stacks/gitapi"
 )
 

@@ -17,7 +17,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/world"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 // describeReleases describes what the history of each stack means for the operator: the releases that have worked, whether

@@ -12,7 +12,7 @@ import (
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
 	"shoal/internal/test/simulation/world"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 const (

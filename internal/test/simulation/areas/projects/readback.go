@@ -9,7 +9,7 @@ import (
 	"shoal/internal/test/simulation/engine"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/world"
-	"shoal/service/rollout/orchestrator"
+	"shoal/service/orchestrator"
 )
 
 // records holds what the application has written, by the value of its containers' dataSetLabel.

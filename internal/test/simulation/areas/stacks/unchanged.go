@@ -12,7 +12,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/world"
-	"shoal/service/stacks/deployments"
+	"shoal/service/records/deployments"
 )
 
 // snapshot is the desired state of a stack at one moment.

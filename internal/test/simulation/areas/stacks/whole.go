@@ -9,7 +9,7 @@ import (
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
 	"shoal/internal/test/simulation/world"
-	"shoal/service/stacks/deployments"
+	"shoal/service/records/deployments"
 )
 
 // This file checks that the leader runs a deployment to its end: without its client, after a failure, and when it is canceled.

@@ -15,7 +15,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
-	"shoal/service/stacks/git/placeholder"
+	"shoal/service/git/placeholder"
 )
 
 // A commit only refers to its submodules and Git LFS files. checkOut writes a dangling symlink for each of them, and

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"shoal/cluster/api"
-	"shoal/service/stacks/git/placeholder"
+	"shoal/service/git/placeholder"
 )
 
 const (

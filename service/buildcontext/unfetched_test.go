@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"shoal/cluster/api"
-	"shoal/service/images/buildcontext"
-	"shoal/service/stacks/git/placeholder"
+	"shoal/service/buildcontext"
+	"shoal/service/git/placeholder"
 )
 
 func TestCheckFetched(t *testing.T) {

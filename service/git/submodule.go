@@ -17,7 +17,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/format/config"
 
 	"shoal/cluster/api"
-	"shoal/service/stacks/git/placeholder"
+	"shoal/service/git/placeholder"
 )
 
 const (

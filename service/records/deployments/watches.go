@@ -6,7 +6,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 // WatchFor is how long after its success a deployment still fails if its tasks keep crashing.

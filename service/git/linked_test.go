@@ -22,7 +22,7 @@ import (
 	"shoal/cluster/lib/outbound"
 	"shoal/cluster/lib/secret"
 	"shoal/internal/test/gitserver"
-	"shoal/service/stacks/git/placeholder"
+	"shoal/service/git/placeholder"
 )
 
 // pin commits a submodule without cloning it.

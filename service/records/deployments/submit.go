@@ -13,7 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/stacks/releases"
+	"shoal/service/records/releases"
 )
 
 // kept is how many deployments of a stack are stored.
