@@ -13,7 +13,6 @@ import (
 	"shoal/service/images/imagecopies"
 	"shoal/service/records/releases"
 	"shoal/service/stacks/releaseapi"
-	"shoal/service/stacks/variableapi"
 	"shoal/service/volumes"
 )
 
@@ -62,7 +61,7 @@ func planStack(saved *store.View, b Backup, r api.RestoreRequest) (*stackPlan, e
 	if len(state.Services) == 0 {
 		return nil, fmt.Errorf("the backup of %s has no stack %s, but: %s", b.At().UTC().Format(timeFormat), r.Stack, listOrNone(stacksOf(saved)))
 	}
-	p := &stackPlan{stack: r.Stack, variables: variableapi.Of(saved, r.Stack), sources: state.Sources}
+	p := &stackPlan{stack: r.Stack, variables: saved.VariablesOf(r.Stack), sources: state.Sources}
 	p.addServices(state.Services)
 	for _, f := range slices.Concat(state.Files, state.Older) {
 		stored, _ := saved.Files(f.Kind).Get(f.ID)

@@ -1,11 +1,14 @@
 package secrets
 
 import (
+	"strings"
+
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/access"
 	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 	"shoal/service/control"
-	"shoal/service/stacks/variableapi"
 )
 
 // resolveData replaces the data of a secret if it is a reference to what the cluster has; see api.VariableReference. old
@@ -15,7 +18,7 @@ func resolveData(c *control.Control, kind api.Kind, old *api.File, spec *swarm.C
 		return nil
 	}
 	if name, ok := api.ReferencedVariable(spec.Data); ok {
-		value, err := variableapi.SecretValue(c, spec.Labels[api.StackLabel], name)
+		value, err := variableValue(c, spec.Labels[api.StackLabel], name)
 		spec.Data = []byte(value.Reveal())
 		return err
 	}
@@ -28,4 +31,16 @@ func resolveData(c *control.Control, kind api.Kind, old *api.File, spec *swarm.C
 		spec.Data = fileData(c.View(), old)
 	}
 	return nil
+}
+
+// variableValue returns the value of a variable as the content of a secret of its stack. The caller must not pass it on.
+func variableValue(c *control.Control, stack, name string) (secret.Value, error) {
+	if err := c.May(access.Update, access.Services, "", stack); err != nil {
+		return secret.Value{}, err
+	}
+	v, ok := api.FindVariable(c.View().VariablesOf(stack), name)
+	if !ok {
+		return secret.Value{}, control.Invalid("stack %s has no variable %.80s: set it with \"shoal env set\"", stack, strings.TrimSpace(name))
+	}
+	return v.Value, nil
 }

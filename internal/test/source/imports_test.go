@@ -17,6 +17,24 @@ import (
 // lower layers. DESIGN.md has the picture.
 var layers = []string{"cluster", "network", "lb", "service", "task", "internal", "cli"}
 
+// serviceLayers lists the folders of service/ from the bottom to the top. A package may import packages of its own
+// folder and of lower rows, so the folders cannot form a cycle. service/DESIGN.md has the picture.
+var serviceLayers = [][]string{
+	{"rules", "health", "git"},
+	{"compose", "gitcontext"},
+	{"buildcontext"},
+	{"deploy"},
+	{"records", "orchestrator"},
+	{"control"},
+	{"policy"},
+	{"images", "networks", "volumes"},
+	{"nodes"},
+	{"rollout"},
+	{"secrets"},
+	{"stacks"},
+	{"backups"},
+}
+
 // limits lists the packages that may import less than their layer allows. Every package may import its own
 // subpackages and the packages in ground.
 var limits = []struct {
@@ -37,7 +55,7 @@ var limits = []struct {
 		why: "clients use the API, not the code that implements it",
 	},
 	{
-		folders: []string{"cluster/access", "service/rules/scheduler", "service/rules/autoscale", "service/rules/quota", "lb/route", "network/ipam"},
+		folders: []string{"cluster/access", "service/rules", "lb/route", "network/ipam"},
 		why:     "planners are pure: values go in, and a decision comes out",
 	},
 	{
@@ -58,8 +76,8 @@ var ground = []string{"cluster/api", "cluster/lib"}
 // clientPackages lists the packages that work without a daemon.
 var clientPackages = []string{
 	"cluster/access", "cluster/backup", "cluster/client", "cluster/endpoint", "cluster/tunnel", "lb/route",
-	"service/rules/autoscale", "service/buildcontext", "service/compose", "service/deploy", "service/health", "service/rollout/manage",
-	"service/rules/rolledback", "service/git", "service/rules/isolation", "service/gitcontext", "service/policy/report", "service/rules/quota", "service/rules/specs", "service/rules/writers",
+	"service/rules", "service/health", "service/git", "service/gitcontext", "service/compose", "service/buildcontext", "service/deploy",
+	"service/policy/report", "service/rollout/manage",
 	"task/logstream", "task/volume/backup", "task/volume/target", "task/volume/tree", "task/volume/writes",
 	"internal/doctor", "internal/idprovider", "internal/usageview",
 }
@@ -121,6 +139,9 @@ func forbidden(from, to string) string {
 	if layerOf(to) > layerOf(from) {
 		return "imports go down the layers " + strings.Join(layers, " < ")
 	}
+	if why := forbiddenInService(from, to); why != "" {
+		return why
+	}
 	// The limit of the most specific folder applies.
 	var folder, why string
 	var may []string
@@ -135,6 +156,46 @@ func forbidden(from, to string) string {
 		return ""
 	}
 	return why
+}
+
+// forbiddenInService applies serviceLayers to an import between two folders of service/.
+func forbiddenInService(from, to string) string {
+	fromFolder, toFolder := serviceFolderOf(from), serviceFolderOf(to)
+	if fromFolder == "" || toFolder == "" || fromFolder == toFolder || serviceLayerOf(toFolder) < serviceLayerOf(fromFolder) {
+		return ""
+	}
+	return "service/" + toFolder + " is not below service/" + fromFolder + ": see service/DESIGN.md"
+}
+
+// serviceFolderOf returns the folder of service/ that contains a package, or "".
+func serviceFolderOf(pkg string) string {
+	rest, isInService := strings.CutPrefix(pkg, "service/")
+	if !isInService {
+		return ""
+	}
+	folder, _, _ := strings.Cut(rest, "/")
+	return folder
+}
+
+func serviceLayerOf(folder string) int {
+	return slices.IndexFunc(serviceLayers, func(row []string) bool { return slices.Contains(row, folder) })
+}
+
+func TestEveryServiceFolderHasALayer(t *testing.T) {
+	entries, err := os.ReadDir("service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var folders []string
+	for _, entry := range entries {
+		if entry.IsDir() {
+			folders = append(folders, entry.Name())
+		}
+	}
+	listed := slices.Sorted(slices.Values(slices.Concat(serviceLayers...)))
+	if !slices.Equal(folders, listed) {
+		t.Errorf("service/ has the folders %v, but serviceLayers lists %v", folders, listed)
+	}
 }
 
 func layerOf(pkg string) int {
@@ -152,21 +213,25 @@ func withinAny(pkg string, folders []string) bool {
 
 func TestForbidden(t *testing.T) {
 	for pair, want := range map[[2]string]bool{
-		{"cluster/store", "service"}:                       true,
-		{"service", "network/ipam"}:                        false,
-		{"network/overlay", "lb"}:                          true,
-		{"lb/nft", "network/netkit"}:                       false,
-		{"internal/console", "cli/format"}:                 true,
-		{"internal/daemon", "service"}:                     false,
-		{"cli", "service/control"}:                         true,
-		{"cli/stack", "service/deploy"}:                    false,
-		{"service/deploy", "cluster/store"}:                true,
-		{"service/rules/scheduler", "cluster/store"}:       true,
-		{"task/docker", "cluster/store"}:                   true,
-		{"task/remote", "cluster/store"}:                   false,
-		{"network/plugin", "cluster/lib/notify"}:           false,
-		{"cluster/lib/notify", "cluster/store"}:            true,
-		{"service/rollout/schedulerish", "service/policy"}: false,
+		{"cluster/store", "service"}:                      true,
+		{"service", "network/ipam"}:                       false,
+		{"network/overlay", "lb"}:                         true,
+		{"lb/nft", "network/netkit"}:                      false,
+		{"internal/console", "cli/format"}:                true,
+		{"internal/daemon", "service"}:                    false,
+		{"cli", "service/control"}:                        true,
+		{"cli/stack", "service/deploy"}:                   false,
+		{"service/deploy", "cluster/store"}:               true,
+		{"service/rules/scheduler", "cluster/store"}:      true,
+		{"task/docker", "cluster/store"}:                  true,
+		{"task/remote", "cluster/store"}:                  false,
+		{"network/plugin", "cluster/lib/notify"}:          false,
+		{"cluster/lib/notify", "cluster/store"}:           true,
+		{"lb/routeish", "network/netkit"}:                 false,
+		{"service/control", "service/rollout/serviceapi"}: true,
+		{"service/volumes", "service/images/buildapi"}:    true,
+		{"service/stacks/gitapi", "service/secrets"}:      false,
+		{"service/volumes/volumeapi", "service/volumes"}:  false,
 	} {
 		if got := forbidden(pair[0], pair[1]) != ""; got != want {
 			t.Errorf("%s imports %s: forbidden=%v, want %v", pair[0], pair[1], got, want)

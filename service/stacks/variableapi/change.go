@@ -34,7 +34,7 @@ func Change(ctx context.Context, c *control.Control, stack string, change api.Va
 	if err := mayGenerate(v, stack, change.Generate); err != nil {
 		return result, err
 	}
-	was := Of(v, stack)
+	was := v.VariablesOf(stack)
 	next, err := changed(was, change, c.AuthorIn(stack), c.Now().UTC())
 	if err == nil {
 		err = checkSize(stack, next)
@@ -55,7 +55,7 @@ func Change(ctx context.Context, c *control.Control, stack string, change api.Va
 		return result, err
 	}
 	err = c.Update(ctx, func(tx *store.Tx) error {
-		if len(api.ChangedVariables(was, Of(&tx.View, stack))) > 0 {
+		if len(api.ChangedVariables(was, tx.VariablesOf(stack))) > 0 {
 			return errdefs.ErrConflict.WithMessage("the variables of stack " + stack + " were changed by another request in the meantime: try again")
 		}
 		if err := put(tx, stack, next); err != nil || !isFromGit || change.NoDeploy {

@@ -45,7 +45,7 @@ func MoveGitFlags(c *control.Control, tx *store.Tx, spec *api.GitSpec) error {
 	if !tx.CanStore(api.KindStackVariables) {
 		return nil
 	}
-	stored := Of(&tx.View, spec.Stack)
+	stored := tx.VariablesOf(spec.Stack)
 	next := api.WithoutGitFlags(stored)
 	for _, flags := range []*[]string{&spec.Env, &spec.Set} {
 		*flags = slices.Clone(*flags)
@@ -72,7 +72,7 @@ func MoveGitFlags(c *control.Control, tx *store.Tx, spec *api.GitSpec) error {
 // a variable that "shoal env" has set or removed since.
 func GitFlags(v *store.View, stack string, flags []string) (withValues []string) {
 	for _, flag := range flags {
-		if stored, ok := api.FindVariable(Of(v, stack), flag); ok && stored.FromGitFlag {
+		if stored, ok := api.FindVariable(v.VariablesOf(stack), flag); ok && stored.FromGitFlag {
 			flag += "=" + stored.Value.Reveal()
 		}
 		if strings.Contains(flag, "=") {
@@ -84,7 +84,7 @@ func GitFlags(v *store.View, stack string, flags []string) (withValues []string)
 
 // ReplacedByGitFlags names the variables of a stack that MoveGitFlags would replace or remove.
 func ReplacedByGitFlags(v *store.View, spec *api.GitSpec) (names []string) {
-	for _, variable := range Of(v, spec.Stack) {
+	for _, variable := range v.VariablesOf(spec.Stack) {
 		setsIt := func(flag string) bool { return strings.HasPrefix(flag, variable.Name+"=") }
 		if variable.FromGitFlag || slices.ContainsFunc(slices.Concat(spec.Env, spec.Set), setsIt) {
 			names = append(names, variable.Name)
@@ -95,7 +95,7 @@ func ReplacedByGitFlags(v *store.View, spec *api.GitSpec) (names []string) {
 
 // RemoveGitFlags removes the variables that MoveGitFlags has stored for a stack, unless it still deploys from git.
 func RemoveGitFlags(tx *store.Tx, stack string) error {
-	stored := Of(&tx.View, stack)
+	stored := tx.VariablesOf(stack)
 	next := api.WithoutGitFlags(stored)
 	if deploysFromGit(&tx.View, stack) || len(next) == len(stored) {
 		return nil

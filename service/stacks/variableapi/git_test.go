@@ -40,7 +40,7 @@ func TestGitFlagsEndWithUnfollow(t *testing.T) {
 				t.Fatal(err)
 			}
 			var stored []string
-			for _, v := range variableapi.Of(w.View(), "shop") {
+			for _, v := range w.View().VariablesOf("shop") {
 				stored = append(stored, v.Name)
 			}
 			if !slices.Equal(stored, test.stored) {

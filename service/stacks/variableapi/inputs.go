@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/containerd/errdefs"
 
@@ -24,7 +23,7 @@ func Inputs(c *control.Control, stack string) (api.StackInputs, error) {
 	if c.May(access.Read, access.Services, "", stack) != nil {
 		return inputs, nil
 	}
-	for _, variable := range Of(v, stack) {
+	for _, variable := range v.VariablesOf(stack) {
 		if !variable.FromGitFlag || deploysFromGit(v, stack) {
 			inputs.Variables = append(inputs.Variables, variable.Name)
 		}
@@ -71,7 +70,7 @@ func Use(ctx context.Context, c *control.Control, stack string, request api.Inpu
 	v := c.View()
 	sources, caller := keptSources(v, stack), c.AuthorIn(stack)
 	for _, name := range request.Variables {
-		variable, ok := api.FindVariable(Of(v, stack), name)
+		variable, ok := api.FindVariable(v.VariablesOf(stack), name)
 		if !ok {
 			return api.InputValues{}, errChanged("variable "+name, stack)
 		}
@@ -89,7 +88,7 @@ func Use(ctx context.Context, c *control.Control, stack string, request api.Inpu
 		values.Questions = append(values.Questions, questionAbout("the last release's "+path, sources.EnvFiles[i].Author, caller)...)
 		values.EnvFiles = append(values.EnvFiles, api.EnvFile{Path: path, Text: sources.EnvFiles[i].Text})
 	}
-	values.Earlier = valuesInSpecs(sources, sources.Variables, api.ChangedVariables(sources.Variables, Of(v, stack)))
+	values.Earlier = valuesInSpecs(sources, sources.Variables, api.ChangedVariables(sources.Variables, v.VariablesOf(stack)))
 	return values, c.AuditValues(ctx, "use", stack, slices.Concat(request.Variables, request.EnvFiles))
 }
 
@@ -126,16 +125,4 @@ func valuesInSpecs(sources *api.ComposeSources, variables []api.Variable, names 
 		}
 	}
 	return values
-}
-
-// SecretValue returns the value of a variable as the content of a secret of its stack. The caller must not pass it on.
-func SecretValue(c *control.Control, stack, name string) (secret.Value, error) {
-	if err := c.May(access.Update, access.Services, "", stack); err != nil {
-		return secret.Value{}, err
-	}
-	v, ok := api.FindVariable(Of(c.View(), stack), name)
-	if !ok {
-		return secret.Value{}, control.Invalid("stack %s has no variable %.80s: set it with \"shoal env set\"", stack, strings.TrimSpace(name))
-	}
-	return v.Value, nil
 }

@@ -35,7 +35,7 @@ func hadLocally(v *store.View, sources *api.ComposeSources, files []api.Released
 func mayGenerate(v *store.View, stack string, names []string) error {
 	sources := keptSources(v, stack)
 	for _, name := range names {
-		if _, isStored := api.FindVariable(Of(v, stack), name); isStored {
+		if _, isStored := api.FindVariable(v.VariablesOf(stack), name); isStored {
 			continue
 		}
 		if compose.LocalValues(sources)[name] != "" || compose.FillsSecretLocally(sources, name) {

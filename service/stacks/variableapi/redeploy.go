@@ -45,7 +45,7 @@ func planRedeployment(
 	}
 	job := api.RenderJob{Stack: stack, Sources: *sources, Earlier: earlierVariables(v, stack, sources), Variables: next}
 	// A partial deployment may have given some services the pending value that this change replaces.
-	stored := Of(v, stack)
+	stored := v.VariablesOf(stack)
 	if slices.ContainsFunc(stored, func(variable api.Variable) bool {
 		return slices.Contains(result.Changed, variable.Name) && sources.Needs(variable.Name) && !hasValue(sources.Variables, variable)
 	}) {

@@ -47,7 +47,7 @@ func RecordSources(ctx context.Context, c *control.Control, stack string, sent *
 		if err := control.CheckDeployment(ctx, tx); err != nil {
 			return err
 		}
-		stored := Of(&tx.View, stack)
+		stored := tx.VariablesOf(stack)
 		last := keptSources(&tx.View, stack)
 		sources, variables := attribute(sent, last, stored, caller)
 		if leavesOutService(&tx.View, stack, selected) {
@@ -164,7 +164,7 @@ func RollBack(ctx context.Context, c *control.Control, stack string, to *api.Com
 		return nil
 	}
 	return c.Update(ctx, func(tx *store.Tx) error {
-		stored := Of(&tx.View, stack)
+		stored := tx.VariablesOf(stack)
 		next := rolledBack(stored, SourcesOf(&tx.View, stack), to, hadLocally(&tx.View, to, files))
 		if len(api.ChangedVariables(stored, next)) > 0 {
 			if err := put(tx, stack, next); err != nil {
@@ -209,7 +209,7 @@ func rolledBack(stored []api.Variable, from, to *api.ComposeSources, hadLocally 
 // no backup may have their values.
 func Restore(ctx context.Context, c *control.Control, stack string, variables []api.Variable, sources *api.ComposeSources) error {
 	return c.Update(ctx, func(tx *store.Tx) error {
-		next := Of(&tx.View, stack)
+		next := tx.VariablesOf(stack)
 		for _, v := range variables {
 			next = with(next, v)
 		}

@@ -16,14 +16,6 @@ import (
 // are, and as a part of the sources.
 const maxVariables = 100 << 10
 
-// Of returns the variables of a stack, sorted by name. The caller must not modify the result.
-func Of(v *store.View, stack string) []api.Variable {
-	if stored, ok := v.StackVariables.One(store.ByName, stack); ok {
-		return stored.Variables
-	}
-	return nil
-}
-
 // put replaces the variables of a stack.
 func put(tx *store.Tx, stack string, variables []api.Variable) error {
 	next := &api.StackVariables{Meta: api.Meta{ID: api.NewID()}, Stack: stack}
@@ -80,7 +72,7 @@ func Reveal(ctx context.Context, c *control.Control, stack string) ([]api.Variab
 	v := c.View()
 	list := statuses(v, stack)
 	var names []string
-	for i, variable := range Of(v, stack) {
+	for i, variable := range v.VariablesOf(stack) {
 		list[i].Value = variable.Value
 		names = append(names, variable.Name)
 	}
@@ -94,7 +86,7 @@ func statuses(v *store.View, stack string) []api.VariableStatus {
 	list := []api.VariableStatus{}
 	sources := SourcesOf(v, stack)
 	isRunning := hasServices(v, stack)
-	for _, variable := range Of(v, stack) {
+	for _, variable := range v.VariablesOf(stack) {
 		status := api.VariableStatus{Name: variable.Name, SetAt: variable.SetAt, SetBy: variable.Author.Name, State: api.VariablePending}
 		switch {
 		case sources == nil || !isRunning:
