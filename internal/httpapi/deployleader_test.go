@@ -1,13 +1,11 @@
 package httpapi
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -26,35 +24,7 @@ import (
 	"shoal/service/deploy"
 	"shoal/service/health"
 	"shoal/service/records/deployments"
-	"shoal/service/stacks/deployapi"
 )
-
-// ledShop is a shop whose deployments the leader runs.
-type ledShop struct {
-	shop
-	stopLeader func()
-}
-
-func newLedShop(t *testing.T) *ledShop {
-	t.Parallel()
-	s := &ledShop{shop: newShop(t)}
-	s.node.control.Deployments = &deployments.Logs{}
-	s.startLeader()
-	t.Cleanup(func() { s.stopLeader() })
-	return s
-}
-
-func (s *ledShop) startLeader() {
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		_ = deployapi.Run(ctx, s.node.control, func(c access.Caller) http.Handler { return OnBehalf(s.handler, c) })
-	})
-	s.stopLeader = func() {
-		cancel()
-		running.Wait()
-	}
-}
 
 // migratingApp has a chain of three services, whose middle is a job that the test has to end.
 func migratingApp(version int) string {
@@ -68,7 +38,7 @@ func migratingApp(version int) string {
 var wholeStack = deploy.Options{RollBackOnFailure: true}
 
 // begin starts to deploy migratingApp, and returns when its job is waiting to be ended.
-func (s *ledShop) begin(version int, options deploy.Options) (result func() error) {
+func (s shop) begin(version int, options deploy.Options) (result func() error) {
 	s.t.Helper()
 	ended := make(chan error, 1)
 	go func() { ended <- s.deploy(migratingApp(version), options, nil) }()
@@ -79,22 +49,22 @@ func (s *ledShop) begin(version int, options deploy.Options) (result func() erro
 	return func() error { return <-ended }
 }
 
-func (s *ledShop) succeed(version int, options deploy.Options) {
+func (s shop) succeed(version int, options deploy.Options) {
 	s.t.Helper()
 	result := s.begin(version, options)
 	s.addJobTask(swarm.TaskStateComplete)
 	s.must(result())
 }
 
-func (s *ledShop) failJob() {
+func (s shop) failJob() {
 	for range health.CrashLoopFailures {
 		s.addJobTask(swarm.TaskStateFailed)
 	}
 }
 
-func (s *ledShop) last() *api.StoredDeployment { return deployments.Last(s.node.store.View(), "shop") }
+func (s shop) last() *api.StoredDeployment { return deployments.Last(s.node.store.View(), "shop") }
 
-func (s *ledShop) wantHistory(want string) {
+func (s shop) wantHistory(want string) {
 	s.t.Helper()
 	var got []string
 	for _, r := range slices.Backward(s.history()) {
@@ -106,7 +76,7 @@ func (s *ledShop) wantHistory(want string) {
 }
 
 // log returns what "stack watch" shows of the last deployment.
-func (s *ledShop) log() (text string, err error) {
+func (s shop) log() (text string, err error) {
 	watcher := deploy.Deployer{Cluster: s.deployer.Cluster, OnEvent: func(e deploy.Event) { text += e.String() + "\n" }}
 	err = watcher.Watch(s.t.Context(), s.last().Status)
 	return text, err
@@ -123,21 +93,22 @@ func wantRollout(t *testing.T, err error, result api.ReleaseResult, text string)
 func TestNextLeaderContinuesADeployment(t *testing.T) {
 	for _, state := range []swarm.TaskState{swarm.TaskStateComplete, swarm.TaskStateFailed} {
 		t.Run(string(state), func(t *testing.T) {
-			s := newLedShop(t)
+			t.Parallel()
+			s := newShop(t)
 			s.succeed(1, wholeStack)
 			result := s.begin(2, wholeStack)
 			run := s.service("migrate").JobStatus.JobIteration
-			s.stopLeader()
+			s.runner.stop()
 			if state == swarm.TaskStateFailed {
 				s.failJob()
-				s.startLeader()
+				s.runner.start()
 				// A second run of the job would never end in this test.
 				wantRollout(t, result(), api.ReleaseFailed, "stack shop was rolled back to release 1")
 				s.wantImages("api=app:1 migrate=app:1 web=app:1")
 				return
 			}
 			s.addJobTask(state)
-			s.startLeader()
+			s.runner.start()
 			s.must(result())
 			s.wantImages("api=app:2 migrate=app:2 web=app:2")
 			s.wantHistory("succeeded, succeeded")
@@ -149,7 +120,8 @@ func TestNextLeaderContinuesADeployment(t *testing.T) {
 }
 
 func TestDeploymentOutlastsItsClient(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	s.succeed(1, wholeStack)
 	result := s.begin(2, deploy.Options{RollBackOnFailure: true, Timeout: 300 * time.Millisecond})
 	wantRollout(t, result(), api.ReleaseTimedOut, "shoal stack watch shop")
@@ -165,7 +137,8 @@ func TestDeploymentOutlastsItsClient(t *testing.T) {
 }
 
 func TestFailedDeploymentEndsWhole(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	s.succeed(1, wholeStack)
 	s.succeed(2, wholeStack)
 	result := s.begin(3, wholeStack)
@@ -188,7 +161,8 @@ func TestFailedDeploymentEndsWhole(t *testing.T) {
 }
 
 func TestServiceThatRanOnItsDataIsNotDowngraded(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	deployWithDB := func(version int, end func()) error {
 		file := dataWithoutHome + "\n" + strings.Replace(migratingApp(version), "[api]", "[api, db]", 1) +
 			fmt.Sprintf(`  db: {image: "db:%d", volumes: ["data:/data"]}`, version)
@@ -208,7 +182,8 @@ func TestServiceThatRanOnItsDataIsNotDowngraded(t *testing.T) {
 }
 
 func TestCancelAndSupersede(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	s.succeed(1, deploy.Options{})
 	if _, err := s.deployer.Cancel(t.Context(), "shop", deploy.Options{}); err == nil || !strings.Contains(err.Error(), "is in progress") {
 		t.Errorf("canceling a finished deployment: %v", err)
@@ -234,7 +209,8 @@ func TestCrashesAfterASuccess(t *testing.T) {
 		"api=app:2 migrate=app:2 web=app:2": {},
 	} {
 		t.Run(images, func(t *testing.T) {
-			s := newLedShop(t)
+			t.Parallel()
+			s := newShop(t)
 			s.succeed(1, options)
 			s.succeed(2, options)
 			wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "crashed twice")
@@ -247,7 +223,8 @@ func TestCrashesAfterASuccess(t *testing.T) {
 }
 
 func TestEachStepNeedsTheSubmittersRights(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	s.succeed(1, wholeStack)
 	token := &api.Token{Meta: api.Meta{ID: api.NewID()}, Name: "ci", Role: access.Deploy, Stacks: []string{"shop"}}
 	s.must(s.node.store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(token) }))
@@ -273,7 +250,8 @@ func TestEachStepNeedsTheSubmittersRights(t *testing.T) {
 
 func TestDeploymentShowsNoSecrets(t *testing.T) {
 	const password = "correct-horse-battery"
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	secrets := &redact.Redactor{}
 	secrets.Add(secret.New(password))
 	spec := swarm.ServiceSpec{
@@ -310,7 +288,8 @@ func TestDeploymentShowsNoSecrets(t *testing.T) {
 }
 
 func TestInvalidDeployments(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	for body, want := range map[string]string{
 		`{"Stack": {}}`: "ID",
 		`{"ID": "a"}`:   "either Stack or RollbackTo",
@@ -336,7 +315,8 @@ func TestInvalidDeployments(t *testing.T) {
 }
 
 func TestDeploymentMayBeLargerThanOtherRequests(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	body := `{"ID": "a",` + strings.Repeat(" ", api.MaxBody) + `"Stack": {}}`
 	if status, _, got := s.call("POST", "/shoal/stacks/shop/deployments", body); status != http.StatusOK {
 		t.Errorf("got %d %s", status, got)
@@ -344,7 +324,8 @@ func TestDeploymentMayBeLargerThanOtherRequests(t *testing.T) {
 }
 
 func TestRightsToCancelAndToReadTheLog(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	result := s.begin(1, wholeStack)
 	for name, c := range map[string]struct {
 		token   api.Token

@@ -108,7 +108,9 @@ func drawStack(t *rapid.T, name, dir string) *compose.Stack {
 
 // checkWrites compares the requests of a deployment with the operations of its plan.
 func checkWrites(t *rapid.T, plan *deploy.Plan, writes []write) {
-	writes = slices.DeleteFunc(writes, func(w write) bool { return strings.HasSuffix(w.path, "/releases") })
+	writes = slices.DeleteFunc(writes, func(w write) bool {
+		return strings.HasSuffix(w.path, "/releases") || strings.HasSuffix(w.path, "/deployments")
+	})
 	operations := slices.DeleteFunc(plan.Operations(), func(op deploy.Operation) bool { return op.Verb == deploy.VerbKeep })
 	if len(writes) != len(operations) {
 		t.Fatalf("the plan lists %d writes, but there were %d: %v", len(operations), len(writes), writes)

@@ -138,18 +138,23 @@ func TestLaterDeploymentWins(t *testing.T) {
 				s := newShop(t)
 				s.must(s.deploy(appVersion(1), deploy.Options{}, nil))
 				s.must(s.deploy(appVersion(2), deploy.Options{}, nil))
-				later := func() { s.must(c.later(s)) }
+				laterEnded := make(chan struct{})
+				later := func() {
+					defer close(laterEnded)
+					s.must(c.later(s))
+				}
 				var options deploy.Options
-				var onEvent func(deploy.Event)
 				switch while {
 				case "building":
 					options.Number = s.deployer.Announce(t.Context(), "shop")
 					later()
 				case "writing":
-					onEvent = once[deploy.Writing](later)
+					s.runner.interruptAt(updatesService, later)
 				default:
-					onEvent = once[deploy.Progress](later)
+					s.runner.interruptAt(beginsToWait, later)
 				}
+				// The client of the earlier deployment gets its result after the later deployment has ended.
+				onEvent := once[deploy.Writing](func() { <-laterEnded })
 				if err := s.deploy(appVersion(3), options, onEvent); !errdefs.IsConflict(err) {
 					t.Errorf("the earlier deployment ended with %v", err)
 				}
@@ -171,7 +176,7 @@ func TestLaterDeploymentWins(t *testing.T) {
 func TestRefusedDeploymentStopsNoOther(t *testing.T) {
 	s := newShop(t)
 	s.must(s.deploy(appVersion(1), deploy.Options{}, nil))
-	s.must(s.deploy(appVersion(2), deploy.Options{}, once[deploy.Writing](func() {
+	wait := s.runner.interruptAt(updatesService, func() {
 		if s.deploy("services: {web: {image: 'app:3', deploy: {mode: global}}}", deploy.Options{}, nil) == nil {
 			t.Error("a change of the mode was accepted")
 		}
@@ -180,7 +185,9 @@ func TestRefusedDeploymentStopsNoOther(t *testing.T) {
 		}
 		_, err := s.deployer.PlanRollback(t.Context(), "shop", 1, deploy.Options{})
 		s.must(err)
-	})))
+	})
+	s.must(s.deploy(appVersion(2), deploy.Options{}, nil))
+	wait()
 	s.wantImages("web=app:2")
 	if releases := s.history(); len(releases) != 2 || releases[0].Result != api.ReleaseSucceeded {
 		t.Errorf("history: %+v", releases)
@@ -236,7 +243,9 @@ func TestOldTasksSatisfyNoDependency(t *testing.T) {
 	const file = `services: {db: {image: "db:%d"}, web: {image: "app:%[1]d", depends_on: [db]}}`
 	s := newShop(t)
 	s.must(s.deploy(fmt.Sprintf(file, 1), deploy.Options{}, nil))
-	err := s.deploy(fmt.Sprintf(file, 2), deploy.Options{}, once[deploy.Waiting](func() { s.rollBack("db", api.ReasonTaskFailed) }))
+	wait := s.runner.interruptAt(beginsToWait, func() { s.rollBack("db", api.ReasonTaskFailed) })
+	err := s.deploy(fmt.Sprintf(file, 2), deploy.Options{}, nil)
+	wait()
 	if failure, ok := errors.AsType[*deploy.RolloutError](err); !ok || failure.Result != api.ReleaseRolledBack {
 		t.Errorf("the deployment ended with %v", err)
 	}
@@ -274,7 +283,7 @@ services:
 	for _, promote := range []bool{true, false} {
 		t.Run(fmt.Sprint("promote=", promote), func(t *testing.T) {
 			s := newShop(t)
-			err := s.deploy(file, deploy.Options{}, once[deploy.Progress](func() {
+			wait := s.runner.interruptAt(beginsToWait, func() {
 				canary := s.service("next")
 				if canary.CanaryBase == nil {
 					t.Error("the canary was created before its stable service")
@@ -284,7 +293,9 @@ services:
 					s.must(err)
 				}
 				s.must(s.node.store.Update(t.Context(), func(tx *store.Tx) error { return tx.Delete(api.KindService, canary.ID) }))
-			}))
+			})
+			err := s.deploy(file, deploy.Options{}, nil)
+			wait()
 			failure, ok := errors.AsType[*deploy.RolloutError](err)
 			if promote && err != nil || !promote && (!ok || failure.Result != api.ReleaseRolledBack) {
 				t.Errorf("the deployment ended with %v", err)

@@ -1,16 +1,13 @@
 package httpapi
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/secret"
@@ -18,13 +15,12 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/deploy"
 	"shoal/service/records/deployments"
-	"shoal/service/stacks/deployapi"
 
 	"github.com/docker/docker/api/types/swarm"
 )
 
 // submit starts to deploy a file, and returns when the cluster has stored the deployment.
-func (s *ledShop) submit(file string) (result func() error) {
+func (s shop) submit(file string) (result func() error) {
 	s.t.Helper()
 	before := s.last()
 	ended := make(chan error, 1)
@@ -34,7 +30,8 @@ func (s *ledShop) submit(file string) (result func() error) {
 }
 
 func TestRollbackDuringADeployment(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	s.succeed(1, wholeStack)
 	s.succeed(2, wholeStack)
 	wantTarget := func(when string, want uint64) {
@@ -54,7 +51,7 @@ func TestRollbackDuringADeployment(t *testing.T) {
 			t.Fatalf("got %d %s", status, got)
 		}
 	}
-	s.stopLeader()
+	s.runner.stop()
 	open(api.Deployment{ID: "old"})
 	wantTarget("for a client of release 0.4.0", 1)
 	submit(`{"ID": "a", "Stack": {}}`)
@@ -68,33 +65,22 @@ func TestRollbackDuringADeployment(t *testing.T) {
 	wantTarget("during a rollback", 1)
 }
 
-// holdLeaderAt restarts the leader. Its nth request for a rollback waits until the deployment is superseded.
-func (s *ledShop) holdLeaderAt(n int32) (isHeld func() bool) {
-	s.stopLeader()
+// holdLeaderAt makes the leader's nth request for a rollback wait until the deployment is superseded.
+func (s shop) holdLeaderAt(n int32) (isHeld func() bool) {
 	var requests atomic.Int32
-	holding := func(c access.Caller) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if strings.HasSuffix(r.URL.Path, "/rollback") && requests.Add(1) == n {
-				<-r.Context().Done()
-				return
-			}
-			OnBehalf(s.handler, c).ServeHTTP(w, r)
-		})
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { _ = deployapi.Run(ctx, s.node.control, holding) })
-	s.stopLeader = func() {
-		cancel()
-		running.Wait()
-	}
+	s.runner.hook.Store(new(func(r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/rollback") && requests.Add(1) == n {
+			<-r.Context().Done()
+		}
+	}))
 	return func() bool { return requests.Load() >= n }
 }
 
 func TestRevertSkipsAReleaseWhoseRevertWasSuperseded(t *testing.T) {
 	for name, request := range map[string]int32{"before its plan": 1, "before its first write": 2, "after its first write": 3} {
 		t.Run(name, func(t *testing.T) {
-			s := newLedShop(t)
+			t.Parallel()
+			s := newShop(t)
 			s.succeed(1, wholeStack)
 			isHeld := s.holdLeaderAt(request)
 			superseded := s.begin(2, wholeStack)
@@ -111,7 +97,7 @@ func TestRevertSkipsAReleaseWhoseRevertWasSuperseded(t *testing.T) {
 	}
 }
 
-func (s *ledShop) awaitImage(key, image string) {
+func (s shop) awaitImage(key, image string) {
 	s.t.Helper()
 	eventually(s.t, func() bool {
 		service := s.service(key)
@@ -120,7 +106,7 @@ func (s *ledShop) awaitImage(key, image string) {
 }
 
 // crashLater lets a service of a watched deployment crash twice, and returns the deployment's error.
-func (s *ledShop) crashLater(key string) error {
+func (s shop) crashLater(key string) error {
 	s.t.Helper()
 	crashing := s.service(key)
 	for range 2 {
@@ -141,7 +127,8 @@ func (s *ledShop) crashLater(key string) error {
 }
 
 func TestCrashesAfterARepeatedDeployment(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	s.succeed(1, wholeStack)
 	file := strings.Replace(migratingApp(2), `web: {image: "app:2"`, `web: {image: "app:1"`, 1)
 	superseded := s.submit(file)
@@ -161,14 +148,15 @@ func TestCrashesAfterARepeatedDeployment(t *testing.T) {
 }
 
 func TestCompletedJobDoesNotRunAgainAfterARevert(t *testing.T) {
-	for name, first := range map[string]func(*ledShop){
-		"changed job": func(s *ledShop) { s.succeed(1, wholeStack) },
-		"new job": func(s *ledShop) {
+	for name, first := range map[string]func(shop){
+		"changed job": func(s shop) { s.succeed(1, wholeStack) },
+		"new job": func(s shop) {
 			s.must(s.deploy(`services: {api: {image: "app:1"}, web: {image: "app:1"}}`, wholeStack, nil))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newLedShop(t)
+			t.Parallel()
+			s := newShop(t)
 			first(s)
 			s.succeed(2, wholeStack)
 			run := s.service("migrate").JobStatus.JobIteration
@@ -183,7 +171,8 @@ func TestCompletedJobDoesNotRunAgainAfterARevert(t *testing.T) {
 }
 
 func TestRevertKeepsWhatAKeptServiceNeeds(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	s.must(s.deploy(dataWithoutHome+"\n"+`services: {web: {image: "app:1", volumes: ["data:/data"]}}`, wholeStack, nil))
 	result := s.submit(dataWithoutHome + `
 services:
@@ -205,7 +194,8 @@ func TestRevertLeavesRemovedServicesRemoved(t *testing.T) {
 		"api web migrate": "",
 	} {
 		t.Run(removed, func(t *testing.T) {
-			s := newLedShop(t)
+			t.Parallel()
+			s := newShop(t)
 			s.succeed(1, wholeStack)
 			result := s.begin(2, wholeStack)
 			for key := range strings.FieldsSeq(removed) {
@@ -220,7 +210,8 @@ func TestRevertLeavesRemovedServicesRemoved(t *testing.T) {
 }
 
 func TestRevertCreatesPrunedServicesAgain(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	s.must(s.deploy(`services: {api: {image: "app:1"}, old: {image: "app:1"}}`, wholeStack, nil))
 	s.must(s.deploy(`services: {api: {image: "app:2"}}`, deploy.Options{RollBackOnFailure: true, Prune: true}, nil))
 	wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "rolled back to release 1")
@@ -228,7 +219,8 @@ func TestRevertCreatesPrunedServicesAgain(t *testing.T) {
 }
 
 func TestRedactionIsLimited(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	large := strings.Repeat("x", deploy.MaxRedaction)
 	for _, redaction := range []string{
 		fmt.Sprintf(`{"Values": [%q]}`, large),
@@ -258,11 +250,12 @@ func TestRedactionIsLimited(t *testing.T) {
 }
 
 func TestRecoveryEndsDeployments(t *testing.T) {
-	s := newLedShop(t)
+	t.Parallel()
+	s := newShop(t)
 	recoverCluster := func() {
-		s.stopLeader()
+		s.runner.stop()
 		s.must(deployments.AfterRecovery(t.Context(), s.node.store, time.Now()))
-		s.startLeader()
+		s.runner.start()
 	}
 	s.succeed(1, wholeStack)
 	recoverCluster()
@@ -284,7 +277,8 @@ func TestRecoveryEndsDeployments(t *testing.T) {
 func TestALaterDeploymentContinuesTheWatch(t *testing.T) {
 	for name, web := range map[string]string{"no change": "app:2", "another service": "app:3"} {
 		t.Run(name, func(t *testing.T) {
-			s := newLedShop(t)
+			t.Parallel()
+			s := newShop(t)
 			s.succeed(1, wholeStack)
 			s.succeed(2, wholeStack)
 			s.must(s.submit(strings.Replace(migratingApp(2), `web: {image: "app:2"`, `web: {image: "`+web+`"`, 1))())

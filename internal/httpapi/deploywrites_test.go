@@ -36,7 +36,7 @@ type writeRecorder struct {
 
 var apiVersionPrefix = regexp.MustCompile(`^/v1\.\d+`)
 
-// recordWrites starts a cluster and a writeRecorder. Both stop when the test ends.
+// recordWrites starts a cluster that runs deployments, and a writeRecorder. Both stop when the test ends.
 func recordWrites(t *testing.T) (*harness, *writeRecorder) {
 	t.Helper()
 	// The engine has no networks of its own, and no images.
@@ -56,6 +56,7 @@ func recordWrites(t *testing.T) (*harness, *writeRecorder) {
 	h := newHarness(t, "tcp://"+engine.Listener.Addr().String())
 	h.found()
 	recorder := &writeRecorder{socket: h.socket + "2"}
+	h.runner = runDeployments(h, recorder)
 	listener, err := net.Listen("unix", recorder.socket)
 	if err != nil {
 		t.Fatal(err)
@@ -79,8 +80,12 @@ func (w *writeRecorder) record(r *http.Request) {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead || dryRun {
 		return
 	}
-	body, _ := io.ReadAll(r.Body)
-	r.Body = io.NopCloser(bytes.NewReader(body))
+	var body []byte
+	// The body of a submission is left out, because the leader's own requests show what it contains.
+	if r.Body != nil && !strings.HasSuffix(r.URL.Path, "/deployments") {
+		body, _ = io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(body))
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	path := apiVersionPrefix.ReplaceAllString(r.URL.Path, "")

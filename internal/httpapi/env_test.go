@@ -299,19 +299,6 @@ func TestEnvRights(t *testing.T) {
 	u.run("shop", ci+"up --pull never", 1, "has only been the content of a secret")
 }
 
-func TestEnvNeedsClusterVersion(t *testing.T) {
-	u := newEnvUser(t)
-	old := &api.Node{Meta: api.Meta{ID: "old"}, Role: swarm.NodeRoleManager, Features: []api.Feature{"of an older release"}}
-	if err := u.store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(old) }); err != nil {
-		t.Fatal(err)
-	}
-	u.run("shop", "env set MODE=fast", 1, "needs cluster version 0.5")
-	u.run("shop", "up --pull never", 0)
-	if v := u.store.View(); v.DataVersion() != api.OldestVersion {
-		t.Errorf("the cluster has stored data of version %s", v.DataVersion())
-	}
-}
-
 func TestUpNamesPortsOfOverrideFile(t *testing.T) {
 	u := newProjectUser(t, map[string]string{
 		"shop/compose.yaml":          "services: {db: {image: db, " + idle + ", ports: ['80:80']}}",

@@ -1,15 +1,9 @@
 package httpapi
 
 import (
-	"context"
-	"net/http"
-	"sync"
 	"testing"
 
-	"shoal/cluster/access"
 	"shoal/cluster/api"
-	"shoal/service/records/deployments"
-	"shoal/service/stacks/deployapi"
 )
 
 // These tests check that no deployment replaces a value silently.
@@ -37,24 +31,8 @@ func TestForgottenEnvFile(t *testing.T) {
 	u.run("shop", up+" --dry-run", 0, "!took variables")
 }
 
-// startLeader makes the leader run the deployments, instead of the client.
-func (u projectUser) startLeader() {
-	c := u.harness.node.control
-	c.Deployments = &deployments.Logs{}
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		_ = deployapi.Run(ctx, c, func(caller access.Caller) http.Handler { return OnBehalf(u.harness.handler, caller) })
-	})
-	u.Cleanup(func() {
-		cancel()
-		running.Wait()
-	})
-}
-
 func TestEnvWaitsForDeployment(t *testing.T) {
 	u := newEnvUser(t)
-	u.startLeader()
 	u.run("shop", "up --pull never", 0)
 	// No task of the job ever ends, so web waits until the deployment is canceled.
 	u.write("shop/compose.override.yaml", `
@@ -102,7 +80,6 @@ func TestOverriddenLineIsNotKept(t *testing.T) {
 func TestPartialDeploymentLeavesVariablePending(t *testing.T) {
 	const service = "{image: app, " + idle + ", environment: {X: $X}}"
 	u := newProjectUser(t, map[string]string{"shop/compose.yaml": "services: {one: " + service + ", two: " + service + "}"})
-	u.startLeader()
 	u.run("shop", "env set X=old", 0)
 	u.run("shop", "up --pull never one", 0)
 	u.run("shop", "env ls", 0, "deployed")

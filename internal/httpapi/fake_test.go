@@ -321,6 +321,8 @@ type harness struct {
 	client *http.Client
 
 	handler http.Handler
+	// runner is set by recordWrites.
+	runner *deploymentRunner
 }
 
 // fakeDoctor is a fake diagnostics provider that always returns the same finding.

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -71,11 +72,11 @@ func (u projectUser) run(dir, command string, code int, parts ...string) {
 	}
 }
 
-// wroteOnly checks that the last command has written only to paths with the given suffix. "" allows no writes.
-func (u projectUser) wroteOnly(suffix string) {
+// wroteOnly checks that the last command has written only to paths with one of the given suffixes.
+func (u projectUser) wroteOnly(suffixes ...string) {
 	u.Helper()
 	for _, w := range u.recorder.take() {
-		if suffix == "" || !strings.HasSuffix(w.path, suffix) {
+		if !slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(w.path, suffix) }) {
 			u.Fatalf("unexpected request: %+v", w)
 		}
 	}
@@ -97,17 +98,17 @@ func TestUpKeepsProjectsApart(t *testing.T) {
 	})
 	const up = "up --pull never --wait-timeout 60"
 	u.run("one/backend", up+" --dry-run", 0, "+ service backend_web")
-	u.wroteOnly("")
+	u.wroteOnly()
 	u.run("one/backend", up+" -d --build --wait", 0, "web: no task is running for port 8080", "!can be reached")
 	u.run("ci/backend", "down -v", 1, "another folder")
-	u.wroteOnly("")
+	u.wroteOnly()
 	u.run("ci/backend", up, 0, "Warning: stack backend was deployed from another folder", "same repository")
-	u.wroteOnly("/releases")
+	u.wroteOnly("/releases", "/deployments")
 	u.run("ci/backend", up, 0, "!Warning: stack")
 
 	for _, command := range []string{up, up + " --dry-run", "down", "down -v"} {
 		u.run("two/backend", command, 1, "another folder", "example.com/shop", "!t0ken", "--project-name backend")
-		u.wroteOnly("")
+		u.wroteOnly()
 	}
 	u.run("named", "down -v", 1, "another folder")
 	u.run("two/backend", up+" -p backend", 0, "Warning: stack backend was deployed from another folder")
@@ -164,7 +165,7 @@ func TestUpSelectsServices(t *testing.T) {
 	u.run("shop", up+" debug", 0, "Creating service shop_debug", "!shop_web")
 	u.run("shop", up, 0, "Creating service shop_web", "!shop_debug")
 	u.run("shop", up+" --remove-orphans web", 0, "!Removing")
-	u.wroteOnly("/releases")
+	u.wroteOnly("/releases", "/deployments")
 	u.run("shop", up+" --dry-run --force-recreate web", 0, "service shop_web: tasks are replaced")
 	u.run("shop", up+" --dry-run --scale web=3 --format json", 0, `"Stack":"shop"`, "Replicas")
 
@@ -178,6 +179,6 @@ func TestUpSelectsServices(t *testing.T) {
 
 	u.write("shop/compose.yaml", "services: [")
 	u.run("shop", "down -p shop --volumes", 1, "compose.yaml")
-	u.wroteOnly("")
+	u.wroteOnly()
 	u.run("shop", "down -p shop", 0, "Removing service shop_debug")
 }

@@ -1,0 +1,85 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"shoal/cluster/access"
+	"shoal/service/records/deployments"
+	"shoal/service/stacks/deployapi"
+)
+
+// deploymentRunner is the leader's job that runs the submitted deployments.
+type deploymentRunner struct {
+	harness  *harness
+	recorder *writeRecorder
+	stop     func()
+	// hook, if set, is called before each request of a deployment is served.
+	hook atomic.Pointer[func(*http.Request)]
+}
+
+// runDeployments starts a deploymentRunner, which stops when the test ends.
+func runDeployments(h *harness, recorder *writeRecorder) *deploymentRunner {
+	h.node.control.Deployments = &deployments.Logs{}
+	r := &deploymentRunner{harness: h, recorder: recorder}
+	r.start()
+	h.t.Cleanup(func() { r.stop() })
+	return r
+}
+
+func (r *deploymentRunner) start() {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { _ = deployapi.Run(ctx, r.harness.node.Control(), r.handlerFor) })
+	r.stop = func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (r *deploymentRunner) handlerFor(caller access.Caller) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		if hook := r.hook.Load(); hook != nil {
+			(*hook)(request)
+		}
+		if request.Context().Err() != nil {
+			return
+		}
+		r.recorder.record(request)
+		OnBehalf(r.harness.handler, caller).ServeHTTP(w, request)
+	})
+}
+
+// interruptAt calls do at the first request that matches. The request waits until do has returned, or until its
+// deployment is superseded. wait returns when do has returned, and fails the test if no request has matched.
+func (r *deploymentRunner) interruptAt(matches func(*http.Request) bool, do func()) (wait func()) {
+	var hasMatched atomic.Bool
+	done := make(chan struct{})
+	r.hook.Store(new(func(request *http.Request) {
+		if !matches(request) || hasMatched.Swap(true) {
+			return
+		}
+		go func() {
+			defer close(done)
+			do()
+		}()
+		select {
+		case <-done:
+		case <-request.Context().Done():
+		}
+	}))
+	return func() {
+		if !hasMatched.Load() {
+			r.harness.t.Fatal("the deployment has not made the expected request")
+		}
+		<-done
+	}
+}
+
+func updatesService(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/update") }
+
+// beginsToWait matches the request with which a deployment begins to observe the services that it has written.
+func beginsToWait(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/nodes") }
