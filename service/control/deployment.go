@@ -67,7 +67,14 @@ func (c *Control) RunsDeployments() bool {
 // SubmitDeployment stores a deployment of a stack, which the leader then runs with the caller's rights.
 func (c *Control) SubmitDeployment(ctx context.Context, stack string, request api.DeploymentRequest) (api.DeploymentStatus, error) {
 	submission := deployments.Submission{Stack: stack, Request: request, Submitter: c.Submitter(), Who: c.CallerName(), Now: c.Now()}
+	submission.MayOnlyCreate = len(request.Images) == 0 && c.MayOnlyCreate(stack)
 	return deployments.Submit(ctx, c.Store, submission)
+}
+
+// MayOnlyCreate reports whether the caller may create services in a stack, but not update them.
+func (c *Control) MayOnlyCreate(stack string) bool {
+	mayUpdate := c.rights.May(access.Update, access.Services, stack) || c.rights.LogOnly
+	return !mayUpdate && c.rights.May(access.Create, access.Services, stack)
 }
 
 // Submitter returns the caller in the form that is stored with a deployment.

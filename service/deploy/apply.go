@@ -301,9 +301,8 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 			u.announced = true
 			u.emit(ServiceUnchanged{Name: u.op.Name, ID: now.ID})
 		}
-		// A new build receipt saves the next deployment a build. A leader that does not number deployments would treat
-		// it as an update, and run a job again.
-		if u.Number == 0 || len(compose.Differences(now.Spec, next)) == 0 {
+		// A new build receipt saves the next deployment a build.
+		if len(compose.Differences(now.Spec, next)) == 0 {
 			return nil
 		}
 	}

@@ -34,8 +34,6 @@ func (l *eventLogger) log(event Event) {
 	case Progress:
 		l.logProgress(e.Frame)
 		return
-	case Detached:
-		return // The deployment is not interrupted for its clients, because the next leader continues it.
 	case Warning:
 		entry.Type, entry.Text = api.EventWarning, l.secrets.Text(e.Text)
 	case Logged:
@@ -191,7 +189,7 @@ const (
 // logMigrations adds the output of completed jobs and pre-update commands to the deployment's log. The output of a failed
 // task is part of the deployment's error.
 func (w *waiter) logMigrations(ctx context.Context, f *follower, o health.Observation) {
-	if w.journal == nil || !f.Changed() {
+	if !f.Changed() {
 		return
 	}
 	for _, t := range o.Tasks {

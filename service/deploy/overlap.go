@@ -4,14 +4,16 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/containerd/errdefs"
+
 	"shoal/cluster/api"
 )
 
 // Of two overlapping deployments of a stack, the one that began later wins; see api.DeploymentHeader.
 
 // Announce tells the leader that a deployment of a stack begins now, and returns the value for Options.Number. Deploy does
-// this itself, so only a caller that builds the images before Deploy needs Announce. The result is 0 if the leader does
-// not order deployments.
+// this itself, so only a caller that builds the images before Deploy needs Announce. The result is 0 if the request
+// has failed.
 func (d Deployer) Announce(ctx context.Context, stack string) uint64 {
 	return d.announce(ctx, stack, api.ReleasePreparing)
 }
@@ -19,7 +21,7 @@ func (d Deployer) Announce(ctx context.Context, stack string) uint64 {
 func (d Deployer) announce(ctx context.Context, stack string, as api.ReleaseResult) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, recordWithin)
 	defer cancel()
-	// A leader of release 0.3.0 refuses the request. Any other error also affects the next request, which reports it.
+	// An error also affects the next request, which reports it.
 	answer, _ := d.Cluster.RecordRelease(ctx, stack, api.Deployment{ID: api.NewID(), Result: as})
 	return answer.Number
 }
@@ -34,31 +36,16 @@ func (d *deployment) takeNumber(ctx context.Context, as api.ReleaseResult) {
 	}
 }
 
-// planAndTakeOver makes a plan, and calls takeOver if the cluster accepts the plan. A deployment that is refused therefore
-// stops no earlier deployment. An earlier deployment can write until takeOver has returned, so the plan is made again if
-// the stack has changed in the meantime.
-func (d *deployment) planAndTakeOver(ctx context.Context, makePlan func() (*Plan, error), takeOver func()) (*Plan, error) {
-	before, err := d.indexIfOrdered(ctx)
-	if err != nil {
-		return nil, err
+// repeatAnnouncement gets the deployment's number if the first attempt has failed, for example while the leader was
+// changing.
+func (d *deployment) repeatAnnouncement(ctx context.Context) error {
+	if d.Number != 0 {
+		return nil
 	}
-	plan, err := d.acceptedPlan(ctx, makePlan)
-	if err != nil {
-		return nil, err
+	answer, err := d.Cluster.RecordRelease(ctx, d.stack.Name, api.Deployment{ID: api.NewID(), Result: api.ReleasePreparing})
+	if errdefs.IsPermissionDenied(err) {
+		return nil // A caller who may only create services gets no number.
 	}
-	takeOver()
-	after, err := d.indexIfOrdered(ctx)
-	if err != nil || after == before {
-		return plan, err
-	}
-	return d.acceptedPlan(ctx, makePlan)
-}
-
-// indexIfOrdered returns the stack's index, or 0 if the leader does not order deployments.
-func (d *deployment) indexIfOrdered(ctx context.Context) (uint64, error) {
-	if d.Number == 0 {
-		return 0, nil
-	}
-	answer, err := d.cluster.StackIndex(ctx, d.stack.Name)
-	return answer.Index, err
+	d.Number = answer.Number
+	return err
 }

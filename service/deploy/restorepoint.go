@@ -76,10 +76,7 @@ func (d *deployment) savePoint(ctx context.Context, plan *Plan) error {
 	if err != nil || policy == api.PointsNever || !hasData {
 		return err
 	}
-	result := api.PointResult{Skipped: fmt.Sprintf("that needs cluster version %s: upgrade all nodes", api.Version05)}
-	if d.journal != nil {
-		result, err = d.cluster.MakeRestorePoint(ctx, d.stack.Name, api.PointRequest{Deployment: d.id, Policy: policy})
-	}
+	result, err := d.cluster.MakeRestorePoint(ctx, d.stack.Name, api.PointRequest{Deployment: d.id, Policy: policy})
 	if d.isInterrupted(ctx, err) || api.ReasonOf(err).Code == api.ReasonSuperseded {
 		return err
 	}

@@ -83,11 +83,8 @@ func (d *deployment) recordStart(ctx context.Context, plan *Plan) error {
 	return d.save(ctx)
 }
 
-// save stores the checkpoint, if the leader runs the deployment.
+// save stores the checkpoint.
 func (d *deployment) save(ctx context.Context) error {
-	if d.journal == nil {
-		return nil
-	}
 	phase := api.DeploymentRunning
 	if d.checkpoint.Target.Release != 0 {
 		phase = api.DeploymentRollingBack

@@ -105,7 +105,7 @@ func (d *deployment) recordFailure(ctx context.Context, failure error) error {
 		if d.isInterrupted(ctx, err) {
 			return fmt.Errorf("%w: %w", errRepeat, err)
 		}
-		if err != nil && d.journal != nil {
+		if err != nil {
 			d.warn("the deployment cannot be rolled back: " + d.explain(err))
 		}
 		d.checkpoint.Target = target

@@ -23,11 +23,9 @@ func (d *deployment) findRevertTarget(ctx context.Context) (revertTarget, error)
 	if err != nil {
 		return revertTarget{}, err
 	}
-	var deployments []api.DeploymentStatus
-	if d.journal != nil { // A cluster in which the client runs the deployment may store none.
-		if deployments, err = d.cluster.Deployments(ctx, d.stack.Name); err != nil {
-			return revertTarget{}, err
-		}
+	deployments, err := d.cluster.Deployments(ctx, d.stack.Name)
+	if err != nil {
+		return revertTarget{}, err
 	}
 	target := previousRelease(history, deployments, cmp.Or(d.confirmedRelease, d.id))
 	target.IsWholeStack = target.IsWholeStack || d.confirmedRelease != ""

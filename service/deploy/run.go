@@ -140,9 +140,6 @@ func (d *deployment) withDiagnosis(ctx context.Context, err error) error {
 
 // isInterrupted reports whether an error on the leader says nothing about the deployment, as after the loss of leadership.
 func (s *runState) isInterrupted(ctx context.Context, err error) bool {
-	if s.journal == nil {
-		return false
-	}
 	return ctx.Err() != nil || errors.Is(err, errRepeat) || errdefs.IsUnavailable(err) && !s.isLastAttempt
 }
 

@@ -19,15 +19,8 @@ import (
 
 // launch makes a plan, has the leader run it, and waits for the result.
 func (d *deployment) launch(ctx context.Context, makePlan func() (*Plan, error)) error {
-	leaderRuns, err := d.leaderRuns(ctx)
-	if err != nil {
+	if err := d.repeatAnnouncement(ctx); err != nil {
 		return d.refuse(ctx, err)
-	}
-	if !leaderRuns && (d.WithData || d.asPreview != nil && d.asPreview.withData) {
-		return d.refuse(ctx, fmt.Errorf("--with-data needs cluster version %s, and the right to update services", api.Version05))
-	}
-	if !leaderRuns {
-		return d.runInClient(ctx, makePlan)
 	}
 	plan, err := d.acceptedPlan(ctx, makePlan)
 	if err == nil {
@@ -40,45 +33,6 @@ func (d *deployment) launch(ctx context.Context, makePlan func() (*Plan, error))
 		return d.refuse(ctx, err)
 	}
 	return d.awaitSubmitted(ctx, plan)
-}
-
-// leaderRuns reports whether the deployment can be submitted, which needs cluster version 0.5.
-func (d *deployment) leaderRuns(ctx context.Context) (bool, error) {
-	_, err := d.Cluster.Deployments(ctx, d.stack.Name)
-	// An older leader refuses an unknown path with status 403 if another manager has forwarded the request.
-	if errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err) {
-		return false, nil
-	}
-	if err == nil && d.Number == 0 { // The announcement has failed, for example while the leader was changing.
-		var answer api.Release
-		answer, err = d.Cluster.RecordRelease(ctx, d.stack.Name, api.Deployment{ID: api.NewID(), Result: api.ReleasePreparing})
-		d.Number = answer.Number
-	}
-	if errdefs.IsPermissionDenied(err) {
-		return false, nil // The caller may create services, but submitting needs the right to update them.
-	}
-	return err == nil, err
-}
-
-// runInClient is the adapter for cluster version 0.4, which cannot store deployments. It runs the same steps as the leader,
-// but nothing continues them if the client is lost.
-func (d *deployment) runInClient(ctx context.Context, makePlan func() (*Plan, error)) error {
-	var release *openRelease
-	plan, err := d.planAndTakeOver(ctx, makePlan, func() { release = d.beginRelease(ctx) })
-	if release == nil {
-		return d.refuse(ctx, err)
-	}
-	if err == nil {
-		err = d.prepare(ctx, plan)
-	}
-	if err == nil {
-		err = d.savePoint(ctx, plan)
-	}
-	if err == nil {
-		err = d.apply(ctx, plan)
-	}
-	_, err = d.conclude(ctx, release, err)
-	return err
 }
 
 // refuse records a deployment that has failed before it changed a service, and returns its error. A rollback is not
@@ -112,12 +66,35 @@ func (d *deployment) prepare(ctx context.Context, plan *Plan) error {
 	return d.copyLocalContent(ctx, plan)
 }
 
-// submit sends the deployment to the leader. It repeats a request whose outcome is unknown, which the ID makes safe.
+// submit hands the deployment to the leader. If the caller may not supersede the stack's current deployment, submit waits
+// until that deployment has finished.
 func (d *deployment) submit(ctx context.Context, plan *Plan) error {
 	request, err := d.requestFor(plan)
 	if err != nil {
 		return err
 	}
+	limited, cancel := d.withTimeout(ctx)
+	defer cancel()
+	for isFirst := true; ; isFirst = false {
+		err := d.send(ctx, request)
+		// A deployment with a number never waits: its conflict means that it was superseded.
+		if d.Number != 0 || !errdefs.IsConflict(err) {
+			return err
+		}
+		if isFirst {
+			d.emit(Notice{Text: fmt.Sprintf("Waiting until the current deployment of stack %s has finished: see 'shoal stack deployments %[1]s'", d.stack.Name)})
+		}
+		if !notify.Sleep(limited, busyInterval) {
+			return err
+		}
+	}
+}
+
+// busyInterval is the time between two submissions to a stack that is busy.
+const busyInterval = time.Second
+
+// send repeats a submission whose outcome is unknown, which the ID makes safe.
+func (d *deployment) send(ctx context.Context, request api.DeploymentRequest) error {
 	for began := time.Now(); ; {
 		_, err := d.Cluster.SubmitDeployment(ctx, d.stack.Name, request)
 		if !isLeaderLost(err) {

@@ -89,7 +89,7 @@ func (w *waiter) run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return w.interrupted()
+			return ctx.Err()
 		case <-deadline:
 			return w.report(ctx, true)
 		case <-poll.C:
@@ -206,17 +206,6 @@ func (w *waiter) recheck() (again bool) {
 		}
 	}
 	return again
-}
-
-func (w *waiter) interrupted() error {
-	if len(w.pending) > 0 {
-		return errors.New("interrupted: these services were not created or updated: " + strings.Join(w.waiting(), ", "))
-	}
-	if len(w.postponed) > 0 {
-		return errors.New("interrupted: not all services that the files no longer contain were removed")
-	}
-	w.emit(Detached{Stack: w.stack.Name})
-	return nil
 }
 
 func (w *waiter) waiting() []string {

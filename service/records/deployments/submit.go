@@ -19,7 +19,7 @@ import (
 // kept is how many deployments of a stack are stored.
 const kept = 10
 
-// ErrBusy is the error for an automatic image update while another deployment of the stack is in progress.
+// ErrBusy is the error for a submission that must wait, because it may not supersede the stack's current deployment.
 var ErrBusy = errdefs.ErrConflict.WithMessage("another deployment of the stack is in progress")
 
 // Submission is a deployment that has been accepted, but not stored yet.
@@ -29,6 +29,8 @@ type Submission struct {
 	Submitter api.Submitter
 	Who       string // Who describes the submitter to people.
 	Now       time.Time
+	// MayOnlyCreate is set if the submitter may not update the stack's services, and so may not stop their deployments.
+	MayOnlyCreate bool
 }
 
 // Submit stores a deployment. In the same transaction, the deployment takes over the stack from earlier ones, so that an
@@ -63,8 +65,8 @@ func Submit(ctx context.Context, s *store.Store, sub Submission) (status api.Dep
 		if next.Sequence, err = sub.endEarlier(tx); err != nil {
 			return err
 		}
-		if last := Last(&tx.View, sub.Stack); last != nil && sub.Request.RollbackTo != 0 {
-			next.Rollback = last.Rollback // A rollback has no policy of its own, and must not reset that of the stack.
+		if last := Last(&tx.View, sub.Stack); last != nil && (sub.Request.RollbackTo != 0 || sub.MayOnlyCreate) {
+			next.Rollback = last.Rollback // Neither submission may reset the policy of the stack.
 		}
 		for _, chunk := range chunks {
 			err = errors.Join(err, tx.Put(api.Clone(chunk)))
@@ -113,8 +115,8 @@ func (sub Submission) takeOver(tx *store.Tx) (number uint64, err error) {
 	order, _ := releases.OrderOf(&tx.View, sub.Stack)
 	number = sub.Request.Number
 	switch {
-	case len(sub.Request.Images) > 0 && order.Winner > 0:
-		// An automatic update shares the number of the last deployment. A new number would stop a user's deployment that
+	case len(sub.Request.Images) > 0 && order.Winner > 0, sub.MayOnlyCreate:
+		// These submissions share the number of the last deployment. A new number would stop a user's deployment that
 		// is still building its images.
 		number = order.Winner
 	case number == 0:
@@ -136,7 +138,7 @@ func (sub Submission) endEarlier(tx *store.Tx) (sequence uint64, err error) {
 	for i, d := range earlier {
 		sequence = d.Sequence
 		switch {
-		case len(sub.Request.Images) > 0 && !d.Status.HasEnded() && !sub.covers(d):
+		case sub.mustWaitFor(d):
 			return 0, ErrBusy
 		case i < len(earlier)+1-kept:
 			err = errors.Join(err, Delete(tx, d))
@@ -145,6 +147,20 @@ func (sub Submission) endEarlier(tx *store.Tx) (sequence uint64, err error) {
 		}
 	}
 	return sequence + 1, err
+}
+
+// mustWaitFor reports whether the submission may not take the place of an earlier deployment.
+func (sub Submission) mustWaitFor(earlier *api.StoredDeployment) bool {
+	if sub.MayOnlyCreate {
+		// The watch after a success counts, too, because its revert needs the rights of the earlier submitter.
+		isOwn := earlier.CanceledBy == nil && isSameCaller(earlier.Submitter.Requester, sub.Submitter.Requester)
+		return earlier.Status.Phase != api.DeploymentFinished && !isOwn
+	}
+	return len(sub.Request.Images) > 0 && !earlier.Status.HasEnded() && !sub.covers(earlier)
+}
+
+func isSameCaller(a, b *api.Requester) bool {
+	return a != nil && b != nil && a.Means == b.Means && a.Issuer == b.Issuer && a.ID == b.ID && a.Name == b.Name
 }
 
 // covers reports whether an automatic update changes all services of an earlier deployment, so that it can take that

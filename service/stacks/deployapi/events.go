@@ -24,9 +24,6 @@ func List(c *control.Control, stack string) ([]api.DeploymentStatus, error) {
 	if err := c.May(access.Read, access.Services, "", stack); err != nil {
 		return nil, err
 	}
-	if err := requireDeployments(c); err != nil {
-		return nil, err
-	}
 	all := []api.DeploymentStatus{}
 	for _, d := range slices.Backward(deployments.Of(c.View(), stack)) {
 		all = append(all, d.Status)
@@ -38,9 +35,6 @@ func handleEvents(ctx context.Context, c *control.Control, in feature.Query[endp
 	after, err := strconv.ParseUint(cmp.Or(in.Params.After, "0"), 10, 64)
 	if err != nil {
 		return api.DeploymentUpdate{}, control.Invalid("invalid value %q of after: must be the position of an event", in.Params.After)
-	}
-	if err := requireDeployments(c); err != nil {
-		return api.DeploymentUpdate{}, err
 	}
 	feed := c.Watch(api.KindDeployment)
 	defer feed.Close()

@@ -22,7 +22,11 @@ import (
 
 // handleSubmit reads the body itself, because a deployment may be larger than other requests.
 func handleSubmit(r feature.Request) (any, error) {
-	if err := maySubmit(r.Control, r.Ref); err != nil {
+	verb := access.Update
+	if r.Control.MayOnlyCreate(r.Ref) {
+		verb = access.Create // Each step of the deployment checks the submitter's rights.
+	}
+	if err := checkStack(r.Control, verb, r.Ref); err != nil {
 		return nil, err
 	}
 	var request api.DeploymentRequest
@@ -37,6 +41,9 @@ func handleSubmit(r feature.Request) (any, error) {
 	}
 	if err := validate(&request); err != nil {
 		return nil, err
+	}
+	if verb == access.Create && (request.RollbackTo != 0 || request.Options.CopyData) {
+		return nil, r.Control.MayNot("update the services of stack %s, which rollbacks and --with-data need", r.Ref)
 	}
 	if err := checkIndex(r.Control, r.Ref, &request); err != nil {
 		return nil, err
@@ -53,22 +60,15 @@ func checkIndex(c *control.Control, stack string, request *api.DeploymentRequest
 	return c.Holds(control.Precondition{Stack: stack, Index: *request.Options.IfIndex})
 }
 
-func maySubmit(c *control.Control, stack string) error {
-	if err := c.May(access.Update, access.Services, "", stack); err != nil {
+// checkStack checks the name of a stack, and the caller's right to do something with its services.
+func checkStack(c *control.Control, verb access.Verb, stack string) error {
+	if err := c.May(verb, access.Services, "", stack); err != nil {
 		return err
 	}
 	if len(stack) > control.MaxNameLen {
 		return control.Invalid("the name of the stack has %d characters: it must have at most %d", len(stack), control.MaxNameLen)
 	}
-	return requireDeployments(c)
-}
-
-func requireDeployments(c *control.Control) error {
-	if c.RunsDeployments() {
-		return nil
-	}
-	return errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf(
-		"the cluster stores deployments only from cluster version %s on: upgrade all nodes first", api.Version05))
+	return nil
 }
 
 // maxSource limits the source of a deployment, which is stored with its status.
@@ -107,7 +107,7 @@ func validate(r *api.DeploymentRequest) error {
 }
 
 func handleCancel(ctx context.Context, c *control.Control, in feature.Path) (status api.DeploymentStatus, err error) {
-	if err := maySubmit(c, in.Ref); err != nil {
+	if err := checkStack(c, access.Update, in.Ref); err != nil {
 		return status, err
 	}
 	err = c.Store.Update(ctx, func(tx *store.Tx) error {
