@@ -112,7 +112,7 @@ func (p *planner) renews(s *compose.Service) bool {
 }
 
 // lastMounted finds the anonymous volume with a prefix that a service had when it was removed. name is "" if there is none.
-// A leader of release 0.4.0 records no mounts, and the newest volume is then the best answer.
+// Volumes from release 0.4.0 have no recorded mounts, and the newest volume is then the best answer.
 func lastMounted(volumes []api.VolumeStatus, prefix, target string) (name string, found compose.AnonymousVolume) {
 	var newest time.Time
 	for _, status := range volumes {

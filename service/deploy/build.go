@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -306,9 +305,6 @@ func (d *deployment) askBuildPlans(ctx context.Context, builds []*imageBuild) er
 			b.plan = api.BuildPlan{Platforms: b.owner.plan.Platforms}
 		case err != nil:
 			return d.stack.ErrorAt("build", name, "service %s cannot be built: %s", name, d.explain(err))
-		case !b.plan.SupportsBases && (len(b.bases) > 0 || b.AdditionalContexts > 0):
-			return d.stack.ErrorAt("build", name, "service %s cannot be built: the leader runs an older version of shoal, which cannot "+
-				"build with additional contexts or from the image of another service: upgrade the managers", name)
 		}
 		if len(b.plan.Skipped) > 0 {
 			d.warn(fmt.Sprintf("%s is not built for %s: no node could run an image for that platform", name, strings.Join(b.plan.Skipped, ", ")))
@@ -341,19 +337,9 @@ func (d *deployment) buildImage(ctx context.Context, b *imageBuild) (err error) 
 		if err != nil {
 			return err
 		}
-		// An older manager may have become the leader since the plan. It sets no tag, and drops the number of additional
-		// contexts, so the node has used the directory that holds all contexts as the main context.
-		if r.AdditionalContexts > 0 && result.Tag == "" {
-			return errors.New("the new leader runs an older version of shoal, which cannot build with additional contexts: upgrade the managers")
-		}
 		r.Tag, r.NewTag = cmp.Or(result.Tag, r.Tag), false // The images for all platforms share one tag.
 		b.ids = append(b.ids, result.ID)
-		if result.Receipt.ID != "" {
-			receipts = append(receipts, result.Receipt)
-		}
-	}
-	if len(receipts) < len(b.ids) { // A leader that runs an older release returns no build receipts.
-		receipts = nil
+		receipts = append(receipts, result.Receipt)
 	}
 	// The build produced the same images, so none of the changed files is part of them.
 	if b.had != nil && b.plan.SameImages(b.ids) {

@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,8 +20,7 @@ import (
 // buildLeader is a mock leader. It responds to each build request with an image whose ID is the name of the
 // requested platform.
 type buildLeader struct {
-	older bool     // Whether the mock leader behaves like an earlier shoal release.
-	tags  []string // of the builds
+	tags []string // of the builds
 }
 
 func (l *buildLeader) RoundTrip(request *http.Request) (*http.Response, error) {
@@ -33,12 +31,10 @@ func (l *buildLeader) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	go func() { _, _ = io.Copy(io.Discard, request.Body) }() // The goroutine exits when the client closes the request body.
 	result := api.BuildResult{ID: r.Platform}
-	if !l.older {
-		if r.NewTag {
-			r.Tag = "chosen"
-		}
-		result.Tag, result.Receipt = r.Tag, api.BuildReceipt{Platform: r.Platform, ID: result.ID, Signature: "signed"}
+	if r.NewTag {
+		r.Tag = "chosen"
 	}
+	result.Tag, result.Receipt = r.Tag, api.BuildReceipt{Platform: r.Platform, ID: result.ID, Signature: "signed"}
 	l.tags = append(l.tags, r.Tag)
 	var answer bytes.Buffer
 	err = api.WriteFrameJSON(&answer, api.FrameResult, result)
@@ -56,23 +52,20 @@ func TestImageAfterBuild(t *testing.T) {
 	const receipts = " linux/amd64,linux/amd64,signed linux/arm64,linux/arm64,signed"
 	platforms := []string{"linux/amd64", "linux/arm64"}
 	for name, c := range map[string]struct {
-		older   bool
 		present []string // The IDs of the images that the service currently runs.
-		// The expected image tag and build label. An empty tag means that the tag used for the builds is expected.
+		// The expected image tag and build label.
 		tag, label string
 	}{
 		"other images":                 {present: []string{"other"}, tag: "chosen", label: "hash chosen" + receipts},
 		"the same images":              {present: platforms, tag: "present", label: "hash present" + receipts},
 		"the same images and one more": {present: append([]string{"other"}, platforms...), tag: "chosen", label: "hash chosen" + receipts},
-		"older leader":                 {older: true, label: "hash"},
-		"older leader, same images":    {older: true, present: platforms, tag: "present", label: "hash"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			files, err := buildcontext.Read(t.Context(), t.TempDir(), "")
 			if err != nil {
 				t.Fatal(err)
 			}
-			leader := &buildLeader{older: c.older}
+			leader := &buildLeader{}
 			d := &deployment{cluster: client.New(placeholderURL, leader)}
 			b := &imageBuild{
 				Build: &compose.Build{}, subject: api.BuildSubject{Stack: "shop", Service: "shop_web"}, files: files, inputs: "hash",
@@ -84,7 +77,7 @@ func TestImageAfterBuild(t *testing.T) {
 			if len(leader.tags) != 2 || leader.tags[0] != leader.tags[1] {
 				t.Fatalf("the platforms have the tags %q", leader.tags)
 			}
-			want := "shoal.internal/shop/web:" + cmp.Or(c.tag, leader.tags[0])
+			want := "shoal.internal/shop/web:" + c.tag
 			if image, label := b.spec.TaskTemplate.ContainerSpec.Image, b.spec.Labels[api.BuildInputsLabel]; image != want || label != c.label {
 				t.Errorf("got %s with %q, want %s with %q", image, label, want, c.label)
 			}

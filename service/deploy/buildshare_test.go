@@ -29,9 +29,6 @@ type buildProject struct {
 	semantics compose.Semantics
 	options   Options
 	selected  []string
-	older     bool // the leader runs an earlier release
-	// olderAfterPlan means that a manager of an earlier release becomes the leader between the plan and the build.
-	olderAfterPlan bool
 
 	specs    map[string]swarm.ServiceSpec // the result of the last deployment
 	requests map[string]api.BuildRequest  // the last build of each service
@@ -76,7 +73,7 @@ func (p *buildProject) RoundTrip(r *http.Request) (_ *http.Response, err error) 
 
 // plan accepts the receipts that name the service as their signature.
 func (p *buildProject) plan(q api.BuildQuestion) api.BuildPlan {
-	plan := api.BuildPlan{Platforms: []string{"linux/amd64"}, SupportsBases: !p.older}
+	plan := api.BuildPlan{Platforms: []string{"linux/amd64"}}
 	if slices.Contains(q.Constraints, "node.platform.arch==aarch64") {
 		plan.Platforms = []string{"linux/arm64"}
 	}
@@ -99,9 +96,6 @@ func (p *buildProject) build(body io.Reader, answer io.Writer) error {
 	p.count++
 	key, id := strings.TrimPrefix(r.Service, r.Stack+"_"), fmt.Sprint(p.count)
 	p.requests[key], p.built = r, append(p.built, key)
-	if p.olderAfterPlan {
-		return api.WriteFrameJSON(answer, api.FrameResult, api.BuildResult{ID: id})
-	}
 	receipt := api.BuildReceipt{Platform: r.Platform, ID: id, Signature: r.Service}
 	return api.WriteFrameJSON(answer, api.FrameResult, api.BuildResult{ID: id, Tag: id, Receipt: receipt})
 }
@@ -258,9 +252,6 @@ func TestBuildsFromOtherBuilds(t *testing.T) {
 		"b/Dockerfile": "ARG V=1\nFROM r.example/base:$V",
 		"c/Dockerfile": "FROM scratch",
 	})
-	p.older = true
-	p.refuses("older version")
-	p.older = false
 	p.deploys("c b a", "a=a:3 b=b:2 c=c:1")
 	p.sent("a", "FROM scratch\nCOPY --from=shoal.internal/shop/b:2 /x /x")
 	p.sent("b", "ARG V=1\nFROM shoal.internal/shop/c:1")
@@ -296,17 +287,6 @@ func TestBuildWithAdditionalContexts(t *testing.T) {
 	const want = "FROM shoal.internal/shop/base:1\nCOPY --from=debian:12 /a /a\nCOPY --from=shoal.internal/shop/context:"
 	if !strings.HasPrefix(first.Dockerfile, want) || first.AdditionalContexts != 1 {
 		t.Fatalf("got %+v", first.BuildOptions)
-	}
-}
-
-func TestOlderLeaderTakesOverABuildWithAdditionalContexts(t *testing.T) {
-	p := newBuildProject(t, map[string]string{
-		"compose.yml":    "services: {web: {build: {context: web, additional_contexts: {shared: shared}}}}",
-		"web/Dockerfile": "FROM scratch\nCOPY . /own\nCOPY --from=shared /a /a", "shared/a": "1",
-	})
-	p.olderAfterPlan = true
-	if err := p.begin().build(t.Context()); !strings.Contains(fmt.Sprint(err), "older version") {
-		t.Errorf("an image that was built from the wrong files is accepted: %v", err)
 	}
 }
 

@@ -76,8 +76,6 @@ func buildError(err error) error {
 		return transient{err}
 	}
 	switch refusal.Status {
-	case http.StatusNotFound:
-		return errors.New("a manager runs an older version of shoal, which cannot build: upgrade it, or deploy an image instead, without --build")
 	case http.StatusBadGateway, http.StatusServiceUnavailable:
 		return transient{errors.New(refusal.Message)}
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
 	"shoal/service/compose"
 )
 
@@ -94,16 +93,10 @@ func (p *planner) newObjects(ctx context.Context) error {
 	}
 	for _, objects := range questions {
 		refused, err := p.cluster.DryRunObjects(ctx, objects)
-		if errdefs.IsNotFound(err) { // A leader that runs an older version of shoal does not have this API endpoint.
-			break
-		}
 		if err != nil {
 			return err
 		}
 		for _, r := range refused {
-			for _, o := range objects.Secrets {
-				r.Reason = explainOlderLeader(r.Reason, o.Labels)
-			}
 			wrong = append(wrong, p.stack.ErrorAt(string(r.Kind), r.Name, "%s %s: %s", r.Kind, r.Name, r.Reason))
 		}
 	}
@@ -158,11 +151,8 @@ func (p *planner) dryRun(ctx context.Context, checks []serviceCheck) error {
 	for i, preview := range previews {
 		request := checks[i].request
 		name := request.Spec.Name
-		if keepsReferencesAsText(&request.Spec, preview) {
-			preview.Refused = olderLeaderKeepsText
-		}
 		if preview.Refused != "" {
-			p.result.refusals = append(p.result.refusals, p.stack.ErrorAt("service", name, "service %s: %s", name, explainOlderLeader(preview.Refused, nil)))
+			p.result.refusals = append(p.result.refusals, p.stack.ErrorAt("service", name, "service %s: %s", name, preview.Refused))
 		}
 		p.takeQuestions(&preview)
 		// A rollback removes a service and creates it again if its mode differs, so a name can have two changes.
@@ -216,17 +206,6 @@ func (p *planner) previews(ctx context.Context, wishes []api.PreviewRequest) (pr
 		return nil, err
 	}
 	previews, err = p.cluster.DryRunServices(ctx, wishes)
-	// A leader that runs an older release cannot validate services that refer to networks, secrets or configs
-	// that do not exist yet. Remove those references and ask again.
-	if errdefs.IsNotImplemented(err) {
-		for i := range wishes {
-			wishes[i].New, wishes[i].RegistryAuth = nil, secret.Value{}
-			if !wishes[i].Remove {
-				wishes[i].Spec = p.withoutNew(wishes[i].Spec)
-			}
-		}
-		previews, err = p.cluster.DryRunServices(ctx, wishes)
-	}
 	if err == nil && len(previews) != len(wishes) {
 		err = fmt.Errorf("requested a dry run for %d services, but the cluster returned %d results", len(wishes), len(previews))
 	}
@@ -254,14 +233,8 @@ func tooMany(wishes []api.PreviewRequest) error {
 	return err
 }
 
-// withoutNew returns a spec without references to objects that do not exist yet.
-func (p *planner) withoutNew(spec swarm.ServiceSpec) swarm.ServiceSpec {
-	spec = copyOf(spec)
-	task := &spec.TaskTemplate
-	task.ContainerSpec.Secrets = slices.DeleteFunc(task.ContainerSpec.Secrets, func(r *swarm.SecretReference) bool { return r.SecretID == r.SecretName })
-	task.ContainerSpec.Configs = slices.DeleteFunc(task.ContainerSpec.Configs, func(r *swarm.ConfigReference) bool { return r.ConfigID == r.ConfigName })
-	task.Networks = slices.DeleteFunc(slices.Clone(task.Networks), func(a swarm.NetworkAttachmentConfig) bool {
-		return slices.ContainsFunc(p.created.Networks, func(n network.CreateRequest) bool { return n.Name == a.Target })
-	})
-	return spec
+// taskNotes lists what nodes add to the new tasks of a service: variables from secrets, and lifecycle hooks.
+func taskNotes(spec *swarm.ServiceSpec) []string {
+	listed, _ := api.SecretVariablesOf(spec)
+	return append(api.DescribeVariables(listed), api.DescribeHooks(spec.Labels)...)
 }

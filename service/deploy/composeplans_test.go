@@ -26,7 +26,7 @@ func plannerFor(t *testing.T, leader cannedLeader, file string) *planner {
 	if p.stack, err = project.Stack("shop"); err != nil {
 		t.Fatal(err)
 	}
-	p.version, p.generations = api.CurrentVersion, map[string]string{}
+	p.generations = map[string]string{}
 	return p
 }
 
@@ -122,12 +122,10 @@ func TestFixedAddressesThatAreNotAvailable(t *testing.T) {
 	at := func(addr string) string { return "image: x, networks: {default: {ipv4_address: " + addr + "}}" }
 	for _, c := range []struct {
 		services         string
-		version          api.ClusterVersion
 		exists           bool
 		warning, refusal string
 	}{
 		{services: "a: {" + at("172.28.0.2") + "}"},
-		{services: "a: {" + at("172.28.0.2") + "}", version: api.Version04, warning: "0.5.0"},
 		{services: "a: {" + at("172.28.0.1") + "}", warning: "reserved"},
 		{services: "a: {" + at("172.29.0.2") + "}", warning: "not in a subnet"},
 		{services: "a: {" + at("172.29.0.2") + "}, b: {image: x, dns: 172.29.0.2}", refusal: "service b uses"},
@@ -138,9 +136,6 @@ func TestFixedAddressesThatAreNotAvailable(t *testing.T) {
 	} {
 		leader := cannedLeader{"/networks/id": `{"Name":"shop_default","Services":{"shop_b":{"VIP":"172.28.0.2"}}}`}
 		p := plannerFor(t, leader, "services: {"+c.services+"}"+networks)
-		if c.version != 0 {
-			p.version = c.version
-		}
 		if c.exists {
 			p.networks = []network.Summary{{ID: "id", Name: "shop_default", Scope: "swarm", Driver: "overlay", IPAM: *p.stack.Networks[0].Options.IPAM}}
 		}

@@ -42,22 +42,17 @@ func (p *planner) applyComposeRules(ctx context.Context, op Operation) (notes []
 	if notes, err = p.adaptToCluster(ctx, op); err != nil {
 		return nil, err
 	}
-	err = p.markForManagers(ctx, op)
+	p.markForManagers(op)
 	setDefaultParallelism(op)
-	return notes, err
+	return notes, nil
 }
 
 // markForManagers gives a service the labels with which the managers and the nodes apply their part of the rules. Nodes
 // read the labels that a task was created with, so an existing service gets them only together with new tasks.
-func (p *planner) markForManagers(ctx context.Context, op Operation) error {
+func (p *planner) markForManagers(op Operation) {
 	spec := &op.service.Spec
-	if !api.HasComposeRules(op.had.Spec.Labels) {
-		if op.ID != "" && !p.replacesTasks(op, *spec) {
-			return nil
-		}
-		if version, err := p.clusterVersion(ctx); err != nil || version < api.Version05 {
-			return err
-		}
+	if !api.HasComposeRules(op.had.Spec.Labels) && op.ID != "" && !p.replacesTasks(op, *spec) {
+		return
 	}
 	labels := map[string]string{api.ComposeLabel: "true"}
 	startsFirst := spec.UpdateConfig != nil && spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
@@ -66,26 +61,13 @@ func (p *planner) markForManagers(ctx context.Context, op Operation) error {
 	}
 	maps.Copy(labels, spec.Labels)
 	spec.Labels = labels
-	return nil
-}
-
-// clusterVersion returns the highest version that all nodes support. It asks the leader only once.
-func (p *planner) clusterVersion(ctx context.Context) (api.ClusterVersion, error) {
-	if p.version == 0 {
-		index, err := p.cluster.StackIndex(ctx, p.stack.Name)
-		if err != nil {
-			return 0, err
-		}
-		p.version = max(index.ClusterVersion, api.OldestVersion)
-	}
-	return p.version, nil
 }
 
 // adaptToCluster changes the spec of a service's operation according to what the cluster has, and returns notes for the plan.
 func (p *planner) adaptToCluster(ctx context.Context, op Operation) (notes []string, err error) {
 	keepStopFirst(op)
 	keepHomes(&op.service.Spec, op.had.Spec)
-	notes = slices.Concat(p.adaptBindMounts(ctx, op), p.keepImageVolumes(ctx, op))
+	notes = p.keepImageVolumes(ctx, op)
 	continued, err := p.chooseAnonymousVolumes(ctx, op)
 	if err != nil {
 		return nil, err
@@ -151,7 +133,7 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 		Registry:     p.resolveMode(*op.service) != ResolveNever,
 		RegistryAuth: op.auth.Reveal(),
 	})
-	if err != nil || !found.Known { // An older leader does not have the endpoint.
+	if err != nil || !found.Known {
 		*op.service = unchanged
 		if len(kept) > 0 && sameImage(spec, op.had.Spec) {
 			return nil

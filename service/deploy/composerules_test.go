@@ -41,25 +41,6 @@ func specWith(image string, mounts ...mount.Mount) swarm.ServiceSpec {
 	return swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image, Mounts: mounts}}}
 }
 
-func TestBindSourcesWithOlderLeader(t *testing.T) {
-	engine := func(version string) string { return `[{"Description":{"Engine":{"EngineVersion":"` + version + `"}}}]` }
-	for name, tt := range map[string]struct {
-		leader  cannedLeader
-		creates bool
-	}{
-		"older leader, older engine": {cannedLeader{"/nodes": engine("20.10.24")}, false},
-		"older leader, newer engine": {cannedLeader{"/nodes": engine("26.1.5")}, true},
-		"newer leader, older engine": {cannedLeader{"/nodes": engine("20.10.24"), "/image-volumes": "{}"}, true},
-	} {
-		bind := mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/srv", BindOptions: &mount.BindOptions{CreateMountpoint: true}}
-		op := Operation{service: &compose.Service{Spec: specWith("web", bind)}}
-		warnings := tt.leader.planner(t).adaptBindMounts(t.Context(), op)
-		if got := createsSource(op.service.Spec.TaskTemplate.ContainerSpec.Mounts[0]); got != tt.creates || (len(warnings) == 0) != tt.creates {
-			t.Errorf("%s: creates the source: %t, warnings %q", name, got, warnings)
-		}
-	}
-}
-
 func TestWarningsAboutImageVolumes(t *testing.T) {
 	known, unknown := cannedLeader{"/image-volumes": `{"Known":true,"Paths":["/data"]}`}, cannedLeader{"/image-volumes": "{}"}
 	withVolume := compose.Service{Spec: specWith("db:1")}
@@ -72,7 +53,7 @@ func TestWarningsAboutImageVolumes(t *testing.T) {
 	}{
 		"known":                        {known, "db:2", nil, false},
 		"unknown":                      {unknown, "db:2", nil, true},
-		"older leader":                 {cannedLeader{}, "db:2", nil, true},
+		"failed request":               {cannedLeader{}, "db:2", nil, true},
 		"not built yet":                {unknown, "db" + plannedTag, nil, false},
 		"known only at the update":     {known, "db:2", new(specWith("db:1")), true},
 		"known before":                 {known, "db:2", &withVolume.Spec, false},

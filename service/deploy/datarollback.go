@@ -32,11 +32,8 @@ type dataProgress struct {
 // planData adds the restore point to the plan of a rollback, with the question whether its writes may be undone.
 func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollback) error {
 	points, err := d.cluster.RestorePoints(ctx, d.stack.Name)
-	if errdefs.IsPermissionDenied(err) { // That is how an older leader refuses an unknown path.
-		err = errors.Join(err, errdefs.ErrNotFound)
-	}
 	if err != nil {
-		return olderManagers(err, "restore points")
+		return err
 	}
 	i := slices.IndexFunc(points, func(p api.PointStatus) bool { return p.Release == target.DataRelease })
 	if i < 0 {

@@ -49,9 +49,6 @@ func (p *planner) checkFixedAddresses(ctx context.Context) (wrong error) {
 
 // whyNotAt returns why a service would not get an address on a network, or "".
 func (p *planner) whyNotAt(ctx context.Context, s *compose.Service, name string, addr netip.Addr) (string, error) {
-	if version, err := p.clusterVersion(ctx); err != nil || version < api.Version05 {
-		return "fixed addresses need shoal 0.5.0 on all nodes", err
-	}
 	has, exists := p.findNetwork(name)
 	if _, predefined := api.Predefined(name); predefined {
 		return "network " + name + " has no fixed addresses", nil

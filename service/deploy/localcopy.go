@@ -82,12 +82,6 @@ func (p *Plan) importOf(local compose.LocalCopy) (volume string, options api.Vol
 }
 
 func (d *deployment) importVolume(ctx context.Context, local compose.LocalCopy, volume string, options api.VolumeImport) error {
-	// An older manager would not answer the stream, because it waits for the end of the request's body.
-	probe, err := d.cluster.ImportVolume(ctx, volume, endpoint.ToolParams{DryRun: true}, nil)
-	if err != nil {
-		return olderManagers(err, "copying content into a volume")
-	}
-	_ = probe.Body.Close() // The response has no body.
 	stream, target, err := tunnel.Open(ctx, d.cluster, endpoint.ImportVolume, volume, options)
 	if err != nil {
 		return err

@@ -62,7 +62,7 @@ func (p *planner) warnOfRevertedChanges(ctx context.Context) {
 			continue
 		}
 		if manual == nil {
-			// An older leader does not have the endpoint, and a missing warning must not stop a deployment.
+			// A missing warning must not stop a deployment.
 			found, _ := p.cluster.ManualChanges(ctx, p.stack.Name)
 			manual = append([]api.ManualChange{}, found...)
 		}

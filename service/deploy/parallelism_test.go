@@ -15,12 +15,12 @@ func TestDefaultParallelism(t *testing.T) {
 		change func(*compose.Service)
 		want   uint64
 	}{
-		"defaults":            {func(*compose.Service) {}, api.ComposeParallelism},
-		"update_config":       {func(s *compose.Service) { s.DefaultUpdate = false }, 1},
-		"stop-first":          {func(s *compose.Service) { s.Spec.UpdateConfig.Order = swarm.UpdateOrderStopFirst }, 1},
-		"cluster version 0.4": {func(s *compose.Service) { s.Spec.Labels = nil }, 1},
-		"global":              {func(s *compose.Service) { s.Spec.Mode.Global = &swarm.GlobalService{} }, 1},
-		"replicas per node":   {func(s *compose.Service) { s.Spec.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1} }, 1},
+		"defaults":          {func(*compose.Service) {}, api.ComposeParallelism},
+		"update_config":     {func(s *compose.Service) { s.DefaultUpdate = false }, 1},
+		"stop-first":        {func(s *compose.Service) { s.Spec.UpdateConfig.Order = swarm.UpdateOrderStopFirst }, 1},
+		"without the label": {func(s *compose.Service) { s.Spec.Labels = nil }, 1},
+		"global":            {func(s *compose.Service) { s.Spec.Mode.Global = &swarm.GlobalService{} }, 1},
+		"replicas per node": {func(s *compose.Service) { s.Spec.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1} }, 1},
 		"reservations": {func(s *compose.Service) {
 			s.Spec.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: 1 << 30}}
 		}, 1},

@@ -140,8 +140,7 @@ func unpinnedWarnings(image string, r resolvedImage, nodesKnown bool) []string {
 	return []string{fmt.Sprintf(text, image)}
 }
 
-// imageNodes returns the names of the nodes that have an image. known is false if the daemon cannot tell, for
-// example because an older daemon does not support this API endpoint or its nodes parameter.
+// imageNodes returns the names of the nodes that have an image. known is false if the daemon cannot tell.
 func imageNodes(ctx context.Context, cluster *client.Client, image string) (names []string, known bool) {
 	// Use a new timeout, because the registry query may have used up the previous timeout.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resolveTimeout)
@@ -157,8 +156,7 @@ func imageNodes(ctx context.Context, cluster *client.Client, image string) (name
 }
 
 // PinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name, without querying
-// a registry. Older daemons do not have this API endpoint, in which case the image reference is left
-// unchanged.
+// a registry. If the request fails, the image reference is left unchanged.
 func PinRebuilt(ctx context.Context, cluster *client.Client, c *swarm.ContainerSpec) {
 	found, err := cluster.RebuiltImage(ctx, endpoint.RebuiltImageParams{Image: c.Image})
 	if err == nil && found.Descriptor != nil && found.Descriptor.Digest != "" {

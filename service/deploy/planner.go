@@ -99,8 +99,6 @@ type planner struct {
 	rebuilt map[string]string
 	// resolved caches the answers of registries.
 	resolved map[imageLookup]resolvedImage
-	// version caches the result of clusterVersion.
-	version api.ClusterVersion
 	// volumes caches the result of stackVolumes.
 	volumes []api.VolumeStatus
 	// generations holds the generation of each anonymous volume, by its prefix.
@@ -205,8 +203,7 @@ func (p *planner) listObjects(ctx context.Context) (err error) {
 
 // newVersionMark is placeholder data that tells the cluster's dry run that a secret or config will get a new
 // version, so that services are checked with that version. Any data works as the placeholder. The real data
-// is not sent, because it may be too large for one request. Leaders that run older releases ignore the
-// placeholder.
+// is not sent, because it may be too large for one request.
 const newVersionMark = "new"
 
 // planSecrets adds the stack's secrets to the plan. The managers compare the data, because the API never

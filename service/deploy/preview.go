@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,8 +49,8 @@ func (d *deployment) beginPreview(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.checkCopy(ctx); err != nil {
-		return err
+	if p.withData && d.stack.IsPartial {
+		return errors.New("--with-data replaces the data of all services of the preview: do not name services")
 	}
 	p.volumes = c.volumes
 	made, err := d.askForPreview(ctx)
@@ -83,8 +84,7 @@ func (d *deployment) refusePreview(ctx context.Context) error {
 		return nil
 	}
 	previews, err := d.cluster.StackPreviews(ctx)
-	// Older daemons do not support preview environments.
-	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
+	if err != nil && !errdefs.IsPermissionDenied(err) {
 		return fmt.Errorf("cannot tell whether stack %s is a preview: %w", d.stack.Name, err)
 	}
 	i := slices.IndexFunc(previews, func(p api.StackPreview) bool { return p.Stack == d.stack.Name })
@@ -105,7 +105,7 @@ func (d *deployment) askForPreview(ctx context.Context) (api.StackPreview, error
 	for told := false; ; told = true {
 		made, err := d.cluster.BeginStackPreview(ctx, req)
 		if err != nil {
-			return made, olderManagers(err, "previews")
+			return made, err
 		}
 		if !made.Ending {
 			return made, d.markPreviewFiles(made.ID)

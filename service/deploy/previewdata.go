@@ -16,21 +16,6 @@ import (
 
 // This file is about preview environments that have a copy of their original stack's data.
 
-// checkCopy returns an error if a preview environment cannot get a copy of the data.
-func (d *deployment) checkCopy(ctx context.Context) error {
-	if !d.asPreview.withData {
-		return nil
-	}
-	if d.stack.IsPartial {
-		return errors.New("--with-data replaces the data of all services of the preview: do not name services")
-	}
-	index, err := d.cluster.StackIndex(ctx, d.asPreview.of)
-	if err == nil && index.ClusterVersion < api.Version05 {
-		return fmt.Errorf("--with-data needs cluster version %s: upgrade all nodes first", api.Version05)
-	}
-	return err
-}
-
 // isolatePreview isolates the services of a preview environment that has, or is about to get, real data. What a user has
 // allowed the preview before stays allowed.
 func (d *deployment) isolatePreview(ctx context.Context, c *previewConverter, hasData bool) error {
@@ -88,7 +73,7 @@ func (d *deployment) previewHasData(ctx context.Context) bool {
 	if d.asPreview.withData {
 		return true
 	}
-	previews, _ := d.cluster.StackPreviews(ctx) // An older leader has no previews with data.
+	previews, _ := d.cluster.StackPreviews(ctx) // The next request of the plan reports an error that lasts.
 	return slices.ContainsFunc(previews, func(p api.StackPreview) bool { return p.Stack == d.stack.Name && p.HasData })
 }
 

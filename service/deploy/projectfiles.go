@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
@@ -39,9 +38,11 @@ func (d *deployment) attachFiles(ctx context.Context, deployed compose.Deployed)
 	if err := d.addVolumes(ctx, &deployed); err != nil {
 		return err
 	}
-	if deployed.HasContentStore, err = d.hasContentStore(ctx); err != nil {
+	content, err := d.cluster.ContentStatus(ctx)
+	if err != nil && !errdefs.IsPermissionDenied(err) {
 		return err
 	}
+	deployed.HasContentStore = content.Available
 	mounted, warnings, err := d.stack.AttachFiles(deployed)
 	d.mounted = mounted
 	d.warn(warnings...)
@@ -57,7 +58,7 @@ func (d *deployment) addVolumes(ctx context.Context, deployed *compose.Deployed)
 		return nil // The volumes of a preview are removed with its services.
 	}
 	volumes, err := d.cluster.Volumes(ctx, endpoint.VolumeParams{})
-	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
+	if err != nil && !errdefs.IsPermissionDenied(err) {
 		// Project files must not take the place of a volume that may hold data.
 		return fmt.Errorf("cannot tell which volumes exist: %w", err)
 	}
@@ -128,7 +129,7 @@ func (d *deployment) planPreviewFiles(ctx context.Context) error {
 	}
 	previews, err := d.cluster.StackPreviews(ctx)
 	if err != nil {
-		return olderManagers(err, "previews")
+		return err
 	}
 	for _, p := range previews {
 		if p.Stack == d.stack.Name {
@@ -160,21 +161,6 @@ func (p *Plan) describePaths(mounted []compose.MountedPath) {
 			}
 		}
 	}
-}
-
-// explainOlderLeader replaces the errors with which a leader of an earlier release refuses hooks or project files.
-// It knows neither their labels, nor the size limit of the secrets. labels are those of the refused object.
-func explainOlderLeader(refusal string, labels map[string]string) string {
-	for _, stage := range api.LifecycleStages() {
-		if strings.Contains(refusal, fmt.Sprintf("label %q: no such setting", stage.Label())) {
-			return fmt.Sprintf("the leader runs an older version of shoal, which has no %s hooks: upgrade all nodes first", stage)
-		}
-	}
-	tooLarge := labels[api.ProjectPathLabel] != "" && strings.Contains(refusal, "data must be larger than 0 and less than")
-	if tooLarge || strings.Contains(refusal, fmt.Sprintf("label %q: no such setting", api.ProjectFilesLabel)) {
-		return "the leader runs an older version of shoal, which cannot mount the files of a Compose project: upgrade all nodes first"
-	}
-	return refusal
 }
 
 // hiddenFileWarnings returns the nodes' warnings that files which containers wrote hide newer files of the project.

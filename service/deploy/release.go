@@ -3,7 +3,6 @@ package deploy
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -21,8 +20,7 @@ const recordWithin = 15 * time.Second
 // failure to report never fails the deployment.
 type openRelease struct {
 	*deployment
-	report  api.Deployment
-	unknown bool // true if the managers do not support a release history
+	report api.Deployment
 	// err is the error of the report that the deployment begins, and number is that of the release once it has ended.
 	err    error
 	number uint64
@@ -36,13 +34,8 @@ func (d *deployment) beginRelease(ctx context.Context) *openRelease {
 	if d.stack.IsPartial && d.stack.Sources != nil { // The leader must know which services get the new variables.
 		r.report.After = dependencies(d.stack)
 	}
-	_, err := r.send(ctx)
+	_, r.err = r.send(ctx)
 	r.report.Sources, r.report.After = nil, nil
-	if errdefs.IsNotImplemented(err) && r.report.Origin != (api.Origin{}) { // A leader of release 0.3.0 refuses the field.
-		r.report.Origin = api.Origin{}
-		_, err = r.send(ctx)
-	}
-	r.unknown, r.err = errdefs.IsNotFound(err), err
 	return r
 }
 
@@ -63,9 +56,6 @@ func (r *openRelease) end(ctx context.Context, result error) error {
 	r.report.Result, r.report.Problem = r.resultOf(result, ctx.Err() != nil), r.problemOf(result)
 	if r.report.After == nil && !r.changesOnlyImages() {
 		r.report.After = dependencies(r.stack)
-	}
-	if r.unknown {
-		return result
 	}
 	made, err := r.send(context.WithoutCancel(ctx)) // Report the result even after Ctrl-C.
 	switch {
@@ -146,8 +136,7 @@ func isRefusal(err error) bool {
 
 // History returns the releases of a stack, the newest first.
 func (d Deployer) History(ctx context.Context, stack string) ([]api.Release, error) {
-	releases, err := d.Cluster.Releases(ctx, stack)
-	return releases, olderManagers(err, "releases")
+	return d.Cluster.Releases(ctx, stack)
 }
 
 // dependencies returns the depends_on entries of all services, keyed by each service's full name in the cluster.
@@ -168,13 +157,4 @@ func dependencies(stack *compose.Stack) map[string][]api.Dependency {
 		out[s.Spec.Name] = list
 	}
 	return out
-}
-
-// olderManagers turns the "not found" response of a leader that does not have an API endpoint into advice to
-// upgrade the managers.
-func olderManagers(err error, what string) error {
-	if errdefs.IsNotFound(err) {
-		return fmt.Errorf("a manager runs an older version of shoal that does not support %s: upgrade the managers first", what)
-	}
-	return err
 }

@@ -69,8 +69,7 @@ func (d Deployer) PlanRollback(ctx context.Context, stack string, to uint64, opt
 
 // rollbackTarget asks the leader how the stack differs from a release.
 func (d *deployment) rollbackTarget(ctx context.Context, to uint64) (api.Rollback, error) {
-	target, err := d.cluster.PlanStackRollback(ctx, d.stack.Name, endpoint.StackRollbackParams{To: strconv.FormatUint(to, 10)})
-	return target, olderManagers(err, "releases")
+	return d.cluster.PlanStackRollback(ctx, d.stack.Name, endpoint.StackRollbackParams{To: strconv.FormatUint(to, 10)})
 }
 
 // planRollback returns the plan for rolling a stack back to an earlier release. The plan removes the services

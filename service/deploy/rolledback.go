@@ -48,7 +48,7 @@ func (r repeatedImage) action() rolledBackAction {
 	return refuseImage
 }
 
-// rolledBackImages returns the images that a service was rolled back from. A leader of release 0.3.0 keeps no
+// rolledBackImages returns the images that a service was rolled back from. A service from release 0.3.0 has no
 // list, but the previous spec shows the latest rollback.
 func rolledBackImages(s api.ServiceWithReason) []string {
 	if len(s.RolledBackImages) > 0 || s.PreviousSpec == nil || !health.NewUpdate(s.UpdateStatus, s.Reason).Rollback() {

@@ -20,7 +20,7 @@ import (
 
 // Under compose.ComposeSemantics, a server fails its update if its task exits with 0 and is not restarted, or if a
 // published port has become closed. The orchestrator decides that for services with api.ComposeLabel. This file is the
-// adapter for the others: those in a cluster of version 0.4, and the ports of tasks that were created there. It also checks
+// adapter for the others, whose tasks were created without the label, by release 0.4.0 or from a stack file. It also checks
 // the ports of a service with sidecars. It requests the rollback itself, which the managers record as automatic because
 // the request has api.DeploymentHeader.
 
@@ -199,7 +199,7 @@ func (c *serverCheck) lacksResult(spec swarm.ServiceSpec, ports Ports) bool {
 }
 
 // awaitPortResult withholds the success of a service whose ports could not be checked. After answerWithin it only warns,
-// because nodes of release 0.3.0 never answer, and a missing answer is no reason to roll back.
+// because a missing answer is no reason to roll back.
 func (w *waiter) awaitPortResult(f *follower, now time.Time) {
 	f.server.unansweredSince = health.Since(f.server.unansweredSince, true, now)
 	if now.Sub(f.server.unansweredSince) < answerWithin {

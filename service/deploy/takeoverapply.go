@@ -63,7 +63,7 @@ func (d *deployment) prepareReplacement(ctx context.Context, plan *Plan, t *take
 	if image == t.old.Spec.TaskTemplate.ContainerSpec.Image {
 		return "", ""
 	}
-	// An error, as from an older leader, says nothing about the image. Neither does a pull without the new credentials.
+	// An error says nothing about the image. Neither does a pull without the new credentials.
 	pulled, _ := d.cluster.PullForService(ctx, t.old.ID, endpoint.PullRequest{Image: image})
 	switch {
 	case ctx.Err() != nil:
@@ -244,8 +244,8 @@ func (w *waiter) undoTakeover(ctx context.Context, t *takeover) error {
 	return w.editService(ctx, t.old.ID, func(swarm.ServiceSpec) swarm.ServiceSpec { return t.old.Spec })
 }
 
-// startIfReplaced starts a service that a rollback has restored, if a deployment had stopped it for a replacement. A
-// leader of release 0.4.0 leaves a stopped service stopped.
+// startIfReplaced starts a service that a rollback has restored, if a deployment had stopped it for a replacement. The
+// restore alone leaves a service stopped that a user had stopped in the target release.
 func (a *applier) startIfReplaced(ctx context.Context, op Operation) error {
 	if !isReplaced(op.had.Spec) || !writers.IsActive(&op.service.Spec) {
 		return nil

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/reconcile"
@@ -26,15 +25,6 @@ const (
 	// uploadRounds limits how often the leader is asked what it still needs. A new leader may not have all earlier uploads.
 	uploadRounds = 6
 )
-
-// hasContentStore reports whether the cluster takes project files as uploads.
-func (d *deployment) hasContentStore(ctx context.Context) (bool, error) {
-	status, err := d.cluster.ContentStatus(ctx)
-	if client.IsUnknownEndpoint(err) {
-		return false, nil
-	}
-	return status.Available, err
-}
 
 // uploadFiles sends the parts of the project files that the managers do not have, and returns when they are durable. It
 // changes nothing that a user can see: the managers remove parts that no secret refers to.

@@ -16,11 +16,11 @@ import (
 )
 
 // Inputs returns what the cluster adds to the Compose files of a stack, for compose.Input.Cluster. It returns nil if the
-// leader is too old to store variables.
+// caller may not read services.
 func (d Deployer) Inputs(ctx context.Context, stack string) (*compose.ClusterInputs, error) {
 	inputs, err := d.Cluster.StackInputs(ctx, stack)
 	switch {
-	case isUnknownEndpoint(err):
+	case errdefs.IsPermissionDenied(err):
 		return nil, nil
 	case err != nil:
 		return nil, err
@@ -29,18 +29,6 @@ func (d Deployer) Inputs(ctx context.Context, stack string) (*compose.ClusterInp
 		return d.Cluster.UseStackInputs(ctx, stack, request)
 	}
 	return &compose.ClusterInputs{StackInputs: inputs, Fetch: fetch}, nil
-}
-
-// isUnknownEndpoint reports whether an error may mean that the leader does not have an endpoint. Older daemons answer
-// unknown paths only to callers who may read the cluster's settings.
-func isUnknownEndpoint(err error) bool {
-	return errdefs.IsNotFound(err) || errdefs.IsPermissionDenied(err)
-}
-
-// RequireVariables returns an error if the leader is too old to have variables, or cannot be asked.
-func (d Deployer) RequireVariables(ctx context.Context, stack string) error {
-	_, err := d.Cluster.StackInputs(ctx, stack)
-	return olderManagers(err, "variables")
 }
 
 // VariablePlan is what a change of variables would do.
@@ -52,9 +40,6 @@ type VariablePlan struct {
 
 // PlanVariables returns what ChangeVariables would do. It changes nothing. The plan has no values of variables.
 func (d Deployer) PlanVariables(ctx context.Context, stack string, change api.VariableChange) (planned VariablePlan, err error) {
-	if err := d.RequireVariables(ctx, stack); err != nil {
-		return planned, err
-	}
 	change.DryRun = true
 	if planned.VariableResult, err = d.Cluster.ChangeVariables(ctx, stack, change); err != nil {
 		return planned, err

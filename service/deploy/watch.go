@@ -29,8 +29,7 @@ var errStoppedWaiting = errors.New("interrupted: the result of the deployment is
 
 // Deployments returns the last deployments of a stack, the newest first.
 func (d Deployer) Deployments(ctx context.Context, stack string) ([]api.DeploymentStatus, error) {
-	all, err := d.Cluster.Deployments(ctx, stack)
-	return all, olderManagers(err, "stored deployments")
+	return d.Cluster.Deployments(ctx, stack)
 }
 
 // Watch reports the log of a deployment as events, from its start. It returns when the deployment has ended, with the
@@ -58,7 +57,7 @@ func (d Deployer) Cancel(ctx context.Context, stack string, options Options) (ap
 	}
 	status, err := d.Cluster.CancelDeployment(ctx, stack)
 	if err != nil || options.Detach {
-		return status, olderManagers(err, "stored deployments")
+		return status, err
 	}
 	run.id = status.ID
 	isRollingBack := false

@@ -39,9 +39,6 @@ var ownTextReaders = map[string]string{
 	// These read the comment that marks shoal's iptables rules.
 	"network/overlay.isOwnRule":       "the comment is not a message",
 	"network/overlay.underlayChanges": "the comment is not a message",
-
-	// These read what releases before 0.4.0 wrote.
-	"service/deploy.explainOlderLeader": "it rewords the refusals of such a leader",
 }
 
 // foreignPhrases are from the messages of other software. shoal repeats them, or has the same words in another message.
