@@ -57,7 +57,7 @@ func (p *planner) planLocalNetwork(ctx context.Context, local network.Summary) e
 // whyBridgeStays returns the end of a sentence that says why a deployment must not replace a bridge, or "".
 func (p *planner) whyBridgeStays(ctx context.Context, bridge network.Summary) string {
 	switch {
-	case p.stack.Semantics != compose.ComposeSemantics || p.Unattended || p.isPinned():
+	case p.stack.Semantics != compose.ComposeSemantics || p.Unattended || p.isPinned:
 		return ", which services cannot use"
 	case p.hasFixedAddressOn(bridge.Name):
 		return ", and services need its subnet"
@@ -97,8 +97,8 @@ func overlayFor(bridge network.Summary) network.CreateOptions {
 
 // planWithNetworks returns the plan of a deployment. If the plan replaces bridges, it does that once the plan is accepted,
 // and plans again: the leader runs the rest, and does not see the connected node's networks.
-func (d *deployment) planWithNetworks(ctx context.Context) (*Plan, error) {
-	plan, err := d.plan(ctx)
+func (d *submission) planWithNetworks(ctx context.Context) (*Plan, error) {
+	plan, err := d.plan(ctx, planInputs{mounted: d.mounted})
 	if err != nil || len(plan.bridges) == 0 || plan.Refused() != nil {
 		return plan, err
 	}
@@ -113,5 +113,5 @@ func (d *deployment) planWithNetworks(ctx context.Context) (*Plan, error) {
 			return nil, fmt.Errorf("create the overlay network %s in place of the removed bridge: %w", bridge.Name, err)
 		}
 	}
-	return d.plan(ctx)
+	return d.plan(ctx, planInputs{mounted: d.mounted})
 }

@@ -51,7 +51,7 @@ func (d Deployer) Build(ctx context.Context, stack *compose.Stack, options Optio
 	if err != nil {
 		return nil, err
 	}
-	if err := run.build(ctx); err != nil {
+	if err := run.builder().build(ctx); err != nil {
 		return nil, err
 	}
 	for i := range run.stack.Services {
@@ -65,6 +65,11 @@ func (d Deployer) Build(ctx context.Context, stack *compose.Stack, options Optio
 func CopyBuiltImage(to *swarm.ServiceSpec, from swarm.ServiceSpec) {
 	setBuilt(to, from.TaskTemplate.ContainerSpec.Image, from.Labels[api.BuildInputsLabel], from.TaskTemplate.Placement.Platforms)
 }
+
+// imageBuilder has nodes build the images of a stack, and puts the images into the stack's specs.
+type imageBuilder struct{ *deployment }
+
+func (d *deployment) builder() *imageBuilder { return &imageBuilder{d} }
 
 // imageBuild describes the image build for one service.
 type imageBuild struct {
@@ -178,7 +183,7 @@ func runsPlannedBuild(spec *swarm.ServiceSpec, plan api.BuildPlan) bool {
 
 // build builds the images of services that have a build section, and sets the images in the specs of all services that
 // use them.
-func (d *deployment) build(ctx context.Context) error {
+func (d *imageBuilder) build(ctx context.Context) error {
 	return d.setImages(ctx, false, func(b *imageBuild) error {
 		if err := d.buildImage(ctx, b); err != nil {
 			return fmt.Errorf("failed to build service %s: %w", b.spec.Name, err)
@@ -196,7 +201,7 @@ const plannedTag = ":to-be-built"
 
 // planBuilds finds out which images would be built, without building them. It returns a note for each service
 // that would get such an image, keyed by service name.
-func (d *deployment) planBuilds(ctx context.Context) (map[string]string, error) {
+func (d *imageBuilder) planBuilds(ctx context.Context) (map[string]string, error) {
 	notes := map[string]string{}
 	err := d.setImages(ctx, true, func(b *imageBuild) error {
 		b.use(api.BuildRepository(d.stack.Name, b.spec.Name)+plannedTag, b.inputs, nil)
@@ -224,7 +229,7 @@ func (b *imageBuild) note() string {
 
 // setImages gives each service that uses a build its image. It calls build once for each image that does not exist yet,
 // bases first. It calls reused for the other services, with the build that their image comes from.
-func (d *deployment) setImages(ctx context.Context, isDryRun bool, build func(*imageBuild) error, reused func(b, source *imageBuild)) error {
+func (d *imageBuilder) setImages(ctx context.Context, isDryRun bool, build func(*imageBuild) error, reused func(b, source *imageBuild)) error {
 	wanted, err := d.wantedBuilds()
 	if err != nil {
 		return err
@@ -241,11 +246,11 @@ func (d *deployment) setImages(ctx context.Context, isDryRun bool, build func(*i
 		return d.keepEarlierBuilds(wanted, services)
 	}
 	reader := &buildReader{
-		deployment: d,
-		isDryRun:   isDryRun,
-		candidates: slices.Concat(wanted, inactive),
-		contexts:   map[[2]string]*namedFiles{},
-		checkouts:  map[[3]string]checkout{},
+		imageBuilder: d,
+		isDryRun:     isDryRun,
+		candidates:   slices.Concat(wanted, inactive),
+		contexts:     map[[2]string]*namedFiles{},
+		checkouts:    map[[3]string]checkout{},
 	}
 	defer reader.removeCheckouts()
 	builds, err := reader.readAll(ctx, wanted)
@@ -291,7 +296,7 @@ func setImageOfGroup(group []*imageBuild, build func(*imageBuild) error, reused 
 }
 
 // askBuildPlans asks the cluster for which platforms each image is needed, and which images it already has.
-func (d *deployment) askBuildPlans(ctx context.Context, builds []*imageBuild) error {
+func (d *imageBuilder) askBuildPlans(ctx context.Context, builds []*imageBuild) error {
 	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
 	if err != nil {
 		return err
@@ -320,7 +325,7 @@ func (d *deployment) askBuildPlans(ctx context.Context, builds []*imageBuild) er
 
 // buildImage builds a service's image for each of its platforms. It uses a new tag, so that the image of
 // another revision does not lose its tag.
-func (d *deployment) buildImage(ctx context.Context, b *imageBuild) (err error) {
+func (d *imageBuilder) buildImage(ctx context.Context, b *imageBuild) (err error) {
 	r := api.BuildRequest{
 		BuildSubject: b.subject, BuildOptions: b.BuildOptions, Tag: api.NewBuildTag(), NewTag: true, Context: b.filesName,
 		Platforms: b.Platforms, NoCache: b.NoCache, Pull: b.Pull, Secrets: b.Secrets,
@@ -356,7 +361,7 @@ func (d *deployment) buildImage(ctx context.Context, b *imageBuild) (err error) 
 
 // buildLogins returns the registries of a build's base images, with the user's credentials if
 // --with-registry-auth was given.
-func (d *deployment) buildLogins(ctx context.Context, b *imageBuild) (map[string]secret.Value, error) {
+func (d *imageBuilder) buildLogins(ctx context.Context, b *imageBuild) (map[string]secret.Value, error) {
 	logins := map[string]secret.Value{}
 	for _, image := range buildcontext.BaseImages(b.Dockerfile, b.Args) {
 		if api.IsBuilt(image) {

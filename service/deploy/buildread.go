@@ -24,7 +24,7 @@ const largeContext = 500 << 20
 
 // buildReader reads the Dockerfiles and contexts of a stack's builds, and finds out which builds use which others.
 type buildReader struct {
-	*deployment
+	*imageBuilder
 	// isDryRun makes an unavailable git repository a warning, because a plan may be made where it cannot be reached.
 	isDryRun bool
 	// candidates lists the builds that can be the base of another build.

@@ -17,7 +17,7 @@ import (
 // This file decides which services get a built image. It does no I/O.
 
 // wantedBuilds returns the services whose own build section is used, and warns about build sections that are ignored.
-func (d *deployment) wantedBuilds() (builds []*imageBuild, wrong error) {
+func (d *imageBuilder) wantedBuilds() (builds []*imageBuild, wrong error) {
 	for i := range d.stack.Services {
 		s := &d.stack.Services[i]
 		switch name := s.Spec.Name; {
@@ -38,11 +38,11 @@ func (d *deployment) wantedBuilds() (builds []*imageBuild, wrong error) {
 	return builds, wrong
 }
 
-func (d *deployment) usesBuildSection(s *compose.Service) bool {
+func (d *imageBuilder) usesBuildSection(s *compose.Service) bool {
 	return s.Build.Ignored == "" || d.Options.Build.All
 }
 
-func (d *deployment) newBuild(s *compose.Service) *imageBuild {
+func (d *imageBuilder) newBuild(s *compose.Service) *imageBuild {
 	b := &imageBuild{
 		Build:   api.Clone(s.Build),
 		key:     writtenName(s),
@@ -62,7 +62,7 @@ func (d *deployment) newBuild(s *compose.Service) *imageBuild {
 func writtenName(s *compose.Service) string { return cmp.Or(s.Build.WrittenName, s.Key) }
 
 // imageNames returns the names that Docker Compose would give to the image that it builds for a service.
-func (d *deployment) imageNames(s *compose.Service) []string {
+func (d *imageBuilder) imageNames(s *compose.Service) []string {
 	names := slices.Clone(s.Build.Tags)
 	if image := s.Spec.Labels[compose.LabelImage]; image != "" {
 		return append(names, image)
@@ -71,14 +71,14 @@ func (d *deployment) imageNames(s *compose.Service) []string {
 		return names
 	}
 	project := d.stack.Name
-	if d.asPreview != nil { // The files name the original project.
-		project = d.asPreview.of
+	if d.Preview != nil { // The files name the original project.
+		project = d.Preview.Of
 	}
 	return append(names, strings.ToLower(project+"-"+writtenName(s)))
 }
 
 // inactiveBuilds returns the builds of the services that are not deployed. They run only if another service needs them.
-func (d *deployment) inactiveBuilds() (builds []*imageBuild) {
+func (d *imageBuilder) inactiveBuilds() (builds []*imageBuild) {
 	if !d.Options.Build.ReadFiles {
 		return nil
 	}
@@ -106,7 +106,7 @@ func (b *imageBuild) inheritConstraints(constraints []string) {
 
 // withOwners adds the builds whose images the deployed services name, if a command such as "shoal up worker" has left
 // their own services out. A service in an inactive profile does not count: it is often a variant for development.
-func (d *deployment) withOwners(builds, inactive []*imageBuild) []*imageBuild {
+func (d *imageBuilder) withOwners(builds, inactive []*imageBuild) []*imageBuild {
 	unselected := slices.DeleteFunc(slices.Clone(inactive), func(b *imageBuild) bool { return !b.Unselected })
 	for _, s := range d.stack.Services {
 		name := imagerefs.Key(s.Spec.Labels[compose.LabelImage])
@@ -129,7 +129,7 @@ func buildOfImage(builds []*imageBuild, name string) *imageBuild {
 }
 
 // buildsOfUsers returns a build for each service that is not built itself, but names the image of a service that is.
-func (d *deployment) buildsOfUsers(builds []*imageBuild) (users []*imageBuild) {
+func (d *imageBuilder) buildsOfUsers(builds []*imageBuild) (users []*imageBuild) {
 	for i := range d.stack.Services {
 		s := &d.stack.Services[i]
 		name := imagerefs.Key(s.Spec.Labels[compose.LabelImage])
@@ -152,7 +152,7 @@ func (d *deployment) buildsOfUsers(builds []*imageBuild) (users []*imageBuild) {
 	return users
 }
 
-func (d *deployment) warnIfAmbiguous(builds []*imageBuild, chosen *imageBuild, name, user string) {
+func (d *imageBuilder) warnIfAmbiguous(builds []*imageBuild, chosen *imageBuild, name, user string) {
 	for _, other := range builds {
 		if slices.Contains(other.names, name) && !other.sameRecipe(chosen) {
 			d.warn(fmt.Sprintf("services %s and %s build different images named %s, and %s gets the build of %[1]s: give them different names",
@@ -192,7 +192,7 @@ func serviceToBuild(group []*imageBuild) *imageBuild {
 
 // keepEarlierBuilds sets the images for a deployment that must not build. A service keeps its last build, as it would
 // keep the local image with Docker Compose. A service that does not run a build gets the image that it names.
-func (d *deployment) keepEarlierBuilds(builds []*imageBuild, services []swarm.Service) (wrong error) {
+func (d *imageBuilder) keepEarlierBuilds(builds []*imageBuild, services []swarm.Service) (wrong error) {
 	running, otherImages := map[string]*swarm.ServiceSpec{}, map[string]string{}
 	for i := range services {
 		switch spec := &services[i].Spec; {

@@ -100,7 +100,7 @@ func (p *buildProject) build(body io.Reader, answer io.Writer) error {
 	return api.WriteFrameJSON(answer, api.FrameResult, api.BuildResult{ID: id, Tag: id, Receipt: receipt})
 }
 
-func (p *buildProject) begin() *deployment {
+func (p *buildProject) begin() *imageBuilder {
 	p.t.Helper()
 	name := "shop"
 	if p.options.Preview != nil {
@@ -126,7 +126,7 @@ func (p *buildProject) begin() *deployment {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	return d
+	return d.builder()
 }
 
 // deploys checks which services a deployment builds, and which images all services get.

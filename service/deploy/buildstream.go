@@ -39,7 +39,7 @@ func (t transient) Unwrap() error { return t.error }
 
 // persist calls a build attempt again after each temporary error. The attempt's first result, named "began",
 // reports whether a node had started to build.
-func (d *deployment) persist(ctx context.Context, attempt func() (began bool, err error)) error {
+func (d *imageBuilder) persist(ctx context.Context, attempt func() (began bool, err error)) error {
 	var since time.Time
 	for tries := 0; ; {
 		began, err := attempt()
@@ -82,7 +82,7 @@ func buildError(err error) error {
 	return errors.New(refusal.Message)
 }
 
-func (d *deployment) askBuildPlan(ctx context.Context, q api.BuildQuestion) (plan api.BuildPlan, err error) {
+func (d *imageBuilder) askBuildPlan(ctx context.Context, q api.BuildQuestion) (plan api.BuildPlan, err error) {
 	err = d.persist(ctx, func() (bool, error) {
 		plan, err = d.cluster.PlanBuild(ctx, q)
 		return false, buildError(err)
@@ -92,13 +92,13 @@ func (d *deployment) askBuildPlan(ctx context.Context, q api.BuildQuestion) (pla
 
 // runBuild has a node build one image. When the build is retried after an interruption, the node reuses the
 // files that it has received and the build steps that it has completed.
-func (d *deployment) runBuild(ctx context.Context, r api.BuildRequest, files *buildcontext.Context) (result api.BuildResult, err error) {
+func (d *imageBuilder) runBuild(ctx context.Context, r api.BuildRequest, files *buildcontext.Context) (result api.BuildResult, err error) {
 	var first bytes.Buffer
 	if err := api.WriteFrameJSON(&first, api.FrameOptions, r); err != nil {
 		return result, fmt.Errorf("encode the Dockerfile, build arguments and secrets: %w", err)
 	}
 	err = d.persist(ctx, func() (bool, error) {
-		a := &buildAttempt{deployment: d, request: r, files: files}
+		a := &buildAttempt{deployment: d.deployment, request: r, files: files}
 		result, err = a.run(ctx, first.Bytes())
 		if err != nil && a.node != "" {
 			err = fmt.Errorf("on node %s: %w", a.node, err)

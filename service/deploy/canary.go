@@ -1,9 +1,6 @@
 package deploy
 
 import (
-	"context"
-
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
@@ -26,23 +23,6 @@ func (p *planner) orderCanaries() {
 }
 
 func isCanary(s *compose.Service) bool { return s.Spec.Labels[api.CanaryOfLabel] != "" }
-
-// followRemoved sets the result of a service that was removed while the deployment was waiting for it. That is the normal
-// end of a canary.
-func (w *waiter) followRemoved(ctx context.Context, f *follower) error {
-	if isCanary(f.service) {
-		stable, err := w.cluster.ServiceWithReason(ctx, f.service.Spec.Labels[api.CanaryOfLabel])
-		if err == nil {
-			f.canaryEnded(stable)
-			return nil
-		}
-		if !errdefs.IsNotFound(err) {
-			return err
-		}
-	}
-	f.Result, f.Why = health.Failed, "it was removed during the deployment"
-	return nil
-}
 
 // canaryEnded sets the result of a canary that was removed. A promoted canary is only removed after its stable service has
 // converged with the canary's spec.

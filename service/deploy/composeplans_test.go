@@ -178,7 +178,7 @@ func TestAlwaysBuildsUnchangedFiles(t *testing.T) {
 	for _, always := range []bool{false, true} {
 		p := plannerFor(t, cannedLeader{}, "services: {web: {build: .}}")
 		p.Options.Build.Always = always
-		b := p.newBuild(&p.stack.Services[0])
+		b := p.builder().newBuild(&p.stack.Services[0])
 		b.had, b.inputs, b.plan = b.spec, "same", api.BuildPlan{Inputs: "same", Held: true}
 		if b.current() == always {
 			t.Errorf("with Always=%t, the image is kept: %t", always, b.current())

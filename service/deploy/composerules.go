@@ -117,7 +117,7 @@ func (p *planner) replacesTasks(op Operation, spec swarm.ServiceSpec) bool {
 // It returns warnings about data that is not kept.
 func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings []string) {
 	spec := op.service.Spec
-	if api.Job(spec.Mode) || spec.Labels[api.CanaryOfLabel] != "" || p.asPreview != nil {
+	if api.Job(spec.Mode) || spec.Labels[api.CanaryOfLabel] != "" || p.Preview != nil {
 		return nil
 	}
 	kept := compose.KeptImageVolumes(op.had.Spec)

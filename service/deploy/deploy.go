@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -99,6 +100,12 @@ type Options struct {
 	Decrypted *redact.Redactor
 }
 
+// outlastsSubmitter reports whether the leader continues the deployment after Options.Detach or Options.Timeout have ended
+// the submitter's wait. Stopping halfway would leave mixed versions.
+func (o *Options) outlastsSubmitter(policy api.RollbackPolicy) bool {
+	return policy != api.RollbackNever && !o.Unattended
+}
+
 // Deploy builds the stack's images, plans the deployment and applies that plan. It records the result in the stack's
 // release history, also if the cluster refuses the stack. It does not modify stack.
 //
@@ -107,7 +114,7 @@ type Options struct {
 // Deploy fails with a conflict if a deployment of the
 // stack that began later has taken over.
 func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Options) error {
-	run, err := d.newDeployment(stack, options)
+	run, err := d.newSubmission(stack, options)
 	if err != nil {
 		return err
 	}
@@ -123,7 +130,7 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 	// A token that is limited to a stack may only announce the deployment of a preview environment once the preview exists.
 	run.takeNumber(ctx, api.ReleasePreparing)
 	// Record the failure of an image build, too. Otherwise a rollback after the failure would undo the previous release.
-	if err := cmp.Or(run.build(ctx), ctx.Err()); err != nil {
+	if err := cmp.Or(run.builder().build(ctx), ctx.Err()); err != nil {
 		return d.RecordRefusal(ctx, stack.Name, err)
 	}
 	if err := run.renewPreview(ctx); err != nil {
@@ -132,7 +139,38 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 	return run.launch(ctx, func() (*Plan, error) { return run.planWithNetworks(ctx) })
 }
 
-// deployment holds the state of a single call to a Deployer method, such as one deployment or removal of a stack.
+// Apply has the leader run the operations of a plan with the options that the plan was made with, waits until the services
+// have converged, and records the release. It changes nothing if the cluster has changed since the plan was made.
+// It returns the same errors as Deploy.
+//
+// A plan cannot know the image that a build will produce, nor the quota of a new preview environment. For such a
+// plan, Apply first builds the images and creates the preview environment, and then plans again.
+func (d Deployer) Apply(ctx context.Context, plan *Plan) error {
+	if plan.stack == nil {
+		return errors.New("only a plan that Plan or PlanRollback has returned can be applied")
+	}
+	options := plan.options
+	options.IfIndex = &plan.Index
+	if plan.provisional {
+		return d.Deploy(ctx, plan.stack, options)
+	}
+	run, err := d.newSubmission(plan.stack, options)
+	if err != nil {
+		return err
+	}
+	if err := run.begin(ctx); err != nil {
+		return err
+	}
+	if err := run.refusePreview(ctx); err != nil && plan.release == 0 {
+		return d.RecordRefusal(ctx, plan.Stack, err)
+	}
+	run.isRollback = plan.release != 0
+	run.takeNumber(ctx, api.ReleasePreparing)
+	return run.launch(ctx, func() (*Plan, error) { return plan, nil })
+}
+
+// deployment is what the client's half (submission) and the leader's half (execution) of a deployment share: the stack, the
+// options and the connection. It lasts for a single call to a Deployer method.
 type deployment struct {
 	Deployer
 	Options
@@ -143,22 +181,8 @@ type deployment struct {
 	// stack is a private copy of the stack's definition, because image builds and the conversion to a preview
 	// environment modify it.
 	stack *compose.Stack
-	// asPreview is nil unless the stack is deployed as a preview environment of another stack.
-	asPreview *stackPreview
-	// confirmed holds the IDs of the questions that were already asked.
-	confirmed []string
-	// mounted says what has become of the relative paths.
-	mounted []compose.MountedPath
-
 	// id identifies the deployment and its release.
 	id string
-	// rollbackTo is the release that a rollback returns to. It is 0 until the target is known.
-	isRollback bool
-	rollbackTo uint64
-	policy     api.RollbackPolicy
-	// shown collects the events before the submission, for the deployment's log.
-	shown *transcript
-	runState
 }
 
 func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deployment, error) {
@@ -176,20 +200,10 @@ func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deploym
 		return nil, err
 	}
 	run := &deployment{Deployer: d, Options: options, docker: docker, cluster: client.New(placeholderURL, transport), condition: transport}
-	run.id, run.policy = api.NewID(), rollbackPolicy(stack, options)
-	run.checkpoint = &checkpoint{}
-	run.start = &run.checkpoint.Deployment
-	run.shown = &transcript{}
-	run.OnEvent = func(e Event) {
-		run.shown.add(e)
-		d.emit(e)
+	if p := options.Preview; p != nil && stack.Name != p.Stack() {
+		return nil, fmt.Errorf("a preview must be loaded under its own stack name %s, not as %s", p.Stack(), stack.Name)
 	}
-	if p := options.Preview; p != nil {
-		if stack.Name != p.Stack() {
-			return nil, fmt.Errorf("a preview must be loaded under its own stack name %s, not as %s", p.Stack(), stack.Name)
-		}
-		run.asPreview = &stackPreview{of: p.Of, name: p.Name, ttl: p.TTL, withData: p.WithData, allowed: options.Allow}
-	}
+	run.id = api.NewID()
 	run.stack, err = cloneStack(stack)
 	return run, err
 }

@@ -180,3 +180,12 @@ func keepImage(spec *swarm.ServiceSpec, had swarm.ServiceSpec) {
 		spec.TaskTemplate.Placement.Platforms = had.TaskTemplate.Placement.Platforms
 	}
 }
+
+// migratesForFollower reports whether an automatic update has given a job the later version that another service of the
+// stack keeps. The job must keep it, too, or a deployment would run the migration of the file's older version.
+func (p *planner) migratesForFollower(job, had swarm.ServiceSpec) bool {
+	return api.Job(job.Mode) && sameImage(job, had) && slices.ContainsFunc(p.stack.Services, func(s compose.Service) bool {
+		followed, isKept := api.KeepFollowed(s.Spec, p.had[s.Spec.Name].Spec)
+		return isKept && s.Spec.Name != job.Name && sameImage(s.Spec, job) && followed.TaskTemplate.ContainerSpec.Image == had.TaskTemplate.ContainerSpec.Image
+	})
+}

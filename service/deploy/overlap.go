@@ -31,6 +31,11 @@ func (d *deployment) takeNumber(ctx context.Context, as api.ReleaseResult) {
 	if d.Number == 0 {
 		d.Number = d.announce(ctx, d.stack.Name, as)
 	}
+	d.sendNumber()
+}
+
+// sendNumber adds the deployment's number, if it has one, to all further requests.
+func (d *deployment) sendNumber() {
 	if d.Number != 0 {
 		d.condition.deployment.Store(new(fmt.Sprintf("%s=%d", d.stack.Name, d.Number)))
 	}
@@ -38,7 +43,7 @@ func (d *deployment) takeNumber(ctx context.Context, as api.ReleaseResult) {
 
 // repeatAnnouncement gets the deployment's number if the first attempt has failed, for example while the leader was
 // changing.
-func (d *deployment) repeatAnnouncement(ctx context.Context) error {
+func (d *submission) repeatAnnouncement(ctx context.Context) error {
 	if d.Number != 0 {
 		return nil
 	}

@@ -45,7 +45,7 @@ func TestLocalWriters(t *testing.T) {
 	} {
 		leader := withComposeContainer(tt.project, tt.state, tt.mount)
 		leader["/volumes"] = fmt.Sprintf(`{"Volumes":[{"Name":"bound","Options":{"o":"bind","device":%q}}]}`, dir)
-		p := leader.planner(t)
+		p := &submission{deployment: leader.planner(t).deployment}
 		p.mounted = []compose.MountedPath{{Path: "./data", InitialData: dir}}
 		var asked string
 		err := p.checkLocalWriters(t.Context(), func(q api.Question) (api.Answer, error) {
@@ -132,7 +132,7 @@ func TestNetworkOfDockerCompose(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &applier{deployment: d, ids: newObjectIDs()}
+	a := &applier{execution: &execution{deployment: d}, ids: newObjectIDs()}
 	op := Operation{network: &compose.Network{}}
 	op.Kind, op.Name = api.KindNetwork, "shop_default"
 	err = a.createObject(t.Context(), op)

@@ -24,7 +24,7 @@ import (
 // It returns an error if objects that the stack needs are missing or invalid; compose.Problems finds their positions in
 // the files. If the cluster would refuse a service, Plan returns the plan, and Plan.Refused has the reason.
 func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Options) (*Plan, error) {
-	run, err := d.newDeployment(stack, options)
+	run, err := d.newSubmission(stack, options)
 	if err != nil {
 		return nil, err
 	}
@@ -53,11 +53,11 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 	if err != nil {
 		return nil, err
 	}
-	builds, err := run.planBuilds(ctx)
+	builds, err := run.builder().planBuilds(ctx)
 	if err != nil {
 		return nil, err
 	}
-	plan, err := run.plan(ctx)
+	plan, err := run.plan(ctx, planInputs{mounted: run.mounted})
 	if err != nil {
 		return nil, err
 	}
@@ -76,9 +76,20 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 	return plan, err
 }
 
+// planInputs is what only one half of a deployment knows when it plans.
+type planInputs struct {
+	// mounted says what has become of the relative paths. Only the client has it.
+	mounted []compose.MountedPath
+	// isPinned is set on the leader, where the client has already chosen the specs. imageWarnings then has the client's
+	// warnings about each service.
+	isPinned      bool
+	imageWarnings map[string][]string
+}
+
 // planner compares a stack with the cluster.
 type planner struct {
 	*deployment
+	planInputs
 	result *Plan
 
 	// The field had holds the stack's services as they were before the deployment, by name. The field updates
@@ -132,18 +143,19 @@ func (d *deployment) newPlanner(ctx context.Context) (*planner, error) {
 
 // plan compares a stack with the cluster and returns the deployment steps. Both Plan and Deploy use this one
 // function. The stack's images must already be built.
-func (d *deployment) plan(ctx context.Context) (*Plan, error) {
+func (d *deployment) plan(ctx context.Context, inputs planInputs) (*Plan, error) {
 	p, err := d.newPlanner(ctx)
 	if err != nil {
 		return nil, err
 	}
+	p.planInputs = inputs
 	if err := p.listObjects(ctx); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(p.check(ctx), p.checkLostMounts()); err != nil {
 		return nil, err
 	}
-	if !p.isPinned() {
+	if !p.isPinned {
 		if err := p.checkFixedAddresses(ctx); err != nil {
 			return nil, err
 		}
@@ -167,13 +179,13 @@ func (d *deployment) plan(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !p.isPinned() {
+	if !p.isPinned {
 		p.askAboutAnonymousVolumes(ctx)
 		p.warnOfReturningContainers(ctx)
 	}
 	p.describeGroups()
 	p.describeLeftovers()
-	if !p.isPinned() {
+	if !p.isPinned {
 		p.askAboutOverridePorts()
 		p.warnOfRevertedChanges(ctx)
 	}
@@ -374,7 +386,7 @@ func (p *planner) planServices(ctx context.Context) (checks []serviceCheck, err 
 
 // completeSpec makes the changes to a service's spec that depend on the state of the cluster, and returns notes for the plan.
 func (p *planner) completeSpec(ctx context.Context, op Operation) (notes []string, err error) {
-	if p.isPinned() {
+	if p.isPinned {
 		return nil, nil
 	}
 	keptImage := p.avoidRolledBack(op)
@@ -398,8 +410,8 @@ func (p *planner) serviceOperation(ctx context.Context, service compose.Service)
 		op.Verb = VerbUpdate
 	}
 	switch {
-	case p.isPinned():
-		op.warnings = p.request.Warnings[spec.Name]
+	case p.isPinned:
+		op.warnings = p.imageWarnings[spec.Name]
 	case exists:
 		op.warnings = p.image(ctx, &service, had.Spec, auth)
 	case p.resolveMode(service) != ResolveNever && !api.IsBuilt(image):
@@ -447,4 +459,10 @@ func templateDriver(spec swarm.ConfigSpec) string {
 		return ""
 	}
 	return spec.Templating.Name
+}
+
+// specsDiffer reports whether two specs of a service differ in more than the record of how they were deployed.
+func specsDiffer(had, want swarm.ServiceSpec) bool {
+	had.Labels, want.Labels = api.WithoutBookkeeping(had.Labels), api.WithoutBookkeeping(want.Labels)
+	return len(compose.Differences(had, want)) > 0
 }

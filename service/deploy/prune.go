@@ -100,27 +100,6 @@ func sharesAlias(a, b swarm.ServiceSpec) bool {
 	return false
 }
 
-// removePostponed removes the pruned services that were kept for the migrations, once all migrations have succeeded.
-func (w *waiter) removePostponed(ctx context.Context) error {
-	if len(w.postponed) == 0 || slices.ContainsFunc(w.migrations, func(d compose.Dependency) bool { return !w.satisfied(d) }) {
-		return nil
-	}
-	objects := w.postponed
-	w.postponed = nil
-	return w.removeAll(ctx, objects)
-}
-
-// warnNotRemoved names the pruned services that still exist when the deployment ends.
-func (w *waiter) warnNotRemoved() {
-	why := "the deployment stopped before its migrations finished: deploy again to remove the service"
-	if slices.ContainsFunc(w.migrations, w.hasFailed) {
-		why = "a migration has not succeeded and the old version may need the service"
-	}
-	for _, o := range w.postponed {
-		w.warn("service " + o.Name + " was not removed, because " + why)
-	}
-}
-
 // hasFailed reports whether the deployment has seen the service of a condition end without meeting the condition.
 func (w *waiter) hasFailed(d compose.Dependency) bool {
 	return slices.ContainsFunc(w.followers, func(f *follower) bool { return f.service.Key == d.Key && f.Done() && !f.meets(d) })

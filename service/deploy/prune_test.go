@@ -19,7 +19,7 @@ func TestKeptServiceBlamesOnlyFailedMigration(t *testing.T) {
 		job := newFollower(&compose.Service{Key: "migrate"}, applied{changed: true}, nil)
 		job.Result = result
 		w := &waiter{
-			applier:    &applier{deployment: &deployment{Deployer: Deployer{OnEvent: func(e Event) { fmt.Fprintln(&warnings, e) }}}},
+			applier:    &applier{execution: &execution{deployment: &deployment{Deployer: Deployer{OnEvent: func(e Event) { fmt.Fprintln(&warnings, e) }}}}},
 			followers:  []*follower{job},
 			postponed:  []Object{{Name: "st_old"}},
 			migrations: []compose.Dependency{{Key: "migrate", Condition: compose.Completed}},

@@ -7,7 +7,7 @@ import (
 )
 
 func TestStopForDataIsNotTheStepOfAService(t *testing.T) {
-	var d deployment
+	d := execution{deployment: &deployment{}}
 	d.id = "d1"
 	d.isResumed = true
 	d.checkpoint = &checkpoint{Data: dataProgress{IsReplaced: true}}

@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -13,7 +12,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
 	"shoal/service/compose"
 )
@@ -22,7 +20,7 @@ import (
 // returns to the release that worked last before the current one. Only WithData, Detach, Timeout, IfIndex and NoGitWarning of
 // the options apply.
 func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options Options) error {
-	run, err := d.newDeployment(&compose.Stack{Name: stack}, options)
+	run, err := d.newSubmission(&compose.Stack{Name: stack}, options)
 	if err != nil {
 		return err
 	}
@@ -32,7 +30,7 @@ func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options
 	run.isRollback = true
 	// The announcement also brings the history up to date, which decides the default target.
 	run.takeNumber(ctx, api.ReleasePreparing)
-	return run.launch(ctx, func() (*Plan, error) { return run.planRollbackTo(ctx, cmp.Or(run.rollbackTo, to)) })
+	return run.launch(ctx, func() (*Plan, error) { return run.planRollbackTo(ctx, to) })
 }
 
 // planRollbackTo returns the plan for rolling back to a release, or to the default target if to is 0.
@@ -41,7 +39,6 @@ func (d *deployment) planRollbackTo(ctx context.Context, to uint64) (*Plan, erro
 	if err != nil {
 		return nil, err
 	}
-	d.rollbackTo = target.To.Number
 	plan, err := d.planRollback(ctx, target)
 	if err == nil && d.WithData {
 		err = d.planData(ctx, plan, target)
@@ -201,39 +198,4 @@ func (p *planner) withNetworkIDs(spec swarm.ServiceSpec) swarm.ServiceSpec {
 		}
 	}
 	return spec
-}
-
-// restoreService asks the cluster to restore a service to its state in the release that the stack is being
-// rolled back to.
-func (a *applier) restoreService(ctx context.Context, op Operation) (applied, error) {
-	if rollout := a.earlierRestore(ctx, op); rollout != "" {
-		return applied{id: op.ID, changed: true, rollout: rollout}, a.startIfReplaced(ctx, op)
-	}
-	if op.Verb == VerbKeep {
-		a.emit(ServiceUnchanged{Name: op.Name, ID: op.ID})
-		if u := op.had.UpdateStatus; u != nil && u.State == swarm.UpdateStateUpdating {
-			// An earlier rollback or deployment started this update, but its result counts as the result of this rollback.
-			return applied{id: op.ID, changed: true}, nil
-		}
-		return applied{id: op.ID, before: op.had.UpdateStatus}, nil
-	}
-	a.emit(Writing{Operation: op})
-	id, rollout, err := a.restore(ctx, op)
-	if err == nil {
-		err = a.startIfReplaced(ctx, op)
-	}
-	return applied{id: id, changed: true, rollout: rollout, before: op.had.UpdateStatus}, err
-}
-
-// restore asks the leader to restore a service, secret or config from the target release of a stack rollback.
-// The client cannot do this itself, because it cannot read the secrets and credentials that are stored in a
-// release.
-func (a *applier) restore(ctx context.Context, op Operation) (id, rollout string, err error) {
-	step := api.RollbackStep{To: a.release, Kind: op.Kind, Name: op.Name}
-	done, rollout, err := client.CallForRollout(ctx, a.cluster, endpoint.RollBackStack, a.stack.Name, endpoint.None{}, step)
-	if a.wrote(err) != nil {
-		return "", "", fmt.Errorf("failed to roll back %s %s: %w", op.Kind, op.Name, err)
-	}
-	a.warn(done.Warnings...)
-	return done.ID, rollout, nil
 }

@@ -17,7 +17,7 @@ func TestRollbackFollowsUpdateInProgress(t *testing.T) {
 		swarm.UpdateStateCompleted:         false,
 		swarm.UpdateStateRollbackCompleted: false,
 	} {
-		a := &applier{deployment: &deployment{}, release: 1}
+		a := &applier{execution: &execution{deployment: &deployment{}}, release: 1}
 		had := swarm.Service{UpdateStatus: &swarm.UpdateStatus{State: state}}
 		done, err := a.applyService(t.Context(), Operation{Verb: VerbKeep, had: had})
 		if err != nil {
@@ -42,7 +42,7 @@ func TestRollbackIsUnfinishedIfARequestFails(t *testing.T) {
 		{2, errdefs.ErrPermissionDenied, api.ReleaseFailed},
 		{0, lost, api.ReleaseFailed},
 	} {
-		r := openRelease{deployment: &deployment{}, report: api.Deployment{RollbackTo: c.rollbackTo}}
+		r := openRelease{execution: &execution{deployment: &deployment{}}, report: api.Deployment{RollbackTo: c.rollbackTo}}
 		if got := r.resultOf(c.err, false); got != c.want {
 			t.Errorf("target %d, error of type %T: the result is %q, want %q", c.rollbackTo, c.err, got, c.want)
 		}

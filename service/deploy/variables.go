@@ -133,13 +133,3 @@ func redeploymentOf(result api.VariableResult, given Options) (*compose.Stack, O
 	}
 	return stack, options, nil
 }
-
-// restoreSources is the only step of a revert whose services the cluster has already rolled back. Without it, the next
-// checkout without env files would get the values that have failed.
-func (d *deployment) restoreSources(ctx context.Context, revert *deployment, release uint64) error {
-	if d.stack.Sources == nil {
-		return nil
-	}
-	_, err := revert.cluster.RollBackStack(ctx, d.stack.Name, api.RollbackStep{To: release, Kind: api.KindStackVariables})
-	return err
-}

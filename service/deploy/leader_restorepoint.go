@@ -48,7 +48,7 @@ func pointPolicy(specs []swarm.ServiceSpec, isCompose bool) api.PointPolicy {
 }
 
 // policyFor returns the policy of a deployment, and whether the stack's services write any data so far.
-func (d *deployment) policyFor(ctx context.Context, plan *Plan) (_ api.PointPolicy, hasData bool, _ error) {
+func (d *execution) policyFor(ctx context.Context, plan *Plan) (_ api.PointPolicy, hasData bool, _ error) {
 	running, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
 	isCompose := d.stack.Semantics == compose.ComposeSemantics
 	var specs []swarm.ServiceSpec
@@ -68,7 +68,7 @@ func (d *deployment) policyFor(ctx context.Context, plan *Plan) (_ api.PointPoli
 }
 
 // savePoint makes a restore point before the first write of a deployment that may change the stack's data.
-func (d *deployment) savePoint(ctx context.Context, plan *Plan) error {
+func (d *execution) savePoint(ctx context.Context, plan *Plan) error {
 	if d.start.Recorded || d.copiesData() || d.RestorePoints == api.PointsNever || !plan.mayChangeData() {
 		return nil
 	}
@@ -106,7 +106,7 @@ func (d *deployment) savePoint(ctx context.Context, plan *Plan) error {
 }
 
 // warnIfPointIsLost reports a point that the nodes could not store while the deployment went on.
-func (d *deployment) warnIfPointIsLost(ctx context.Context) {
+func (d *execution) warnIfPointIsLost(ctx context.Context) {
 	if d.savedPoint == "" {
 		return
 	}

@@ -18,39 +18,9 @@ import (
 	"shoal/service/rules/autoscale"
 )
 
-// Apply has the leader run the operations of a plan with the options that the plan was made with, waits until the services
-// have converged, and records the release. It changes nothing if the cluster has changed since the plan was made.
-// It returns the same errors as Deploy.
-//
-// A plan cannot know the image that a build will produce, nor the quota of a new preview environment. For such a
-// plan, Apply first builds the images and creates the preview environment, and then plans again.
-func (d Deployer) Apply(ctx context.Context, plan *Plan) error {
-	if plan.stack == nil {
-		return errors.New("only a plan that Plan or PlanRollback has returned can be applied")
-	}
-	options := plan.options
-	options.IfIndex = &plan.Index
-	if plan.provisional {
-		return d.Deploy(ctx, plan.stack, options)
-	}
-	run, err := d.newDeployment(plan.stack, options)
-	if err != nil {
-		return err
-	}
-	if err := run.begin(ctx); err != nil {
-		return err
-	}
-	if err := run.refusePreview(ctx); err != nil && plan.release == 0 {
-		return d.RecordRefusal(ctx, plan.Stack, err)
-	}
-	run.isRollback, run.rollbackTo = plan.release != 0, plan.release
-	run.takeNumber(ctx, api.ReleasePreparing)
-	return run.launch(ctx, func() (*Plan, error) { return plan, nil })
-}
-
 // applier runs the operations of a plan.
 type applier struct {
-	*deployment
+	*execution
 	// ids maps the names of networks, secrets and configs to their IDs. Objects are added to it as the
 	// deployment creates them.
 	ids objectIDs
@@ -61,7 +31,7 @@ type applier struct {
 }
 
 // apply runs the operations of a plan, and waits for the services.
-func (d *deployment) apply(ctx context.Context, plan *Plan) error {
+func (d *execution) apply(ctx context.Context, plan *Plan) error {
 	d.restoreTakeovers(plan)
 	var removals, postponed []Object
 	var others, services []Operation
@@ -91,7 +61,7 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 	if err := d.removeAll(ctx, removals); err != nil {
 		return err
 	}
-	a := &applier{deployment: d, ids: plan.ids.clone(), release: plan.release, warned: plan.warnedOf()}
+	a := &applier{execution: d, ids: plan.ids.clone(), release: plan.release, warned: plan.warnedOf()}
 	for _, op := range others {
 		if err := a.applyObject(ctx, op); err != nil {
 			return err
@@ -112,7 +82,7 @@ func (d *deployment) apply(ctx context.Context, plan *Plan) error {
 
 // endedTasks returns the IDs of the tasks that had already stopped before the deployment began. Failures of
 // these tasks are not counted as failures of the deployment.
-func (d *deployment) endedTasks(ctx context.Context, services []Operation) (map[string]bool, error) {
+func (d *execution) endedTasks(ctx context.Context, services []Operation) (map[string]bool, error) {
 	if !slices.ContainsFunc(services, func(op Operation) bool { return op.ID != "" }) {
 		return nil, nil
 	}
@@ -189,25 +159,6 @@ func (a *applier) updateObject(ctx context.Context, op Operation) error {
 	}
 	a.emit(FileUpdated{Kind: op.Kind, Name: op.Name, Version: made.Version})
 	return nil
-}
-
-// replaceFile sets the data, labels and template driver of a secret or config to exactly those in the file.
-func (d *deployment) replaceFile(ctx context.Context, op Operation, params endpoint.ReplaceParams) (endpoint.Replacement, error) {
-	var spec swarm.ConfigSpec
-	replace := d.cluster.ReplaceConfig
-	if s := op.secret; s != nil {
-		spec = swarm.ConfigSpec{Annotations: s.Annotations, Data: s.Data, Templating: s.Templating}
-		replace = d.cluster.ReplaceSecret
-	} else {
-		spec = *op.config
-	}
-	if spec.Labels == nil {
-		spec.Labels = map[string]string{}
-	}
-	if spec.Templating == nil {
-		spec.Templating = &swarm.Driver{} // An empty driver removes the current template driver, whereas nil would keep it.
-	}
-	return replace(ctx, op.ID, params, spec)
 }
 
 // applied is the result of creating or updating one service of a stack.
@@ -329,24 +280,11 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 	return err
 }
 
-// specsDiffer reports whether two specs of a service differ in more than the record of how they were deployed.
-func specsDiffer(had, want swarm.ServiceSpec) bool {
-	had.Labels, want.Labels = api.WithoutBookkeeping(had.Labels), api.WithoutBookkeeping(want.Labels)
-	return len(compose.Differences(had, want)) > 0
-}
-
-// changeTries is the maximum number of attempts for an update that conflicts with other updates, including
-// updates by the managers themselves.
-const changeTries = 10
-
-// Retry calls the given function again if its update failed because another update changed the object first.
-// Each attempt starts from the object's new version.
-func Retry(try func() error) error {
-	var err error
-	for range changeTries {
-		if err = try(); api.ReasonOf(err).Code != api.ReasonOutOfSequence {
-			break
+// warnOfWrite reports the warnings about a written service that the plan did not have.
+func (a *applier) warnOfWrite(service string, warnings []string) {
+	for _, text := range warnings {
+		if !slices.Contains(a.warned[service], text) {
+			a.warn(text)
 		}
 	}
-	return err
 }

@@ -5,13 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
-	"github.com/docker/go-units"
 
 	"shoal/cluster/api"
 )
@@ -29,66 +25,13 @@ type dataProgress struct {
 	IsReplaced bool `json:",omitempty"`
 }
 
-// planData adds the restore point to the plan of a rollback, with the question whether its writes may be undone.
-func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollback) error {
-	points, err := d.cluster.RestorePoints(ctx, d.stack.Name)
-	if err != nil {
-		return err
-	}
-	i := slices.IndexFunc(points, func(p api.PointStatus) bool { return p.Release == target.DataRelease })
-	if i < 0 {
-		return noPoint(d.stack.Name, target, points)
-	}
-	point := points[i]
-	if point.Problem != "" {
-		return fmt.Errorf("the data of release %d of stack %s is not available, and nothing was changed: %s", point.Release, d.stack.Name, point.Problem)
-	}
-	hasOlder := slices.ContainsFunc(points[i+1:], func(p api.PointStatus) bool { return p.Release == target.To.Number })
-	if hasOlder && point.Release != target.To.Number {
-		point.Warnings = append(point.Warnings, fmt.Sprintf("data is from release %d, and includes what the deployments after release %d have "+
-			"written: for the data from before them, add --to %[2]d", point.Release, target.To.Number))
-	}
-	plan.point = point.ID
-	plan.addQuestions(undoQuestion(d.stack.Name, point, time.Now()))
-	return nil
-}
-
-func noPoint(stack string, target api.Rollback, points []api.PointStatus) error {
-	why := fmt.Sprintf("release %d of stack %s has no restore point", target.DataRelease, stack)
-	if target.DataRelease == 0 {
-		why = fmt.Sprintf("the last deployment of stack %s has made no release, so it has no writes to undo", stack)
-	}
-	var numbers []string
-	for _, p := range points {
-		numbers = append(numbers, strconv.FormatUint(p.Release, 10))
-	}
-	next := "roll back without --with-data, or restore a backup"
-	if len(numbers) > 0 {
-		next = "choose a release that has data with --to: " + strings.Join(numbers, ", ")
-	}
-	return errdefs.ErrFailedPrecondition.WithMessage(why + ", and nothing was changed: " + next)
-}
-
-func undoQuestion(stack string, p api.PointStatus, now time.Time) api.Question {
-	sentences := []string{fmt.Sprintf("the rollback undoes all writes to %s from %s until now (%s)",
-		strings.Join(p.Volumes, ", "), p.Time.Local().Format("2006-01-02 15:04:05 MST"), strings.ToLower(units.HumanDuration(now.Sub(p.Time))))}
-	if len(p.LeftOut) > 0 {
-		sentences = append(sentences, "This data stays as it is: "+strings.Join(p.LeftOut, ", "))
-	}
-	for _, warning := range p.Warnings {
-		sentences = append(sentences, "The "+warning)
-	}
-	sentences = append(sentences, "All services of stack "+stack+" stop for a moment, and the present data is saved first")
-	return api.Question{Kind: api.QuestionUndoWrites, Subject: p.ID, Text: strings.Join(sentences, ". ")}
-}
-
-func (d *deployment) restoresData() bool {
+func (d *execution) restoresData() bool {
 	return d.request != nil && d.request.Options.FromPoint != ""
 }
 
 // rollBackData replaces the data of a stack, and leaves its services stopped. After an error, the stack runs as before,
 // unless some data was already replaced.
-func (d *deployment) rollBackData(ctx context.Context) error {
+func (d *execution) rollBackData(ctx context.Context) error {
 	if d.checkpoint.Data.IsReplaced {
 		return nil
 	}
@@ -106,7 +49,7 @@ func (d *deployment) rollBackData(ctx context.Context) error {
 }
 
 // replaceData is where the downtime for replacing data begins. beforeCommit runs while the services are stopped.
-func (d *deployment) replaceData(ctx context.Context, restore api.PointRestore, beforeCommit func(context.Context) error) error {
+func (d *execution) replaceData(ctx context.Context, restore api.PointRestore, beforeCommit func(context.Context) error) error {
 	err := d.prepareAndCommit(ctx, restore, beforeCommit)
 	if err == nil {
 		d.checkpoint.Data.IsReplaced = true
@@ -125,7 +68,7 @@ func (d *deployment) replaceData(ctx context.Context, restore api.PointRestore, 
 	}
 }
 
-func (d *deployment) prepareAndCommit(ctx context.Context, restore api.PointRestore, beforeCommit func(context.Context) error) error {
+func (d *execution) prepareAndCommit(ctx context.Context, restore api.PointRestore, beforeCommit func(context.Context) error) error {
 	progress := &d.checkpoint.Data
 	restore.Deployment = d.id
 	if !progress.IsPrepared {
@@ -160,7 +103,7 @@ func (d *deployment) prepareAndCommit(ctx context.Context, restore api.PointRest
 }
 
 // stopForData stops all services that could touch the data, and waits until their tasks have exited.
-func (d *deployment) stopForData(ctx context.Context) error {
+func (d *execution) stopForData(ctx context.Context) error {
 	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
 	if err != nil {
 		return err
@@ -201,7 +144,7 @@ func hasEnded(s swarm.Service, tasks []swarm.Task) bool {
 
 // savePresentData makes the point with which the rollback can be undone. A rollback is often urgent, so it continues
 // without that point: the data that it replaces is then set aside.
-func (d *deployment) savePresentData(ctx context.Context) error {
+func (d *execution) savePresentData(ctx context.Context) error {
 	request := api.PointRequest{Deployment: d.id, Policy: api.PointsAlways, Purpose: api.PointForUndo}
 	result, err := d.cluster.MakeRestorePoint(ctx, d.stack.Name, request)
 	switch {
@@ -219,7 +162,7 @@ func (d *deployment) savePresentData(ctx context.Context) error {
 }
 
 // keepData ends the replacement of data, and starts the stopped services again. It fails if some data was already replaced.
-func (d *deployment) keepData(ctx context.Context) error {
+func (d *execution) keepData(ctx context.Context) error {
 	if err := d.cluster.RestoreFromPoint(ctx, d.stack.Name, api.PointRestore{Deployment: d.id, Step: api.RestoreCancel}); err != nil {
 		return err
 	}
@@ -240,7 +183,7 @@ func (d *deployment) keepData(ctx context.Context) error {
 
 // mayAbort prepares the cancellation of a deployment, and reports whether it is still possible. Once data was replaced,
 // only the code that belongs to that data may start.
-func (d *deployment) mayAbort(ctx context.Context) (bool, error) {
+func (d *execution) mayAbort(ctx context.Context) (bool, error) {
 	if !d.restoresData() && !d.copiesData() || d.checkpoint.Failure != nil {
 		return true, nil
 	}

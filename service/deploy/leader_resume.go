@@ -55,7 +55,7 @@ type savedTakeover struct {
 func objectKey(kind api.Kind, name string) string { return string(kind) + " " + name }
 
 // recordStart stores what a later run and a revert need to know about the first plan.
-func (d *deployment) recordStart(ctx context.Context, plan *Plan) error {
+func (d *execution) recordStart(ctx context.Context, plan *Plan) error {
 	if d.start.Recorded {
 		d.isResumed = true
 		return nil
@@ -84,7 +84,7 @@ func (d *deployment) recordStart(ctx context.Context, plan *Plan) error {
 }
 
 // save stores the checkpoint.
-func (d *deployment) save(ctx context.Context) error {
+func (d *execution) save(ctx context.Context) error {
 	phase := api.DeploymentRunning
 	if d.checkpoint.Target.Release != 0 {
 		phase = api.DeploymentRollingBack
@@ -100,7 +100,7 @@ func (d *deployment) save(ctx context.Context) error {
 }
 
 // restoreTakeovers adds the takeovers of a deployment's first plan to a later plan.
-func (d *deployment) restoreTakeovers(plan *Plan) {
+func (d *execution) restoreTakeovers(plan *Plan) {
 	for _, saved := range d.start.Takeovers {
 		t := &takeover{old: saved.Old, data: saved.Data, remove: saved.Remove}
 		for _, was := range saved.By {
@@ -121,7 +121,7 @@ func (d *deployment) restoreTakeovers(plan *Plan) {
 // update again would repeat a migration, or an update that the cluster has rolled back.
 //
 // Comparing the specs would not tell, because the leader may store a spec in another form than it was sent.
-func (d *deployment) earlierStep(rollouts api.Rollouts) string {
+func (d *execution) earlierStep(rollouts api.Rollouts) string {
 	if !d.isResumed {
 		return ""
 	}
@@ -139,16 +139,4 @@ func (d *deployment) earlierStep(rollouts api.Rollouts) string {
 		return ""
 	}
 	return since[0].ID
-}
-
-// earlierRestore is earlierStep for the steps of a rollback.
-func (a *applier) earlierRestore(ctx context.Context, op Operation) string {
-	if !a.isResumed || op.ID == "" {
-		return ""
-	}
-	now, err := a.cluster.ServiceWithReason(ctx, op.ID)
-	if err != nil {
-		return "" // The step's own request reports the error.
-	}
-	return a.earlierStep(now.RecentRollouts())
 }

@@ -27,7 +27,7 @@ func (s revertScope) isEmpty() bool { return len(s.Services)+len(s.Remove)+len(s
 
 // scopeOfRevert reduces the rollback of a whole stack to what the failed deployment has changed. after has the dependencies
 // of that deployment's services.
-func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, target revertTarget, after map[string][]api.Dependency) (revertScope, error) {
+func (d *execution) scopeOfRevert(ctx context.Context, whole api.Rollback, target revertTarget, after map[string][]api.Dependency) (revertScope, error) {
 	services, err := d.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
 	if err != nil {
 		return revertScope{}, err
@@ -109,7 +109,7 @@ func (d *deployment) scopeOfRevert(ctx context.Context, whole api.Rollback, targ
 
 // wasStackRemoved reports whether a user has removed all services during the deployment. "docker stack rm" does that
 // without superseding the deployment.
-func (d *deployment) wasStackRemoved(ctx context.Context) (bool, error) {
+func (d *execution) wasStackRemoved(ctx context.Context) (bool, error) {
 	services, err := d.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
 	if err != nil {
 		return false, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -12,14 +11,10 @@ import (
 	"shoal/service/compose"
 )
 
-// recordWithin is the timeout for recording a deployment in the release history. It applies once before and
-// once after the deployment.
-const recordWithin = 15 * time.Second
-
 // openRelease is a deployment in progress that has been reported to the managers for the release history. A
 // failure to report never fails the deployment.
 type openRelease struct {
-	*deployment
+	*execution
 	report api.Deployment
 	// err is the error of the report that the deployment begins, and number is that of the release once it has ended.
 	err    error
@@ -28,7 +23,7 @@ type openRelease struct {
 
 // beginRelease tells the managers that a deployment of the stack is starting. A deployment that has a number thereby
 // takes over the stack from earlier deployments.
-func (d *deployment) beginRelease(ctx context.Context) *openRelease {
+func (d *execution) beginRelease(ctx context.Context) *openRelease {
 	r := d.newRelease()
 	r.report.Sources = d.stack.Sources
 	if d.stack.IsPartial && d.stack.Sources != nil { // The leader must know which services get the new variables.
@@ -39,9 +34,9 @@ func (d *deployment) beginRelease(ctx context.Context) *openRelease {
 	return r
 }
 
-func (d *deployment) newRelease() *openRelease {
+func (d *execution) newRelease() *openRelease {
 	report := api.Deployment{ID: d.id, Source: d.stack.Source, RollbackTo: d.rollbackTo, Result: api.ReleaseDeploying, Origin: d.stack.Origin}
-	return &openRelease{deployment: d, report: report}
+	return &openRelease{execution: d, report: report}
 }
 
 func (r *openRelease) send(ctx context.Context) (api.Release, error) {
@@ -72,7 +67,7 @@ func (r *openRelease) end(ctx context.Context, result error) error {
 }
 
 // problemOf describes the error of a deployment in one line.
-func (d *deployment) problemOf(err error) string {
+func (d *execution) problemOf(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -85,23 +80,6 @@ func (d *deployment) problemOf(err error) string {
 		problem += "; skipped: " + strings.Join(rollout.Skipped, ", ")
 	}
 	return problem
-}
-
-// refusalWithin is the timeout for reporting a refused deployment, so that an unresponsive cluster does not
-// delay the error message for long.
-const refusalWithin = 3 * time.Second
-
-// RecordRefusal tries to record in the stack's release history that a deployment failed before it began, and
-// returns err unchanged. Call it if a stack's Compose files cannot be loaded. Without this record, "stack
-// deploy || stack rollback" would undo the previous release. The parameter stack is "" if the stack's name is
-// unknown.
-func (d Deployer) RecordRefusal(ctx context.Context, stack string, err error) error {
-	if stack != "" {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refusalWithin)
-		defer cancel()
-		_, _ = d.Cluster.RecordRelease(ctx, stack, api.Deployment{ID: api.NewID(), Result: api.ReleaseRefused})
-	}
-	return err
 }
 
 // resultOf converts the outcome of a deployment to the result that the release history records.
@@ -132,11 +110,6 @@ func (r *openRelease) resultOf(err error, interrupted bool) api.ReleaseResult {
 // isRefusal reports whether the leader has refused a request, so that the same request would fail again.
 func isRefusal(err error) bool {
 	return errdefs.IsInvalidArgument(err) || errdefs.IsPermissionDenied(err) || errdefs.IsFailedPrecondition(err)
-}
-
-// History returns the releases of a stack, the newest first.
-func (d Deployer) History(ctx context.Context, stack string) ([]api.Release, error) {
-	return d.Cluster.Releases(ctx, stack)
 }
 
 // dependencies returns the depends_on entries of all services, keyed by each service's full name in the cluster.

@@ -16,8 +16,6 @@ import (
 	"shoal/service/health"
 )
 
-// This file is the leader's part of a deployment.
-
 // Job is a stored deployment, as the leader passes it to Run.
 type Job struct {
 	Stack   string
@@ -54,11 +52,15 @@ type Outcome struct {
 	Error               *api.DeploymentError
 }
 
-// runState is the part of a deployment that is about running it.
-type runState struct {
-	// journal and request are nil in a client.
-	journal       Journal
+// execution is the leader's half of a deployment: one run of a stored deployment, or of its revert.
+type execution struct {
+	*deployment
+	policy api.RollbackPolicy
+	// rollbackTo is the release that a rollback returns to, or 0.
+	rollbackTo uint64
+	// request is nil for a revert.
 	request       *api.DeploymentRequest
+	journal       Journal
 	isLastAttempt bool
 	submitter     submitterWait
 	// confirmedRelease is Job.Confirmed.
@@ -72,14 +74,9 @@ type runState struct {
 	isResumed bool
 	// savedPoint is the ID of the restore point that this run has made.
 	savedPoint string
-	// status is what a watching client has last got.
-	status api.DeploymentStatus
 }
 
-// isPinned reports whether the client has already chosen the specs of the services.
-func (s *runState) isPinned() bool { return s.request != nil }
-
-func (s *runState) changesOnlyImages() bool { return s.request != nil && len(s.request.Images) > 0 }
+func (d *execution) changesOnlyImages() bool { return d.request != nil && len(d.request.Images) > 0 }
 
 // errRepeat marks an error after which the leader must run the deployment again.
 var errRepeat = errors.New("the deployment was interrupted")
@@ -87,11 +84,11 @@ var errRepeat = errors.New("the deployment was interrupted")
 // Run runs a stored deployment to its end, or continues it. It is meant for the leader: other programs call Deploy. An
 // error means that the deployment has no outcome yet, and that Run must be called again.
 func (d Deployer) Run(ctx context.Context, job Job) (Outcome, error) {
-	run, err := d.deploymentOf(job)
+	run, err := d.executionOf(job)
 	if err != nil {
 		return Outcome{Result: api.ReleaseFailed, Problem: err.Error(), Error: &api.DeploymentError{Message: err.Error()}}, nil
 	}
-	run.takeNumber(ctx, api.ReleasePreparing)
+	run.sendNumber()
 	release := run.newRelease()
 	if run.checkpoint.Failure == nil { // After a failure, the open release may be that of the rollback.
 		release = run.beginRelease(ctx)
@@ -127,7 +124,7 @@ func (d Deployer) Run(ctx context.Context, job Job) (Outcome, error) {
 }
 
 // withDiagnosis adds the last output of the failed tasks to an error that does not have it yet.
-func (d *deployment) withDiagnosis(ctx context.Context, err error) error {
+func (d *execution) withDiagnosis(ctx context.Context, err error) error {
 	if report, ok := errors.AsType[*RolloutError](err); ok {
 		for i := range report.Services {
 			if s := &report.Services[i]; s.Task != nil && len(s.Details) == 0 {
@@ -139,11 +136,11 @@ func (d *deployment) withDiagnosis(ctx context.Context, err error) error {
 }
 
 // isInterrupted reports whether an error on the leader says nothing about the deployment, as after the loss of leadership.
-func (s *runState) isInterrupted(ctx context.Context, err error) bool {
-	return ctx.Err() != nil || errors.Is(err, errRepeat) || errdefs.IsUnavailable(err) && !s.isLastAttempt
+func (d *execution) isInterrupted(ctx context.Context, err error) bool {
+	return ctx.Err() != nil || errors.Is(err, errRepeat) || errdefs.IsUnavailable(err) && !d.isLastAttempt
 }
 
-func (d *deployment) planAndApply(ctx context.Context) (err error) {
+func (d *execution) planAndApply(ctx context.Context) (err error) {
 	if d.IfIndex != nil && !d.start.Recorded && !d.checkpoint.Data.IsPrepared {
 		if err := d.begin(ctx); err != nil {
 			return err
@@ -166,7 +163,7 @@ func (d *deployment) planAndApply(ctx context.Context) (err error) {
 	case d.changesOnlyImages():
 		plan, err = d.planImages(ctx)
 	default:
-		plan, err = d.plan(ctx)
+		plan, err = d.plan(ctx, planInputs{isPinned: true, imageWarnings: d.request.Warnings})
 	}
 	if err != nil {
 		return err
@@ -180,8 +177,8 @@ func (d *deployment) planAndApply(ctx context.Context) (err error) {
 	return d.apply(ctx, plan)
 }
 
-// deploymentOf reverses requestFor.
-func (d Deployer) deploymentOf(job Job) (*deployment, error) {
+// executionOf reverses requestFor.
+func (d Deployer) executionOf(job Job) (*execution, error) {
 	request := &job.Request
 	stack, err := stackOf(job.Stack, request)
 	if err != nil {
@@ -189,15 +186,23 @@ func (d Deployer) deploymentOf(job Job) (*deployment, error) {
 	}
 	options := optionsOf(request)
 	d.OnEvent = (&eventLogger{journal: job.Journal, secrets: options.Decrypted}).log
-	run, err := d.newDeployment(stack, options)
+	shared, err := d.newDeployment(stack, options)
 	if err != nil {
 		return nil, err
 	}
-	run.id, run.policy = request.ID, request.Options.Rollback
-	run.isRollback, run.rollbackTo = request.RollbackTo != 0, request.RollbackTo
-	run.journal, run.request, run.isLastAttempt = job.Journal, request, job.IsLastAttempt
-	run.confirmedRelease = job.Confirmed
-	if run.outlastsSubmitter() {
+	shared.id = request.ID
+	run := &execution{
+		deployment:       shared,
+		policy:           request.Options.Rollback,
+		rollbackTo:       request.RollbackTo,
+		request:          request,
+		journal:          job.Journal,
+		isLastAttempt:    job.IsLastAttempt,
+		confirmedRelease: job.Confirmed,
+		checkpoint:       &checkpoint{},
+	}
+	run.start = &run.checkpoint.Deployment
+	if run.outlastsSubmitter(run.policy) {
 		run.submitter = submitterWait{detach: run.Detach, timeout: run.Timeout, began: time.Now().Add(-job.Elapsed)}
 		run.Detach, run.Timeout = false, 0
 	}
@@ -248,10 +253,6 @@ func optionsOf(request *api.DeploymentRequest) Options {
 	}
 	return options
 }
-
-// outlastsSubmitter reports whether the leader continues the deployment after Options.Detach or Options.Timeout have ended
-// the submitter's wait. Stopping halfway would leave mixed versions.
-func (d *deployment) outlastsSubmitter() bool { return d.policy != api.RollbackNever && !d.Unattended }
 
 // submitterWait says when the submitter of a deployment that outlasts it stops waiting.
 type submitterWait struct {

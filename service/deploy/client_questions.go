@@ -38,7 +38,7 @@ func (d Deployer) askOrWarn(ctx context.Context, q api.Question) (api.Answer, er
 }
 
 // confirmPlan asks the questions of a plan. A deployment may plan twice, but asks each question once.
-func (d *deployment) confirmPlan(ctx context.Context, plan *Plan) error {
+func (d *submission) confirmPlan(ctx context.Context, plan *Plan) error {
 	for _, q := range plan.Questions {
 		if slices.Contains(d.confirmed, q.ID()) || d.Ask == nil && d.wasWarnedAtLoad(q.Text) {
 			continue

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -13,61 +12,6 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/health"
 )
-
-// RolloutError is the error of a deployment whose services have not converged.
-type RolloutError struct {
-	// Result is the most severe result among the services. From most to least severe, the results are:
-	// rollback failed, failed, rolled back, tasks cannot be scheduled, and timed out.
-	Result   api.ReleaseResult
-	Services []ServiceFailure
-	// Skipped has the services that were not created or updated, because their dependencies were not ready.
-	Skipped []string
-	// Next is the step that the user should take.
-	Next string
-
-	rollback rollbackAdvice
-}
-
-// ServiceFailure says why one service has not converged.
-type ServiceFailure struct {
-	Name   string
-	Result api.ReleaseResult
-	Reason string
-	// Task is the task that shows the problem, or nil. Details describes that task, and has its last log lines.
-	Task    *swarm.Task
-	Details []string
-	// outcome is Reason without the cause that Details has.
-	outcome string
-}
-
-// Error returns a report with several lines: the cause and the outcome for each service, and then the next step.
-func (e *RolloutError) Error() string {
-	var lines []string
-	for _, s := range e.Services {
-		lines = append(lines, s.Details...)
-		lines = append(lines, fmt.Sprintf("service %s: %s", s.Name, cmp.Or(s.outcome, s.Reason)))
-	}
-	if len(e.Skipped) > 0 {
-		lines = append(lines, "skipped these services because their dependencies are not ready: "+strings.Join(e.Skipped, ", "))
-	}
-	if e.Next != "" {
-		lines = append(lines, e.Next)
-	}
-	return strings.Join(lines, "\n")
-}
-
-// summary returns a text whose first line describes the failure in the release history.
-func (e *RolloutError) summary() string {
-	if len(e.Services) == 0 {
-		return e.Error()
-	}
-	s := e.Services[0]
-	text := fmt.Sprintf("service %s: %s", s.Name, cmp.Or(s.outcome, s.Reason))
-	if len(s.Details) > 0 {
-		text = s.Details[0] + "; " + text
-	}
-	return text
-}
 
 // report returns an error about the services that have not converged.
 func (w *waiter) report(ctx context.Context, timedOut bool) error {

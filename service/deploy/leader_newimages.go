@@ -8,11 +8,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/service/compose"
 )
 
 // planImages returns the plan of an automatic image update. The cluster has checked the new images before the submission.
-func (d *deployment) planImages(ctx context.Context) (*Plan, error) {
+func (d *execution) planImages(ctx context.Context) (*Plan, error) {
 	p, err := d.newPlanner(ctx)
 	if err != nil {
 		return nil, err
@@ -40,13 +39,4 @@ func withImage(spec swarm.ServiceSpec, image string) swarm.ServiceSpec {
 	spec = copyOf(spec)
 	spec.TaskTemplate.ContainerSpec.Image = image
 	return spec
-}
-
-// migratesForFollower reports whether an automatic update has given a job the later version that another service of the
-// stack keeps. The job must keep it, too, or a deployment would run the migration of the file's older version.
-func (p *planner) migratesForFollower(job, had swarm.ServiceSpec) bool {
-	return api.Job(job.Mode) && sameImage(job, had) && slices.ContainsFunc(p.stack.Services, func(s compose.Service) bool {
-		followed, isKept := api.KeepFollowed(s.Spec, p.had[s.Spec.Name].Spec)
-		return isKept && s.Spec.Name != job.Name && sameImage(s.Spec, job) && followed.TaskTemplate.ContainerSpec.Image == had.TaskTemplate.ContainerSpec.Image
-	})
 }

@@ -62,7 +62,7 @@ func TestDatabaseIsCheckedAsAServer(t *testing.T) {
 		}
 		spec := specWith("db:2")
 		spec.TaskTemplate.ContainerSpec.Healthcheck = &container.HealthConfig{Test: []string{"CMD", "true"}}
-		w := &waiter{applier: &applier{deployment: leader.planner(t).deployment}}
+		w := &waiter{applier: &applier{execution: &execution{deployment: leader.planner(t).deployment}}}
 		check := w.beginServerCheck(t.Context(), Operation{Verb: VerbUpdate, Object: Object{ID: "db"}, service: &compose.Service{Spec: spec}})
 		if checked := check != nil && check.oldTasks["a"]; checked != tt.checked {
 			t.Errorf("%s: checked as a server: %t", name, checked)
@@ -83,7 +83,7 @@ func TestUncheckedPortIsNoSuccess(t *testing.T) {
 	} {
 		spec := specWith("web")
 		spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{PublishedPort: 8080, TargetPort: 80}}}
-		w, warned := &waiter{applier: &applier{deployment: tt.leader.planner(t).deployment}}, false
+		w, warned := &waiter{applier: &applier{execution: &execution{deployment: tt.leader.planner(t).deployment}}}, false
 		w.OnEvent = func(e Event) { _, warned = e.(Warning) }
 		f := newFollower(&compose.Service{Spec: spec}, applied{id: "web", changed: true}, nil)
 		f.server = &serverCheck{served: spec.EndpointSpec.Ports}
@@ -111,7 +111,7 @@ func TestSkippedServicesKeepTheResultOfTheirDependency(t *testing.T) {
 	} {
 		f := newFollower(&compose.Service{}, applied{}, nil)
 		f.Result = result
-		w := &waiter{applier: &applier{deployment: &deployment{stack: &compose.Stack{}}}, followers: []*follower{f}, pending: []Operation{{}}}
+		w := &waiter{applier: &applier{execution: &execution{deployment: &deployment{stack: &compose.Stack{}}}}, followers: []*follower{f}, pending: []Operation{{}}}
 		if report, _ := errors.AsType[*RolloutError](w.report(context.Background(), false)); report == nil || report.Result != want {
 			t.Errorf("got %+v, want the result %q", report, want)
 		}

@@ -22,7 +22,7 @@ import (
 const undoTimeout = 2 * time.Minute
 
 // prepareTakeovers fails a deployment before its first write if a replacement has no node, or if its image cannot be pulled.
-func (d *deployment) prepareTakeovers(ctx context.Context, plan *Plan) error {
+func (d *execution) prepareTakeovers(ctx context.Context, plan *Plan) error {
 	ctx, cancel := d.withTimeout(ctx)
 	defer cancel()
 	for _, t := range slices.Concat(plan.takeovers(), plan.removedFirst) {
@@ -39,15 +39,8 @@ func (t *takeover) failure(result api.ReleaseResult, why, next string) error {
 	return &RolloutError{Result: result, Services: []ServiceFailure{{Name: t.replacement().Name, Result: result, Reason: why}}, Next: next}
 }
 
-func (d *deployment) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	if d.Timeout > 0 {
-		return context.WithTimeout(ctx, d.Timeout)
-	}
-	return context.WithCancel(ctx)
-}
-
 // prepareReplacement returns the reason why the replacement in a takeover cannot start, or "".
-func (d *deployment) prepareReplacement(ctx context.Context, plan *Plan, t *takeover) (_ api.ReleaseResult, why string) {
+func (d *execution) prepareReplacement(ctx context.Context, plan *Plan, t *takeover) (_ api.ReleaseResult, why string) {
 	tasks, err := d.cluster.TasksWithReasons(ctx, filters.NewArgs(filters.Arg("service", t.old.ID)))
 	runs := func(task api.TaskWithReason) bool { return task.Status.State == swarm.TaskStateRunning }
 	if err == nil && !slices.ContainsFunc(tasks, runs) {
@@ -101,20 +94,9 @@ func (w *waiter) stopReplaced(ctx context.Context, op Operation) error {
 	return nil
 }
 
-func (d *deployment) editService(ctx context.Context, id string, edit func(swarm.ServiceSpec) swarm.ServiceSpec) error {
-	return Retry(func() error {
-		now, err := d.cluster.ServiceWithReason(ctx, id)
-		if err != nil {
-			return err
-		}
-		_, err = d.docker.ServiceUpdate(ctx, id, now.Version, edit(now.Spec), swarm.ServiceUpdateOptions{})
-		return d.wrote(err)
-	})
-}
-
 // awaitExit waits until the selected tasks of a service have exited. A node that is down cannot report an exit, but it
 // checks for other writers before it starts a task.
-func (d *deployment) awaitExit(ctx context.Context, id string, isSelected func(swarm.Task) bool) error {
+func (d *execution) awaitExit(ctx context.Context, id string, isSelected func(swarm.Task) bool) error {
 	var down map[string]bool
 	downAt, answered := time.Now(), time.Now()
 	mayRun := func(t api.TaskWithReason) bool {
@@ -242,19 +224,4 @@ func (w *waiter) undoTakeover(ctx context.Context, t *takeover) error {
 		}
 	}
 	return w.editService(ctx, t.old.ID, func(swarm.ServiceSpec) swarm.ServiceSpec { return t.old.Spec })
-}
-
-// startIfReplaced starts a service that a rollback has restored, if a deployment had stopped it for a replacement. The
-// restore alone leaves a service stopped that a user had stopped in the target release.
-func (a *applier) startIfReplaced(ctx context.Context, op Operation) error {
-	if !isReplaced(op.had.Spec) || !writers.IsActive(&op.service.Spec) {
-		return nil
-	}
-	if now, err := a.cluster.ServiceWithReason(ctx, op.ID); err != nil || writers.IsActive(&now.Spec) {
-		return err
-	}
-	return a.editService(ctx, op.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec {
-		spec.Labels = api.SetStopped(spec.Labels, false)
-		return spec
-	})
 }

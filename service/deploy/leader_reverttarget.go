@@ -18,7 +18,7 @@ type revertTarget struct {
 }
 
 // findRevertTarget returns the release that a failed deployment returns to.
-func (d *deployment) findRevertTarget(ctx context.Context) (revertTarget, error) {
+func (d *execution) findRevertTarget(ctx context.Context) (revertTarget, error) {
 	history, err := d.cluster.Releases(ctx, d.stack.Name)
 	if err != nil {
 		return revertTarget{}, err

@@ -1,10 +1,8 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -13,9 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/lib/secret/redact"
-	"shoal/service/compose"
 	"shoal/service/health"
 )
 
@@ -75,36 +71,6 @@ func (l *eventLogger) logProgress(frame health.Frame) {
 	l.journal.Log(api.DeploymentEvent{Type: api.EventProgress, Progress: progress})
 }
 
-// eventOf returns the event for an entry in the log of a stack's deployment.
-func eventOf(stack string, e api.DeploymentEvent) Event {
-	object := Object{Kind: e.Kind, Name: e.Name, ID: e.ID}
-	switch {
-	case e.Type == api.EventWarning:
-		return Warning{Text: e.Text}
-	case e.Type == api.EventOutput, e.Type == api.EventTasks, e.Type == api.EventStopWaiting:
-		return Logged{Text: strings.TrimSuffix(e.Text, "\n")}
-	case e.Type == api.EventWriting:
-		return Writing{Operation: Operation{Verb: Verb(e.Verb), Object: object, text: e.Text}}
-	case e.Type == api.EventUnchanged:
-		return ServiceUnchanged{Name: e.Name, ID: e.ID}
-	case e.Type == api.EventFileUpdated:
-		return FileUpdated{Kind: e.Kind, Name: e.Name, Version: e.Version}
-	case e.Type == api.EventRemovalFailed:
-		return RemovalFailed{Object: object, Reason: e.Detail}
-	case e.Type == api.EventWaiting && e.Dependency != nil:
-		return Waiting{Service: e.Name, Dependency: e.Dependency.Service, Condition: compose.Condition(e.Dependency.Condition)}
-	case e.Type == api.EventReleased && e.Release != nil:
-		return Released{Stack: stack, Release: *e.Release}
-	case e.Type == api.EventProgress && e.Progress != nil:
-		frame := health.Frame{Overall: e.Progress.Services, Note: e.Progress.Note}
-		for _, t := range e.Progress.Tasks {
-			frame.Slots = append(frame.Slots, health.Slot{Label: t.Label, State: t.State, Step: t.Step, Err: t.Err})
-		}
-		return Progress{Frame: frame}
-	}
-	return Notice{Text: e.Text}
-}
-
 // maxStoredError limits the total length of the texts in a stored error, which must fit into the log. maxErrorText
 // limits each text, so that one long line of a task's output does not displace the rest.
 const (
@@ -113,7 +79,7 @@ const (
 )
 
 // storedError returns the error of a deployment in the form that is stored and sent, or nil.
-func (d *deployment) storedError(err error) *api.DeploymentError {
+func (d *execution) storedError(err error) *api.DeploymentError {
 	if err == nil {
 		return nil
 	}
@@ -144,40 +110,6 @@ func (d *deployment) storedError(err error) *api.DeploymentError {
 		}
 	}
 	return stored
-}
-
-// ErrorOf returns the error that Deploy returns for the error of a stored deployment, but without ServiceFailure.Task.
-func ErrorOf(stored *api.DeploymentError) error {
-	switch {
-	case stored == nil:
-		return nil
-	case stored.Result == "":
-		cause := &client.Error{Status: cmp.Or(stored.Status, http.StatusInternalServerError), Message: stored.Message, Reason: stored.Reason}
-		return redact.WithMessage(cause, stored.Message)
-	}
-	report := &RolloutError{Result: stored.Result, Skipped: stored.Skipped, Next: stored.Next}
-	for _, s := range stored.Services {
-		report.Services = append(report.Services, ServiceFailure{Name: s.Name, Result: s.Result, Reason: s.Reason, Details: s.Details, outcome: s.Outcome})
-	}
-	return report
-}
-
-// errorOf reverses storedError. The log has only the IDs of the failed tasks, because the spec of a task may be secret.
-func (d *deployment) errorOf(ctx context.Context, stored *api.DeploymentError) error {
-	err := ErrorOf(stored)
-	report, ok := errors.AsType[*RolloutError](err)
-	if !ok {
-		return err
-	}
-	for i, s := range stored.Services {
-		if s.TaskID == "" {
-			continue
-		}
-		if task, _, err := d.docker.TaskInspectWithRaw(ctx, s.TaskID); err == nil { // A rollback may have removed the task.
-			report.Services[i].Task = &task
-		}
-	}
-	return report
 }
 
 const (

@@ -18,16 +18,6 @@ import (
 
 // A deployment ends whole: after a failure, it reverts its changes with a rollback to the previous release.
 
-func rollbackPolicy(stack *compose.Stack, options Options) api.RollbackPolicy {
-	switch {
-	case options.RollBackOnFailure:
-		return api.RollbackAlways
-	case stack.Semantics == compose.ComposeSemantics:
-		return api.RollbackByService
-	}
-	return api.RollbackNever
-}
-
 // RollsBack reports whether a policy returns a stack to the previous release if the service with this spec fails.
 func RollsBack(policy api.RollbackPolicy, failed *swarm.ServiceSpec) bool {
 	if policy != api.RollbackByService {
@@ -68,7 +58,7 @@ func (w *waiter) adviseRollback(after aftermath, report *RolloutError) (advice r
 
 // conclude records the release of a deployment whose steps have ended with err, and reverts the deployment if it has
 // failed. It returns the error for the user.
-func (d *deployment) conclude(ctx context.Context, release *openRelease, err error) (Outcome, error) {
+func (d *execution) conclude(ctx context.Context, release *openRelease, err error) (Outcome, error) {
 	if err != nil && d.checkpoint.Failure == nil && ctx.Err() == nil {
 		if err := d.recordFailure(ctx, err); err != nil {
 			return Outcome{}, err
@@ -94,7 +84,7 @@ func (d *deployment) conclude(ctx context.Context, release *openRelease, err err
 }
 
 // recordFailure decides whether a failed deployment is reverted, and stores the failure with that decision.
-func (d *deployment) recordFailure(ctx context.Context, failure error) error {
+func (d *execution) recordFailure(ctx context.Context, failure error) error {
 	var advice rollbackAdvice
 	if report, ok := errors.AsType[*RolloutError](failure); ok {
 		advice = report.rollback
@@ -146,14 +136,22 @@ type reverted struct {
 
 // revert returns what the deployment has changed to an earlier release. It makes a release of its own, unless the cluster
 // has already rolled back each service.
-func (d *deployment) revert(ctx context.Context, target revertTarget) (done reverted, err error) {
-	back, err := d.newDeployment(&compose.Stack{Name: d.stack.Name}, Options{Number: d.Number, Unattended: d.Unattended, Decrypted: d.Decrypted})
+func (d *execution) revert(ctx context.Context, target revertTarget) (done reverted, err error) {
+	shared, err := d.newDeployment(&compose.Stack{Name: d.stack.Name}, Options{Number: d.Number, Unattended: d.Unattended, Decrypted: d.Decrypted})
 	if err != nil {
 		return done, err
 	}
-	back.id, back.isRollback, back.rollbackTo = d.id+api.RevertSuffix, true, target.Release
-	back.runState = runState{journal: d.journal, isLastAttempt: d.isLastAttempt, checkpoint: d.checkpoint, start: &d.checkpoint.Revert, isRevert: true}
-	back.takeNumber(ctx, api.ReleasePreparing)
+	shared.id = d.id + api.RevertSuffix
+	back := &execution{
+		deployment:    shared,
+		rollbackTo:    target.Release,
+		journal:       d.journal,
+		isLastAttempt: d.isLastAttempt,
+		checkpoint:    d.checkpoint,
+		start:         &d.checkpoint.Revert,
+		isRevert:      true,
+	}
+	back.sendNumber()
 	// This check comes first, because the rollback cannot be planned once the stack's secrets are removed, too.
 	if isRemoved, err := back.wasStackRemoved(ctx); isRemoved || err != nil {
 		return done, err

@@ -11,76 +11,12 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
-	"shoal/service/rules/isolation"
 )
 
-// This file is about preview environments that have a copy of their original stack's data.
-
-// isolatePreview isolates the services of a preview environment that has, or is about to get, real data. What a user has
-// allowed the preview before stays allowed.
-func (d *deployment) isolatePreview(ctx context.Context, c *previewConverter, hasData bool) error {
-	if !hasData && len(c.allowed) > 0 {
-		return errors.New("--allow only applies to a preview environment with data: add --with-data")
-	}
-	if !hasData {
-		return nil
-	}
-	running, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
-	if err != nil {
-		return err
-	}
-	allowed := slices.Clone(c.allowed)
-	for _, s := range running {
-		earlier, _ := isolation.Allowed(s.Spec.Labels)
-		allowed = append(allowed, earlier...)
-	}
-	isOwn := func(name string) bool {
-		return slices.ContainsFunc(d.stack.Networks, func(n compose.Network) bool { return n.Name == name })
-	}
-	for i := range d.stack.Services {
-		if _, err := isolation.Isolate(&d.stack.Services[i].Spec, allowed, isOwn); err != nil {
-			return err
-		}
-	}
-	c.describeIsolation(allowed)
-	return nil
-}
-
-// describeIsolation replaces the notes about what an isolated preview does not have.
-func (c *previewConverter) describeIsolation(allowed []api.Allowance) {
-	var withheld, words []string
-	withhold := func(a api.Allowance, what, outdated string) {
-		if slices.Contains(allowed, a) {
-			return
-		}
-		withheld, words = append(withheld, what), append(words, string(a))
-		c.notes = slices.DeleteFunc(c.notes, func(note string) bool { return note == outdated })
-	}
-	withhold(api.AllowRoutes, "HTTP routes", "")
-	withhold(api.AllowPorts, "published ports", "preview: "+fmt.Sprintf(chosenPorts, c.stack.Name))
-	withhold(api.AllowOutbound, "outbound connections or external networks", "")
-	if !slices.Contains(allowed, api.AllowRoutes) {
-		c.hosts = nil
-	}
-	if len(withheld) > 0 {
-		c.note("it has real data, so it gets no %s: use 'shoal port-forward', or 'shoal stack allow %s %s'",
-			strings.Join(withheld, ", "), c.stack.Name, strings.Join(words, "|"))
-	}
-}
-
-// previewHasData reports whether a dry run is about a preview environment with data.
-func (d *deployment) previewHasData(ctx context.Context) bool {
-	if d.asPreview.withData {
-		return true
-	}
-	previews, _ := d.cluster.StackPreviews(ctx) // The next request of the plan reports an error that lasts.
-	return slices.ContainsFunc(previews, func(p api.StackPreview) bool { return p.Stack == d.stack.Name && p.HasData })
-}
-
-func (d *deployment) copiesData() bool { return d.request != nil && d.request.Options.CopyData }
+func (d *execution) copiesData() bool { return d.request != nil && d.request.Options.CopyData }
 
 // copyData gives a preview environment a new copy of the data of its original stack, and leaves its services stopped.
-func (d *deployment) copyData(ctx context.Context) error {
+func (d *execution) copyData(ctx context.Context) error {
 	if !d.checkpoint.Data.IsReplaced {
 		if err := d.replaceByCopy(ctx); err != nil {
 			return err
@@ -97,7 +33,7 @@ func (d *deployment) copyData(ctx context.Context) error {
 	return err
 }
 
-func (d *deployment) replaceByCopy(ctx context.Context) error {
+func (d *execution) replaceByCopy(ctx context.Context) error {
 	previews, err := d.cluster.StackPreviews(ctx)
 	i := slices.IndexFunc(previews, func(p api.StackPreview) bool { return p.Stack == d.stack.Name })
 	if err != nil || i < 0 {

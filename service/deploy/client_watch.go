@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -14,6 +15,7 @@ import (
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/notify"
 	"shoal/service/compose"
+	"shoal/service/health"
 )
 
 const (
@@ -26,6 +28,13 @@ const (
 
 // errStoppedWaiting is the error of a call whose context has ended while the cluster continues the deployment.
 var errStoppedWaiting = errors.New("interrupted: the result of the deployment is not known yet")
+
+// watcher reads the log of a deployment that the leader runs.
+type watcher struct {
+	*deployment
+	// status is the last one that the leader has reported.
+	status api.DeploymentStatus
+}
 
 // Deployments returns the last deployments of a stack, the newest first.
 func (d Deployer) Deployments(ctx context.Context, stack string) ([]api.DeploymentStatus, error) {
@@ -40,7 +49,8 @@ func (d Deployer) Watch(ctx context.Context, deployment api.DeploymentStatus) er
 		return err
 	}
 	run.id = deployment.ID
-	return run.watch(ctx, func(e api.DeploymentEvent) (stop bool) {
+	w := &watcher{deployment: run}
+	return w.watch(ctx, func(e api.DeploymentEvent) (stop bool) {
 		if e.Type != api.EventProgress && e.Type != api.EventStopWaiting {
 			d.emit(eventOf(deployment.Stack, e))
 		}
@@ -60,31 +70,33 @@ func (d Deployer) Cancel(ctx context.Context, stack string, options Options) (ap
 		return status, err
 	}
 	run.id = status.ID
+	w := &watcher{deployment: run}
 	isRollingBack := false
-	err = run.watch(ctx, func(e api.DeploymentEvent) (stop bool) {
+	err = w.watch(ctx, func(e api.DeploymentEvent) (stop bool) {
 		isRollingBack = isRollingBack || e.Type == api.EventNotice
 		if isRollingBack {
-			run.emitUnlessLogged(e)
+			w.emitUnlessLogged(e)
 		}
 		return false
 	})
 	if api.ReasonOf(err).Code == api.ReasonCanceled {
 		d.emit(Notice{Text: err.Error()})
-		return run.status, nil
+		return w.status, nil
 	}
-	return run.status, err
+	return w.status, err
 }
 
 // awaitSubmitted reports the events of the deployment that this client has submitted, and returns its result.
-func (d *deployment) awaitSubmitted(ctx context.Context, plan *Plan) error {
+func (d *submission) awaitSubmitted(ctx context.Context, plan *Plan) error {
 	limited, cancel := context.WithCancel(ctx)
-	if d.Timeout > 0 && d.outlastsSubmitter() {
+	if d.Timeout > 0 && d.outlastsSubmitter(d.policy) {
 		limited, cancel = context.WithTimeout(ctx, d.Timeout+reportWithin)
 	}
 	defer cancel()
 	unwritten := slices.DeleteFunc(plan.Operations(), func(op Operation) bool { return op.service == nil })
 	var timedOut *api.DeploymentError
-	err := d.watch(limited, func(e api.DeploymentEvent) (stop bool) {
+	w := &watcher{deployment: d.deployment}
+	err := w.watch(limited, func(e api.DeploymentEvent) (stop bool) {
 		if e.Type == api.EventStopWaiting {
 			timedOut = e.Error
 			return true
@@ -92,7 +104,7 @@ func (d *deployment) awaitSubmitted(ctx context.Context, plan *Plan) error {
 		if e.Type == api.EventUnchanged || e.Type == api.EventWriting && e.Kind == api.KindService {
 			unwritten = slices.DeleteFunc(unwritten, func(op Operation) bool { return op.Name == e.Name })
 		}
-		d.emitUnlessLogged(e)
+		w.emitUnlessLogged(e)
 		return false
 	})
 	switch {
@@ -116,7 +128,7 @@ func howToFollow(stack string) string {
 	return fmt.Sprintf("the cluster continues the deployment: follow it with 'shoal stack watch %s', or revert it with 'shoal stack cancel %[1]s'", stack)
 }
 
-func (d *deployment) emitUnlessLogged(e api.DeploymentEvent) {
+func (d *watcher) emitUnlessLogged(e api.DeploymentEvent) {
 	event := eventOf(d.stack.Name, e)
 	if _, isLogged := event.(Logged); !isLogged {
 		d.emit(event)
@@ -124,7 +136,7 @@ func (d *deployment) emitUnlessLogged(e api.DeploymentEvent) {
 }
 
 // watch passes each event of the deployment to handle, until that returns true or the deployment has ended.
-func (d *deployment) watch(ctx context.Context, handle func(api.DeploymentEvent) (stop bool)) error {
+func (d *watcher) watch(ctx context.Context, handle func(api.DeploymentEvent) (stop bool)) error {
 	params := endpoint.DeploymentEventsParams{Wait: true}
 	answered := time.Now()
 	for {
@@ -155,3 +167,33 @@ func (d *deployment) watch(ctx context.Context, handle func(api.DeploymentEvent)
 
 // isLeaderLost reports whether a request has failed because no leader could be reached.
 func isLeaderLost(err error) bool { return unreachable(err) || errdefs.IsUnavailable(err) }
+
+// eventOf returns the event for an entry in the log of a stack's deployment.
+func eventOf(stack string, e api.DeploymentEvent) Event {
+	object := Object{Kind: e.Kind, Name: e.Name, ID: e.ID}
+	switch {
+	case e.Type == api.EventWarning:
+		return Warning{Text: e.Text}
+	case e.Type == api.EventOutput, e.Type == api.EventTasks, e.Type == api.EventStopWaiting:
+		return Logged{Text: strings.TrimSuffix(e.Text, "\n")}
+	case e.Type == api.EventWriting:
+		return Writing{Operation: Operation{Verb: Verb(e.Verb), Object: object, text: e.Text}}
+	case e.Type == api.EventUnchanged:
+		return ServiceUnchanged{Name: e.Name, ID: e.ID}
+	case e.Type == api.EventFileUpdated:
+		return FileUpdated{Kind: e.Kind, Name: e.Name, Version: e.Version}
+	case e.Type == api.EventRemovalFailed:
+		return RemovalFailed{Object: object, Reason: e.Detail}
+	case e.Type == api.EventWaiting && e.Dependency != nil:
+		return Waiting{Service: e.Name, Dependency: e.Dependency.Service, Condition: compose.Condition(e.Dependency.Condition)}
+	case e.Type == api.EventReleased && e.Release != nil:
+		return Released{Stack: stack, Release: *e.Release}
+	case e.Type == api.EventProgress && e.Progress != nil:
+		frame := health.Frame{Overall: e.Progress.Services, Note: e.Progress.Note}
+		for _, t := range e.Progress.Tasks {
+			frame.Slots = append(frame.Slots, health.Slot{Label: t.Label, State: t.State, Step: t.Step, Err: t.Err})
+		}
+		return Progress{Frame: frame}
+	}
+	return Notice{Text: e.Text}
+}

@@ -23,7 +23,7 @@ func (c Change) Warnings() []string {
 }
 
 // warnOfPlan reports all warnings of a plan.
-func (d *deployment) warnOfPlan(plan *Plan) {
+func (d *submission) warnOfPlan(plan *Plan) {
 	d.warn(plan.warnings...)
 	for _, c := range plan.Changes {
 		prefix := "service " + c.Name + ": "
@@ -47,17 +47,8 @@ func (p *Plan) warnedOf() map[string][]string {
 	return warned
 }
 
-// warnOfWrite reports the warnings about a written service that the plan did not have.
-func (a *applier) warnOfWrite(service string, warnings []string) {
-	for _, text := range warnings {
-		if !slices.Contains(a.warned[service], text) {
-			a.warn(text)
-		}
-	}
-}
-
 // wasWarnedAtLoad reports whether a text of the leader repeats a warning that package compose has given for the files.
-func (d *deployment) wasWarnedAtLoad(text string) bool {
+func (d *submission) wasWarnedAtLoad(text string) bool {
 	return d.stack.Semantics == compose.ComposeSemantics && slices.ContainsFunc(d.stack.Services, func(s compose.Service) bool {
 		return slices.ContainsFunc(api.VolumeMounts("", &s.Spec, 1), func(m api.VolumeMount) bool {
 			return text == "service "+s.Spec.Name+": "+writers.Warning(&s.Spec, m, nil)

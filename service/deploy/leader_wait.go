@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/service/compose"
 	"shoal/service/health"
 )
@@ -177,12 +175,6 @@ func (w *waiter) look(ctx context.Context) error {
 	return nil
 }
 
-// unreachable reports whether an API request failed without getting any response from the daemon.
-func unreachable(err error) bool {
-	_, answered := errors.AsType[*client.Error](err)
-	return err != nil && !answered
-}
-
 // finished reports whether there is nothing left to wait for: every deployed service has converged or failed,
 // and all pending services depend on a failed service.
 func (w *waiter) finished() bool {
@@ -265,4 +257,42 @@ func (f *follower) state() string {
 		state += ", verifying that the tasks are stable"
 	}
 	return state
+}
+
+// followRemoved sets the result of a service that was removed while the deployment was waiting for it. That is the normal
+// end of a canary.
+func (w *waiter) followRemoved(ctx context.Context, f *follower) error {
+	if isCanary(f.service) {
+		stable, err := w.cluster.ServiceWithReason(ctx, f.service.Spec.Labels[api.CanaryOfLabel])
+		if err == nil {
+			f.canaryEnded(stable)
+			return nil
+		}
+		if !errdefs.IsNotFound(err) {
+			return err
+		}
+	}
+	f.Result, f.Why = health.Failed, "it was removed during the deployment"
+	return nil
+}
+
+// removePostponed removes the pruned services that were kept for the migrations, once all migrations have succeeded.
+func (w *waiter) removePostponed(ctx context.Context) error {
+	if len(w.postponed) == 0 || slices.ContainsFunc(w.migrations, func(d compose.Dependency) bool { return !w.satisfied(d) }) {
+		return nil
+	}
+	objects := w.postponed
+	w.postponed = nil
+	return w.removeAll(ctx, objects)
+}
+
+// warnNotRemoved names the pruned services that still exist when the deployment ends.
+func (w *waiter) warnNotRemoved() {
+	why := "the deployment stopped before its migrations finished: deploy again to remove the service"
+	if slices.ContainsFunc(w.migrations, w.hasFailed) {
+		why = "a migration has not succeeded and the old version may need the service"
+	}
+	for _, o := range w.postponed {
+		w.warn("service " + o.Name + " was not removed, because " + why)
+	}
 }

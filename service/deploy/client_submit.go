@@ -15,10 +15,40 @@ import (
 	"shoal/service/compose"
 )
 
-// This file is the client's part of a deployment: it has a plan accepted, and hands the plan to the leader.
+// submission is the client's half of a deployment. It takes the steps that need files, a registry or the user, and hands
+// the accepted plan to the leader.
+type submission struct {
+	*deployment
+	isRollback bool
+	policy     api.RollbackPolicy
+	// asPreview is nil unless the stack is deployed as a preview environment of another stack.
+	asPreview *stackPreview
+	// confirmed holds the IDs of the questions that were already asked.
+	confirmed []string
+	// mounted says what has become of the relative paths.
+	mounted []compose.MountedPath
+	// shown collects the events before the submission, for the deployment's log.
+	shown transcript
+}
+
+func (d Deployer) newSubmission(stack *compose.Stack, options Options) (*submission, error) {
+	shared, err := d.newDeployment(stack, options)
+	if err != nil {
+		return nil, err
+	}
+	s := &submission{deployment: shared, policy: rollbackPolicy(stack, options)}
+	s.OnEvent = func(e Event) {
+		s.shown.add(e)
+		d.emit(e)
+	}
+	if p := options.Preview; p != nil {
+		s.asPreview = &stackPreview{of: p.Of, name: p.Name, ttl: p.TTL, withData: p.WithData, allowed: options.Allow}
+	}
+	return s, nil
+}
 
 // launch makes a plan, has the leader run it, and waits for the result.
-func (d *deployment) launch(ctx context.Context, makePlan func() (*Plan, error)) error {
+func (d *submission) launch(ctx context.Context, makePlan func() (*Plan, error)) error {
 	if err := d.repeatAnnouncement(ctx); err != nil {
 		return d.refuse(ctx, err)
 	}
@@ -37,7 +67,7 @@ func (d *deployment) launch(ctx context.Context, makePlan func() (*Plan, error))
 
 // refuse records a deployment that has failed before it changed a service, and returns its error. A rollback is not
 // recorded, because repeating it must lead to the same release.
-func (d *deployment) refuse(ctx context.Context, err error) error {
+func (d *submission) refuse(ctx context.Context, err error) error {
 	if d.isRollback {
 		return err
 	}
@@ -45,7 +75,7 @@ func (d *deployment) refuse(ctx context.Context, err error) error {
 }
 
 // acceptedPlan returns a plan that neither the cluster nor the user has refused.
-func (d *deployment) acceptedPlan(ctx context.Context, makePlan func() (*Plan, error)) (*Plan, error) {
+func (d *submission) acceptedPlan(ctx context.Context, makePlan func() (*Plan, error)) (*Plan, error) {
 	plan, err := makePlan()
 	if err != nil {
 		return nil, err
@@ -57,7 +87,7 @@ func (d *deployment) acceptedPlan(ctx context.Context, makePlan func() (*Plan, e
 }
 
 // prepare reports the warnings of an accepted plan, and takes the steps that need the client's files.
-func (d *deployment) prepare(ctx context.Context, plan *Plan) error {
+func (d *submission) prepare(ctx context.Context, plan *Plan) error {
 	d.warnOfPlan(plan)
 	d.emit(Applying{Plan: plan})
 	if err := d.uploadFiles(ctx); err != nil {
@@ -68,7 +98,7 @@ func (d *deployment) prepare(ctx context.Context, plan *Plan) error {
 
 // submit hands the deployment to the leader. If the caller may not supersede the stack's current deployment, submit waits
 // until that deployment has finished.
-func (d *deployment) submit(ctx context.Context, plan *Plan) error {
+func (d *submission) submit(ctx context.Context, plan *Plan) error {
 	request, err := d.requestFor(plan)
 	if err != nil {
 		return err
@@ -94,7 +124,7 @@ func (d *deployment) submit(ctx context.Context, plan *Plan) error {
 const busyInterval = time.Second
 
 // send repeats a submission whose outcome is unknown, which the ID makes safe.
-func (d *deployment) send(ctx context.Context, request api.DeploymentRequest) error {
+func (d *submission) send(ctx context.Context, request api.DeploymentRequest) error {
 	for began := time.Now(); ; {
 		_, err := d.Cluster.SubmitDeployment(ctx, d.stack.Name, request)
 		if !isLeaderLost(err) {
@@ -107,7 +137,7 @@ func (d *deployment) send(ctx context.Context, request api.DeploymentRequest) er
 }
 
 // requestFor returns the request with which the leader does what a plan says.
-func (d *deployment) requestFor(plan *Plan) (request api.DeploymentRequest, err error) {
+func (d *submission) requestFor(plan *Plan) (request api.DeploymentRequest, err error) {
 	request = api.DeploymentRequest{
 		ID: d.id, Number: d.Number, RollbackTo: plan.release, Source: d.stack.Source, Checkout: d.stack.Checkout,
 		Output: d.Decrypted.Text(d.shown.text),
@@ -188,4 +218,14 @@ func (t *transcript) add(event Event) {
 	if over := len(t.text) - maxTranscript; over > 0 {
 		_, t.text, _ = strings.Cut(t.text[over:], "\n")
 	}
+}
+
+func rollbackPolicy(stack *compose.Stack, options Options) api.RollbackPolicy {
+	switch {
+	case options.RollBackOnFailure:
+		return api.RollbackAlways
+	case stack.Semantics == compose.ComposeSemantics:
+		return api.RollbackByService
+	}
+	return api.RollbackNever
 }

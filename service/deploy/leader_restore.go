@@ -1,0 +1,85 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/service/rules/writers"
+)
+
+// restoreService asks the cluster to restore a service to its state in the release that the stack is being
+// rolled back to.
+func (a *applier) restoreService(ctx context.Context, op Operation) (applied, error) {
+	if rollout := a.earlierRestore(ctx, op); rollout != "" {
+		return applied{id: op.ID, changed: true, rollout: rollout}, a.startIfReplaced(ctx, op)
+	}
+	if op.Verb == VerbKeep {
+		a.emit(ServiceUnchanged{Name: op.Name, ID: op.ID})
+		if u := op.had.UpdateStatus; u != nil && u.State == swarm.UpdateStateUpdating {
+			// An earlier rollback or deployment started this update, but its result counts as the result of this rollback.
+			return applied{id: op.ID, changed: true}, nil
+		}
+		return applied{id: op.ID, before: op.had.UpdateStatus}, nil
+	}
+	a.emit(Writing{Operation: op})
+	id, rollout, err := a.restore(ctx, op)
+	if err == nil {
+		err = a.startIfReplaced(ctx, op)
+	}
+	return applied{id: id, changed: true, rollout: rollout, before: op.had.UpdateStatus}, err
+}
+
+// restore asks the leader to restore a service, secret or config from the target release of a stack rollback.
+// The client cannot do this itself, because it cannot read the secrets and credentials that are stored in a
+// release.
+func (a *applier) restore(ctx context.Context, op Operation) (id, rollout string, err error) {
+	step := api.RollbackStep{To: a.release, Kind: op.Kind, Name: op.Name}
+	done, rollout, err := client.CallForRollout(ctx, a.cluster, endpoint.RollBackStack, a.stack.Name, endpoint.None{}, step)
+	if a.wrote(err) != nil {
+		return "", "", fmt.Errorf("failed to roll back %s %s: %w", op.Kind, op.Name, err)
+	}
+	a.warn(done.Warnings...)
+	return done.ID, rollout, nil
+}
+
+// earlierRestore is earlierStep for the steps of a rollback.
+func (a *applier) earlierRestore(ctx context.Context, op Operation) string {
+	if !a.isResumed || op.ID == "" {
+		return ""
+	}
+	now, err := a.cluster.ServiceWithReason(ctx, op.ID)
+	if err != nil {
+		return "" // The step's own request reports the error.
+	}
+	return a.earlierStep(now.RecentRollouts())
+}
+
+// startIfReplaced starts a service that a rollback has restored, if a deployment had stopped it for a replacement. The
+// restore alone leaves a service stopped that a user had stopped in the target release.
+func (a *applier) startIfReplaced(ctx context.Context, op Operation) error {
+	if !isReplaced(op.had.Spec) || !writers.IsActive(&op.service.Spec) {
+		return nil
+	}
+	if now, err := a.cluster.ServiceWithReason(ctx, op.ID); err != nil || writers.IsActive(&now.Spec) {
+		return err
+	}
+	return a.editService(ctx, op.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec {
+		spec.Labels = api.SetStopped(spec.Labels, false)
+		return spec
+	})
+}
+
+// restoreSources is the only step of a revert whose services the cluster has already rolled back. Without it, the next
+// checkout without env files would get the values that have failed.
+func (d *execution) restoreSources(ctx context.Context, revert *execution, release uint64) error {
+	if d.stack.Sources == nil {
+		return nil
+	}
+	_, err := revert.cluster.RollBackStack(ctx, d.stack.Name, api.RollbackStep{To: release, Kind: api.KindStackVariables})
+	return err
+}
