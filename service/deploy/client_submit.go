@@ -190,7 +190,7 @@ func (p *Plan) pinnedStack() *compose.Stack {
 			}
 		}
 		if s.Build != nil {
-			s.Build = &compose.Build{Context: s.Build.Context} // Only sameCode still needs it. The rest may be secret.
+			s.Build = &compose.Build{Context: s.Build.Context} // Only decide.SameCode still needs it. The rest may be secret.
 		}
 		stack.Services = append(stack.Services, s)
 	}

@@ -11,6 +11,7 @@ import (
 	dockerclient "github.com/docker/docker/client"
 
 	"shoal/cluster/api"
+	"shoal/service/deploy/decide"
 	"shoal/service/health"
 )
 
@@ -72,4 +73,13 @@ func taskOutcome(s swarm.TaskStatus) string {
 		return "was rejected: " + why
 	}
 	return fmt.Sprintf("is %s: %s", s.State, why)
+}
+
+// FolderLabel marks a service that "shoal deploy" created from a folder, without a stack file.
+const FolderLabel = "com.shoal.build.folder"
+
+// MemoryStep returns the next step for a task that the kernel has killed for lack of memory, and "" for other tasks or nil.
+// inStackFile says whether the service's limit is set in a stack file, or with a flag.
+func MemoryStep(service string, t *swarm.Task, inStackFile bool) string {
+	return decide.MemoryStep(service, t, inStackFile)
 }

@@ -67,9 +67,8 @@ func (d *execution) apply(ctx context.Context, plan *Plan) error {
 			return err
 		}
 	}
-	services = withoutGroupWaits(d.stack.Name, services)
-	w := &waiter{applier: a, pending: waitForCommands(services), ended: ended, announced: map[Waiting]bool{}}
-	w.postponed, w.migrations = postponed, migrations(services)
+	w := a.newWaiter(services, ended)
+	w.postponed = postponed
 	defer w.warnNotRemoved()
 	w.takeovers = plan.takeovers()
 	err = w.run(ctx)
@@ -218,7 +217,7 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if rollout := u.earlierStep(now.RecentRollouts()); rollout != "" {
+	if rollout := u.checkpoint.EarlierStep(u.id, now.RecentRollouts()); u.isResumed && rollout != "" {
 		u.result = applied{id: now.ID, changed: true, rollout: rollout}
 		return nil
 	}

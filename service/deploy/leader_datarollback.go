@@ -16,15 +16,6 @@ import (
 // runs with the data of another. The ordinary rollback then starts each service with its earlier spec. From the stop until
 // then, a service has api.RestoringDataLabel.
 
-// dataProgress is the part of a checkpoint that is about replacing a stack's data.
-type dataProgress struct {
-	// IsPrepared is set before the first service is stopped.
-	IsPrepared bool `json:",omitempty"`
-	// IsSaved is set before any data is replaced. A later attempt to save the present data would save the wrong data.
-	IsSaved    bool `json:",omitempty"`
-	IsReplaced bool `json:",omitempty"`
-}
-
 func (d *execution) restoresData() bool {
 	return d.request != nil && d.request.Options.FromPoint != ""
 }

@@ -12,6 +12,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret/redact"
+	"shoal/service/deploy/decide"
 	"shoal/service/health"
 )
 
@@ -120,7 +121,7 @@ const (
 
 // logMigrations adds the output of completed jobs and pre-update commands to the deployment's log. The output of a failed
 // task is part of the deployment's error.
-func (w *waiter) logMigrations(ctx context.Context, f *follower, o health.Observation) {
+func (w *waiter) logMigrations(ctx context.Context, f *decide.Follower, o health.Observation) {
 	if !f.Changed() {
 		return
 	}
@@ -137,7 +138,7 @@ func (w *waiter) logMigrations(ctx context.Context, f *follower, o health.Observ
 		lines := LastOutput(limited, w.docker, t, BeforeLines)
 		cancel()
 		if len(lines) > 0 {
-			w.emit(Logged{Text: "Output of " + f.service.Spec.Name + ":\n" + strings.Join(lines, "\n")})
+			w.emit(Logged{Text: "Output of " + f.Service.Spec.Name + ":\n" + strings.Join(lines, "\n")})
 		}
 	}
 }

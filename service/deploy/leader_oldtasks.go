@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/lib/notify"
+	"shoal/service/deploy/decide"
 )
 
 // maxStopWait limits how long a deployment waits for old tasks to exit. They have got their stop signal by then, and a long
@@ -18,12 +19,12 @@ const maxStopWait = time.Second
 // told to stop only at the end of the monitor period, which is also the end of the update.
 func (w *waiter) awaitOldTasks(ctx context.Context) {
 	isChanged := func(t swarm.Task) bool {
-		return slices.ContainsFunc(w.followers, func(f *follower) bool { return f.id == t.ServiceID && f.Changed() })
+		return slices.ContainsFunc(w.Followers, func(f *decide.Follower) bool { return f.ID == t.ServiceID && f.Changed() })
 	}
 	isStopping := func(t swarm.Task) bool {
 		return t.DesiredState == swarm.TaskStateShutdown && t.Status.State == swarm.TaskStateRunning && isChanged(t)
 	}
-	if !slices.ContainsFunc(w.followers, (*follower).Changed) {
+	if !slices.ContainsFunc(w.Followers, (*decide.Follower).Changed) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxStopWait)

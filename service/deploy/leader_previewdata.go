@@ -11,6 +11,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 )
 
 func (d *execution) copiesData() bool { return d.request != nil && d.request.Options.CopyData }
@@ -26,7 +27,7 @@ func (d *execution) copyData(ctx context.Context) error {
 	for _, had := range running {
 		i := slices.IndexFunc(d.stack.Services, func(s compose.Service) bool { return s.Spec.Name == had.Spec.Name })
 		// The new data needs the migration even if the service has not changed.
-		if i >= 0 && hasCommand(&d.stack.Services[i]) && had.Spec.Labels[api.RestoringDataLabel] != "" {
+		if i >= 0 && decide.HasCommand(&d.stack.Services[i]) && had.Spec.Labels[api.RestoringDataLabel] != "" {
 			d.stack.Services[i].Spec.TaskTemplate.ForceUpdate = had.Spec.TaskTemplate.ForceUpdate + 1
 		}
 	}

@@ -47,7 +47,7 @@ func (a *applier) restore(ctx context.Context, op Operation) (id, rollout string
 	return done.ID, rollout, nil
 }
 
-// earlierRestore is earlierStep for the steps of a rollback.
+// earlierRestore is Checkpoint.EarlierStep for the steps of a rollback.
 func (a *applier) earlierRestore(ctx context.Context, op Operation) string {
 	if !a.isResumed || op.ID == "" {
 		return ""
@@ -56,7 +56,7 @@ func (a *applier) earlierRestore(ctx context.Context, op Operation) string {
 	if err != nil {
 		return "" // The step's own request reports the error.
 	}
-	return a.earlierStep(now.RecentRollouts())
+	return a.checkpoint.EarlierStep(a.id, now.RecentRollouts())
 }
 
 // startIfReplaced starts a service that a rollback has restored, if a deployment had stopped it for a replacement. The

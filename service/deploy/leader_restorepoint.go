@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/format"
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 )
 
 // mayChangeData reports whether a plan runs a migration or changes an image. Any job may be a migration, and so may the
@@ -22,7 +23,7 @@ func (p *Plan) mayChangeData() bool {
 	if p.release != 0 || len(p.existing) == 0 {
 		return false
 	}
-	return len(migrations(p.operations)) > 0 || slices.ContainsFunc(p.operations, func(op Operation) bool {
+	return len(decide.Migrations(steps(p.operations))) > 0 || slices.ContainsFunc(p.operations, func(op Operation) bool {
 		if op.service == nil || op.Verb == VerbKeep || op.Verb == VerbResend {
 			return false
 		}

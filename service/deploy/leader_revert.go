@@ -8,53 +8,17 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret/redact"
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 	"shoal/service/health"
 )
 
 // A deployment ends whole: after a failure, it reverts its changes with a rollback to the previous release.
-
-// RollsBack reports whether a policy returns a stack to the previous release if the service with this spec fails.
-func RollsBack(policy api.RollbackPolicy, failed *swarm.ServiceSpec) bool {
-	if policy != api.RollbackByService {
-		return policy == api.RollbackAlways
-	}
-	return api.Job(failed.Mode) || failed.UpdateConfig == nil || failed.UpdateConfig.FailureAction == swarm.UpdateFailureActionRollback
-}
-
-// rollbackAdvice is what the services of a failed deployment say about reverting it.
-type rollbackAdvice struct {
-	isUnwanted bool
-	// keep names services that must stay, because their tasks show that they have left new data half-initialized.
-	keep []string
-	// next replaces RolloutError.Next after a revert.
-	next string
-}
-
-func (w *waiter) adviseRollback(after aftermath, report *RolloutError) (advice rollbackAdvice) {
-	after.canRollBack = false
-	advice.next = after.nextStep(report)
-	isCause := len(report.Skipped) > 0
-	for _, f := range w.followers {
-		// A service that was broken before is no reason to revert. The deployment may even be the first step of the fix.
-		if f.Result == health.Succeeded || !f.Changed() && !w.rechecked[f] {
-			continue
-		}
-		isCause = true
-		advice.isUnwanted = advice.isUnwanted || !RollsBack(w.policy, &f.service.Spec)
-		if f.nextStep != "" {
-			advice.keep = append(advice.keep, f.service.Spec.Name)
-		}
-	}
-	// Only a deployment in the client ends at the user's timeout. Its updates go on, and may still succeed.
-	isUnfinished := report.Result == api.ReleaseTimedOut && !w.Unattended
-	advice.isUnwanted = advice.isUnwanted || !isCause || isUnfinished
-	return advice
-}
 
 // conclude records the release of a deployment whose steps have ended with err, and reverts the deployment if it has
 // failed. It returns the error for the user.
@@ -85,12 +49,12 @@ func (d *execution) conclude(ctx context.Context, release *openRelease, err erro
 
 // recordFailure decides whether a failed deployment is reverted, and stores the failure with that decision.
 func (d *execution) recordFailure(ctx context.Context, failure error) error {
-	var advice rollbackAdvice
+	var advice decide.RevertAdvice
 	if report, ok := errors.AsType[*RolloutError](failure); ok {
 		advice = report.rollback
 	}
 	isCanceled := api.ReasonOf(failure).Code == api.ReasonCanceled
-	if isCanceled || d.policy != api.RollbackNever && !advice.isUnwanted {
+	if isCanceled || d.policy != api.RollbackNever && !advice.IsUnwanted {
 		target, err := d.findRevertTarget(ctx)
 		if d.isInterrupted(ctx, err) {
 			return fmt.Errorf("%w: %w", errRepeat, err)
@@ -99,7 +63,7 @@ func (d *execution) recordFailure(ctx context.Context, failure error) error {
 			d.warn("the deployment cannot be rolled back: " + d.explain(err))
 		}
 		d.checkpoint.Target = target
-		d.checkpoint.Target.Keep, d.checkpoint.Target.Next = advice.keep, advice.next
+		d.checkpoint.Target.Keep, d.checkpoint.Target.Next = advice.Keep, advice.Next
 	}
 	d.checkpoint.Failure = d.storedError(failure)
 	return d.save(ctx)
@@ -136,7 +100,7 @@ type reverted struct {
 
 // revert returns what the deployment has changed to an earlier release. It makes a release of its own, unless the cluster
 // has already rolled back each service.
-func (d *execution) revert(ctx context.Context, target revertTarget) (done reverted, err error) {
+func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (done reverted, err error) {
 	shared, err := d.newDeployment(&compose.Stack{Name: d.stack.Name}, Options{Number: d.Number, Unattended: d.Unattended, Decrypted: d.Decrypted})
 	if err != nil {
 		return done, err
@@ -153,25 +117,22 @@ func (d *execution) revert(ctx context.Context, target revertTarget) (done rever
 	}
 	back.sendNumber()
 	// This check comes first, because the rollback cannot be planned once the stack's secrets are removed, too.
-	if isRemoved, err := back.wasStackRemoved(ctx); isRemoved || err != nil {
+	services, err := back.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
+	if err != nil || d.checkpoint.WasStackRemoved(services) {
 		return done, err
 	}
-	whole, err := back.rollbackTarget(ctx, target.Release)
+	scope, err := back.scopeOfRevert(ctx, d)
 	if err != nil {
 		return done, err
 	}
-	scope, err := back.scopeOfRevert(ctx, whole, target, dependencies(d.stack))
-	if err != nil {
-		return done, err
-	}
-	done.notes = scope.notes
-	if scope.isEmpty() && !back.start.Recorded {
+	done.notes = scope.Notes
+	if scope.IsEmpty() && !back.start.Recorded {
 		return done, d.restoreSources(ctx, back, target.Release)
 	}
 	d.emit(Notice{Text: fmt.Sprintf("Rolling back stack %s to release %d", d.stack.Name, target.Release)})
 	release := back.beginRelease(ctx)
-	release.report.After = scope.after
-	back.stack.Unselected = scope.untouched
+	release.report.After = scope.After
+	back.stack.Unselected = scope.Untouched
 	plan, err := back.planRollback(ctx, scope.Rollback)
 	if err == nil {
 		err = plan.Refused()
@@ -185,4 +146,56 @@ func (d *execution) revert(ctx context.Context, target revertTarget) (done rever
 	done.isChanged = true
 	done.notes = slices.Insert(done.notes, 0, fmt.Sprintf("stack %s was rolled back to release %d", d.stack.Name, target.Release))
 	return done, release.end(ctx, err)
+}
+
+// RollsBack reports whether a policy returns a stack to the previous release if the service with this spec fails.
+func RollsBack(policy api.RollbackPolicy, failed *swarm.ServiceSpec) bool {
+	return decide.RollsBack(policy, failed)
+}
+
+// findRevertTarget returns the release that a failed deployment returns to.
+func (d *execution) findRevertTarget(ctx context.Context) (decide.RevertTarget, error) {
+	history, err := d.cluster.Releases(ctx, d.stack.Name)
+	if err != nil {
+		return decide.RevertTarget{}, err
+	}
+	deployments, err := d.cluster.Deployments(ctx, d.stack.Name)
+	if err != nil {
+		return decide.RevertTarget{}, err
+	}
+	target := decide.PreviousRelease(history, deployments, cmp.Or(d.confirmedRelease, d.id))
+	target.IsWholeStack = target.IsWholeStack || d.confirmedRelease != ""
+	return target, nil
+}
+
+// scopeOfRevert reads what decides the scope of the revert d of a failed deployment.
+func (d *execution) scopeOfRevert(ctx context.Context, failed *execution) (decide.RevertScope, error) {
+	whole, err := d.rollbackTarget(ctx, d.rollbackTo)
+	if err != nil {
+		return decide.RevertScope{}, err
+	}
+	services, err := d.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
+	if err != nil {
+		return decide.RevertScope{}, err
+	}
+	revert := decide.Revert{
+		Stack:        d.stack.Name,
+		DeploymentID: failed.id,
+		Checkpoint:   d.checkpoint,
+		After:        dependencies(failed.stack),
+		Whole:        whole,
+		Services:     services,
+		Observed:     map[string]health.Observation{},
+	}
+	for _, s := range services {
+		if !d.checkpoint.IsChanged(api.KindService, s.Spec.Name) {
+			continue
+		}
+		seen, err := Observe(ctx, d.cluster, s.ID)
+		if err != nil && !errdefs.IsNotFound(err) { // The cluster removes a canary that has failed.
+			return decide.RevertScope{}, err
+		}
+		revert.Observed[s.Spec.Name] = seen
+	}
+	return revert.Scope(), nil
 }

@@ -13,6 +13,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret/redact"
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 	"shoal/service/health"
 )
 
@@ -66,9 +67,9 @@ type execution struct {
 	// confirmedRelease is Job.Confirmed.
 	confirmedRelease string
 
-	checkpoint *checkpoint
+	checkpoint *decide.Checkpoint
 	// start is the part of the checkpoint that belongs to this deployment, which may be the revert of another one.
-	start    *start
+	start    *decide.Start
 	isRevert bool
 	// isResumed is set if an earlier run has recorded the start.
 	isResumed bool
@@ -199,7 +200,7 @@ func (d Deployer) executionOf(job Job) (*execution, error) {
 		journal:          job.Journal,
 		isLastAttempt:    job.IsLastAttempt,
 		confirmedRelease: job.Confirmed,
-		checkpoint:       &checkpoint{},
+		checkpoint:       &decide.Checkpoint{},
 	}
 	run.start = &run.checkpoint.Deployment
 	if run.outlastsSubmitter(run.policy) {

@@ -13,6 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 	"shoal/service/health"
 )
 
@@ -99,8 +100,8 @@ func publishedTCP(spec swarm.ServiceSpec) []swarm.PortConfig {
 }
 
 // checkServer corrects the result of a server after each observation.
-func (w *waiter) checkServer(ctx context.Context, f *follower, o health.Observation, now time.Time) {
-	check := f.server
+func (w *waiter) checkServer(ctx context.Context, f *decide.Follower, o health.Observation, now time.Time) {
+	check := w.servers[f]
 	switch {
 	case check == nil || !f.Changed() || health.Scheduled(o.Service):
 	case check.failure != "" && f.Result == health.RolledBack:
@@ -134,14 +135,14 @@ func exitedTask(o health.Observation, ended map[string]bool) string {
 }
 
 // checkServedPorts withholds the success of a service while a port that it served before the update is closed.
-func (w *waiter) checkServedPorts(ctx context.Context, f *follower, o health.Observation, now time.Time) {
-	check := f.server
+func (w *waiter) checkServedPorts(ctx context.Context, f *decide.Follower, o health.Observation, now time.Time) {
+	check := w.servers[f]
 	if now.Sub(check.askedAt) < portsInterval {
 		f.Result = health.Pending
 		return
 	}
 	check.askedAt = now
-	ports, err := CheckPorts(ctx, w.cluster, f.id) // Without an answer, each port keeps its last result.
+	ports, err := CheckPorts(ctx, w.cluster, f.ID) // Without an answer, each port keeps its last result.
 	problems, timeout := check.closedPorts(o.Service.Spec, ports)
 	if len(problems) == 0 {
 		if err != nil || check.lacksResult(o.Service.Spec, ports) {
@@ -169,13 +170,13 @@ func (c *serverCheck) lacksResult(spec swarm.ServiceSpec, ports Ports) bool {
 
 // awaitPortResult withholds the success of a service whose ports could not be checked. After answerWithin it only warns,
 // because a missing answer is no reason to roll back.
-func (w *waiter) awaitPortResult(f *follower, now time.Time) {
-	f.server.unansweredSince = health.Since(f.server.unansweredSince, true, now)
-	if now.Sub(f.server.unansweredSince) < answerWithin {
+func (w *waiter) awaitPortResult(f *decide.Follower, now time.Time) {
+	w.servers[f].unansweredSince = health.Since(w.servers[f].unansweredSince, true, now)
+	if now.Sub(w.servers[f].unansweredSince) < answerWithin {
 		f.Result, f.Frame.Note = health.Pending, "waiting for the nodes to check the published ports"
 		return
 	}
-	w.warn("service " + f.service.Spec.Name + ": cannot check whether the new tasks listen on the published ports: the nodes gave no result")
+	w.warn("service " + f.Service.Spec.Name + ": cannot check whether the new tasks listen on the published ports: the nodes gave no result")
 }
 
 // closedPorts records the result of a check. It describes the ports that were served before the update and are closed
@@ -200,15 +201,15 @@ func (c *serverCheck) closedPorts(spec swarm.ServiceSpec, ports Ports) (problems
 }
 
 // reject fails a service. It rolls the service back if its update settings ask for that, and if its previous version ran.
-func (w *waiter) reject(ctx context.Context, f *follower, o health.Observation, why, culprit string) {
+func (w *waiter) reject(ctx context.Context, f *decide.Follower, o health.Observation, why, culprit string) {
 	f.Result, f.Why, f.Culprit, f.Converged = health.Failed, why, culprit, false
 	config := o.Service.Spec.UpdateConfig
-	if len(f.server.oldTasks) == 0 || config == nil || config.FailureAction != swarm.UpdateFailureActionRollback {
+	if len(w.servers[f].oldTasks) == 0 || config == nil || config.FailureAction != swarm.UpdateFailureActionRollback {
 		return
 	}
 	var rollback string
 	err := Retry(func() error {
-		now, err := w.cluster.ServiceWithReason(ctx, f.id)
+		now, err := w.cluster.ServiceWithReason(ctx, f.ID)
 		if err != nil {
 			return err
 		}
@@ -222,6 +223,6 @@ func (w *waiter) reject(ctx context.Context, f *follower, o health.Observation, 
 		f.Why += "\ncannot roll back: " + err.Error()
 		return
 	}
-	f.server.failure, f.server.culprit = why, culprit
-	f.Rollout = health.NewRollout(f.service.Spec.Name, health.Change{Changed: true, Rollout: rollback, FailedBefore: w.ended})
+	w.servers[f].failure, w.servers[f].culprit = why, culprit
+	f.Rollout = health.NewRollout(f.Service.Spec.Name, health.Change{Changed: true, Rollout: rollback, FailedBefore: w.ended})
 }

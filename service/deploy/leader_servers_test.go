@@ -12,6 +12,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 	"shoal/service/health"
 )
 
@@ -35,8 +36,8 @@ func TestServerThatExitsFails(t *testing.T) {
 			Tasks:   []swarm.Task{{ID: "a", Slot: 1, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateComplete}}},
 		}
 		w := &waiter{ended: map[string]bool{"a": tt.earlier}}
-		f := newFollower(&compose.Service{Spec: spec}, applied{changed: true}, w.ended)
-		f.server = &serverCheck{}
+		f := decide.NewFollower(&compose.Service{Spec: spec}, "", health.Change{Changed: true, FailedBefore: w.ended})
+		w.servers = map[*decide.Follower]*serverCheck{f: {}}
 		f.Observe(o, time.Now())
 		w.checkServer(t.Context(), f, o, time.Now())
 		if failed := f.Result == health.Failed && f.Culprit == "a"; failed != tt.fails {
@@ -85,8 +86,8 @@ func TestUncheckedPortIsNoSuccess(t *testing.T) {
 		spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{PublishedPort: 8080, TargetPort: 80}}}
 		w, warned := &waiter{applier: &applier{execution: &execution{deployment: tt.leader.planner(t).deployment}}}, false
 		w.OnEvent = func(e Event) { _, warned = e.(Warning) }
-		f := newFollower(&compose.Service{Spec: spec}, applied{id: "web", changed: true}, nil)
-		f.server = &serverCheck{served: spec.EndpointSpec.Ports}
+		f := decide.NewFollower(&compose.Service{Spec: spec}, "web", health.Change{Changed: true})
+		w.servers = map[*decide.Follower]*serverCheck{f: {served: spec.EndpointSpec.Ports}}
 		resultAt := func(now time.Time) health.Result {
 			f.Result = health.Succeeded
 			w.checkServedPorts(t.Context(), f, health.Observation{Service: swarm.Service{Spec: spec}}, now)
@@ -109,9 +110,10 @@ func TestSkippedServicesKeepTheResultOfTheirDependency(t *testing.T) {
 		health.Failed:      api.ReleaseFailed,
 		health.Succeeded:   api.ReleaseFailed,
 	} {
-		f := newFollower(&compose.Service{}, applied{}, nil)
+		f := decide.NewFollower(&compose.Service{}, "", health.Change{})
 		f.Result = result
-		w := &waiter{applier: &applier{execution: &execution{deployment: &deployment{stack: &compose.Stack{}}}}, followers: []*follower{f}, pending: []Operation{{}}}
+		w := &waiter{applier: &applier{execution: &execution{deployment: cannedLeader{}.planner(t).deployment}}}
+		w.Progress = decide.Progress{Followers: []*decide.Follower{f}, Pending: []decide.Step{{Service: &compose.Service{}}}}
 		if report, _ := errors.AsType[*RolloutError](w.report(context.Background(), false)); report == nil || report.Result != want {
 			t.Errorf("got %+v, want the result %q", report, want)
 		}

@@ -141,7 +141,7 @@ func (w *waiter) finishTakeovers(ctx context.Context, result error) error {
 				w.warn(fmt.Sprintf("service %s was started again, because %s has failed to take over %s", name, next, t.data))
 				reportUndone(result, t)
 			}
-		case t.remove && (w.Detach || w.followerOf(next).Result == health.Succeeded):
+		case t.remove && (w.Detach || w.FollowerOf(next).Result == health.Succeeded):
 			removals = append(removals, Object{api.KindService, name, t.old.ID})
 		default:
 			w.warn(fmt.Sprintf(`service %s was stopped, because %s has taken over %s: remove it with "shoal service rm %[1]s"`,
@@ -164,21 +164,11 @@ func reportUndone(result error, t *takeover) {
 	}
 }
 
-// followerOf returns nil for a service that the deployment has not written.
-func (w *waiter) followerOf(name string) *follower {
-	for _, f := range w.followers {
-		if f.service.Spec.Name == name {
-			return f
-		}
-	}
-	return nil
-}
-
 // failedTakeovers returns the takeovers to revert. A replacement that is still starting has not failed.
 func (w *waiter) failedTakeovers() (failed []*takeover) {
 	hasFailed := func(t *takeover) bool {
 		name := t.replacement().Name
-		f := w.followerOf(name)
+		f := w.FollowerOf(name)
 		isReverted := slices.ContainsFunc(failed, func(other *takeover) bool { return other.involves(name) })
 		if isReverted || f == nil {
 			return true

@@ -2,9 +2,7 @@ package deploy
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -12,6 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 	"shoal/service/health"
 )
 
@@ -28,8 +27,11 @@ const (
 // waiter applies a stack's services, each after its dependencies, and follows their progress.
 type waiter struct {
 	*applier
-	pending   []Operation
-	followers []*follower
+	decide.Progress
+	// operations has the operation of each step, by the service's name.
+	operations map[string]Operation
+	// servers has the checks of the services that are checked as servers.
+	servers map[*decide.Follower]*serverCheck
 	// ended is the set of tasks that had already exited before the deployment started.
 	ended     map[string]bool
 	announced map[Waiting]bool
@@ -42,11 +44,25 @@ type waiter struct {
 	down     map[string]bool // down is the set of nodes that were down when the nodes were last polled (at downAt).
 	downAt   time.Time
 	answered time.Time // when the daemon last answered
-	// rechecked is nil until the unchanged services are checked again after the changed ones. It then has those that ran.
-	rechecked map[*follower]bool
-	stalls    stallClock
+	stalls   decide.StallClock
 	// logged has the IDs of the tasks whose output is in the deployment's log.
 	logged map[string]bool
+}
+
+func (a *applier) newWaiter(services []Operation, ended map[string]bool) *waiter {
+	w := &waiter{
+		applier:    a,
+		Progress:   decide.NewProgress(a.stack.Name, steps(services)),
+		operations: map[string]Operation{},
+		servers:    map[*decide.Follower]*serverCheck{},
+		ended:      ended,
+		announced:  map[Waiting]bool{},
+	}
+	for _, op := range services {
+		w.operations[op.Name] = op
+	}
+	w.migrations = decide.Migrations(w.Pending)
+	return w
 }
 
 func (w *waiter) run(ctx context.Context) error {
@@ -63,7 +79,7 @@ func (w *waiter) run(ctx context.Context) error {
 		if err := w.applyReady(ctx); err != nil {
 			return err
 		}
-		isWritten := len(w.pending) == 0 && len(w.postponed) == 0
+		isWritten := len(w.Pending) == 0 && len(w.postponed) == 0
 		if w.Detach && isWritten {
 			return nil
 		}
@@ -71,15 +87,15 @@ func (w *waiter) run(ctx context.Context) error {
 		if err := w.look(ctx); err != nil && ctx.Err() == nil {
 			return err
 		}
-		w.failSidecars()
+		w.FailSidecars()
 		if err := w.removePostponed(ctx); err != nil {
 			return err
 		}
-		w.emit(Progress{Frame: combine(w.followers)})
-		if w.finished() && !w.recheck() {
-			for _, f := range w.followers {
+		w.emit(Progress{Frame: decide.Frame(w.Followers)})
+		if w.Finished() && !w.Recheck() {
+			for _, f := range w.Followers {
 				if f.Result == health.Succeeded && f.Changed() {
-					w.warn(TaskWarnings(ctx, w.cluster, swarm.Service{ID: f.id, Spec: f.service.Spec})...)
+					w.warn(TaskWarnings(ctx, w.cluster, swarm.Service{ID: f.ID, Spec: f.Service.Spec})...)
 				}
 			}
 			w.awaitOldTasks(ctx)
@@ -98,12 +114,11 @@ func (w *waiter) run(ctx context.Context) error {
 // applyReady creates and updates the services whose dependencies are satisfied.
 func (w *waiter) applyReady(ctx context.Context) error {
 	for {
-		i := slices.IndexFunc(w.pending, w.ready)
-		if i < 0 {
+		step, isReady := w.TakeNext()
+		if !isReady {
 			break
 		}
-		op := w.pending[i]
-		w.pending = slices.Delete(w.pending, i, i+1)
+		op := w.operations[step.Service.Spec.Name]
 		if err := w.stopReplaced(ctx, op); err != nil {
 			return err
 		}
@@ -112,31 +127,23 @@ func (w *waiter) applyReady(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		f := newFollower(op.service, done, w.ended)
-		f.server = server
-		w.followers = append(w.followers, f)
+		change := health.Change{Changed: done.changed, Rollout: done.rollout, Before: done.before, FailedBefore: w.ended}
+		f := decide.NewFollower(step.Service, done.id, change)
+		w.servers[f] = server
+		w.Followers = append(w.Followers, f)
 	}
-	for _, op := range w.pending {
-		for _, d := range op.service.After {
-			event := Waiting{Service: op.Name, Dependency: w.stack.Name + "_" + d.Key, Condition: d.Condition}
+	for _, step := range w.Pending {
+		for _, d := range step.Service.After {
+			event := Waiting{Service: step.Service.Spec.Name, Dependency: w.stack.Name + "_" + d.Key, Condition: d.Condition}
 			// The order of two services is not worth a line of its own if one also waits for the command of the other.
-			implied := d.Condition == compose.Applied && slices.Contains(op.service.After, compose.Dependency{Key: d.Key, Condition: prepared})
-			if !w.announced[event] && !w.satisfied(d) && !implied {
+			implied := d.Condition == compose.Applied && slices.Contains(step.Service.After, compose.Dependency{Key: d.Key, Condition: decide.Prepared})
+			if !w.announced[event] && !w.Satisfied(d) && !implied {
 				w.announced[event] = true
 				w.emit(event)
 			}
 		}
 	}
 	return nil
-}
-
-func (w *waiter) ready(op Operation) bool {
-	return !slices.ContainsFunc(op.service.After, func(d compose.Dependency) bool { return !w.satisfied(d) })
-}
-
-func (w *waiter) satisfied(d compose.Dependency) bool {
-	i := slices.IndexFunc(w.followers, func(f *follower) bool { return f.service.Key == d.Key })
-	return i >= 0 && w.followers[i].meets(d)
 }
 
 // look polls the state of the services that have not converged or failed yet.
@@ -146,11 +153,11 @@ func (w *waiter) look(ctx context.Context) error {
 			w.down, w.downAt = down, time.Now()
 		}
 	}
-	for _, f := range w.followers {
+	for _, f := range w.Followers {
 		if f.Done() {
 			continue
 		}
-		seen, err := Observe(ctx, w.cluster, f.id)
+		seen, err := Observe(ctx, w.cluster, f.ID)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -168,104 +175,20 @@ func (w *waiter) look(ctx context.Context) error {
 		seen.Down = w.down
 		f.Observe(seen, w.answered)
 		w.checkServer(ctx, f, seen, w.answered)
-		w.warn(f.checkNewData(w.stack, seen, w.ended)...)
-		w.stalls.check(f, seen, w.answered)
+		w.warn(f.CheckNewData(w.stack, seen, w.ended)...)
+		w.stalls.Check(f, seen, w.answered)
 		w.logMigrations(ctx, f, seen)
 	}
 	return nil
 }
 
-// finished reports whether there is nothing left to wait for: every deployed service has converged or failed,
-// and all pending services depend on a failed service.
-func (w *waiter) finished() bool {
-	if slices.ContainsFunc(w.followers, func(f *follower) bool { return !f.Done() }) {
-		return false
-	}
-	return !slices.ContainsFunc(w.pending, w.ready)
-}
-
-// recheck makes the deployment look at the unchanged services once more, because the update of another service may have
-// broken them. It reports whether there is such a service.
-func (w *waiter) recheck() (again bool) {
-	if w.rechecked != nil || !slices.ContainsFunc(w.followers, (*follower).Changed) {
-		return false
-	}
-	w.rechecked = map[*follower]bool{}
-	for _, f := range w.followers {
-		if !f.Changed() && f.Result == health.Succeeded && !api.Job(f.service.Spec.Mode) {
-			f.Result, again = health.Pending, true
-			w.rechecked[f] = true
-		}
-	}
-	return again
-}
-
-func (w *waiter) waiting() []string {
-	var names []string
-	for _, op := range w.pending {
-		names = append(names, op.Name)
-	}
-	return names
-}
-
-// combine merges the progress output of all services: one line for each service, followed by the tasks that
-// are not running yet.
-func combine(followers []*follower) health.Frame {
-	var all health.Frame
-	width := 0
-	for _, f := range followers {
-		width = max(width, len(f.service.Spec.Name))
-	}
-	for _, f := range followers {
-		name := f.service.Spec.Name
-		all.Overall = append(all.Overall, fmt.Sprintf("%-*s  %s", width, name, f.state()))
-		if f.Done() {
-			continue
-		}
-		if note := f.Frame.Note; note != "" {
-			if f.RollingBack() {
-				note = "rolling back" // The final report shows the reason for the rollback.
-			}
-			all.Note = strings.TrimPrefix(all.Note+"; "+name+": "+note, "; ")
-		}
-		for _, slot := range f.Frame.Slots {
-			if slot.State != "running" && (slot.State != "" || slot.Err != "") {
-				slot.Label = name + " " + slot.Label
-				all.Slots = append(all.Slots, slot)
-			}
-		}
-	}
-	return all
-}
-
-// state returns the progress of the service in one line.
-func (f *follower) state() string {
-	switch {
-	case f.Result == health.RolledBack:
-		return "rolled back"
-	case f.Result == health.Succeeded:
-		return "converged"
-	case f.Result == health.Unplaceable:
-		return string(api.ReleaseUnplaceable)
-	case f.Done():
-		return "failed" // The final report has the reason.
-	case len(f.Frame.Overall) == 0:
-		return ""
-	}
-	state := strings.TrimPrefix(f.Frame.Overall[0], "overall progress: ")
-	if f.Frame.Remaining > 0 {
-		state += ", verifying that the tasks are stable"
-	}
-	return state
-}
-
 // followRemoved sets the result of a service that was removed while the deployment was waiting for it. That is the normal
 // end of a canary.
-func (w *waiter) followRemoved(ctx context.Context, f *follower) error {
-	if isCanary(f.service) {
-		stable, err := w.cluster.ServiceWithReason(ctx, f.service.Spec.Labels[api.CanaryOfLabel])
+func (w *waiter) followRemoved(ctx context.Context, f *decide.Follower) error {
+	if isCanary(f.Service) {
+		stable, err := w.cluster.ServiceWithReason(ctx, f.Service.Spec.Labels[api.CanaryOfLabel])
 		if err == nil {
-			f.canaryEnded(stable)
+			f.CanaryEnded(stable)
 			return nil
 		}
 		if !errdefs.IsNotFound(err) {
@@ -278,7 +201,7 @@ func (w *waiter) followRemoved(ctx context.Context, f *follower) error {
 
 // removePostponed removes the pruned services that were kept for the migrations, once all migrations have succeeded.
 func (w *waiter) removePostponed(ctx context.Context) error {
-	if len(w.postponed) == 0 || slices.ContainsFunc(w.migrations, func(d compose.Dependency) bool { return !w.satisfied(d) }) {
+	if len(w.postponed) == 0 || slices.ContainsFunc(w.migrations, func(d compose.Dependency) bool { return !w.Satisfied(d) }) {
 		return nil
 	}
 	objects := w.postponed
@@ -289,7 +212,7 @@ func (w *waiter) removePostponed(ctx context.Context) error {
 // warnNotRemoved names the pruned services that still exist when the deployment ends.
 func (w *waiter) warnNotRemoved() {
 	why := "the deployment stopped before its migrations finished: deploy again to remove the service"
-	if slices.ContainsFunc(w.migrations, w.hasFailed) {
+	if slices.ContainsFunc(w.migrations, w.HasFailed) {
 		why = "a migration has not succeeded and the old version may need the service"
 	}
 	for _, o := range w.postponed {

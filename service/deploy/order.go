@@ -9,6 +9,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 	"shoal/service/rules/quota"
 )
 
@@ -79,6 +80,21 @@ func (p *planner) passRoom() {
 	for _, first := range fewer {
 		for _, then := range more {
 			p.stack.Precede(first, then)
+		}
+	}
+}
+
+// orderCommands puts each service that has a pre-update command before the services with the same code, so that the order
+// in which services release resources cannot prevent them from waiting for the command.
+func (p *planner) orderCommands() {
+	for _, first := range p.stack.Services {
+		if !decide.HasCommand(&first) {
+			continue
+		}
+		for _, then := range p.stack.Services {
+			if decide.SameCode(&first, &then) && (p.had[first.Spec.Name].ID != "" || p.had[then.Spec.Name].ID != "") {
+				p.stack.Precede(first.Key, then.Key)
+			}
 		}
 	}
 }

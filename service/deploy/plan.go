@@ -12,6 +12,7 @@ import (
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/lib/secret/redact"
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 )
 
 // Plan is what deploying a stack would do. Index identifies the cluster's state that it is based on.
@@ -202,4 +203,14 @@ func redactNotes(notes []api.Note, secrets *redact.Redactor) {
 			*text = secrets.Text(*text)
 		}
 	}
+}
+
+// steps returns what package decide needs to know about the operations on services.
+func steps(operations []Operation) (all []decide.Step) {
+	for _, op := range operations {
+		if op.service != nil {
+			all = append(all, decide.Step{Service: op.service, Exists: op.ID != "", Changes: op.Verb != VerbKeep && op.Verb != VerbResend})
+		}
+	}
+	return all
 }

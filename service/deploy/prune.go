@@ -8,36 +8,16 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 )
 
 // If a migration fails, the services that need it keep their old version, and that version may still need the services
 // that Options.Prune removes. So these services are removed after the migrations, unless they are in the way.
 
-// migrations returns the conditions that are met once a deployment's migrations have succeeded. A migration is the
-// pre-update command of a service that changes, or a job that changes and that another service waits for.
-func migrations(operations []Operation) (all []compose.Dependency) {
-	for _, op := range operations {
-		if op.service == nil || op.Verb == VerbKeep || op.Verb == VerbResend {
-			continue
-		}
-		if hasCommand(op.service) {
-			all = append(all, compose.Dependency{Key: op.service.Key, Condition: prepared})
-		}
-		forJob := func(d compose.Dependency) bool { return d.Key == op.service.Key && d.Condition == compose.Completed }
-		waits := func(other Operation) bool {
-			return other.service != nil && slices.ContainsFunc(other.service.After, forJob)
-		}
-		if slices.ContainsFunc(operations, waits) {
-			all = append(all, compose.Dependency{Key: op.service.Key, Condition: compose.Completed})
-		}
-	}
-	return all
-}
-
 // postponeRemovals moves the removals of services to the end of a plan that has migrations, and returns the checks in the
 // new order. It changes nothing if the dry run shows that other services need the ports, routes, quota or resources first.
 func (p *planner) postponeRemovals(ctx context.Context, checks []serviceCheck) ([]serviceCheck, error) {
-	if !p.Prune || len(migrations(p.result.operations)) == 0 {
+	if !p.Prune || len(decide.Migrations(steps(p.result.operations))) == 0 {
 		return checks, nil
 	}
 	var first, last []serviceCheck
@@ -98,9 +78,4 @@ func sharesAlias(a, b swarm.ServiceSpec) bool {
 		}
 	}
 	return false
-}
-
-// hasFailed reports whether the deployment has seen the service of a condition end without meeting the condition.
-func (w *waiter) hasFailed(d compose.Dependency) bool {
-	return slices.ContainsFunc(w.followers, func(f *follower) bool { return f.service.Key == d.Key && f.Done() && !f.meets(d) })
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 	"shoal/service/health"
 )
 
@@ -16,11 +17,11 @@ func TestKeptServiceBlamesOnlyFailedMigration(t *testing.T) {
 		health.Failed:  "service st_old was not removed, because a migration has not succeeded",
 	} {
 		var warnings strings.Builder
-		job := newFollower(&compose.Service{Key: "migrate"}, applied{changed: true}, nil)
+		job := decide.NewFollower(&compose.Service{Key: "migrate"}, "", health.Change{Changed: true})
 		job.Result = result
 		w := &waiter{
 			applier:    &applier{execution: &execution{deployment: &deployment{Deployer: Deployer{OnEvent: func(e Event) { fmt.Fprintln(&warnings, e) }}}}},
-			followers:  []*follower{job},
+			Progress:   decide.Progress{Followers: []*decide.Follower{job}},
 			postponed:  []Object{{Name: "st_old"}},
 			migrations: []compose.Dependency{{Key: "migrate", Condition: compose.Completed}},
 		}

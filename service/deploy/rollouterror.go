@@ -13,6 +13,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/client"
 	"shoal/cluster/lib/secret/redact"
+	"shoal/service/deploy/decide"
 )
 
 // RolloutError is the error of a deployment whose services have not converged.
@@ -26,7 +27,7 @@ type RolloutError struct {
 	// Next is the step that the user should take.
 	Next string
 
-	rollback rollbackAdvice
+	rollback decide.RevertAdvice
 }
 
 // ServiceFailure says why one service has not converged.

@@ -59,6 +59,11 @@ var limits = []struct {
 		why:     "planners are pure: values go in, and a decision comes out",
 	},
 	{
+		folders: []string{"service/deploy/decide"},
+		may:     []string{"service/compose", "service/health", "service/rules"},
+		why:     "the leader's decisions in a deployment are pure",
+	},
+	{
 		folders: []string{"network", "lb", "task"},
 		may:     []string{"network", "lb", "task", "cluster/seal", "cluster/rpc", "cluster/content"},
 		why:     "a node acts only on the state that the leader sends it, and has no access to the store",

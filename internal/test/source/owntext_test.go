@@ -23,7 +23,7 @@ var ownTextReaders = map[string]string{
 	"cluster/api.WithImageVolumes":   "it does not append a warning twice",
 	"cluster/api.WithWarning":        "it does not append a warning twice",
 	"service/compose.positionPrefix": "it separates the position from the text of a problem in a Compose file",
-	"service/deploy.state":           "it shortens a line of the progress",
+	"service/deploy/decide.state":    "it shortens a line of the progress",
 
 	// These compare a whole value with a constant, so the constant is the code.
 	"service/volumes.DescribeLoss": "nodes of release 0.4.0 report the kind of a loss as this text",

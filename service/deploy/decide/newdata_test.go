@@ -1,4 +1,4 @@
-package deploy
+package decide
 
 import (
 	"strings"
@@ -48,9 +48,9 @@ func TestFailedFirstTask(t *testing.T) {
 		if !c.wroteNothing {
 			o.TaskReasons = map[string]*api.Reason{"first": {NewData: []string{"data"}}}
 		}
-		f := newFollower(&stack.Services[0], applied{changed: true}, nil)
+		f := NewFollower(&stack.Services[0], "", health.Change{Changed: true})
 		f.Result, f.Converged = health.Succeeded, true
-		warnings := f.checkNewData(stack, o, map[string]bool{"first": c.isEarlier})
+		warnings := f.CheckNewData(stack, o, map[string]bool{"first": c.isEarlier})
 		if (f.Result == health.Failed) != c.fails || f.Converged == c.fails || (len(warnings) > 0) != c.warns {
 			t.Errorf("%s: %+v, warnings %q", name, f.Rollout, warnings)
 		}
@@ -58,4 +58,8 @@ func TestFailedFirstTask(t *testing.T) {
 			t.Errorf("%s: the next step is %q", name, f.nextStep)
 		}
 	}
+}
+
+func specWith(image string) swarm.ServiceSpec {
+	return swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}}}
 }

@@ -1,4 +1,4 @@
-package deploy
+package decide
 
 import (
 	"strings"
@@ -59,12 +59,12 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 		"start on a lost node": {tasks: always(checking), isDown: true, failsAt: 10},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var clock stallClock
-			f, failedAt := newFollower(&compose.Service{Spec: c.spec}, applied{changed: true}, nil), 0
+			var clock StallClock
+			f, failedAt := NewFollower(&compose.Service{Spec: c.spec}, "", health.Change{Changed: true}), 0
 			for minute := 0; minute <= 60 && failedAt == 0; minute++ {
 				seen := health.NewObservation(api.ServiceWithReason{Service: swarm.Service{Spec: c.spec}}, c.tasks(minute))
 				seen.Down = map[string]bool{"": c.isDown}
-				clock.check(f, seen, time.Unix(int64(minute)*60, 0))
+				clock.Check(f, seen, time.Unix(int64(minute)*60, 0))
 				if f.Done() {
 					failedAt = minute
 				}
@@ -80,13 +80,13 @@ func TestWaitingMemberSharesTheProgressOfItsGroup(t *testing.T) {
 	var spec swarm.ServiceSpec
 	spec.Labels = map[string]string{api.ApartLabel: "db"}
 	service := api.ServiceWithReason{Service: swarm.Service{Spec: spec}}
-	working := newFollower(&compose.Service{Spec: spec}, applied{changed: true}, nil)
-	waiting := newFollower(&compose.Service{Spec: spec}, applied{changed: true}, nil)
+	working := NewFollower(&compose.Service{Spec: spec}, "", health.Change{Changed: true})
+	waiting := NewFollower(&compose.Service{Spec: spec}, "", health.Change{Changed: true})
 	waiting.Blocked = &swarm.Task{Status: swarm.TaskStatus{Err: "it waits for db.1"}}
 	running := []api.TaskWithReason{{Task: swarm.Task{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}}
-	var clock stallClock
-	check := func(f *follower, tasks []api.TaskWithReason, minute int64) {
-		clock.check(f, health.NewObservation(service, tasks), time.Unix(minute*60, 0))
+	var clock StallClock
+	check := func(f *Follower, tasks []api.TaskWithReason, minute int64) {
+		clock.Check(f, health.NewObservation(service, tasks), time.Unix(minute*60, 0))
 	}
 	check(waiting, nil, 0)
 	check(working, running, 8)
@@ -104,15 +104,15 @@ func TestWaitingMembersDoNotExtendTheDeadlineOfAHungHook(t *testing.T) {
 	var spec swarm.ServiceSpec
 	spec.Labels = map[string]string{api.ApartLabel: "db", api.PreStartLabel: "migrate"}
 	service := api.ServiceWithReason{Service: swarm.Service{Spec: spec}}
-	hung := newFollower(&compose.Service{Spec: spec}, applied{changed: true}, nil)
-	waiting := newFollower(&compose.Service{Spec: spec}, applied{changed: true}, nil)
+	hung := NewFollower(&compose.Service{Spec: spec}, "", health.Change{Changed: true})
+	waiting := NewFollower(&compose.Service{Spec: spec}, "", health.Change{Changed: true})
 	hung.Blocked, waiting.Blocked = &swarm.Task{}, &swarm.Task{} // The second replica of the first service waits, too.
 	starting := []api.TaskWithReason{{Task: swarm.Task{Status: swarm.TaskStatus{State: swarm.TaskStateStarting}}}}
-	var clock stallClock
+	var clock StallClock
 	for minute := range int64(61) {
 		now := time.Unix(minute*60, 0)
-		clock.check(hung, health.NewObservation(service, starting), now)
-		clock.check(waiting, health.NewObservation(service, nil), now)
+		clock.Check(hung, health.NewObservation(service, starting), now)
+		clock.Check(waiting, health.NewObservation(service, nil), now)
 		if want := minute == 60; hung.Done() != want || waiting.Done() != want {
 			t.Fatalf("after %d minutes, the failures are %q and %q", minute, hung.Why, waiting.Why)
 		}

@@ -1,4 +1,4 @@
-package deploy
+package decide
 
 import (
 	"fmt"
@@ -79,17 +79,17 @@ func (t *failedFirstTask) isWrittenBy(spec swarm.ServiceSpec) bool {
 	})
 }
 
-// checkNewData withholds the success of a service whose first task has failed on new data. It returns a warning instead
+// CheckNewData withholds the success of a service whose first task has failed on new data. It returns a warning instead
 // if the failure may be harmless, or if it does not decide the result.
-func (f *follower) checkNewData(stack *compose.Stack, o health.Observation, ended map[string]bool) (warnings []string) {
+func (f *Follower) CheckNewData(stack *compose.Stack, o health.Observation, ended map[string]bool) (warnings []string) {
 	if f.firstTask == nil && stack.Semantics == compose.ComposeSemantics {
 		f.firstTask = findFailedFirstTask(o)
 	}
-	t, name := f.firstTask, f.service.Spec.Name
+	t, name := f.firstTask, f.Service.Spec.Name
 	if t == nil {
 		return nil
 	}
-	mayBeHarmless := t.mayBeHarmless(stack, f.service)
+	mayBeHarmless := t.mayBeHarmless(stack, f.Service)
 	isEarlier := ended[t.id] || !f.Changed()
 	if !mayBeHarmless && !isEarlier {
 		f.Converged = false // Services that wait for a healthy database must not start.

@@ -1,4 +1,4 @@
-package deploy
+package decide
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ const (
 	maxExtension = time.Hour - progressDeadline
 )
 
-// stallClock remembers the last progress of each service of a deployment. The zero value is ready to use.
-type stallClock map[*follower]*serviceProgress
+// StallClock remembers the last progress of each service of a deployment. The zero value is ready to use.
+type StallClock map[*Follower]*serviceProgress
 
 type serviceProgress struct {
 	at time.Time
@@ -34,10 +34,10 @@ type serviceProgress struct {
 
 func (p *serviceProgress) lastActive() time.Time { return p.at.Add(p.extension) }
 
-// check fails a service that has made no progress for too long.
-func (c *stallClock) check(f *follower, o health.Observation, now time.Time) {
+// Check fails a service that has made no progress for too long.
+func (c *StallClock) Check(f *Follower, o health.Observation, now time.Time) {
 	if *c == nil {
-		*c = stallClock{}
+		*c = StallClock{}
 	}
 	last := (*c)[f]
 	if last == nil {

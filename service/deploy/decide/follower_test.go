@@ -1,4 +1,4 @@
-package deploy
+package decide
 
 import (
 	"strings"
@@ -13,6 +13,43 @@ import (
 	"shoal/service/compose"
 	"shoal/service/health"
 )
+
+func TestUnchangedServiceMustRun(t *testing.T) {
+	start := time.Unix(100, 0)
+	task := func(id string, slot int, state swarm.TaskState) swarm.Task {
+		return swarm.Task{ID: id, Slot: slot, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: state, Timestamp: start}}
+	}
+	first, second := task("a", 1, swarm.TaskStateRunning), task("b", 2, swarm.TaskStateRunning)
+	crashed := task("c", 2, swarm.TaskStateFailed)
+	paused := &swarm.UpdateStatus{State: swarm.UpdateStatePaused, StartedAt: &start}
+	for name, c := range map[string]struct {
+		tasks  []swarm.Task
+		update *swarm.UpdateStatus
+		want   health.Result
+		after  int // the earliest second of the result
+	}{
+		"runs":                           {[]swarm.Task{first, second}, nil, health.Succeeded, 0},
+		"has just restarted":             {[]swarm.Task{first, second, crashed}, nil, health.Succeeded, 5},
+		"is down":                        {[]swarm.Task{first, crashed}, nil, health.Failed, 0},
+		"paused halfway":                 {[]swarm.Task{first}, paused, health.Failed, 0},
+		"paused after the last new task": {[]swarm.Task{first, second}, paused, health.Succeeded, 0},
+	} {
+		var service swarm.Service
+		service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(2))}
+		service.UpdateStatus = c.update
+		f := NewFollower(&compose.Service{Spec: service.Spec}, "", health.Change{Before: c.update, FailedBefore: map[string]bool{"c": true}})
+		seconds := 0
+		for ; seconds < 60; seconds++ {
+			f.Observe(health.Observation{Service: service, Tasks: c.tasks}, start.Add(time.Duration(seconds)*time.Second))
+			if f.Done() {
+				break
+			}
+		}
+		if f.Result != c.want || seconds < c.after {
+			t.Errorf("%s: result %d (%s) after %d seconds", name, f.Result, f.Why, seconds)
+		}
+	}
+}
 
 // TestFollower feeds the same service state to a deployment follower for a minute, and checks the result that
 // the follower reports.
@@ -30,54 +67,54 @@ func TestFollower(t *testing.T) {
 		task("d", 1, swarm.TaskStatePending, "restart waits: exit 1"),
 	}
 	for name, test := range map[string]struct {
-		tasks   []swarm.Task
-		update  *swarm.UpdateStatus
-		applied applied
-		result  health.Result
-		failed  string
+		tasks  []swarm.Task
+		update *swarm.UpdateStatus
+		change health.Change
+		result health.Result
+		failed string
 	}{
-		"runs":          {running, nil, applied{changed: true}, health.Succeeded, ""},
-		"is as it was":  {running, nil, applied{}, health.Succeeded, ""},
-		"on its way":    {[]swarm.Task{task("a", 1, swarm.TaskStatePreparing, "")}, nil, applied{changed: true}, health.Pending, ""},
-		"fails":         {failing, nil, applied{changed: true}, health.Failed, "a"},
-		"failed before": {failing, nil, applied{}, health.Pending, ""},
+		"runs":          {running, nil, health.Change{Changed: true}, health.Succeeded, ""},
+		"is as it was":  {running, nil, health.Change{}, health.Succeeded, ""},
+		"on its way":    {[]swarm.Task{task("a", 1, swarm.TaskStatePreparing, "")}, nil, health.Change{Changed: true}, health.Pending, ""},
+		"fails":         {failing, nil, health.Change{Changed: true}, health.Failed, "a"},
+		"failed before": {failing, nil, health.Change{}, health.Pending, ""},
 		"was failing": {
 			append(failing[:3:3], task("d", 1, swarm.TaskStatePending, "restart 7 waits until 12:00:00 UTC after 7 failures in a row: exit 1")),
 			nil,
-			applied{},
+			health.Change{},
 			health.Failed, "a",
 		},
 		"failed once more, long after": {
 			append(failing[:3:3], task("d", 1, swarm.TaskStatePending, "restart waits until 12:00:00 UTC after a failure: exit 1")),
 			nil,
-			applied{},
+			health.Change{},
 			health.Pending, "",
 		},
 		"completes again and again": {
 			[]swarm.Task{task("a", 1, swarm.TaskStateComplete, ""), task("b", 1, swarm.TaskStateComplete, ""), task("c", 1, swarm.TaskStateComplete, ""), task("d", 1, swarm.TaskStatePending, "")},
 			nil,
-			applied{changed: true},
+			health.Change{Changed: true},
 			health.Failed, "a",
 		},
-		"given up":           {failing[:1], nil, applied{changed: true}, health.Failed, "a"},
-		"waits to try again": {failing[2:], nil, applied{changed: true}, health.Pending, "c"},
-		"no node":            {[]swarm.Task{task("a", 1, swarm.TaskStatePending, "no suitable node (x)")}, nil, applied{changed: true}, health.Unplaceable, "a"},
+		"given up":           {failing[:1], nil, health.Change{Changed: true}, health.Failed, "a"},
+		"waits to try again": {failing[2:], nil, health.Change{Changed: true}, health.Pending, "c"},
+		"no node":            {[]swarm.Task{task("a", 1, swarm.TaskStatePending, "no suitable node (x)")}, nil, health.Change{Changed: true}, health.Unplaceable, "a"},
 		"updating without a node": {
 			[]swarm.Task{task("a", 1, swarm.TaskStatePending, "no suitable node (x)")},
 			&swarm.UpdateStatus{State: swarm.UpdateStateUpdating, Message: "update in progress; it waits for a node: no suitable node (x)"},
-			applied{changed: true},
+			health.Change{Changed: true},
 			health.Unplaceable, "a",
 		},
-		"old tasks make room": {[]swarm.Task{task("a", 1, swarm.TaskStatePending, "no suitable node (x)")}, status(swarm.UpdateStateUpdating, now), applied{changed: true}, health.Pending, "a"},
-		"paused":              {failing[:1], status(swarm.UpdateStatePaused, now), applied{changed: true, before: status(swarm.UpdateStateCompleted, before)}, health.Failed, "a"},
-		"updating":            {failing, status(swarm.UpdateStateUpdating, now), applied{changed: true}, health.Pending, "a"},
-		"back":                {running, status(swarm.UpdateStateRollbackCompleted, now), applied{changed: true}, health.RolledBack, ""},
+		"old tasks make room": {[]swarm.Task{task("a", 1, swarm.TaskStatePending, "no suitable node (x)")}, status(swarm.UpdateStateUpdating, now), health.Change{Changed: true}, health.Pending, "a"},
+		"paused":              {failing[:1], status(swarm.UpdateStatePaused, now), health.Change{Changed: true, Before: status(swarm.UpdateStateCompleted, before)}, health.Failed, "a"},
+		"updating":            {failing, status(swarm.UpdateStateUpdating, now), health.Change{Changed: true}, health.Pending, "a"},
+		"back":                {running, status(swarm.UpdateStateRollbackCompleted, now), health.Change{Changed: true}, health.RolledBack, ""},
 		"back long ago": {
 			running, status(swarm.UpdateStateRollbackCompleted, before),
-			applied{changed: true, before: status(swarm.UpdateStateRollbackCompleted, before)},
+			health.Change{Changed: true, Before: status(swarm.UpdateStateRollbackCompleted, before)},
 			health.Succeeded, "",
 		},
-		"back before, and not changed": {running, status(swarm.UpdateStateRollbackCompleted, before), applied{}, health.Succeeded, ""},
+		"back before, and not changed": {running, status(swarm.UpdateStateRollbackCompleted, before), health.Change{}, health.Succeeded, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			one := uint64(1)
@@ -87,9 +124,10 @@ func TestFollower(t *testing.T) {
 			service.UpdateStatus = test.update
 			known := map[string]bool{}
 			for _, task := range test.tasks {
-				known[task.ID] = !test.applied.changed && api.Terminal(task.Status.State)
+				known[task.ID] = !test.change.Changed && api.Terminal(task.Status.State)
 			}
-			f := newFollower(&compose.Service{Spec: service.Spec}, test.applied, known)
+			test.change.FailedBefore = known
+			f := NewFollower(&compose.Service{Spec: service.Spec}, "", test.change)
 			for second := 0; second < 60 && !f.Done(); second++ {
 				f.Observe(health.Observation{Service: service, Tasks: test.tasks}, now.Add(time.Duration(second)*time.Second))
 			}
@@ -108,7 +146,7 @@ func TestFollower(t *testing.T) {
 // the progress output.
 func TestRollbackReason(t *testing.T) {
 	const blame = "update rolled back due to failure or early termination of task abc"
-	f := newFollower(&compose.Service{}, applied{changed: true}, nil)
+	f := NewFollower(&compose.Service{}, "", health.Change{Changed: true})
 	now := time.Unix(100, 0)
 	for _, state := range []swarm.UpdateState{swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackCompleted} {
 		var service swarm.Service
@@ -116,7 +154,7 @@ func TestRollbackReason(t *testing.T) {
 		running := swarm.Task{ID: "a", Slot: 1, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
 		for second := range 10 {
 			f.Observe(health.Observation{Service: service, Tasks: []swarm.Task{running}}, now.Add(time.Duration(second)*time.Second))
-			for _, line := range progress.Screen(combine([]*follower{f}), 200, 50) {
+			for _, line := range progress.Screen(Frame([]*Follower{f}), 200, 50) {
 				if strings.Contains(line, "exit 1") {
 					t.Errorf("%s: the progress says %q", state, line)
 				}
@@ -138,7 +176,7 @@ func TestFailuresBefore(t *testing.T) {
 		failed.ID, known[id] = id, true
 		tasks = append(tasks, failed)
 	}
-	f := newFollower(&compose.Service{}, applied{changed: true}, known)
+	f := NewFollower(&compose.Service{}, "", health.Change{Changed: true, FailedBefore: known})
 	if f.Observe(health.Observation{Tasks: tasks}, time.Unix(100, 0)); f.Done() {
 		t.Errorf("ended: %s", f.Why)
 	}

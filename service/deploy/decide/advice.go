@@ -1,0 +1,93 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/go-units"
+
+	"shoal/cluster/api"
+	"shoal/service/health"
+)
+
+// MemoryStep returns the next step for a task that the kernel has killed for lack of memory, and "" for other tasks or nil.
+// inStackFile says whether the service's limit is set in a stack file, or with a flag.
+func MemoryStep(service string, t *swarm.Task, inStackFile bool) string {
+	if t == nil || !api.TaskStatusReason(t.Status, nil).Involves(api.ReasonOOMKilled) {
+		return ""
+	}
+	problem, field, flag := "has no memory limit, and its node ran out of memory: reserve memory", "reservations", "--reserve-memory"
+	if r := t.Spec.Resources; r != nil && r.Limits != nil && r.Limits.MemoryBytes > 0 {
+		problem = "ran out of memory with a limit of " + units.BytesSize(float64(r.Limits.MemoryBytes)) + ": raise the limit"
+		field, flag = "limits", "--limit-memory"
+	}
+	if inStackFile {
+		return fmt.Sprintf("%s %s (deploy.resources.%s.memory), and deploy again", service, problem, field)
+	}
+	return fmt.Sprintf("%[1]s %[2]s with 'shoal service update %[3]s SIZE %[1]s'", service, problem, flag)
+}
+
+// Aftermath holds the facts that decide what a user should do after a failed deployment.
+type Aftermath struct {
+	Stack                           string
+	FromGit, FromFolder, IsRollback bool
+	// CanRollBack is set if changes have remained in the stack, and an earlier release has worked.
+	CanRollBack bool
+	// paused is an unchanged service whose earlier update is paused. Deploying the same files again does not resume it.
+	paused string
+	// startOver has a step for each service whose first task has left new data half-initialized.
+	startOver []string
+}
+
+// FailedService is a service that has not converged. Task shows the problem, or is nil.
+type FailedService struct {
+	Name   string
+	Result api.ReleaseResult
+	Task   *swarm.Task
+}
+
+// Aftermath returns the facts that the services show. hasWorked says whether an earlier release has worked.
+func (p *Progress) Aftermath(stack string, hasWorked bool) Aftermath {
+	a := Aftermath{Stack: stack}
+	changed := false
+	for _, f := range p.Followers {
+		changed = changed || f.Changed() && f.Result != health.RolledBack
+		if f.nextStep != "" {
+			a.startOver = append(a.startOver, f.nextStep)
+		}
+		if !f.Changed() && f.Result == health.Failed && f.Update.Paused() {
+			a.paused = f.Service.Spec.Name
+		}
+	}
+	a.CanRollBack = hasWorked && (changed || a.paused != "")
+	return a
+}
+
+// NextStep returns the one thing to do about a failed deployment.
+func (a Aftermath) NextStep(result api.ReleaseResult, failed []FailedService) string {
+	for _, s := range failed {
+		if step := MemoryStep(s.Name, s.Task, !a.FromFolder); step != "" {
+			return strings.Join(append([]string{step}, a.startOver...), "\n")
+		}
+	}
+	unplaceable := slices.IndexFunc(failed, func(s FailedService) bool { return s.Result == api.ReleaseUnplaceable })
+	switch {
+	case len(a.startOver) > 0:
+		return strings.Join(a.startOver, "\n")
+	case result == api.ReleaseUnplaceable && unplaceable >= 0:
+		return fmt.Sprintf("see why each node refuses the tasks with 'shoal service explain %s'", failed[unplaceable].Name)
+	case result == api.ReleaseTimedOut:
+		return fmt.Sprintf("check the progress with 'shoal ps %s'", a.Stack)
+	case a.IsRollback:
+		return fmt.Sprintf("choose another release from 'shoal stack history %s', and roll back to it with --to", a.Stack)
+	case a.paused != "" && (a.FromGit || !a.CanRollBack):
+		return fmt.Sprintf("fix the cause, and resume with 'shoal service update %s'", a.paused)
+	case a.FromGit:
+		return "fix the cause, and push a new commit"
+	case a.CanRollBack:
+		return fmt.Sprintf("return to the last working release with 'shoal stack rollback %s'", a.Stack)
+	}
+	return "fix the cause, and deploy again"
+}

@@ -1,0 +1,87 @@
+package decide
+
+import (
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/health"
+)
+
+// RollsBack reports whether a policy returns a stack to the previous release if the service with this spec fails.
+func RollsBack(policy api.RollbackPolicy, failed *swarm.ServiceSpec) bool {
+	if policy != api.RollbackByService {
+		return policy == api.RollbackAlways
+	}
+	return api.Job(failed.Mode) || failed.UpdateConfig == nil || failed.UpdateConfig.FailureAction == swarm.UpdateFailureActionRollback
+}
+
+// RevertAdvice is what the services of a failed deployment say about reverting it.
+type RevertAdvice struct {
+	IsUnwanted bool
+	// Keep names services that must stay, because their tasks show that they have left new data half-initialized.
+	Keep []string
+	// Next replaces the user's next step after a revert.
+	Next string
+}
+
+// AdviseRevert returns the advice for a deployment that has failed. The caller sets Next.
+func (p *Progress) AdviseRevert(policy api.RollbackPolicy) (advice RevertAdvice) {
+	isCause := len(p.Pending) > 0
+	for _, f := range p.Followers {
+		// A service that was broken before is no reason to revert. The deployment may even be the first step of the fix.
+		if f.Result == health.Succeeded || !f.Changed() && !p.rechecked[f] {
+			continue
+		}
+		isCause = true
+		advice.IsUnwanted = advice.IsUnwanted || !RollsBack(policy, &f.Service.Spec)
+		if f.nextStep != "" {
+			advice.Keep = append(advice.Keep, f.Service.Spec.Name)
+		}
+	}
+	advice.IsUnwanted = advice.IsUnwanted || !isCause
+	return advice
+}
+
+// RevertTarget says what the revert of a failed deployment does. Release is 0 if there is no revert.
+type RevertTarget struct {
+	Release uint64 `json:",omitempty"`
+	// IsWholeStack is set if the deployment has superseded an unfinished one, whose changes must be reverted, too.
+	IsWholeStack bool     `json:",omitempty"`
+	Keep         []string `json:",omitempty"`
+	Next         string   `json:",omitempty"`
+}
+
+// PreviousRelease returns the target for reverting the release with an ID, given the history with the newest release
+// first. The target is the last release that is not half done. A stack that has never worked has none.
+func PreviousRelease(history []api.Release, deployments []api.DeploymentStatus, id string) (target RevertTarget) {
+	earlier := history[slices.IndexFunc(history, func(r api.Release) bool { return r.ID == id })+1:]
+	if !slices.ContainsFunc(earlier, func(r api.Release) bool { return r.Worked() }) {
+		return target
+	}
+	for i, r := range earlier {
+		if !isHalfDone(r, deployments) {
+			return RevertTarget{Release: r.Number, IsWholeStack: i > 0}
+		}
+		// The releases between a rollback and its target were already given up.
+		if slices.ContainsFunc(earlier, func(to api.Release) bool { return to.Number == r.RollbackTo }) {
+			return RevertTarget{Release: r.RollbackTo, IsWholeStack: true}
+		}
+	}
+	return target
+}
+
+// isHalfDone reports whether a release has never worked, and its deployment has neither completed nor reverted it.
+func isHalfDone(r api.Release, deployments []api.DeploymentStatus) bool {
+	if r.Worked() {
+		return false
+	}
+	wasCutShort := func(d api.DeploymentStatus) bool {
+		if d.Result == api.ReleaseRollbackFailed {
+			return r.ID == d.ID || r.ID == d.ID+api.RevertSuffix
+		}
+		return d.Result == api.ReleaseSuperseded && r.ID == d.ID
+	}
+	return r.Result == api.ReleaseUnfinished || r.Result == api.ReleaseDeploying || slices.ContainsFunc(deployments, wasCutShort)
+}
