@@ -92,6 +92,10 @@ type attempts struct {
 	last    *swarm.Task
 	err     string
 	errAt   time.Time
+	// failedCreated is the creation time of the task with the latest error.
+	failedCreated time.Time
+	// workedCreated is the creation time of the newest task that has run without an error.
+	workedCreated time.Time
 }
 
 func (a *attempts) add(t *swarm.Task) {
@@ -100,6 +104,11 @@ func (a *attempts) add(t *swarm.Task) {
 	}
 	if msg := t.Status.Err; msg != "" && !t.Status.Timestamp.Before(a.errAt) {
 		a.err, a.errAt = msg, t.Status.Timestamp
+		a.failedCreated = t.CreatedAt
+	}
+	hasWorked := t.Status.Err == "" && order[t.Status.State] >= Steps && t.Status.ContainerStatus != nil
+	if hasWorked && t.CreatedAt.After(a.workedCreated) {
+		a.workedCreated = t.CreatedAt
 	}
 	if a.current == nil || better(t, a.current) {
 		a.current = t
@@ -134,7 +143,8 @@ func (a *attempts) slot(label string) Slot {
 	}
 	s.State = string(a.current.Status.State)
 	s.Step = min(order[a.current.Status.State], Steps)
-	if !a.running() {
+	hasRecovered := a.workedCreated.After(a.failedCreated) && a.current.Status.Err == ""
+	if !a.running() && !hasRecovered {
 		s.Err = a.err
 	}
 	if ended(a.current.Status.State) && a.current.Status.State != swarm.TaskStateComplete {
