@@ -129,7 +129,6 @@ func (c converter) finish(out *Stack, written *types.Project) error {
 	wrong = append(wrong, c.shareVolumes(out))
 	detachNetworks(out)
 	out.addressUsers = c.addressUsers()
-	c.fillEmptyFiles(out)
 	for i := range out.Services {
 		s := &out.Services[i]
 		wrong = append(wrong, c.takeProjectMounts(&s.Spec), c.checkWriters(s, written.Services[s.Key]))

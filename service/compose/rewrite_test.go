@@ -61,6 +61,22 @@ func wantEqual(t *testing.T, what string, got, want any) {
 	}
 }
 
+func TestMissingSourceIsNotCalledEmpty(t *testing.T) {
+	for _, source := range []string{"environment: UNSET_PASSWORD", "file: missing.txt"} {
+		text := webWith("secrets: [key], configs: [key]") + "secrets: {key: {" + source + "}}\nconfigs: {key: {" + source + "}}\n"
+		p, err := Load(t.Context(), Input{Name: "st", Semantics: ComposeSemantics, Files: []string{"-"}, Stdin: strings.NewReader(text), Dir: t.TempDir()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := p.Stack("st"); err == nil {
+			t.Errorf("%s: the missing source was accepted", source)
+		}
+		if warnings := fmt.Sprint(p.Warnings); strings.Contains(warnings, "is empty") {
+			t.Errorf("%s: got the warnings %s", source, warnings)
+		}
+	}
+}
+
 func TestComposeRestart(t *testing.T) {
 	for _, tt := range []struct {
 		fields    string

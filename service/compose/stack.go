@@ -215,6 +215,9 @@ func (p *Project) Stack(name string) (*Stack, error) {
 	if err := cmp.Or(p.disk.inputs.failure(), errors.Join(wrong...)); err != nil {
 		return nil, err
 	}
+	if c.semantics == ComposeSemantics {
+		c.fillEmptyFiles(out) // This follows the check for errors, because a source that cannot be read has no data either.
+	}
 	p.describeInputs(out)
 	c.noteOverridePorts(out, written)
 	out.refused = c.refusals(out, written.Secrets)
