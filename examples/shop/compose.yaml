@@ -1,24 +1,39 @@
-x-app: &app                          # shared by web, worker and report
+x-app: &app                          # shared by all services except db
   build: app
   init: true
   environment:
     PGHOST: db
     PGUSER: postgres
     PGPASSWORD: secret://db_password # a secret as a variable
+    PGCONNECT_TIMEOUT: 10
   secrets: [db_password]
-  depends_on: [db]
+  depends_on:
+    migrate: {condition: service_completed_successfully}
 
 services:
   web:
     <<: *app
+    volumes: ["uploads:/uploads"]
+    mem_limit: 128m
+    healthcheck:
+      test: wget -qO- http://127.0.0.1:8000/?health
+      start_interval: 1s
+      start_period: 30s
     deploy:
-      replicas: 3
+      replicas: 2
       labels:
         shoal.http: ${DOMAIN:-shop.test} # reverse proxy and HTTPS
   worker:
     <<: *app
     command: worker
+    volumes: ["uploads:/uploads"]
     scale: ${WORKERS:-1}
+  migrate:                           # runs before each new version starts
+    <<: *app
+    command: psql -v ON_ERROR_STOP=1 --single-transaction -f /schema.sql
+    restart: "no"
+    depends_on:
+      db: {condition: service_healthy}
   report:
     <<: *app
     command: psql -Atc "SELECT 'Orders so far:', count(*) FROM orders" -F " "
@@ -31,18 +46,17 @@ services:
     environment:
       POSTGRES_PASSWORD_FILE: /run/secrets/db_password
     secrets: [db_password]
-    volumes:
-      - data:/var/lib/postgresql/data
-      - ./schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro
+    volumes: ["data:/var/lib/postgresql/data"]
     healthcheck:
       test: pg_isready -h 127.0.0.1
-      interval: 5s
+      start_interval: 1s
       start_period: 2m
 
-volumes:
+volumes:                             # each is replicated to a second node
   data:
-    labels:
-      shoal.copies: "2"              # replicate to a second node
+    labels: {shoal.copies: "2"}
+  uploads:
+    labels: {shoal.copies: "2"}
 
 secrets:
   db_password:

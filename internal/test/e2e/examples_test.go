@@ -71,7 +71,7 @@ for file in /bin/busybox /etc/passwd /etc/group $psql $(LD_TRACE_LOADED_OBJECTS=
 	mkdir -p ".${file%/*}"
 	cp -L "$file" ".$file"
 done
-for program in sh httpd sleep; do ln -s busybox "bin/$program"; done
+for program in sh chown gzip head httpd mkdir mktemp mv pidof sha256sum sleep wget; do ln -s busybox "bin/$program"; done
 echo '#!/bin/sh' >bin/apk
 chmod 755 . bin/apk`
 

@@ -47,7 +47,7 @@ func deployFromCI(t *testing.T, bed *testbed.Bed, folder *testbed.Project) {
 		"${{ vars.SHOAL_HOST }}", "tcp://"+manager.IP.String()+":2376",
 		"${{ vars.CLIENT_URL }}", serveClientBinary(t, bed.Client(), manager.ShoalBinary()),
 	)
-	commit := testbed.Must(t, folder.Shell(`sed -i s/Welcome/Howdy/ app/web && git init -q && git add app compose.yaml schema.sql &&
+	commit := testbed.Must(t, folder.Shell(`sed -i s/Welcome/Howdy/ app/web && git init -q && git add app compose.yaml &&
 		git -c user.name=Ann -c user.email=ann@example.com commit -qm Greet && git rev-parse HEAD`))
 
 	runner := []string{
