@@ -14,7 +14,7 @@ import (
 const examplesDir = "../../../examples"
 
 // deployExamples deploys the projects in examples/ on hosts that have the images of testbed.Debian.
-// TestTutorial deploys the project shop, and TestPatroniExample deploys postgres-ha.
+// TestTutorial and TestShopLifeCycle deploy the project shop, and TestPatroniExample deploys postgres-ha.
 func deployExamples(t *testing.T, bed *testbed.Bed) {
 	h, outside := bed.Host(0), bed.Client()
 	for _, node := range bed.Hosts() {

@@ -1,0 +1,163 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/internal/test/testbed"
+)
+
+// The steps in this file follow the guide nodes.md. The hosts have no sshd, so they join without "shoal node add".
+
+// sshSubstitute connects a login to the daemon of a testbed host, as "ssh OPTIONS -- IP shoal system dial-stdio" would.
+const sshSubstitute = `#!/bin/sh
+while [ "$1" != -- ]; do shift; done
+exec %q --host "unix://$HOME/$2.sock" system dial-stdio
+`
+
+// homeWithSSH creates the owner's home directory with sshSubstitute, and returns the variables that select both.
+func homeWithSSH(t *testing.T, bed *testbed.Bed) (exports string) {
+	t.Helper()
+	home := t.TempDir()
+	script := fmt.Sprintf(sshSubstitute, bed.Host(0).ShoalBinary())
+	if err := os.WriteFile(filepath.Join(home, "ssh"), []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, h := range bed.Hosts() {
+		if err := os.Symlink(h.Socket(), filepath.Join(home, h.IP.String()+".sock")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return fmt.Sprintf(`export HOME=%q; PATH="$HOME:$PATH"; `, home)
+}
+
+// logIn saves the login "prod" for the oldest running server. "shoal node add" saves the same kind of login.
+func (o *shopOwner) logIn(t *testing.T) {
+	o.must(t, "shoal login --name prod ssh://root@"+o.servers[0].IP.String())
+}
+
+func (o *shopOwner) addTwoServers(t *testing.T) error {
+	o.addServer(t, o.bed.Host(1), "worker")
+	o.addServer(t, o.bed.Host(2), "worker")
+	if err := o.expect(t, 0, "shoal node promote h2 h3"); err != nil {
+		return err
+	}
+	o.awaitManagers(t)
+	o.logIn(t)
+	return nil
+}
+
+func (o *shopOwner) addServer(t *testing.T, server *testbed.Host, role string) {
+	join(t, o.servers[0], server, role)
+	o.servers = append(o.servers, server)
+}
+
+// awaitManagers waits until "shoal node ls" would show all running servers as working managers.
+func (o *shopOwner) awaitManagers(t *testing.T) {
+	testbed.Eventually(t, patience, func() error {
+		listed, err := roles(o.servers[0])
+		if err != nil {
+			return err
+		}
+		for _, server := range o.servers {
+			if role := listed[server.Name]; role != "Ready Leader" && role != "Ready Reachable" {
+				return fmt.Errorf("%s is %q", server.Name, role)
+			}
+		}
+		return nil
+	})
+}
+
+// cutPower disconnects all the hosts before it crashes them, so that no other host sees a connection close.
+func cutPower(t *testing.T, hosts ...*testbed.Host) {
+	t.Helper()
+	for _, h := range hosts {
+		if err := h.LinkDown(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, h := range hosts {
+		do(t, h.Crash)
+	}
+}
+
+// loseFirstServer loses the server that has all the data. The shop must come back automatically, and may lose only the
+// orders that shoal had not reported as replicated.
+func (o *shopOwner) loseFirstServer(t *testing.T) error {
+	lost := o.servers[0]
+	replicated := time.Now()
+	isCurrent := func(replica api.CopyStatus) bool { return replica.At.After(replicated) }
+	for _, volume := range []string{"shop_data", "shop_uploads"} {
+		volumeIs(t, lost, volume, func(s api.VolumeStatus) bool {
+			return s.Node == lost.Name && slices.ContainsFunc(s.Copies, isCurrent)
+		})
+	}
+	cutPower(t, lost)
+	o.customer.allowLossSince(replicated)
+	o.servers = o.servers[1:]
+
+	volumeIs(t, o.servers[0], "shop_data", func(s api.VolumeStatus) bool { return s.Node != lost.Name })
+	// Without shoal.ha, a failover takes ten minutes, for which the test does not wait.
+	uploads := volumeIs(t, o.servers[0], "shop_uploads", func(s api.VolumeStatus) bool { return s.Node != lost.Name || !s.HA })
+	if uploads.Node == lost.Name {
+		return errors.New("the database has failed over, but the uploads are still on the lost server")
+	}
+	o.awaitServices(t)
+	return nil
+}
+
+func (o *shopOwner) failOverUploads(t *testing.T) error {
+	if err := o.expect(t, 0, "shoal --context prod volume failover shop_uploads"); err != nil {
+		return err
+	}
+	o.awaitServices(t)
+	return nil
+}
+
+// awaitServices waits for all tasks after their volumes have changed nodes. Commands for volumes wait only for one task.
+func (o *shopOwner) awaitServices(t *testing.T) {
+	for name, replicas := range map[string]int{"shop_db": 1, "shop_web": 2, "shop_worker": 1} {
+		testbed.Eventually(t, patience, running(t, o.servers[0], name, replicas))
+	}
+	// The managers may still have counted the tasks of a lost server.
+	testbed.Eventually(t, patience, func() error { return o.checkVersion(t, "shop", o.productionVersion) })
+}
+
+// bringBackFirstServer boots the lost server with its outdated data, and moves the current data back to it.
+func (o *shopOwner) bringBackFirstServer(t *testing.T) error {
+	first := o.bed.Host(0)
+	if err := first.LinkUp(); err != nil {
+		return err
+	}
+	do(t, first.Boot)
+	o.servers = slices.Insert(o.servers, 0, first)
+	o.awaitManagers(t)
+	if err := o.expect(t, 0, "shoal volume move shop_data h1 && shoal volume move --all shop_uploads h1"); err != nil {
+		return err
+	}
+	o.awaitServices(t)
+	return nil
+}
+
+// retireFirstServer replaces the server that has all the data, and at which the owner has logged in.
+func (o *shopOwner) retireFirstServer(t *testing.T) error {
+	o.addServer(t, o.bed.Host(3), "manager")
+	o.awaitManagers(t)
+	o.must(t, "shoal --context prod node update --availability drain --wait --move-volumes h1")
+	o.must(t, "shoal --context prod node demote h1")
+	o.must(t, "shoal swarm leave")
+	o.servers = o.servers[1:]
+	o.awaitServices(t)
+	return o.expect(t, 0, "shoal --context prod node rm h1")
+}
+
+func (o *shopOwner) removeFirstServerWithNewLogin(t *testing.T) error {
+	o.logIn(t)
+	return o.expect(t, 0, "shoal --context prod node rm h1")
+}
