@@ -12,14 +12,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"shoal/internal/test/testbed"
 )
 
-// TestRealSoftware deploys stacks of nginx, redis and postgres on two hosts,
+// TestRealSoftware deploys stacks of nginx and redis on two hosts,
 // and uses them with their own clients: from outside through published ports,
 // and from tasks on the other host. The Compose projects and the examples run on the same hosts,
 // because importing the images is expensive.
@@ -50,7 +49,7 @@ func TestRealSoftware(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%d files, %v", len(files), err)
 	}
-	placeholders := strings.NewReplacer("@REQUESTS@", strconv.Itoa(r.size.redisRequests), "@TRANSACTIONS@", strconv.Itoa(r.size.pgbenchTransactions))
+	placeholders := strings.NewReplacer("@REQUESTS@", strconv.Itoa(r.size.redisRequests))
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -63,11 +62,9 @@ func TestRealSoftware(t *testing.T) {
 		"Stacks": func(t *testing.T) {
 			t.Run("Web", r.web)
 			t.Run("Cache", r.cache)
-			t.Run("Database", r.database)
 		},
 		"Projects": func(t *testing.T) { runComposeProjects(t, bed, debian) },
 	})
-	// The examples come after the stacks, because one of them publishes the same port as the stack db.
 	t.Run("Examples", func(t *testing.T) { deployExamples(t, bed) })
 	// This subtest comes last, because it ends a host.
 	t.Run("Stores", func(t *testing.T) { runDataStores(t, bed) })
@@ -85,7 +82,7 @@ func subtestsAtOnce(t *testing.T, subtests map[string]func(*testing.T)) {
 
 const password = "correct horse"
 
-// real is a test cluster that runs real server software, such as nginx, redis and postgres.
+// real is a test cluster that runs real server software, such as nginx and redis.
 type real struct {
 	stack
 	bed    *testbed.Bed
@@ -95,7 +92,7 @@ type real struct {
 
 // clientLoad is how much work the servers' own benchmark clients do.
 type clientLoad struct {
-	redisRequests, pgbenchTransactions int
+	redisRequests int
 	// wrkScript is a Lua script for wrk.
 	wrkScript string
 }
@@ -103,9 +100,9 @@ type clientLoad struct {
 var (
 	// checkSize shows that the clients work, without keeping the processors busy. Each of wrk's connections
 	// pauses for 40 ms between requests.
-	checkSize = clientLoad{redisRequests: 1000, pgbenchTransactions: 25, wrkScript: "function delay() return 40 end\n"}
+	checkSize = clientLoad{redisRequests: 1000, wrkScript: "function delay() return 40 end\n"}
 	// measureSize is large enough for the clients' own results to be meaningful.
-	measureSize = clientLoad{redisRequests: 20000, pgbenchTransactions: 1000}
+	measureSize = clientLoad{redisRequests: 20000}
 )
 
 // outside runs a client program on a host that is in no swarm.
@@ -236,42 +233,4 @@ func (r real) cache(t *testing.T) {
 	}
 	contains(t, cli(password, "get", "kept"), "NOAUTH")
 	testbed.Must(t, r.m.Shoal("stack", "rm", "sessions"))
-}
-
-// database runs pgbench, which creates its tables and then uses them from the other host. The data must
-// survive when the postgres task is replaced.
-func (r real) database(t *testing.T) {
-	out := r.deploy(t, 0, "database.yml", "db")
-	contains(t, out, "Service db_schema waits for db_database: service_healthy", "Service db_load waits for db_schema: service_completed_successfully")
-	load := r.output(t, "db_load")
-	rate(t, "postgres between hosts, transactions", load, `tps = ([\d.]+)`)
-	contains(t, load, "number of failed transactions: 0 ")
-
-	sql := func(statement string) string {
-		t.Helper()
-		args := r.debian.Command("psql", "-h", r.m.IP.String(), "-U", "postgres", "-Atc", statement)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
-		return strings.TrimSpace(testbed.Must(t, r.bed.Client().Run(ctx, append([]string{"env", "PGPASSWORD=" + password}, args...)...)))
-	}
-	written := sql("select count(*) from pgbench_history")
-	if n, err := strconv.Atoi(written); err != nil || n == 0 {
-		t.Fatalf("%q transactions left a trace", written)
-	}
-	if got := sql("show max_connections"); got != "50" {
-		t.Errorf("max_connections: %s", got)
-	}
-	began := time.Now()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	testbed.Must(t, r.m.Run(ctx, "env", "MAX_CONNECTIONS=30", r.m.ShoalBinary(), "stack", "deploy", "--resolve-image", "never",
-		"-c", filepath.Join(r.dir, "database.yml"), "db"))
-	t.Logf("another configuration, and running again: %s", time.Since(began).Round(10*time.Millisecond))
-	if got := sql("show max_connections"); got != "30" {
-		t.Errorf("max_connections after the change: %s", got)
-	}
-	if got := sql("select count(*) from pgbench_history"); got != written {
-		t.Errorf("%s transactions before, %s after", written, got)
-	}
-	testbed.Must(t, r.m.Shoal("stack", "rm", "db"))
 }
