@@ -9,11 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
 	"shoal/internal/test/testbed"
 )
 
 // The steps in this file follow the guide nodes.md. The hosts have no sshd, so they join without "shoal node add".
+
+var shopVolumes = []string{"shop_data", "shop_uploads"}
 
 // sshSubstitute connects a login to the daemon of a testbed host, as "ssh OPTIONS -- IP shoal system dial-stdio" would.
 const sshSubstitute = `#!/bin/sh
@@ -58,16 +62,19 @@ func (o *shopOwner) addServer(t *testing.T, server *testbed.Host, role string) {
 	o.servers = append(o.servers, server)
 }
 
-// awaitManagers waits until "shoal node ls" would show all running servers as working managers.
+// awaitManagers waits until all nodes are managers that can run tasks. A node is ready before its engine answers, and
+// says so in its status message.
 func (o *shopOwner) awaitManagers(t *testing.T) {
 	testbed.Eventually(t, patience, func() error {
-		listed, err := roles(o.servers[0])
+		nodes, err := listNodes(o.servers[0])
 		if err != nil {
 			return err
 		}
-		for _, server := range o.servers {
-			if role := listed[server.Name]; role != "Ready Leader" && role != "Ready Reachable" {
-				return fmt.Errorf("%s is %q", server.Name, role)
+		for _, n := range nodes {
+			canRunTasks := n.Status.State == swarm.NodeStateReady && n.Status.Message == ""
+			isManager := n.ManagerStatus != nil && n.ManagerStatus.Reachability == swarm.ReachabilityReachable
+			if !canRunTasks || !isManager {
+				return fmt.Errorf("node %s has the status %+v, and as a manager %+v", n.Description.Hostname, n.Status, n.ManagerStatus)
 			}
 		}
 		return nil
@@ -93,7 +100,7 @@ func (o *shopOwner) loseFirstServer(t *testing.T) error {
 	lost := o.servers[0]
 	replicated := time.Now()
 	isCurrent := func(replica api.CopyStatus) bool { return replica.At.After(replicated) }
-	for _, volume := range []string{"shop_data", "shop_uploads"} {
+	for _, volume := range shopVolumes {
 		volumeIs(t, lost, volume, func(s api.VolumeStatus) bool {
 			return s.Node == lost.Name && slices.ContainsFunc(s.Copies, isCurrent)
 		})
@@ -138,6 +145,11 @@ func (o *shopOwner) bringBackFirstServer(t *testing.T) error {
 	do(t, first.Boot)
 	o.servers = slices.Insert(o.servers, 0, first)
 	o.awaitManagers(t)
+	for _, volume := range shopVolumes {
+		// The server first sets its outdated data aside under another name.
+		isInPlace := func(old api.FormerStatus) bool { return old.Volume == volume }
+		volumeIs(t, first, volume, func(s api.VolumeStatus) bool { return !slices.ContainsFunc(s.Former, isInPlace) })
+	}
 	if err := o.expect(t, 0, "shoal volume move shop_data h1 && shoal volume move --all shop_uploads h1"); err != nil {
 		return err
 	}
