@@ -14,7 +14,7 @@ import (
 const examplesDir = "../../../examples"
 
 // deployExamples deploys the projects in examples/ on hosts that have the images of testbed.Debian.
-// TestTutorial deploys the project shop, and TestPatroniExample deploys postgres-ha.
+// TestTutorial and TestShopLifeCycle deploy the project shop, and TestPatroniExample deploys postgres-ha.
 func deployExamples(t *testing.T, bed *testbed.Bed) {
 	h, outside := bed.Host(0), bed.Client()
 	for _, node := range bed.Hosts() {
@@ -71,7 +71,7 @@ for file in /bin/busybox /etc/passwd /etc/group $psql $(LD_TRACE_LOADED_OBJECTS=
 	mkdir -p ".${file%/*}"
 	cp -L "$file" ".$file"
 done
-for program in sh httpd sleep; do ln -s busybox "bin/$program"; done
+for program in sh chown gzip head httpd mkdir mktemp mv pidof sha256sum sleep wget; do ln -s busybox "bin/$program"; done
 echo '#!/bin/sh' >bin/apk
 chmod 755 . bin/apk`
 

@@ -1,4 +1,0 @@
-CREATE TABLE orders (
-    id      serial PRIMARY KEY,
-    shipped boolean NOT NULL DEFAULT false
-);
