@@ -18,6 +18,20 @@ func ReadRecords(dir string) ([]string, error) {
 	return parseRecords(os.ReadFile(filepath.Join(dir, RecordFile)))
 }
 
+// MountedRecords returns the records that a running database sees now, by the target of each mount.
+func (e *Engine) MountedRecords(containerID string) (map[string][]string, error) {
+	found := map[string][]string{}
+	var problems []error
+	e.ifRunning(containerID, func(c *instance) {
+		for _, dir := range c.process.dirs {
+			records, err := parseRecords(dir.root.ReadFile(RecordFile))
+			found[dir.mount.Target] = records
+			problems = append(problems, err)
+		}
+	})
+	return found, errors.Join(problems...)
+}
+
 func parseRecords(text []byte, err error) ([]string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

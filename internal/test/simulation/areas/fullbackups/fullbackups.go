@@ -94,9 +94,9 @@ func deploy(r *play.Run, args story.Args) {
 	run(r, story.NewArgs("must-succeed", true), "up", "--project-name", stack, "--file", file, "--timeout", "70s")
 }
 
-// createCatalog creates the catalog at the target, unless it exists. A catalog that shoal creates takes half a second of
+// CreateCatalog creates the catalog at the target, unless it exists. A catalog that shoal creates takes half a second of
 // processor time to open, which hundreds of crash points cannot afford.
-func createCatalog(r *play.Run) {
+func CreateCatalog(r *play.Run) {
 	ctx := context.Background()
 	objects, err := target.Open(ctx, target.Config{URL: r.Dir(targetDir)})
 	world.Must(err)
@@ -113,7 +113,7 @@ func createCatalog(r *play.Run) {
 }
 
 func (a *area) save(r *play.Run, args story.Args) {
-	createCatalog(r)
+	CreateCatalog(r)
 	a.mu.Lock()
 	before := map[string][]string{}
 	for key, records := range a.written {

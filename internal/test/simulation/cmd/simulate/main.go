@@ -1,5 +1,5 @@
-// Command simulate plays stories in the simulated cluster, shrinks the stories that fail, tests crash points, and
-// checks that the simulation finds past bugs. Run it with -h for its usage.
+// Command simulate plays stories in the simulated cluster, shrinks the stories that fail, tests crash points and the
+// matrix, and checks that the simulation finds past bugs. Run it with -h for its usage.
 package main
 
 import (
@@ -71,6 +71,10 @@ func execute(ctx context.Context, opts options, stdout io.Writer) (failed bool, 
 			return false, err
 		}
 	}
+	plan, err := planMatrix(opts)
+	if err != nil {
+		return false, err
+	}
 	binary, cleanup, err := prepareBinary(ctx, opts.binary, selected, stdout)
 	if err != nil {
 		return false, err
@@ -84,6 +88,8 @@ func execute(ctx context.Context, opts options, stdout io.Writer) (failed bool, 
 		return s.findMutants(ctx, selected)
 	case opts.command == commandCrashes:
 		return s.playCrashPoints(ctx, operations)
+	case opts.command == commandMatrix:
+		return s.playMatrix(ctx, plan)
 	case opts.printStory:
 		text, err := children.Generate(ctx, opts.seed, opts.theme)
 		fmt.Fprint(stdout, text)

@@ -19,6 +19,7 @@ const usage = `Usage:
   simulate -story FILE [flags]                  Play a story from a file
   simulate mutants [NAME...] [flags]            Check that the simulation finds past bugs
   simulate crashes [NAME...] [flags]            Kill the leader after each commit of an operation
+  simulate matrix [CELL...] [flags]             Play every operation with every setting, or cells such as drain/ha, drain or 'restore-*/ha'
   simulate build [-mutants] -o FILE             Build the binary for -bin
 
 The exit code is 1 if a story failed or too few mutants were found, and 2 for other errors.
@@ -31,6 +32,7 @@ const (
 	commandReplay  = "replay"
 	commandMutants = "mutants"
 	commandCrashes = "crashes"
+	commandMatrix  = "matrix"
 	commandBuild   = "build"
 )
 
@@ -63,7 +65,7 @@ type options struct {
 	reached    bool
 	printStory bool
 
-	// names has the mutants or the operations that a command is limited to.
+	// names has the mutants, operations or cells that a command is limited to.
 	names []string
 
 	// These options are for the mutants command.
@@ -78,9 +80,13 @@ type options struct {
 	withMutants bool
 }
 
+func takesNames(command string) bool {
+	return command == commandMutants || command == commandCrashes || command == commandMatrix
+}
+
 func parseOptions(args []string, stderr io.Writer) (options, error) {
 	o := options{command: commandSeeds}
-	if len(args) > 0 && (args[0] == commandMutants || args[0] == commandCrashes || args[0] == commandBuild) {
+	if len(args) > 0 && (takesNames(args[0]) || args[0] == commandBuild) {
 		o.command = args[0]
 		args = args[1:]
 	}
@@ -118,12 +124,16 @@ func (o *options) defineFlags() *flag.FlagSet {
 	}
 	flags.StringVar(&o.binary, "bin", "", "Use this `file` from 'simulate build' instead of building the simulation")
 	flags.StringVar(&o.outDir, "out", "bin/simulation", "Save failing stories and their traces in this `directory`")
-	flags.Uint64Var(&o.first, "first", 0, "Start with this `seed` (default random)")
+	flags.Uint64Var(&o.first, "first", 0, "Start with this `seed` (default random; for the matrix, 1)")
 	flags.IntVar(&o.parallel, "parallel", runtime.NumCPU(), "Play this many stories at a time")
 	flags.DurationVar(&o.cpuLimit, "cpu-limit", runner.DefaultCPULimit, "Report a story that uses more CPU time as a hang")
 	if o.command != commandMutants {
 		flags.StringVar(&o.log, "log", "", "Add the daemons' logs of this `level` to the trace (default info for new seeds)")
 		flags.StringVar(&o.mutant, "mutant", "", "Switch on the mutant with this `name`")
+	}
+	if o.command == commandMatrix {
+		flags.BoolVar(&o.trace, "trace", false, "Show the trace of each cell")
+		return flags
 	}
 	if o.command == commandCrashes {
 		flags.DurationVar(&o.downtime, "down", points.DefaultDowntime, "Restart the killed daemon after this long")
@@ -152,7 +162,7 @@ func (o *options) setDefaults(given map[string]bool) {
 	if given["seed"] || given["story"] {
 		o.command = commandReplay
 	}
-	if !given["first"] {
+	if !given["first"] && o.command != commandMatrix {
 		// Nine digits are easy to copy, and two runs rarely overlap.
 		o.first = rand.Uint64N(1e9)
 	}
@@ -173,7 +183,7 @@ func (o *options) setDefaults(given map[string]bool) {
 
 func (o *options) validate(given map[string]bool) error {
 	switch {
-	case len(o.names) > 0 && o.command != commandMutants && o.command != commandCrashes:
+	case len(o.names) > 0 && !takesNames(o.command):
 		return fmt.Errorf("unexpected argument %q: see simulate -h", o.names[0])
 	case o.command == commandBuild && o.output == "":
 		return errors.New("the output file is missing: use -o FILE")

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"shoal/internal/test/simulation/areas"
+	"shoal/internal/test/simulation/areas/matrix"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
 	"shoal/internal/test/simulation/world"
@@ -64,6 +65,10 @@ func run(o options) (story.Result, error) {
 	w, err := world.New(world.Config{Seed: s.Seed, Dir: o.dir, LogLevel: o.logLevel})
 	if err != nil {
 		return story.Result{}, err
+	}
+	if matrix.IsCell(s) {
+		// The clients and repairs of the other areas would wake a sleeping app, and hide what an operation leaves undone.
+		all = []play.Area{matrix.New()}
 	}
 	err = play.Play(w, s, all)
 	result := w.Result()

@@ -1,0 +1,66 @@
+package simulation
+
+import (
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"shoal/internal/test/known"
+	"shoal/internal/test/simulation/areas/matrix"
+	"shoal/internal/test/simulation/runner"
+)
+
+// regressionCells have each found a bug, and are a part of every sample.
+var regressionCells = []string{
+	"restore-everything/ha",
+}
+
+// TestMatrix plays a sample of the matrix. RAPID_SEED chooses the sample, which is random otherwise.
+func TestMatrix(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the simulation, which compiles the whole program again")
+	}
+	failures, err := known.Load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := matrix.Cells(failures)
+	cells, err := matrix.Select(all, append(matrix.Sample(all, sampleSeed(t)), regressionCells...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	player := runner.Runner{Binary: filepath.Join(t.TempDir(), "simulated")}
+	if err := runner.Build(t.Context(), player.Binary, ""); err != nil {
+		t.Fatal(err)
+	}
+	for _, cell := range cells {
+		t.Run(cell.Name(), func(t *testing.T) {
+			t.Parallel()
+			outcome, err := player.Run(t.Context(), runner.Request{Story: cell.Story.String()})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Logf("%s simulated with %s of CPU time", outcome.Simulated.Round(time.Second), outcome.CPU)
+			if err := cell.Check(outcome.Result, failures); err != nil {
+				t.Logf("the end of the trace:\n%s\n%s", strings.Join(outcome.Trace[max(0, len(outcome.Trace)-tracedLines):], "\n"), outcome.Output)
+				t.Fatalf("%v\nto play the cell again: make matrix CELLS=%s", err, cell.Name())
+			}
+		})
+	}
+}
+
+func sampleSeed(t *testing.T) uint64 {
+	text := os.Getenv("RAPID_SEED")
+	if text == "" {
+		return rand.Uint64()
+	}
+	seed, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		t.Fatalf("RAPID_SEED is not a number: %v", err)
+	}
+	return seed
+}
