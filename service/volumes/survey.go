@@ -87,7 +87,9 @@ func (s *Survey) eachSlot(svc *api.Service, visit func(mounts []api.VolumeMount,
 	following := func(spec *swarm.ServiceSpec, slot int) []api.VolumeMount {
 		return slices.DeleteFunc(api.DataMounts(svc, spec, slot), func(m api.VolumeMount) bool { return !m.RunsOnHomeNode() })
 	}
-	visit(slices.DeleteFunc(following(&svc.Spec, 1), func(m api.VolumeMount) bool { return m.PerSlot }), nil, true)
+	// A sleeping service has no task, but wakes with the volumes of its first slot.
+	isAsleep := orchestrator.IsAsleep(s.view.MainOf(svc))
+	visit(slices.DeleteFunc(following(&svc.Spec, 1), func(m api.VolumeMount) bool { return m.PerSlot && !isAsleep }), nil, true)
 	for t := range s.view.Tasks.By(store.ByService, svc.ID) {
 		r, ok := s.view.Revisions.Get(t.Revision)
 		switch {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"shoal/cluster/api"
 	"shoal/service/rollout/autoscale"
 )
 
@@ -58,4 +59,10 @@ func (u *toolUses) prune(autoscaled map[string]*scaled) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	maps.DeleteFunc(u.byService, func(id string, use toolUse) bool { return use.open == 0 && autoscaled[id] == nil })
+}
+
+// IsAsleep reports whether an autoscaled service is scaled to zero. The service may also be stopped.
+func IsAsleep(s *api.Service) bool {
+	isAutoscaled := s.Spec.Labels[api.AutoscaleLabel] != ""
+	return isAutoscaled && s.Spec.Mode.Replicated != nil && api.Replicas(s.Spec.Mode) == 0
 }
