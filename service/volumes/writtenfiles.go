@@ -95,7 +95,7 @@ func (s *Survey) needsOwnFiles(u *Use, svc *api.Service) bool {
 	switch {
 	case slices.Contains(u.Services, svc.ID):
 		return false // A later change of the service's spec must not separate the service from its data.
-	case needsSeveralNodes(&svc.Spec), runsElsewhere && svc.Spec.Labels[api.SidecarOfLabel] != "":
+	case s.needsSeveralNodes(svc), runsElsewhere && svc.Spec.Labels[api.SidecarOfLabel] != "":
 		return true
 	case runsAtHome || s.mayRunOn(svc, home):
 		return false
@@ -123,9 +123,18 @@ func (s *Survey) mayRunOn(svc *api.Service, n *api.Node) bool {
 }
 
 // needsSeveralNodes reports whether one node cannot run all replicas of a service, or each replica has its own home node.
-func needsSeveralNodes(spec *swarm.ServiceSpec) bool {
+// Replicas that share a volume are on one node anyway, together with their own volumes.
+func (s *Survey) needsSeveralNodes(svc *api.Service) bool {
+	if orchestrator.NeedsSeveralNodes(&svc.Spec) {
+		return true
+	}
 	isPerSlot := func(m api.VolumeMount) bool { return m.PerSlot && m.RunsOnHomeNode() }
-	return orchestrator.NeedsSeveralNodes(spec) || !orchestrator.RunsOneTask(spec) && slices.ContainsFunc(api.VolumeMounts("", spec, 1), isPerSlot)
+	pinsAllReplicas := func(m api.VolumeMount) bool {
+		other := s.byName[m.Name]
+		return m.Type == api.DataVolume && !m.PerSlot && m.RunsOnHomeNode() && other != nil && other.Home != ""
+	}
+	mounts := api.VolumeMounts("", &svc.Spec, 1)
+	return !orchestrator.RunsOneTask(&svc.Spec) && slices.ContainsFunc(mounts, isPerSlot) && !slices.ContainsFunc(mounts, pinsAllReplicas)
 }
 
 // adoptFiles makes the nodes turn the written folders of a group into volumes. It reports whether the home node can
