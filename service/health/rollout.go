@@ -104,6 +104,10 @@ func (r *Rollout) Observe(o Observation, now time.Time) {
 		r.end(RolledBack, u.Message)
 	case done && r.RollingBack():
 		r.end(RolledBack, "rolled back: "+u.Message)
+	case done && !r.Converged && !counts.any && !r.LacksNode():
+		// The update did not wait for the tasks that are still starting, such as those of a sidecar whose owner had no
+		// task at that time. From now on, the tasks decide.
+		r.watch.updating = false
 	case done && !r.Converged:
 		r.end(Failed, "updated, but not all of its tasks are running")
 	case done, r.Converged && !r.change.Changed:
