@@ -13,6 +13,8 @@ import (
 // keptRollouts is how many rollouts a service keeps, so that a client still finds its own after a few newer ones.
 const keptRollouts = 6
 
+const updatingMessage = "update in progress"
+
 // RequestRollout adds the rollout for a change of a service's spec. The orchestrator begins the rollout. If it is
 // already clear that no task has to be replaced, the rollout finishes at once, which saves a second write.
 func RequestRollout(s, old *api.Service, now time.Time) {
@@ -24,6 +26,9 @@ func RequestRollout(s, old *api.Service, now time.Time) {
 		r = unneeded(r, now)
 	case old.Settings().Stopped:
 		r = running(api.RolloutStart, startingMessage, api.Reason{Code: api.ReasonServiceStarting}, now)
+	case s.Revision != old.Revision && IsAsleep(old) && api.Replicas(s.Spec.Mode) > 0:
+		// No task is replaced, but the failure action must apply if the first task fails.
+		r = running(api.RolloutUpdate, updatingMessage, api.Reason{Code: api.ReasonUpdating}, now)
 	case s.Revision == old.Revision && s.RouteChange == nil && s.PortChange == nil && !old.Rollout().Unfinished():
 		r = unneeded(r, now)
 	}

@@ -111,7 +111,6 @@ func (p *rolloutPlanner) retryEarlierFailures(filled []*slot) {
 
 // begin reports whether a rollout is in progress, and begins one if tasks are outdated.
 func (p *rolloutPlanner) begin(outdated bool) bool {
-	const message = "update in progress"
 	r, why := p.rollout, api.Reason{Code: api.ReasonUpdating}
 	switch {
 	case r.Paused(), !r.InProgress() && !outdated:
@@ -121,10 +120,10 @@ func (p *rolloutPlanner) begin(outdated bool) bool {
 	case r.Is(api.RolloutRollback, api.RolloutFinished) && r.Reason.Code == api.ReasonTaskFailed:
 		p.beginRollout(api.RolloutRollback, r.WithRemark("").Message, r.Reason)
 	case !r.InProgress():
-		p.beginRollout(api.RolloutUpdate, message, why)
+		p.beginRollout(api.RolloutUpdate, updatingMessage, why)
 	// If a service that is being started has outdated tasks, its spec was changed while the service was stopped.
 	case p.starting() && outdated:
-		p.restartRollout(api.RolloutUpdate, message, why)
+		p.restartRollout(api.RolloutUpdate, updatingMessage, why)
 	case r.StartedAt.IsZero():
 		p.restartRollout(r.Kind, r.Message, r.Reason)
 	}

@@ -3,12 +3,14 @@ package serviceapi
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
 	"shoal/service/control"
 	"shoal/service/rollout/autoscale"
+	"shoal/service/rollout/orchestrator"
 )
 
 // The autoscaler controls the number of replicas of a service with the label shoal.autoscale. Users may
@@ -87,6 +89,16 @@ func keepScaled(c *control.Control, sent swarm.ServiceSpec, old *api.Service, au
 		)
 	}
 	return sent, nil
+}
+
+// wakeForDeployment starts one replica of a sleeping service whose tasks a deployment changes. Otherwise the deployment
+// of a broken release would succeed, and the next client would find the failure. A rollback needs no such proof.
+func (ch *change) wakeForDeployment(s, old *api.Service, now time.Time) {
+	isNewRelease := ch.inDeployment && !ch.Rollback && ch.restored == nil && s.Revision != old.Revision
+	if isNewRelease && orchestrator.IsAsleep(old) && orchestrator.IsAsleep(s) && !s.Settings().Stopped {
+		s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
+		s.Scaled = &api.ScaleStep{To: 1, Why: "a deployment checks its new release", At: now}
+	}
 }
 
 // wasRead reports whether a client read a spec from the API, modified it and sent it back. Such a spec

@@ -382,6 +382,7 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 	case ch.onlyBookkeeping(&tx.View, s, old):
 	case old != nil:
 		s.RolledBackImages = rolledback.AfterChange(old.RolledBackImages, &old.Spec, &s.Spec, ch.Rollback || ch.restored != nil)
+		ch.wakeForDeployment(s, old, now)
 		starts = recordUpdate(s, old, ch.Rollback, w, now)
 	default:
 		orchestrator.RecordCreation(s, now.UTC())
