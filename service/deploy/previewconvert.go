@@ -261,6 +261,24 @@ func (c *previewConverter) mounts(s *swarm.ServiceSpec) {
 	}
 }
 
+// keepImageVolumes gives each service a volume at the VOLUME paths where the same service of a deployed stack keeps data.
+// Without such a volume, the preview could neither get a copy of that data nor keep the copy.
+func (c *previewConverter) keepImageVolumes(stack string, deployed []swarm.Service) {
+	paths := map[string][]string{}
+	for _, s := range deployed {
+		paths[strings.TrimPrefix(s.Spec.Name, stack)] = compose.KeptImageVolumes(s.Spec)
+	}
+	for i := range c.stack.Services {
+		s := &c.stack.Services[i]
+		converted := len(s.Spec.TaskTemplate.ContainerSpec.Mounts)
+		s.KeepImageVolumes(paths[strings.TrimPrefix(s.Spec.Name, c.stack.Name)])
+		added := s.Spec.TaskTemplate.ContainerSpec.Mounts[converted:]
+		for j := range added {
+			c.volume(&added[j])
+		}
+	}
+}
+
 // maxListedSlots limits the number of task slots whose volumes the client reports to the managers. The
 // managers already know the volumes of running tasks.
 const maxListedSlots = 20
@@ -277,6 +295,9 @@ func (c *previewConverter) volume(m *mount.Mount) {
 		c.note("the preview gets a copy of the external volume %s", m.Source)
 	case external:
 		c.note("the preview gets an empty volume instead of the external volume %s", m.Source)
+	case elsewhere && c.withData:
+		c.note("volume %s is created as a local volume, because its driver might access the data of the original stack", c.ownVolume(m.Source))
+		o.DriverConfig = nil
 	case elsewhere:
 		c.note("volume %s is created as an empty local volume, because its driver might access the data of the original stack", c.ownVolume(m.Source))
 		o.DriverConfig = nil

@@ -44,6 +44,14 @@ func (d *deployment) isolatePreview(ctx context.Context, c *previewConverter, ha
 	if err != nil {
 		return err
 	}
+	c.keepImageVolumes(d.stack.Name, running)
+	if c.withData {
+		originals, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(c.of)})
+		if err != nil {
+			return err
+		}
+		c.keepImageVolumes(c.of, originals)
+	}
 	allowed := slices.Clone(c.allowed)
 	for _, s := range running {
 		earlier, _ := isolation.Allowed(s.Spec.Labels)

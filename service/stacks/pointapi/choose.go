@@ -82,7 +82,7 @@ func chooseForPreview(s *volumes.Survey, stack string, names []string) (c choice
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		switch u := s.Volume(name); {
 		case u == nil && api.IsProjectFilesName(name): // No container has written to the files.
-		case u == nil || !slices.ContainsFunc(u.Users, isOwn) || u.IsHostPath() || u.State == api.VolumeShared:
+		case u == nil || !slices.ContainsFunc(u.Users, isOwn) || u.State == api.VolumeShared:
 			c.leaveOut("volume " + name + " (it has no home node)")
 		case u.Created:
 			c.volumes = append(c.volumes, u)
