@@ -17,6 +17,12 @@ import (
 // regressionCells have each found a bug, and are a part of every sample.
 var regressionCells = []string{
 	"restore-everything/ha",
+	"fail/sleep",
+	"rollback-with-data/sidecar",
+	"rollback-with-data/all-one-writer",
+	"rollback-with-data/all-many-writers",
+	"preview-with-data/image-volume",
+	"preview-with-data/bound-volume",
 }
 
 // TestMatrix plays a sample of the matrix. RAPID_SEED chooses the sample, which is random otherwise.

@@ -82,6 +82,10 @@ func (t *trial) acceptRefusal(expected refusal) {
 	case errors.As(t.err, &failed) && strings.Contains(failed.Stderr, expected.message):
 		t.err = nil
 		t.SetValue(RefusedValue, expected.reason)
+		if strings.Contains(failed.Stderr, "To undo that: shoal node update --availability active") {
+			t.setAvailability("active", t.home)
+			t.awaitAnswer(production, t.deployed)
+		}
 		t.expectServing(production, t.deployed)
 	}
 }

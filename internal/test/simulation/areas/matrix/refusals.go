@@ -15,7 +15,14 @@ type refusal struct {
 var hostPaths = []string{"host-path", "bound-volume"}
 
 // refusals has the only refusals that do not fail a cell.
-var refusals = []refusal{}
+var refusals = []refusal{
+	{"preview", []string{"host-path"}, "would write to the same host path", "the preview would change the files of production"},
+	{"preview-with-data", []string{"host-path"}, "would write to the same host path", "the preview would change the files of production"},
+	{"preview-with-data", []string{"token"}, "needs that right", "the role deploy may not read the data of production"},
+	{"drain", hostPaths, "has no running task: no suitable node", "a host path belongs to its host, so only the user moves it"},
+	{"failover", hostPaths, "does not move or replicate", "a volume replica would overwrite a directory of another host"},
+	{"restore-volume", hostPaths, "never replaces a host path", "other programs may use the path; the error says how to get the files"},
+}
 
 func findRefusal(operation, setting string) (refusal, bool) {
 	for _, r := range refusals {

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"os/signal"
+	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 
 	"shoal/internal/test/simulation/engine"
@@ -23,6 +25,10 @@ func deployBadRelease(t *trial) {
 	t.expectServing(production, t.deployed)
 }
 
+// rollbackAdvice finds the command that completes a cancellation. Only the user knows whether the earlier release can
+// read what the new release has written, so shoal leaves that step to the user.
+var rollbackAdvice = regexp.MustCompile(`if the earlier image can read that data, run 'shoal (stack rollback [^']+)'`)
+
 // cancelDeployment cancels the deployment of a release that has started, but does not become ready.
 func cancelDeployment(t *trial) {
 	stuck := t.newRelease()
@@ -37,7 +43,10 @@ func cancelDeployment(t *trial) {
 		}
 		return nil
 	})
-	t.develop("stack", "cancel", production.name)
+	canceled := t.develop("stack", "cancel", production.name)
+	if advice := rollbackAdvice.FindStringSubmatch(canceled.Stdout + canceled.Stderr); advice != nil {
+		t.develop(strings.Fields(advice[1])...)
+	}
 	t.expectServing(production, t.deployed)
 	t.expectExit("the canceled deployment", <-ended, 1)
 }
@@ -98,6 +107,10 @@ func previewWithData(t *trial) {
 	copied := stack{name: production.name + "--pr", isIsolated: true}
 	saved := during(func() { t.develop(append(t.publish(next, "feature"), "--preview", "pr", "--with-data")...) })
 	t.ledger.restore(copied, saved, saved.from)
+	t.expectServing(copied, next)
+	// A deployment without the flag must keep the copy.
+	next = t.newRelease()
+	t.develop(append(t.publish(next, "feature"), "--preview", "pr")...)
 	t.checkAndRemovePreview(copied, next)
 }
 

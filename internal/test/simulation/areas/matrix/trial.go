@@ -75,10 +75,10 @@ func (t *trial) await(limit time.Duration, check func() error) {
 	})
 }
 
-// runOn runs a command that must succeed, and returns its output.
-func (t *trial) runOn(h *world.Host, args ...string) string {
+// runOn runs a command that must succeed.
+func (t *trial) runOn(h *world.Host, args ...string) world.Outcome {
 	if t.err != nil {
-		return ""
+		return world.Outcome{}
 	}
 	outcome := h.Shoal(args...)
 	if outcome.Interrupted {
@@ -86,7 +86,7 @@ func (t *trial) runOn(h *world.Host, args ...string) string {
 	} else if !outcome.OK() {
 		t.failf("%q has failed: %w", commandName(args), commandError{outcome})
 	}
-	return outcome.Stdout
+	return outcome
 }
 
 // commandName returns the first two words of a command after its token.
@@ -98,10 +98,12 @@ func commandName(args []string) string {
 }
 
 // administer runs a command of the administrator, who looks after nodes, volumes and backups.
-func (t *trial) administer(args ...string) string { return t.runOn(t.Manager(), args...) }
+func (t *trial) administer(args ...string) world.Outcome { return t.runOn(t.Manager(), args...) }
 
 // develop runs a command of the app's developer, who may have only a limited token.
-func (t *trial) develop(args ...string) { t.runOn(t.Manager(), t.asDeveloper(args...)...) }
+func (t *trial) develop(args ...string) world.Outcome {
+	return t.runOn(t.Manager(), t.asDeveloper(args...)...)
+}
 
 func (t *trial) asDeveloper(args ...string) []string {
 	if t.token == "" {
@@ -147,7 +149,7 @@ func (t *trial) prepareAccess() {
 		for _, privilege := range t.project.privileges {
 			command = append(command, "--allow", privilege)
 		}
-		t.token = strings.TrimSpace(t.administer(command...))
+		t.token = strings.TrimSpace(t.administer(command...).Stdout)
 	}
 }
 
