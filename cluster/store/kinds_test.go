@@ -25,9 +25,11 @@ func TestEveryKindIsDescribed(t *testing.T) {
 		t.Errorf("a view has %d tables for %d kinds, and a kindSet must have a bit for each", tables, len(kinds))
 	}
 
-	// Release 0.4.0 has these kinds, in the order of its snapshots. Its managers cannot read any other.
+	// Release 0.5.0 has these kinds, in the order of its snapshots. Its managers cannot read any other.
 	released := strings.Fields("cluster node service revision task network secret config piece registry guest " +
-		"token role quota policy verdict audit audit-block audit-delivery volume receiver stack-preview git-stack hook")
+		"token role quota policy verdict audit audit-block audit-delivery volume receiver stack-preview git-stack hook " +
+		"data-version release stack-origin deployment-order deployment deployment-log variables stack-sources " +
+		"backup-target restore restore-point")
 	for i, k := range kinds {
 		if first, _ := kindIndex(k.Name); first != i {
 			t.Errorf("kind %s is listed twice", k.Name)

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/nodenet"
 	"shoal/internal/test/datadir"
+	"shoal/service/stacks/contentapi"
 )
 
 // recordings lists the required contents of each directory in testdata/releases, so that tests notice if
@@ -31,6 +33,7 @@ var recordings = map[string]struct {
 	format int        // The format version in node.json. Early releases did not write a version.
 	backup bool       // The recording includes a cluster backup.
 	kinds  []api.Kind // The object kinds that must be present in addition to commonKinds.
+	absent []api.Kind // The commonKinds that the recording does not have.
 }{
 	"b284747":           {},
 	"b2b630e":           {format: 1},
@@ -41,6 +44,15 @@ var recordings = map[string]struct {
 	"fffd74c-wireguard": {format: 3, backup: true},
 	"1ebd528":           {format: 2, backup: true, kinds: featureKinds},
 	"1ebd528-wireguard": {format: 3, backup: true},
+	"4af6d0c":           {format: 4, backup: true, kinds: append([]api.Kind{api.KindRelease, api.KindDeployment}, featureKinds...)},
+	"4af6d0c-wireguard": {format: 3, backup: true},
+	"4af6d0c-project":   {format: 4, backup: true, kinds: projectKinds, absent: []api.Kind{api.KindConfig, api.KindContainerAttachment}},
+}
+
+// projectKinds are the object kinds that release 0.5.0 introduced for a Compose project and its backups.
+var projectKinds = []api.Kind{
+	api.KindDataVersion, api.KindRelease, api.KindStackOrigin, api.KindDeploymentOrder, api.KindDeployment, api.KindDeploymentLog,
+	api.KindStackVariables, api.KindStackSources, api.KindFullBackupTarget, api.KindRestorePoint,
 }
 
 // featureKinds are the object kinds that release 0.3.0 introduced.
@@ -110,15 +122,19 @@ func TestEarlierReleases(t *testing.T) {
 				t.Fatal(err)
 			}
 			sameObjects(t, got, want)
-			hasKinds(t, got, recording.kinds)
+			hasKinds(t, got, recording.kinds, recording.absent)
 		})
 	}
 }
 
-// hasKinds checks that there is at least one object of each kind in commonKinds and in the argument more.
-func hasKinds(t *testing.T, objects []string, more []api.Kind) {
+// hasKinds checks that there is at least one object of each kind in commonKinds and in the argument more,
+// except for the absent kinds.
+func hasKinds(t *testing.T, objects []string, more, absent []api.Kind) {
 	t.Helper()
 	for _, kind := range slices.Concat(commonKinds, more) {
+		if slices.Contains(absent, kind) {
+			continue
+		}
 		prefix := fmt.Sprintf(`{"Kind":%q,`, kind)
 		if !slices.ContainsFunc(objects, func(line string) bool { return strings.HasPrefix(line, prefix) }) {
 			t.Errorf("there is no object of kind %s", kind)
@@ -187,9 +203,11 @@ func TestEarlierBackups(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			header, saved := openBackup(t, filepath.Join("testdata/releases", name, "cluster.backup"))
 			state := store.New()
-			if err := state.Restore(bytes.NewReader(saved)); err != nil {
+			rest := bufio.NewReaderSize(bytes.NewReader(saved), store.SnapshotBuffer)
+			if err := state.Restore(rest); err != nil {
 				t.Fatal(err)
 			}
+			saved = saved[:len(saved)-restoreProjectFiles(t, rest, state.View())]
 			if got := state.View().Cluster().ID; got != header.ClusterID {
 				t.Errorf("the state is of cluster %s, the header of %s", got, header.ClusterID)
 			}
@@ -205,9 +223,24 @@ func TestEarlierBackups(t *testing.T) {
 				}
 			}
 			sameObjects(t, got, want)
-			hasKinds(t, got, recording.kinds)
+			hasKinds(t, got, recording.kinds, recording.absent)
 		})
 	}
+}
+
+// restoreProjectFiles restores and verifies the project files that follow the state in a backup. It returns the number
+// of bytes that they take there.
+func restoreProjectFiles(t *testing.T, rest io.Reader, v *store.View) int {
+	t.Helper()
+	files, err := io.ReadAll(rest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	blobs := contentapi.NewStore(t.TempDir(), seal.NewKey(seal.Owner{}))
+	if err := contentapi.RestoreBackup(blobs, bufio.NewReader(bytes.NewReader(files)), v); err != nil {
+		t.Fatal(err)
+	}
+	return len(files)
 }
 
 // objectLines returns the lines of a snapshot without the header line and the trailer line.

@@ -66,9 +66,9 @@ func Lines(v *store.View) ([]string, error) {
 	return lines, nil
 }
 
-// Pack archives a data directory.
+// Pack archives a data directory, an engine's volumes, or a backup target.
 func Pack(dir, archive string) error {
-	return tar("-czf", archive, "-C", dir, "--owner=0", "--group=0", "--exclude=./lock", ".")
+	return tar("-czf", archive, "-C", dir, "--owner=0", "--group=0", "--exclude=./lock", "--exclude=./backingFsBlockDev", ".")
 }
 
 // Unpack extracts an archive made by Pack into an existing directory.

@@ -17,7 +17,7 @@ import (
 
 // TestRecord records a manager's data directory and a cluster backup, for TestEarlierReleases and
 // TestEarlierBackups (internal/membership) and TestUpgradeFromStoredData (internal/test/e2e). It writes
-// the directories VERSION and VERSION-wireguard:
+// the directories VERSION, VERSION-wireguard and VERSION-project:
 //
 //	make build && SHOAL_BIN=$PWD/bin/shoal SHOAL_RECORD=$PWD/internal/membership/testdata/releases/VERSION go test -run TestRecord ./internal/test/datadir
 //
@@ -35,14 +35,17 @@ func TestRecord(t *testing.T) {
 		r.addVolume()
 		r.addGitStack()
 		r.addAccessControl()
+		r.changeAfterSnapshot()
 		r.save(into)
 	})
 	// WireGuard affects only the node and cluster objects, so this recording omits the other features to stay small.
 	t.Run("wireguard", func(t *testing.T) {
 		r := newRecorder(t, "--wireguard")
 		r.addServices()
+		r.changeAfterSnapshot()
 		r.save(into + "-wireguard")
 	})
+	t.Run("project", func(t *testing.T) { recordProject(t, into+"-project") })
 }
 
 // recorder creates test data in a cluster with the manager h1 and the worker h2. Every external endpoint that
@@ -50,6 +53,8 @@ func TestRecord(t *testing.T) {
 type recorder struct {
 	t       *testing.T
 	manager *testbed.Host
+	// keepsImages includes the images of the content store. The usual test image alone has 4 MB.
+	keepsImages bool
 }
 
 func newRecorder(t *testing.T, initFlags ...string) *recorder {
@@ -168,8 +173,8 @@ func (r *recorder) addAccessControl() {
 	r.shoal("swarm", "update", "--audit-to", "file:///run/audit.log")
 }
 
-// save writes the recording into a directory.
-func (r *recorder) save(into string) {
+// changeAfterSnapshot makes a change that is only in the Raft log.
+func (r *recorder) changeAfterSnapshot() {
 	testbed.Eventually(r.t, time.Minute, func() error {
 		found, err := filepath.Glob(filepath.Join(r.manager.DataDir(), "raft", "snapshots", "*.snap"))
 		if err == nil && len(found) == 0 {
@@ -177,7 +182,11 @@ func (r *recorder) save(into string) {
 		}
 		return err
 	})
-	r.shoal("service", "scale", "web=3") // This change is only in the Raft log, because it is newer than the snapshot.
+	r.shoal("service", "scale", "web=3")
+}
+
+// save writes the recording into a directory.
+func (r *recorder) save(into string) {
 	r.shoal("backup", "save", "--passphrase-file", r.file("passphrase", Passphrase+"\n"), "/run/cluster.backup")
 	backup, err := os.ReadFile(filepath.Join(r.manager.Dir(), "run/cluster.backup"))
 	r.must(err)
@@ -187,6 +196,9 @@ func (r *recorder) save(into string) {
 	objects, err := Objects(r.manager.DataDir(), key)
 	r.must(err)
 	r.must(os.MkdirAll(into, 0o755))
+	if !r.keepsImages {
+		r.must(os.RemoveAll(filepath.Join(r.manager.DataDir(), "content/images")))
+	}
 	r.must(Pack(r.manager.DataDir(), filepath.Join(into, "data.tar.gz")))
 	for name, content := range map[string]string{
 		"unlock-key":     key + "\n",

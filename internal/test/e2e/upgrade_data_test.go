@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -20,7 +19,7 @@ func TestUpgradeFromStoredData(t *testing.T) {
 	bed := testbed.Start(t, 2)
 	h, worker, client := bed.Host(0), bed.Host(1), bed.Client()
 	isUsed := false
-	for _, release := range []string{"51ccca4", "fffd74c", "fffd74c-wireguard", "1ebd528", "1ebd528-wireguard"} {
+	for _, release := range []string{"51ccca4", "fffd74c", "fffd74c-wireguard", "1ebd528", "1ebd528-wireguard", "4af6d0c", "4af6d0c-wireguard"} {
 		passed := t.Run(release, func(t *testing.T) {
 			if isUsed {
 				testbed.Must(t, worker.Shoal("swarm", "leave"))
@@ -35,23 +34,13 @@ func TestUpgradeFromStoredData(t *testing.T) {
 				if strings.Contains(rules, "10.55.255.") != strings.HasPrefix(release, "fffd74c") {
 					t.Errorf("the reverse proxy must have a private source in exactly the clusters of 0.3.0:\n%s", rules)
 				}
-				if release == "fffd74c" || release == "1ebd528" {
+				if release == "fffd74c" || release == "1ebd528" || release == "4af6d0c" {
 					hasRecordedObjects(t, h)
 				}
 			}
 
 			do(t, h.StopShoal)
-			run(t, h.DataDir(), "find", ".", "-mindepth", "1", "-delete")
-			if err := datadir.Unpack(filepath.Join(recording, "data.tar.gz"), h.DataDir()); err != nil {
-				t.Fatal(err)
-			}
-			do(t, startShoal(h))
-			key, err := os.ReadFile(filepath.Join(recording, "unlock-key"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			refusedEventually(t, h, "needs to be unlocked", "node", "ls")
-			pipe(t, h, string(key), "swarm", "unlock")
+			startOnRecording(t, h, recording)
 			works()
 
 			testbed.Must(t, h.Shoal("swarm", "leave", "--force"))

@@ -1,0 +1,78 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"shoal/internal/test/datadir"
+	"shoal/internal/test/testbed"
+)
+
+// TestUpgradeFromStoredProject runs a Compose project that release 0.5.0 has stored, with its variable, image, project
+// files and data; see datadir.TestRecord. The engines do not have the image, so it must come from the recording, too.
+func TestUpgradeFromStoredProject(t *testing.T) {
+	t.Parallel()
+	recording := filepath.Join(checkout(t), "internal/membership/testdata/releases/4af6d0c-project")
+	const (
+		first  = "image-one page-one sent state-one row-one password-one"
+		second = "image-two page-two sent state-two row-two password-two"
+	)
+	runs := func(t *testing.T, h *testbed.Host, stack, want string) {
+		t.Helper()
+		const script = "echo $(/busybox cat /built /site/page /conf/settings /conf/state /data/rows) $PASSWORD"
+		shown(t, func() testbed.Result { return h.Shoal("exec", stack+"_app", "/busybox", "sh", "-c", script) }, want)
+	}
+
+	t.Run("data directory", func(t *testing.T) {
+		h := testbed.Start(t, 1, testbed.WithoutImages()).Host(0)
+		do(t, h.StopShoal)
+		do(t, h.StopEngine)
+		unpackOver(t, filepath.Join(recording, "volumes.tar.gz"), filepath.Join(h.Dir(), "var/lib/docker/volumes"))
+		do(t, h.StartEngine)
+		startOnRecording(t, h, recording)
+		runs(t, h, "wiki", second)
+		contains(t, testbed.Must(t, h.Shoal("env", "ls", "--stack", "wiki", "--reveal")), "password-two")
+		contains(t, testbed.Must(t, h.Shoal("backup", "ls")), "/var/lib/backups")
+
+		testbed.Must(t, h.Shoal("stack", "rollback", "--with-data", "--to", "1", "wiki"))
+		runs(t, h, "wiki", first)
+	})
+	t.Run("full backup", func(t *testing.T) {
+		h := testbed.Start(t, 1, testbed.WithoutImages()).Host(0)
+		target := t.TempDir()
+		unpackOver(t, filepath.Join(recording, "full-backup.tar.gz"), target)
+		restore := []string{"backup", "restore", "--passphrase-file", "/dev/stdin", target}
+		pipe(t, h, datadir.Passphrase, restore...)
+		runs(t, h, "wiki", second)
+		pipe(t, h, datadir.Passphrase, append(restore, "--stack", "wiki", "--as", "copy")...)
+		runs(t, h, "copy", second)
+
+		// This deployment has no folder, so it needs the stored Compose file.
+		testbed.Must(t, h.Shoal("env", "set", "--stack", "wiki", "PASSWORD=new"))
+		runs(t, h, "wiki", strings.Replace(second, "password-two", "new", 1))
+	})
+}
+
+// unpackOver replaces the contents of a directory with those of a recorded archive.
+func unpackOver(t *testing.T, archive, dir string) {
+	t.Helper()
+	run(t, dir, "find", ".", "-mindepth", "1", "-delete")
+	if err := datadir.Unpack(archive, dir); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startOnRecording starts a stopped daemon on a recorded data directory, and unlocks it.
+func startOnRecording(t *testing.T, h *testbed.Host, recording string) {
+	t.Helper()
+	unpackOver(t, filepath.Join(recording, "data.tar.gz"), h.DataDir())
+	do(t, startShoal(h))
+	key, err := os.ReadFile(filepath.Join(recording, "unlock-key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	refusedEventually(t, h, "needs to be unlocked", "node", "ls")
+	pipe(t, h, string(key), "swarm", "unlock")
+}
