@@ -34,7 +34,7 @@ chmod +x /usr/local/bin/rpm`
 		t.Run(system.name, func(t *testing.T) {
 			// A release whose binary cannot install itself is installed by its own script.
 			older := t.TempDir()
-			run(t, checkout(t), "sh", "-c", "git show "+released+":install.sh >"+older+"/install.sh")
+			run(t, checkout(t), "sh", "-c", "git show "+release04+":install.sh >"+older+"/install.sh")
 			releasetest.Write(t, releasetest.Options{Version: "0.2.0", DataFormat: 1, Dir: older})
 			m := newMachine(t, newDebian(t), dir, older)
 			m.sh(t, system.prepare)

@@ -10,11 +10,15 @@ import (
 	"testing"
 
 	shoalrelease "shoal/cluster/lib/release"
+	"shoal/internal/test/releasetest"
 )
 
-// released is the commit of the last shoal release. Nodes and clients of that release must work in the same
-// cluster as nodes and clients of the current version.
-const released = "1ebd5283021cb5e94966dbd11f40193f49e4fa22"
+const (
+	// released is the commit of the last release.
+	released = releasetest.LastCommit
+	// release04 is the commit of release 0.4.0.
+	release04 = "1ebd5283021cb5e94966dbd11f40193f49e4fa22"
+)
 
 // buildReleased returns the path of the last release's binary. It uses SHOAL_RELEASED_BIN if that is set, and
 // otherwise builds the binary from this repository's history.

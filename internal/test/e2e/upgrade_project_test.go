@@ -9,7 +9,6 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster"
 	"shoal/internal/test/testbed"
 )
 
@@ -26,7 +25,7 @@ services:
 `
 
 // upgradedProject is a Compose project that the last release deploys, and that lives through the upgrade. It has a built
-// image, project files, three releases, and an update that waits between its two replicas.
+// image, project files, three releases, and a deployment that waits between its two replicas. Each leader resumes it.
 type upgradedProject struct {
 	*testbed.Project
 	hosts   []*testbed.Host
@@ -55,7 +54,7 @@ func deployUpgradedProject(t *testing.T, hosts []*testbed.Host, m *testbed.Host)
 	p.runs(t, "two two three", "two two two")
 	p.containers = everywhere(t, hosts, "shop_app")
 	p.history = historyOfProject(t, m.ShoalBinary(), m)
-	contains(t, p.history, "1 succeeded", "2 succeeded", "3 timed out")
+	contains(t, p.history, "1 succeeded", "2 succeeded", "3 deploying")
 	return p
 }
 
@@ -106,11 +105,6 @@ func (p *upgradedProject) isUnchanged(t *testing.T, leader *testbed.Host, client
 // finishesAndRollsBack completes the update that the last release began, and returns to the project's first release with
 // that release's client. The folder must still count as the project's origin.
 func (p *upgradedProject) finishesAndRollsBack(t *testing.T, olderClient string) {
-	testbed.Eventually(t, patience, func() error {
-		// The leader moves the project files to the content store.
-		r := p.manager.Run(t.Context(), "sh", "-c", "test -n \"$(ls "+cluster.ContentDir("/var/lib/shoal")+")\"")
-		return r.Err()
-	})
 	p.Write("compose.yaml", fmt.Sprintf(upgradedCompose, "three", "0s"))
 	elsewhere := testbed.NewProject(t, p.manager, "other/shop")
 	elsewhere.Write("compose.yaml", "services: {app: {image: '"+testbed.WebV1+"'}}")

@@ -67,8 +67,6 @@ func TestUpgrade(t *testing.T) {
 		u.restart(t, before, leaderAmong(t, managers))
 	}
 	useClients("new leader", "newleader", first, old)
-	// A manager of the last release would not understand this label.
-	refused(t, first.Shoal("service", "update", "--detach", "--label-add", "shoal.no-home=/cache", "scaled"), "older version")
 	u.restart(t, before, worker)
 	u.restart(t, now, followers[1])
 	u.works(t, worker, followers[1])
@@ -78,7 +76,7 @@ func TestUpgrade(t *testing.T) {
 	}
 	t.Run("later format", func(t *testing.T) { u.refusesLaterFormat(t, old) })
 
-	// Nothing is converted while any node runs the last release, so a manager can be downgraded and keep its data.
+	// A manager can be downgraded and keep its data.
 	u.restart(t, before, old)
 	u.restart(t, now, worker)
 	u.works(t, old, worker)
@@ -97,11 +95,12 @@ func TestUpgrade(t *testing.T) {
 	u.to(t, now, old, worker)
 	t.Run("labels", func(t *testing.T) { acceptsLabels(t, first) })
 
-	// The cluster has the current version now, and the leader converts the releases.
 	for _, m := range managers {
 		testbed.Eventually(t, patience, func() error { return hasDataFormat(m, shoalrelease.DataFormat) })
 	}
-	t.Run("refused downgrade", func(t *testing.T) { u.refusesDowngrade(t, before, old) })
+	// Both versions have the same data format, so a manager can also go back after the whole cluster was upgraded.
+	u.restart(t, before, old)
+	u.untouched(t)
 	project.isUnchanged(t, first, before, now)
 	t.Run("project", func(t *testing.T) { project.finishesAndRollsBack(t, before) })
 	backup := saveBackup(t, before, first)
@@ -110,8 +109,7 @@ func TestUpgrade(t *testing.T) {
 	if err := sameOnDisk(t, u.managers); err != nil {
 		t.Error(err)
 	}
-	t.Run("converted", func(t *testing.T) { hasOnlyConvertedReleases(t, first) })
-	t.Run("refused backup", func(t *testing.T) { refusesBackup(t, before, worker, backup) })
+	t.Run("backup", func(t *testing.T) { restoresBackup(t, before, worker, backup) })
 }
 
 func hasDataFormat(h *testbed.Host, want int) error {
@@ -120,20 +118,6 @@ func hasDataFormat(h *testbed.Host, want int) error {
 		err = fmt.Errorf("%s has data format %d, want %d", h.Name, got, want)
 	}
 	return err
-}
-
-// hasOnlyConvertedReleases checks that a stopped manager stores no release in the form of the last release of shoal.
-func hasOnlyConvertedReleases(t *testing.T, m *testbed.Host) {
-	objects, err := datadir.Objects(m.DataDir(), "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	contains(t, strings.Join(objects, "\n"), `{"Kind":"release",`, `{"Kind":"stack-origin",`, `{"Kind":"deployment-order",`)
-	for _, o := range objects {
-		if strings.HasPrefix(o, `{"Kind":"config",`) && strings.Contains(o, `"acme/releases/`) {
-			t.Errorf("this config was not converted: %s", o)
-		}
-	}
 }
 
 // saveBackup saves a cluster backup with a client, and returns the arguments with which it can be restored.
@@ -145,13 +129,14 @@ func saveBackup(t *testing.T, client string, m *testbed.Host) (args []string) {
 	return args
 }
 
-// refusesBackup takes a host out of its cluster, and checks that an older daemon there refuses a backup that it cannot read.
-func refusesBackup(t *testing.T, binary string, h *testbed.Host, backup []string) {
+// restoresBackup takes a host out of its cluster, and checks that an older daemon there restores a backup of this version.
+func restoresBackup(t *testing.T, binary string, h *testbed.Host, backup []string) {
 	do(t, h.StopShoal)
 	run(t, h.DataDir(), "find", ".", "-mindepth", "1", "-delete")
 	h.Install(binary)
 	do(t, startShoal(h))
-	refused(t, h.Shoal(append([]string{"backup", "restore"}, backup...)...), "written by a newer version of shoal")
+	testbed.Must(t, h.Shoal(append([]string{"backup", "restore"}, backup...)...))
+	contains(t, historyOfProject(t, binary, h), "1 succeeded", "2 succeeded")
 }
 
 // TestUpgradeToWireGuard upgrades the manager of a cluster of the last release, but not its worker. The worker joins
@@ -387,8 +372,7 @@ func (u *upgrade) refusesLaterFormat(t *testing.T, h *testbed.Host) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// This format number is the only thing that makes releases before 0.3.0 refuse a manager's data directory.
-	const format = `"Format": 2,`
+	format := fmt.Sprintf(`"Format": %d,`, shoalrelease.DataFormat)
 	if !strings.Contains(string(identity), format) {
 		t.Fatalf("node.json does not have %s: %s", format, identity)
 	}
@@ -400,19 +384,6 @@ func (u *upgrade) refusesLaterFormat(t *testing.T, h *testbed.Host) {
 	write(strings.Replace(string(identity), format, `"Format": 99,`, 1))
 	refusesData(t, h)
 	write(string(identity))
-	do(t, startShoal(h))
-	u.ready(t)
-	u.untouched(t)
-}
-
-// refusesDowngrade installs an older binary on a manager with converted data, and then returns to the current binary.
-func (u *upgrade) refusesDowngrade(t *testing.T, older string, h *testbed.Host) {
-	t.Helper()
-	current := h.ShoalBinary()
-	do(t, h.StopShoal)
-	h.Install(older)
-	refusesData(t, h)
-	h.Install(current)
 	do(t, startShoal(h))
 	u.ready(t)
 	u.untouched(t)
