@@ -1,0 +1,74 @@
+// Command released runs the end-to-end tests of the last release, unchanged, against the binary in SHOAL_BIN. Those
+// tests stand for the programs that users have written against that release, so each failure is a break, unless
+// accepted.txt says why it is not. The command needs root, and a clone with the whole history.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+)
+
+func main() {
+	var s suite
+	pattern := flag.String("run", "", "run only the tests that match this regular expression (default all)")
+	flag.DurationVar(&s.timeout, "timeout", time.Hour, "fail if the tests take longer")
+	flag.IntVar(&s.parallel, "parallel", runtime.NumCPU()+3, "number of tests that run at the same time")
+	flag.Parse()
+	if err := check(s, *pattern); err != nil {
+		fmt.Fprintln(os.Stderr, "FAIL:", err)
+		os.Exit(1)
+	}
+}
+
+func check(s suite, pattern string) (err error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	accepted, err := parseAccepted(acceptedText)
+	if err != nil {
+		return err
+	}
+	// Without the variable, the tests would build the release itself, and prove nothing.
+	if os.Getenv("SHOAL_BIN") == "" {
+		return errors.New("SHOAL_BIN is not set: set it to the binary to test, or run make test-released")
+	}
+	s.binary, err = filepath.Abs(os.Getenv("SHOAL_BIN"))
+	if err != nil {
+		return err
+	}
+	s.dir, err = os.MkdirTemp("", "shoal-released-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(s.dir)) }()
+	if err := s.checkOut(ctx); err != nil {
+		return err
+	}
+	all, err := s.run(ctx, accepted, "-run", pattern)
+	if err != nil {
+		return err
+	}
+	problems := all.problems(pattern == "")
+	// A test fails with any of its subtests. Only a run without the accepted subtests shows whether the rest of it passes.
+	if parents, subtests := all.partlyAccepted(); len(parents) > 0 {
+		fmt.Println("Repeating without the accepted subtests:", strings.Join(parents, ", "))
+		rest, err := s.run(ctx, nil, "-run", exactPattern(parents), "-skip", exactPattern(subtests))
+		if err != nil {
+			return err
+		}
+		problems = append(problems, rest.problems(false)...)
+	}
+	fmt.Println(all.summary())
+	if len(problems) > 0 {
+		return errors.New(strings.Join(problems, "\nFAIL: "))
+	}
+	return nil
+}
