@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	shoalrelease "shoal/cluster/lib/release"
+	"shoal/internal/test/releasetest"
 	"shoal/internal/test/testbed"
 )
 
@@ -132,7 +133,7 @@ func TestPackageNodeAddRefusals(t *testing.T) {
 func TestPackageNodeAddUpgrades(t *testing.T) {
 	b := newSSHBed(t, 4, testbed.MakeSystem)
 	h1, h2, h3 := b.machines[0], b.machines[1], b.machines[2]
-	old, _ := b.repack(t, shoalrelease.Manifest{Version: "0.5.0", DataFormat: 4}, "cp "+buildReleased(t)+" usr/bin/shoal")
+	old, _ := b.repack(t, shoalrelease.Manifest{Version: releasetest.LastNumber, DataFormat: 4}, "cp "+buildReleased(t)+" usr/bin/shoal")
 	for _, m := range []machine{h1, h2} {
 		m.sh(t, "dpkg -i "+old+"/*.deb")
 	}
@@ -143,7 +144,7 @@ func TestPackageNodeAddUpgrades(t *testing.T) {
 	for _, m := range []machine{h2, h3} {
 		m.sh(t, "shoal swarm join --token "+h1.sh(t, "shoal swarm join-token -q manager")+" "+h1.IP.String()+":2377")
 	}
-	contains(t, testbed.Must(t, b.add(t, "--release "+old+" root@h1 root@h4")), "installing shoal 0.5.0", "3 managers and 1 worker")
+	contains(t, testbed.Must(t, b.add(t, "--release "+old+" root@h1 root@h4")), "installing shoal "+releasetest.LastNumber, "3 managers and 1 worker")
 	for _, m := range b.machines {
 		testbed.AddImages(t, m.Host)
 	}
@@ -155,7 +156,7 @@ func TestPackageNodeAddUpgrades(t *testing.T) {
 
 	// The new version cannot start, first on the node that is upgraded over SSH, and then in the cluster's upgrade.
 	const broken = "/etc/systemd/system/shoal.service.d"
-	b.onAll(t, "mkdir "+broken+`; printf '[Service]\nExecStartPre=/bin/sh -c "shoal --version | grep -F 0.5.0"\n' >`+broken+`/broken.conf
+	b.onAll(t, "mkdir "+broken+`; printf '[Service]\nExecStartPre=/bin/sh -c "shoal --version | grep -F `+releasetest.LastNumber+`"\n' >`+broken+`/broken.conf
 		systemctl daemon-reload; rm -f /usr/local/share/man/man1/shoal.1`)
 	const repair = "rm -rf " + broken + "; systemctl daemon-reload"
 	upgrade := func() testbed.Result {
@@ -164,10 +165,10 @@ func TestPackageNodeAddUpgrades(t *testing.T) {
 	}
 	before := b.onAll(t, containers)
 	load := startLoad(t, b.Client(), url(h2.Host, "8080"))
-	refused(t, upgrade(), "h2: install shoal", "has returned to version 0.5.0")
-	b.onAll(t, `shoal --version | grep -F 0.5.0; systemctl is-active shoal; test -z "$(dpkg --audit)"`)
+	refused(t, upgrade(), "h2: install shoal", "has returned to version "+releasetest.LastNumber)
+	b.onAll(t, `shoal --version | grep -F `+releasetest.LastNumber+`; systemctl is-active shoal; test -z "$(dpkg --audit)"`)
 	h2.sh(t, repair)
-	refused(t, upgrade(), "the upgrade to "+shoalrelease.Number+" has failed", "has returned to version 0.5.0")
+	refused(t, upgrade(), "the upgrade to "+shoalrelease.Number+" has failed", "has returned to version "+releasetest.LastNumber)
 	b.onAll(t, repair)
 
 	out := testbed.Must(t, upgrade())
