@@ -44,7 +44,6 @@ type Host struct {
 	off      atomic.Bool
 	noEngine atomic.Bool
 	booted   atomic.Pointer[time.Time]
-	features atomic.Pointer[[]api.Feature]
 	outsider atomic.Bool
 	isClone  atomic.Bool
 
@@ -158,10 +157,6 @@ func (h *Host) stopEngine() {
 	}
 	h.Engine.Stop()
 }
-
-// SetFeatures makes the host's next daemons report only these features, like daemons of an older release.
-// nil stands for the features of this release.
-func (h *Host) SetFeatures(features []api.Feature) { h.features.Store(&features) }
 
 // Node returns the cluster's node object for this host, or nil. If the host has joined several times, it
 // returns the newest one.

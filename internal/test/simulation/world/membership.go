@@ -53,7 +53,6 @@ func (h *Host) Clone() *Host {
 	clone := h.world.AddHost()
 	clone.unplugged.Store(true)
 	clone.isClone.Store(true)
-	clone.features.Store(h.features.Load())
 	h.world.Tracef("%s has a copy of the disk of %s", clone.Name, h.Name)
 	Must(CopyTree(h.Disk, clone.Disk))
 	Must(copyAttributes(h.Disk, clone.Disk))

@@ -21,7 +21,7 @@ import (
 func (p *process) platform() daemon.Platform {
 	h := p.host
 	booted := *h.booted.Load()
-	platform := daemon.Platform{
+	return daemon.Platform{
 		Network:      p.net,
 		Containers:   h.Engine,
 		Hostname:     func() string { return h.Name },
@@ -41,10 +41,6 @@ func (p *process) platform() daemon.Platform {
 		NewHost:      func(daemon.Config) remote.Host { return hostAgent{process: p, boot: fmt.Sprint(booted.UnixNano())} },
 		Observer:     p,
 	}
-	if features := h.features.Load(); features != nil {
-		platform.Features = *features
-	}
-	return platform
 }
 
 func (p *process) openSockets(paths []string, _ string) ([]net.Listener, io.Closer, error) {

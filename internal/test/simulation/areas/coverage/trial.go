@@ -11,7 +11,6 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
 	"shoal/cluster/client"
 	"shoal/internal/test/simulation/outside"
 	"shoal/internal/test/simulation/play"
@@ -151,13 +150,10 @@ func (t *trial) expectRefusal(line, reason string) {
 	t.expectText(fmt.Sprintf("the error of %q", line), outcome.Stderr, reason)
 }
 
-// isUndisturbed reports whether no fault, no change of the nodes and no earlier release can have affected the trial.
+// isUndisturbed reports whether no fault and no change of the nodes can have affected the trial.
 func (t *trial) isUndisturbed() bool {
 	since := t.began.Add(-faultsLastFor)
 	held := func(kind play.FactKind) bool { return t.Facts.HeldSince(since, play.Fact{Kind: kind}) }
-	if t.State().ClusterVersion() < api.CurrentVersion {
-		return false
-	}
 	return !held(play.Fault) && !held(play.StateReplaced) && !held(play.Retired) && nodeStates(t.Run) == t.nodes
 }
 

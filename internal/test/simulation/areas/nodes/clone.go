@@ -42,8 +42,6 @@ func (a *area) clone(r *play.Run, args story.Args) {
 	}
 	clone, epoch := h.Clone(), r.State().Cluster().RootCA.Epoch
 	a.retire(r, clone)
-	isOld := a.member(h).isOld
-	a.edit(clone, func(m *member) { m.isOld = isOld })
 	time.Sleep(args.Duration("boot"))
 	if !a.bootDuplicate(r, clone, h, epoch) {
 		return
@@ -142,7 +140,7 @@ func (a *area) move(r *play.Run, args story.Args) {
 	a.retire(r, h)
 	h.Unplug()
 	moved, was := h.Clone(), a.member(h)
-	a.edit(moved, func(m *member) { m.role, m.isOld = was.role, was.isOld })
+	a.edit(moved, func(m *member) { m.role = was.role })
 	defer a.beginDowntime(r, moved)()
 	isAfterRecovery := r.Facts.HeldSince(began.Add(-reconnectTime), play.Fact{Kind: play.StateReplaced})
 	mustReconnect := isAfterRecovery && !knowsManager(r, moved)

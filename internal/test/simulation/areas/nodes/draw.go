@@ -11,15 +11,8 @@ import (
 type plans struct {
 	// extraManagers and extraWorkers are the differences to the cluster at the beginning.
 	extraManagers, extraWorkers int
-	hasBackup, isLocked, isOld  bool
+	hasBackup, isLocked         bool
 	hasSite, hasStore           bool
-}
-
-func (a *area) begin(d *play.Draft) {
-	if d.Chance(0.12) {
-		a.planned.isOld = true
-		d.Add("release-old", nil)
-	}
 }
 
 func (a *area) plannedManagers(d *play.Draft) int { return d.Managers + a.planned.extraManagers }

@@ -26,8 +26,6 @@ type member struct {
 	endRetirement func()
 	// staysLocked is true while the operator does not unlock the host.
 	staysLocked bool
-	// isOld is true while the host imitates release 0.4.0.
-	isOld bool
 }
 
 // edit calls a function with the member of a host, under the area's lock.

@@ -73,7 +73,6 @@ func New() play.Area {
 		Name: "nodes",
 		Actions: slices.Concat(a.joinActions(), a.roleActions(), a.removalActions(), a.cloneActions(), a.lockActions(),
 			a.recoveryActions(), a.restoreActions(), a.upgradeActions(), a.maintenanceActions(), a.settingsActions()),
-		Begin:   a.begin,
 		Watch:   a.watch,
 		Started: a.started,
 		Repair:  a.repair,

@@ -22,11 +22,6 @@ func (a *area) repair(r *play.Run) {
 		}
 		return a.removeStaleNodes(r) && isDone
 	})
-	for _, h := range a.upgradeOrder(r) {
-		if a.member(h).isOld {
-			a.install(r, h, false)
-		}
-	}
 }
 
 // settled requires that the nodes are exactly the hosts that are not retired, that each one is ready and has its intended role,
@@ -70,8 +65,6 @@ func checkNode(r *play.Run, h *world.Host, m member) error {
 		return fmt.Errorf("its data directory is not that of a %s", n.Role)
 	case n.Role == swarm.NodeRoleManager && h.Raft().LeaderID != leader(r).NodeID():
 		return errors.New("it does not follow the leader")
-	case reportsOldRelease(n) != m.isOld:
-		return errors.New("its node has the features of another release")
 	case n.Description.TLSInfo.TrustRoot != string(r.State().Cluster().Trust().Roots):
 		return errors.New("it does not trust exactly the cluster's root CA")
 	case n.DuplicateReason() != "":

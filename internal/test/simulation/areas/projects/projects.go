@@ -12,7 +12,6 @@ import (
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
 	"shoal/internal/test/simulation/world"
-	"shoal/service/orchestrator"
 )
 
 const (
@@ -72,9 +71,6 @@ func draw(d *play.Draft) (story.Args, bool) {
 func (a *area) edit(r *play.Run, args story.Args, change func(*project, story.Args)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !orchestrator.LocatesHostPaths(r.State()) {
-		return // Host paths and project files get a home node only when all nodes are upgraded.
-	}
 	if a.isPending && !a.deploy(r, args) {
 		return
 	}
