@@ -10,7 +10,7 @@ import (
 // supports the versions up to that of its own release, and a cluster uses only what all its nodes support.
 //
 // The zero value is older than every version. It stands for all releases before 0.4.0, and in a field named Since
-// for something that every supported release has.
+// for something that is older than cluster versions.
 type ClusterVersion int
 
 // minorsPerMajor is the factor of the major number in a ClusterVersion.
@@ -22,7 +22,7 @@ const (
 	Version05 ClusterVersion = 5
 
 	// OldestVersion is the version of the oldest nodes that can share a cluster with this release.
-	OldestVersion = Version04
+	OldestVersion = Version05
 	// CurrentVersion is the version of this release.
 	CurrentVersion = Version05
 )
@@ -60,7 +60,7 @@ func parseClusterVersion(text string) (ClusterVersion, bool) {
 }
 
 // NewestSetting returns the setting among the labels that needs the highest cluster version. known is KnownSettings,
-// RouteSettings or ClusterSettings. The result is the zero Setting if every supported release knows all the labels.
+// RouteSettings or ClusterSettings. The result is the zero Setting if none of the labels names a version.
 func NewestSetting(known []Setting, labels map[string]string) (newest Setting) {
 	for i := range known {
 		if s := &known[i]; s.Since > newest.Since {
@@ -89,7 +89,7 @@ func (s *Setting) usedLabel(labels map[string]string) (used string) {
 	return used
 }
 
-// ClusterSettings lists the labels of the cluster that not every supported release knows.
+// ClusterSettings lists the labels of the cluster that name their first cluster version.
 var ClusterSettings = []Setting{
 	{Label: PrivateSourceLabel, Flag: "--http-private-source", Since: Version05},
 	{Label: DomainLabel, Flag: "--domain", Since: Version05},

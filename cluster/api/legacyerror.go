@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// legacyErrors lists the texts of the errors that have a code. Release 0.4.0 sends only the text, and Docker's client
+// legacyErrors lists the texts of the errors that have a code. Release 0.4.0 has stored only the text, and Docker's client
 // keeps only the text. The groups "kind" and "name" are the fields of the reason. The first pattern that matches counts.
 var legacyErrors = []struct {
 	code    ReasonCode

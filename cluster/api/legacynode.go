@@ -2,7 +2,7 @@ package api
 
 import "strings"
 
-// HasSharedAddress reports whether another node has the peer's data path address. A leader of release 0.4.0 says so only
+// HasSharedAddress reports whether another node has the peer's data path address. A state that release 0.4.0 has saved says so only
 // in the text of the WireGuard error.
 func (p Peer) HasSharedAddress() bool { return p.SharesAddress || p.WireGuard.Error == SharedAddress }
 

@@ -1,12 +1,11 @@
 package api
 
 import (
-	"strconv"
 	"strings"
 )
 
 // legacyNote derives the code and the fields of a note or a warning from its text, which is all that release 0.4.0
-// sends. It knows only the notes that decide something.
+// has stored with tasks, nodes and volumes. It knows only the notes that decide something.
 func legacyNote(text string) Note {
 	note := Note{Text: text}
 	rest := ""
@@ -14,33 +13,18 @@ func legacyNote(text string) Note {
 		rest, ok = strings.CutPrefix(text, prefix)
 		return ok
 	}
-	port := func() uint32 {
-		digits, _, _ := strings.Cut(rest, " ")
-		n, _ := strconv.ParseUint(digits, 10, 16) // Release 0.4.0 always writes a valid port.
-		return uint32(n)
-	}
 	switch {
-	case begins("no task listens on port "):
-		note.Code, note.Port = ReasonNotListening, port()
-	case begins("cannot check whether a task listens on port "):
-		note.Code, note.Port = ReasonPortUnchecked, port()
 	case begins("the image's VOLUME "):
 		rest, _, complete := strings.Cut(rest, ": its data is in an anonymous volume, and is lost when the task is replaced")
 		if path, mount, ok := strings.Cut(rest, " is not stored in "); ok && complete {
 			note.Code, note.Path, note.Name = ReasonImageVolume, path, mount
 		}
-	case begins("a task that starts on another node does not find the data of "):
-		note.Code = ReasonDataLeftBehind
 	case begins("started with earlier data: "):
 		note.Code = ReasonEarlierData
 	case begins("newer project files are not used: "):
 		note.Code = ReasonHiddenFiles
 	case begins("its network cannot be set up: "):
 		note.Code = ReasonNetworkFailed
-	case begins("label "):
-		if label, _, ok := strings.Cut(rest, ": "); ok && !strings.Contains(label, " ") {
-			note.Code, note.Label = ReasonRouteLabel, label
-		}
 	case strings.Contains(text, ", INCOMPLETE: "):
 		note.Code = ReasonPartialRestore
 	}

@@ -142,7 +142,7 @@ func legacyReason(field statusText, text string) Reason {
 	return r
 }
 
-// legacyRunStatus derives the runs of a job from the message of its update status, which is all that release 0.4.0 sends.
+// legacyRunStatus derives the runs of a job from the message of its update status, which is all that release 0.4.0 has stored.
 // The text does not say how far the time zone is from UTC, so Next has only the right date and time of day.
 func legacyRunStatus(text string) RunStatus {
 	var s RunStatus

@@ -88,11 +88,7 @@ const legacyImageVolume = "the image's VOLUME /data/db is not stored in data: it
 
 func TestLegacyNote(t *testing.T) {
 	for _, want := range []Note{
-		{Text: "no task listens on port 81 (published as 8081) yet", Code: ReasonNotListening, Port: 81},
-		{Text: "cannot check whether a task listens on port 8 (no result from a node)", Code: ReasonPortUnchecked, Port: 8},
 		{Text: legacyImageVolume + ". Volume replicas, backups and moves do not include it.", Code: ReasonImageVolume, Path: "/data/db", Name: "data"},
-		{Text: "a task that starts on another node does not find the data of /srv", Code: ReasonDataLeftBehind},
-		{Text: "label traefik.http.routers.a.middlewares: no such middleware", Code: ReasonRouteLabel, Label: "traefik.http.routers.a.middlewares"},
 		{Text: "label x has no effect: remove it"},
 		{Text: "its network cannot be set up: no vxlan", Code: ReasonNetworkFailed},
 		{Text: "backup b1 of 2026-01-01, INCOMPLETE: 2 files", Code: ReasonPartialRestore},

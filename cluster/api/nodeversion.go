@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// This file is the adapter for release 0.4.0, which has no cluster version. Its managers would drop a new field of a
-// node, but store feature strings that they do not know. Therefore versions travel as features.
+// Versions travel as feature strings, because that is how the stored nodes of all releases have them.
 
 const (
 	// releaseFeature is the prefix of the feature with which a node reports the version of its binary. That version
@@ -23,9 +22,9 @@ const (
 // Features returns the features that every node of this release reports.
 func Features() []Feature { return FeaturesOf(CurrentVersion) }
 
-// FeaturesOf returns the features that every node of a version reports. The version must be at least OldestVersion.
+// FeaturesOf returns the features that every node of a version reports. The version must be at least Version04.
 func FeaturesOf(version ClusterVersion) []Feature {
-	// Daemons of 0.4.0 look for each of these strings. The list never grows.
+	// Programs may look for each of these strings. The list never grows.
 	of04 := []Feature{
 		"node-local-networks", "packs", "stream", "schedules", "access", "allow-from", "subsets", "labels", "volumes",
 		"alerts", "join-tokens", "stacks", "builds", "metered", firstIn03, firstIn04, "routed-addresses", "namespaces",
@@ -56,7 +55,7 @@ func (n *Node) Supports(version ClusterVersion) bool {
 }
 
 // TooOld explains why a node from before OldestVersion is refused, and what to do.
-const TooOld = "it runs a version of shoal before 0.4.0, which cannot share a swarm with this version: upgrade it to 0.4.0 or later"
+const TooOld = "it runs a version of shoal before 0.5.0, which cannot share a swarm with this version: upgrade it to 0.5.0 or later"
 
 // IsTooOld reports whether the node's daemon was older than OldestVersion when it last connected.
 func (n *Node) IsTooOld() bool { return len(n.Features) > 0 && !n.Supports(OldestVersion) }

@@ -7,7 +7,7 @@ import (
 
 // Note is a warning or a remark: a text for people, and a code with its fields for programs.
 //
-// Release 0.4.0 has only the texts. So each list of notes accompanies a released field with the same texts, and is read
+// Older clients read only the texts. So each list of notes accompanies a released field with the same texts, and is read
 // with a method that also works without the list, such as Explanation.AllNotes.
 type Note struct {
 	Text string
@@ -52,25 +52,22 @@ func NotesWith(notes []Note, codes ...ReasonCode) (found []Note) {
 	return found
 }
 
-// givenOrLegacyNotes returns the notes that came with some texts, or derives them from the texts.
-func givenOrLegacyNotes(given []Note, texts []string) (notes []Note) {
+// givenOrPlainNotes returns the notes that came with some texts, or else notes without a code.
+func givenOrPlainNotes(given []Note, texts []string) []Note {
 	if len(given) > 0 {
 		return given
 	}
-	for _, text := range texts {
-		notes = append(notes, legacyNote(text))
-	}
-	return notes
+	return NewNotes("", texts...)
 }
 
 // AllNotes returns the notes of an explanation with their codes.
-func (e Explanation) AllNotes() []Note { return givenOrLegacyNotes(e.CodedNotes, e.Notes) }
+func (e Explanation) AllNotes() []Note { return givenOrPlainNotes(e.CodedNotes, e.Notes) }
 
 // SetNotes replaces the notes of an explanation.
 func (e *Explanation) SetNotes(notes []Note) { e.Notes, e.CodedNotes = NoteTexts(notes), notes }
 
 // AllWarnings returns the warnings of a dry run with their codes.
-func (p Preview) AllWarnings() []Note { return givenOrLegacyNotes(p.CodedWarnings, p.Warnings) }
+func (p Preview) AllWarnings() []Note { return givenOrPlainNotes(p.CodedWarnings, p.Warnings) }
 
 // SetWarnings replaces the warnings of a dry run.
 func (p *Preview) SetWarnings(notes []Note) { p.Warnings, p.CodedWarnings = NoteTexts(notes), notes }

@@ -5,7 +5,7 @@ import "slices"
 // TaskData is what a node needs to know about a task's data, apart from its volumes with a home node.
 //
 // It is stored in a last entry of Task.Volumes that has no name. Task fills its allocation size exactly, so even one more
-// pointer would cost 32 bytes for every task of the cluster. Only nodes that support Version05 get such an entry.
+// pointer would cost 32 bytes for every task of the cluster.
 type TaskData struct {
 	HostPaths []TaskHostPath `json:",omitempty"`
 	// Hostname is the stable hostname of a task with data, unless the spec sets a hostname.

@@ -372,7 +372,7 @@ type TaskVolume struct {
 	Data       DataIdentity `json:",omitzero"`
 	Identified bool         `json:",omitempty"`
 	// MayShrink is true if the volume is allowed to become empty after it has held data; see ShrinkLabel.
-	// Only nodes with release 0.4.0 read MayShrink and Valued.
+	// The leader no longer sets MayShrink and Valued, which only nodes of release 0.4.0 read.
 	MayShrink bool `json:",omitempty"`
 	// Valued is true if the volume has volume replicas or backups. Such a volume must not be emptied, even by
 	// its own task.

@@ -119,12 +119,12 @@ type VolumeJob struct {
 	// would remain.
 	Remove     []string `json:",omitempty"`
 	RemoveLast bool     `json:",omitempty"`
-	// With lists further data that a backup saves during the same pause. The node must support Version05.
+	// With lists further data that a backup saves during the same pause.
 	With []BackupMember `json:",omitempty"`
 	// Without names the members that belong in the backup, but cannot be saved.
 	Without []string `json:",omitempty"`
 	// Point is the ID of a restore point. A backup with a Point returns once the volumes were read, and the node stores
-	// the data afterwards. The node must support Version05.
+	// the data afterwards.
 	Point string `json:",omitempty"`
 	// PointBytes is the size of all the point's volumes on the node, or 0 if it is not known.
 	PointBytes uint64 `json:",omitempty"`

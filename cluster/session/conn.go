@@ -144,6 +144,9 @@ func (c *conn) serve(w http.ResponseWriter) error {
 	if first.Hello == nil {
 		return errors.New("the first frame of a session must be a Hello")
 	}
+	if err := c.server.oldNodes.check(c.nodeID, first.Hello); err != nil {
+		return err
+	}
 	if first.Has == nil { // A daemon only has a state digest if it has had a session before, so this daemon has just started.
 		c.server.heartbeatMonitor.restarted(c.nodeID, c.timing())
 	}

@@ -85,6 +85,7 @@ type Server struct {
 	log       *zap.Logger
 	calls     calls
 	questions questions
+	oldNodes  oldNodes
 
 	mu sync.Mutex
 	// term is the context of the current call to Run. It is nil while this manager is not the leader.
@@ -333,10 +334,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
-	// Releases before 0.4.0 do not send this header. The refusal comes before the connection is upgraded, because only
-	// then does such a node learn the reason. Without a session it gets no state, and leaves its containers alone.
-	if r.Header.Get(candidateHeader) == "" {
-		http.Error(w, "this node cannot connect: "+api.TooOld, http.StatusPreconditionFailed)
+	if s.oldNodes.refuses(nodeID, r) {
+		http.Error(w, errTooOld.Error(), http.StatusPreconditionFailed)
 		return
 	}
 	machine := candidateOf(r)

@@ -466,8 +466,41 @@ func TestNodeBefore04IsRefused(t *testing.T) {
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != http.StatusPreconditionFailed || !strings.Contains(string(text), "upgrade it to 0.4.0") {
+	if err != nil || resp.StatusCode != http.StatusPreconditionFailed || !strings.Contains(string(text), "upgrade it to 0.5.0") {
 		t.Errorf("got status %d with %q, %v", resp.StatusCode, text, err)
+	}
+}
+
+func TestNodeOf04GetsAReasonAndNoState(t *testing.T) {
+	r := newRig(t, nil)
+	r.lead(t)
+	// connect returns the first line that a node of a version receives.
+	connect := func(version api.ClusterVersion) string {
+		req, _ := http.NewRequest(http.MethodPost, r.web.URL+PathSession, nil)
+		req.Header.Set("Connection", "Upgrade")
+		req.Header.Set("Upgrade", protocol)
+		req.Header.Set(candidateHeader, "{}")
+		resp, err := asNode{"n1", r.web.Client().Transport}.Upgrade(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = resp.Body.Close() }()
+		if stream, ok := resp.Body.(io.Writer); ok {
+			if err := json.NewEncoder(stream).Encode(nodeFrame{Hello: &Hello{Features: api.FeaturesOf(version)}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		line, _ := bufio.NewReader(resp.Body).ReadString('\n')
+		return line
+	}
+	if got := connect(api.Version04); got != "" {
+		t.Errorf("the node has received %q", got)
+	}
+	if got := connect(api.Version04); !strings.Contains(got, "upgrade it to 0.5.0") {
+		t.Errorf("the second attempt has received %q", got)
+	}
+	if got := connect(api.OldestVersion); !strings.Contains(got, "Welcome") {
+		t.Errorf("the upgraded node has received %q", got)
 	}
 }
 

@@ -122,8 +122,8 @@ var kinds = []Kind{
 type Kind struct {
 	Name api.Kind
 	New  func() api.Object // returns an empty object
-	// Since is the first cluster version whose managers can read objects of this kind. It is 0 if every supported
-	// release can. Code that creates such objects must ask View.CanStore first.
+	// Since is the first cluster version whose managers can read objects of this kind. It is 0 for the kinds of
+	// release 0.4.0. While it is above api.OldestVersion, code that creates such objects must ask View.CanStore first.
 	Since api.ClusterVersion
 
 	indexes []index

@@ -14,10 +14,9 @@ import (
 // It does not rise during an upgrade, which can still take a node back to its old binary. It falls when an older node
 // joins, so code that runs at a lower version must still read what was written at a higher one.
 //
-// The version is derived from the nodes instead of being stored, because a manager of 0.4.0 would drop a stored value.
-// The call reads every node.
+// The version is derived from the nodes instead of being stored, so the call reads every node.
 func (v *View) ClusterVersion() api.ClusterVersion {
-	version, _ := v.versionLimit()
+	version, _ := v.versionLimit(api.CurrentVersion)
 	return version
 }
 
@@ -27,7 +26,7 @@ func (v *View) RequireVersion(since api.ClusterVersion, what string) error {
 	if since <= api.OldestVersion {
 		return nil
 	}
-	version, oldest := v.versionLimit()
+	version, oldest := v.versionLimit(since)
 	if version >= since {
 		return nil
 	}
@@ -48,7 +47,7 @@ func (v *View) DataVersion() api.ClusterVersion {
 	if o, ok := v.DataVersions.get(dataVersionID); ok {
 		return o.(*api.DataVersion).Since
 	}
-	return api.OldestVersion
+	return api.Version04 // Release 0.5.0 has introduced the object.
 }
 
 // keepDataReadable keeps the data from becoming newer than a manager. Every transaction passes through it before its commit.
@@ -119,7 +118,7 @@ func isManagerBefore(n *api.Node, version api.ClusterVersion) bool {
 
 // RequireDataVersion raises the data version, for a transaction that stores a field which older managers must not drop.
 func (tx *Tx) RequireDataVersion(since api.ClusterVersion) error {
-	if since <= api.OldestVersion || since <= tx.DataVersion() {
+	if since <= tx.DataVersion() {
 		return nil
 	}
 	return tx.Put(&api.DataVersion{Meta: api.Meta{ID: dataVersionID}, Since: since})
@@ -136,10 +135,11 @@ func (v *View) CanStore(name api.Kind) bool {
 	return false
 }
 
-// versionLimit returns the cluster version, and a node that keeps it from being higher, if there is one.
-func (v *View) versionLimit() (version api.ClusterVersion, oldest *api.Node) {
+// versionLimit returns the highest version up to wanted that the cluster can use, and a node that keeps it from being
+// higher, if there is one. It is never below api.OldestVersion, so that the records in old data block no migration.
+func (v *View) versionLimit(wanted api.ClusterVersion) (version api.ClusterVersion, oldest *api.Node) {
 	all := v.Only(nil) // The version does not depend on what a caller may see.
-	version = api.CurrentVersion
+	version = wanted
 	for n := range all.Nodes.All() {
 		if supported := max(api.VersionOf(n.Features), api.OldestVersion); supported < version && limitsVersion(n) {
 			version, oldest = supported, n
@@ -158,4 +158,15 @@ func limitsVersion(n *api.Node) bool {
 		return false
 	}
 	return isManager(n) || n.Supports(api.OldestVersion)
+}
+
+// HasTooOldNode reports whether a node has not connected since it ran a release before api.OldestVersion. Its record
+// does not have what later releases report, such as written project files. The call reads every node.
+func (v *View) HasTooOldNode() bool {
+	for n := range v.Only(nil).Nodes.All() {
+		if n.IsTooOld() && !n.HasLeft() {
+			return true
+		}
+	}
+	return false
 }

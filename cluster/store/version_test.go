@@ -12,11 +12,14 @@ import (
 	"shoal/cluster/api"
 )
 
-// viewWith returns a cluster that has a manager of this release, and another object.
+// nextVersion stands for a release that adds something which the nodes of this release do not support.
+const nextVersion = api.CurrentVersion + 1
+
+// viewWith returns a cluster that has a manager of the next release, and another object.
 func viewWith(t *testing.T, other api.Object) *View {
 	t.Helper()
 	s := New()
-	manager := &api.Node{Meta: api.Meta{ID: "first"}, Role: swarm.NodeRoleManager, Features: api.Features()}
+	manager := &api.Node{Meta: api.Meta{ID: "first"}, Role: swarm.NodeRoleManager, Features: api.FeaturesOf(nextVersion)}
 	if err := s.Update(t.Context(), func(tx *Tx) error { return errors.Join(tx.Put(manager), tx.Put(other)) }); err != nil {
 		t.Fatal(err)
 	}
@@ -36,33 +39,43 @@ func TestClusterVersion(t *testing.T) {
 		running, failed = api.MaintenanceRunning, api.MaintenanceFailed
 		byNode, byRun   = "node second runs an older version", "shoal swarm maintenance"
 	)
-	of03, of04 := []api.Feature{"underlay"}, api.FeaturesOf(api.Version04)
-	left := node(worker, of04)
+	tooOld := api.FeaturesOf(api.Version04)
+	left := node(worker, api.Features())
 	left.Status.Message = api.NodeLeft
 	for name, c := range map[string]struct {
 		other api.Object
-		// refusal is a part of the error if the cluster has version 0.4.
+		// refusal is a part of the error if the cluster does not have nextVersion.
 		refusal string
 	}{
-		"a current node":              {node(worker, api.Features()), ""},
-		"a node of a later release":   {node(worker, api.FeaturesOf(api.NewClusterVersion(1, 0))), ""},
-		"a worker that may return":    {node(worker, of04), byNode},
+		"an upgraded node":            {node(worker, api.FeaturesOf(nextVersion)), ""},
+		"a node of a later release":   {node(worker, api.FeaturesOf(nextVersion+1)), ""},
+		"a worker that may return":    {node(worker, api.Features()), byNode},
 		"a worker that has left":      {left, ""},
-		"a worker that cannot return": {node(worker, of03), ""},
-		"a manager of 0.3.0":          {node(manager, of03), byNode},
+		"a worker that cannot return": {node(worker, tooOld), ""},
+		"a manager that is too old":   {node(manager, tooOld), byNode},
 		"an upgrade from 0.4.0":       {run(api.Maintenance{Kind: upgrade, State: running}), byRun},
-		"an upgrade within 0.5":       {run(api.Maintenance{Kind: upgrade, State: running, ClusterVersion: api.Version05}), ""},
+		"an upgrade within a version": {run(api.Maintenance{Kind: upgrade, State: running, ClusterVersion: nextVersion}), ""},
 		"a failed upgrade":            {run(api.Maintenance{Kind: upgrade, State: failed}), byRun},
-		"a dismissed failure":         {run(api.Maintenance{Kind: upgrade, State: failed, Canceled: true}), ""},
-		"a completed upgrade":         {run(api.Maintenance{Kind: upgrade, State: api.MaintenanceCompleted}), ""},
-		"a reboot":                    {run(api.Maintenance{Kind: api.MaintenanceReboot, State: running}), ""},
 	} {
 		// What a caller may see must not change the version.
 		v := viewWith(t, c.other).Only(func(api.Object) bool { return false })
-		version, err := v.ClusterVersion(), v.RequireVersion(api.Version05, "this")
+		err := v.RequireVersion(nextVersion, "this")
 		isRefused := errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), c.refusal)
-		if c.refusal == "" && (version != api.CurrentVersion || err != nil) || c.refusal != "" && (version != api.Version04 || !isRefused) {
-			t.Errorf("with %s: version %s, error %v", name, version, err)
+		if c.refusal == "" && err != nil || c.refusal != "" && !isRefused {
+			t.Errorf("with %s: %v", name, err)
+		}
+		if v.ClusterVersion() < api.OldestVersion || !v.CanStore(api.KindRelease) {
+			t.Errorf("with %s, the cluster has version %s, or cannot convert its releases", name, v.ClusterVersion())
+		}
+	}
+	for name, m := range map[string]api.Maintenance{
+		"a dismissed failure": {Kind: upgrade, State: failed, Canceled: true},
+		"a completed upgrade": {Kind: upgrade, State: api.MaintenanceCompleted},
+		"a reboot":            {Kind: api.MaintenanceReboot, State: running},
+	} {
+		m.ClusterVersion = nextVersion
+		if got := m.VersionLimit(); got != api.CurrentVersion {
+			t.Errorf("%s still decides the version: %s", name, got)
 		}
 	}
 }
@@ -76,7 +89,7 @@ func TestOlderManagerRacesWithNewerData(t *testing.T) {
 		}
 		return tx.Put(&api.Node{Meta: api.Meta{ID: "old"}, Role: swarm.NodeRoleManager, Features: api.FeaturesOf(api.Version04)})
 	}
-	convert := func(tx *Tx) error { return tx.Put(&api.StoredRelease{Meta: api.Meta{ID: "release"}}) }
+	convert := func(tx *Tx) error { return tx.RequireDataVersion(nextVersion) }
 	for name, c := range map[string]struct {
 		first, second func(*Tx) error
 		isRefusal     func(error) bool

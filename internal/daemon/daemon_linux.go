@@ -32,6 +32,7 @@ import (
 	"shoal/network/netkit"
 	"shoal/service/policy/facts"
 	"shoal/task/docker"
+	hostagent "shoal/task/host"
 	"shoal/task/imagegc"
 	"shoal/task/usage"
 	"shoal/task/volume"
@@ -73,6 +74,9 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 		return err
 	}
 	defer func() { _ = lock.Unlock() }()
+	if err := hostagent.CheckUpgrade(cfg.DataDir); err != nil {
+		return err
+	}
 
 	asked := notify.NewSet()
 	user := proxy.New(log.Named("proxy"), userspace(cfg.DataPlane), asked.Add)
@@ -106,9 +110,6 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 		Underlay:  checkUnderlay,
 		HostAddrs: floating.HostAddrs,
 		Links:     newLinkProbe(cfg, log),
-	}
-	if platform.Features != nil {
-		machine.Features = platform.Features
 	}
 	n := &node{Node: membership.NewNode(cfg.DataDir, engine, machine, log), machine: collect.NewMachine(engine, cfg.DataDir), dataPlane: cfg.DataPlane}
 	watched := &prometheusHandler{node: n, engine: engine, images: newImagesSize(engine.ImagesSize), router: web, addr: cfg.MetricsAddr}

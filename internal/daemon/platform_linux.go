@@ -63,8 +63,6 @@ type Platform struct {
 	// NewHost returns the component that upgrades the daemon and reboots the host.
 	NewHost func(Config) remote.Host
 
-	// Features, if it is not nil, replaces the features that the daemon reports, to imitate an older release.
-	Features []api.Feature
 	// Observer is nil, except in the simulation.
 	Observer Observer
 }

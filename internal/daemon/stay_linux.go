@@ -55,10 +55,6 @@ func (a *assembly) newCertificateStore() *certstore.Store {
 		Changes: func(ctx context.Context, have []string) (api.CertificateChanges, error) {
 			return routeapi.CertificateChangesCall.Ask(ctx, leader, have)
 		},
-		One: func(ctx context.Context, name string) (api.TLSCertificate, time.Duration, error) {
-			answer, err := routeapi.CertificateCall.Ask(ctx, leader, routeapi.CertificateQuestion{Name: name})
-			return api.TLSCertificate{Chain: answer.Chain, Key: answer.Key}, answer.Again, err
-		},
 		Serve:   a.mesh.http.SetCertificates,
 		Changed: a.keeper.SetCertificates,
 		Log:     a.log.Named("certificates"),
@@ -68,6 +64,9 @@ func (a *assembly) newCertificateStore() *certstore.Store {
 // keptCertificateAfter is how long a TLS client waits for the leader before the node falls back to a
 // certificate that it has.
 const keptCertificateAfter = 3 * time.Second
+
+// keptCertificateTTL is how long the reverse proxy uses such a certificate before it asks again.
+const keptCertificateTTL = time.Minute
 
 // orKeptCertificate wraps the reverse proxy's certificate requests to the leader. While the leader does not
 // respond, it returns the certificates that the node has.
@@ -84,6 +83,6 @@ func orKeptCertificate(leader rpc.Target, keeper *stay.Keeper, online func() boo
 				return a, err
 			}
 		}
-		return routeapi.CertificateAnswer{Answer: acme.Answer{Chain: c.Chain, Key: c.Key, Again: certstore.ProvisionalTTL}}, nil
+		return routeapi.CertificateAnswer{Answer: acme.Answer{Chain: c.Chain, Key: c.Key, Again: keptCertificateTTL}}, nil
 	}
 }

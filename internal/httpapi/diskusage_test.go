@@ -77,19 +77,3 @@ func TestEventType(t *testing.T) {
 		}
 	}
 }
-
-// TestForwardedVersion checks that only a manager can say that the client's API version differs from that in the path.
-func TestForwardedVersion(t *testing.T) {
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "/v1.50/services/web", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.Header.Set(versionHeader, "1.56")
-	inPath := version{1, 50}
-	if got := forwardedVersion(r.WithContext(withCaller(r.Context(), caller{way: fromManager})), inPath); got != (version{1, 56}) {
-		t.Errorf("the leader takes the request of a manager for version %s", got)
-	}
-	if got := forwardedVersion(r, inPath); got != inPath {
-		t.Errorf("a client sets the version %s", got)
-	}
-}

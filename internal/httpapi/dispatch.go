@@ -54,7 +54,6 @@ func (s *server) dispatch(w http.ResponseWriter, hr *http.Request) (err error) {
 	}
 	var path string
 	r.version, path, r.explicit = splitVersion(hr.URL.Path)
-	r.version = forwardedVersion(hr, r.version)
 	route, vars := s.routes.Find(hr.Method, path)
 	if route == nil {
 		return pageNotFound(w, r)

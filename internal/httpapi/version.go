@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 
@@ -60,15 +59,5 @@ func (v version) check() error {
 	return nil
 }
 
-// versionHeader has the client's API version in requests that a manager of 0.4.0 forwards. Such a manager lowers the
-// version in the path to 1.50.
+// versionHeader must not be forwarded, because a leader of 0.5.0 takes it for the API version of the client.
 const versionHeader = "Shoal-Api-Version"
-
-// forwardedVersion returns the API version of the original client if another manager forwarded the request
-// with a lowered version in its path. Otherwise it returns the version in the path.
-func forwardedVersion(r *http.Request, inPath version) version {
-	if v, ok := parseVersion(r.Header.Get(versionHeader)); ok && callerOf(r.Context()).way == fromManager {
-		return v
-	}
-	return inPath
-}

@@ -23,8 +23,6 @@ const requestTimeout = 30 * time.Second
 type Config struct {
 	// Changes asks the leader how its certificates differ from those with the given fingerprints.
 	Changes func(ctx context.Context, have []string) (api.CertificateChanges, error)
-	// One asks a leader of release 0.4.0 for the certificate of a name, and for how long it may be cached.
-	One func(ctx context.Context, name string) (api.TLSCertificate, time.Duration, error)
 	// Serve passes certificates to the reverse proxy.
 	Serve func(context.Context, api.TLSCertificates) error
 	// Changed gets the certificates after each change.
@@ -38,9 +36,8 @@ type Store struct {
 	state   atomic.Pointer[api.NodeState]
 	changed notify.Chan
 
-	// Only Run uses the following fields.
-	all      api.TLSCertificates
-	requests map[string]*request // only with a leader of release 0.4.0
+	// Only Run uses the following field.
+	all api.TLSCertificates
 }
 
 // New returns an empty Store.
@@ -49,7 +46,7 @@ func New(cfg Config) *Store { return &Store{cfg: cfg, changed: notify.NewChan()}
 // Set passes a new state from the managers to the Store. It does no I/O.
 func (s *Store) Set(state *api.NodeState) {
 	old := s.state.Swap(state)
-	if old == nil || old.CertificateVersion != state.CertificateVersion || state.CertificateVersion == "" {
+	if old == nil || old.CertificateVersion != state.CertificateVersion {
 		s.changed.Notify()
 	}
 }
@@ -68,25 +65,21 @@ func (s *Store) Run(ctx context.Context, saved api.TLSCertificates) error {
 		case <-due:
 		}
 		due = nil
-		switch state := s.state.Load(); state.CertificateVersion {
-		case api.CertificatesPending:
-		case "":
-			due = time.After(s.followOldLeader(ctx, state))
-			notify.Sleep(ctx, oldLeaderPause)
-		default:
-			if err := s.follow(ctx, state.CertificateVersion); err != nil {
-				s.cfg.Log.Info("cannot fetch the certificates of the routes; retrying", zap.Error(err))
-				due = time.After(backoff.Next())
-				continue
-			}
-			backoff.Reset()
+		version := s.state.Load().CertificateVersion
+		if version == api.CertificatesPending || version == "" {
+			continue
 		}
+		if err := s.follow(ctx, version); err != nil {
+			s.cfg.Log.Info("cannot fetch the certificates of the routes; retrying", zap.Error(err))
+			due = time.After(backoff.Next())
+			continue
+		}
+		backoff.Reset()
 	}
 }
 
 // follow fetches a version of the certificates. The old certificates stay in use until all changes have arrived.
 func (s *Store) follow(ctx context.Context, version string) error {
-	s.requests = nil
 	next := api.TLSCertificates{}
 	maps.Copy(next, s.all)
 	for more := next.Version() != version; more; {

@@ -32,11 +32,6 @@ func newNode(t *testing.T) *node {
 			defer n.mu.Unlock()
 			return api.CertificateChanges{Outdated: have, New: n.leader}, n.request()
 		},
-		One: func(_ context.Context, name string) (api.TLSCertificate, time.Duration, error) {
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			return n.leader[name], time.Second, n.request()
-		},
 		Serve: func(_ context.Context, all api.TLSCertificates) error {
 			n.mu.Lock()
 			defer n.mu.Unlock()
@@ -103,19 +98,5 @@ func TestFollowsTheLeader(t *testing.T) {
 		n.setLeader(api.TLSCertificates{})
 		n.Set(&api.NodeState{CertificateVersion: n.leader.Version()})
 		n.expectLater(t, nil, nil)
-	})
-}
-
-func TestOldLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNode(t)
-		n.setLeader(first)
-		web := &api.Endpoint{ServiceID: "web", ServiceName: "web", HTTP: map[string]string{api.HTTPLabel: "a.test"}}
-		n.Set(&api.NodeState{Endpoints: map[string]*api.Endpoint{"web": web}})
-		n.expectLater(t, nil, first)
-		n.setLeader(nil)
-		n.expectLater(t, nil, first)
-		n.setLeader(renewed)
-		n.expectLater(t, nil, renewed)
 	})
 }

@@ -16,7 +16,7 @@ import (
 
 // StartRestore begins the restore of a stack, or continues that of the cluster. A repeated request returns the restore in progress.
 func StartRestore(ctx context.Context, c *control.Control, open Opener, r api.RestoreRequest) (api.RestoreStatus, error) {
-	if err := errors.Join(validateRestore(r), c.View().RequireVersion(api.Version05, "a restore")); err != nil {
+	if err := validateRestore(r); err != nil {
 		return api.RestoreStatus{}, err
 	}
 	last := restoreOf(c.View(), destination(r))

@@ -30,7 +30,7 @@ const (
 func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackupRequest) (api.Started, error) {
 	started := api.Started{ID: api.NewID()}
 	v := c.View()
-	if err := cmp.Or(validateSave(r), v.RequireVersion(api.Version05, "a full backup"), checkFree(v, r)); err != nil {
+	if err := cmp.Or(validateSave(r), checkFree(v, r)); err != nil {
 		return started, err
 	}
 	if known := targetAt(v, r.Target); known != nil {

@@ -28,16 +28,7 @@ func (c *Control) RequireContentStore() error {
 	if c.Content == nil {
 		return Unsupported("the content store is")
 	}
-	return RequireContentVersion(c.View())
-}
-
-// RequireContentVersion returns an error until the cluster has had version 0.5. An older worker that joins afterwards does
-// not turn the content store off, because that would replace tasks and refuse large projects. It gets no such tasks instead.
-func RequireContentVersion(v *store.View) error {
-	if v.DataVersion() >= api.Version05 {
-		return nil
-	}
-	return v.RequireVersion(api.Version05, "the content store")
+	return nil
 }
 
 // MayStoreContent returns an error unless the caller may create or update the secrets of a stack.

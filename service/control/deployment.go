@@ -61,7 +61,7 @@ func (d Deployment) check(order *api.DeploymentOrder) error {
 
 // RunsDeployments reports whether deployments can be submitted to the leader.
 func (c *Control) RunsDeployments() bool {
-	return c.Deployments != nil && c.View().CanStore(api.KindDeployment)
+	return c.Deployments != nil
 }
 
 // SubmitDeployment stores a deployment of a stack, which the leader then runs with the caller's rights.

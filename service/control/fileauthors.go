@@ -74,7 +74,7 @@ func (f *fileAuthors) namesOf(stack string) []string {
 func (f *fileAuthors) mayBeWritten(name string) bool {
 	_, isStored := f.after.Volumes.One(store.ByName, name)
 	_, isReported := f.after.Nodes.One(store.ByVolume, f.records[name].Folder)
-	return isStored || isReported || f.after.ClusterVersion() < api.Version05
+	return isStored || isReported || f.after.HasTooOldNode()
 }
 
 // pastAuthors returns the limited callers who are known to have chosen the code of a service.

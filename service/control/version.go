@@ -39,16 +39,12 @@ func CheckManagerVersion(v *store.View, version api.ClusterVersion, remedy strin
 // newerUse describes something in the cluster that is newer than a version, and returns its first version. The
 // description is "" if there is nothing newer.
 func newerUse(v *store.View, version api.ClusterVersion) (use string, since api.ClusterVersion) {
-	if since := v.DataVersion(); since > max(version, api.OldestVersion) {
+	if since := v.DataVersion(); since > max(version, api.Version04) {
 		return "the swarm has data in a newer format", since
 	}
 	if c := v.Cluster(); c != nil {
 		if s := api.NewestSetting(api.ClusterSettings, c.Spec.Labels); s.Since > version {
 			return "the swarm has " + s.Name(), s.Since
-		}
-		// The range is also the default after an upgrade from release 0.3.0, which always used private addresses.
-		if version == api.Version04 && c.HasPrivateSource() {
-			return "the swarm's reverse proxy connects from a private address (--http-private-source)", api.Version05
 		}
 	}
 	for service := range v.Services.All() {
@@ -56,12 +52,6 @@ func newerUse(v *store.View, version api.ClusterVersion) (use string, since api.
 			if s := api.NewestSetting(known, service.Spec.Labels); s.Since > version {
 				return "service " + service.Spec.Name + " has " + s.Name(), s.Since
 			}
-		}
-		if volume := api.HAVolume(&service.Spec); volume != "" && api.HASince > version {
-			return "volume " + volume + " has the label " + api.HALabel, api.HASince
-		}
-		if service.Maintenance != nil {
-			return "service " + service.Spec.Name + " is in maintenance mode", api.Version05
 		}
 	}
 	return "", 0

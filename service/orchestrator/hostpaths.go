@@ -19,7 +19,7 @@ func RequestsHomes(s *api.Service) bool { return len(s.Homes) > 0 || api.KeepsHo
 // RequestsHome reports whether the data of a mount gets a home node if it has none yet.
 func RequestsHome(v *store.View, s *api.Service, m api.VolumeMount) bool {
 	if m.Type == api.DataHostPath {
-		return m.NeedsHome && !NeedsSeveralNodes(&s.Spec) && LocatesHostPaths(v)
+		return m.NeedsHome && !NeedsSeveralNodes(&s.Spec)
 	}
 	if m.Type == api.DataProjectFiles {
 		return FilesNeedHome(v, m)

@@ -65,13 +65,6 @@ func ownRequest(v *store.View, r *api.Revision) (scheduler.Request, error) {
 	for _, n := range api.NodeLocalNetworks(&r.Spec.TaskTemplate, v.Networks.Get) {
 		q.AddNodeLocal(n)
 	}
-	if r.Spec.Labels[api.ProjectFilesLabel] != "" {
-		secrets, _ := api.FileIDs(r.Spec.TaskTemplate.ContainerSpec)
-		q.ContentStore = slices.ContainsFunc(secrets, func(id string) bool {
-			f, ok := v.Secrets.Get(id)
-			return ok && f.Content != nil
-		})
-	}
 	networks, _ := networksOf(v, &r.Spec)
 	q.Networks = len(networks) > 0
 	if c := v.Cluster(); c != nil && len(networks) > 0 {

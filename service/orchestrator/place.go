@@ -183,10 +183,8 @@ func (pl *placer) place(p *planner, t *task) error {
 		n.ClearError()
 	}
 	pl.claim(t, pin)
-	if p.node(n.NodeID).Supports(api.Version05) {
-		v := pl.term.leases.view
-		n.SetData(api.TaskData{HostPaths: pin.taskHostPaths(), Hostname: p.placing.stableHostname(v, t, pin), Files: taskFiles(v, &p.revision(t).Spec)})
-	}
+	v := pl.term.leases.view
+	n.SetData(api.TaskData{HostPaths: pin.taskHostPaths(), Hostname: p.placing.stableHostname(v, t, pin), Files: taskFiles(v, &p.revision(t).Spec)})
 	t.markOneWriter(pin)
 	t.reserve(spot.forSidecars)
 	return nil

@@ -163,9 +163,7 @@ func (p pin) taskVolumes() (out []api.TaskVolume) {
 		if vol.Type == api.DataHostPath {
 			continue
 		}
-		settings := vol.Settings()
-		t := api.TaskVolume{Name: vol.Name, Expected: vol.Created, MayShrink: settings.MayShrink}
-		t.Valued = settings.Copies > 1 || vol.Backup != nil
+		t := api.TaskVolume{Name: vol.Name, Expected: vol.Created}
 		if op := vol.Operation; op != nil && op.Phase != api.PhaseCopying {
 			t.Expected, t.Arriving, t.Notice = false, true, op.Notice
 		} else {

@@ -15,7 +15,7 @@ import (
 
 // FilesNeedHome reports whether project files have been written, and a service that writes them can follow a home node.
 func FilesNeedHome(v *store.View, m api.VolumeMount) bool {
-	if _, isWritten := v.Nodes.One(store.ByVolume, m.Folder); !isWritten || !LocatesHostPaths(v) {
+	if _, isWritten := v.Nodes.One(store.ByVolume, m.Folder); !isWritten {
 		return false
 	}
 	for s := range v.Services.By(store.ByVolume, m.Name) {
@@ -27,12 +27,12 @@ func FilesNeedHome(v *store.View, m api.VolumeMount) bool {
 }
 
 // UnwrittenFiles returns the writable project paths of a service that no container has written to. It returns none if a
-// node does not report writes.
+// node has never reported its writes.
 func UnwrittenFiles(v *store.View, spec *swarm.ServiceSpec) (paths []string) {
 	for _, m := range api.ProjectFileMounts(spec) {
 		_, isReported := v.Nodes.One(store.ByVolume, m.Folder)
 		_, isVolume := v.Volumes.One(store.ByName, m.Name)
-		if !isReported && !isVolume && LocatesHostPaths(v) {
+		if !isReported && !isVolume && !v.HasTooOldNode() {
 			paths = append(paths, m.Labels[api.ProjectPathLabel])
 		}
 	}
@@ -175,13 +175,10 @@ func taskFiles(v *store.View, spec *swarm.ServiceSpec) *api.TaskFiles {
 			barriers[m.Name] = b.Revision
 		}
 	}
-	switch {
-	case len(barriers) > 0:
-		return &api.TaskFiles{Barriers: barriers}
-	case LocatesHostPaths(v):
+	if len(barriers) == 0 {
 		return &api.TaskFiles{}
 	}
-	return nil
+	return &api.TaskFiles{Barriers: barriers}
 }
 
 // BarrierApplies reports whether the service of a barrier exists, and has not been rolled back to an earlier revision.

@@ -80,20 +80,16 @@ func storeContent(ctx context.Context, c *control.Control, f *api.File, data []b
 	return nil
 }
 
-// putWithContent stores a secret that has Content. A manager of 0.4.0 would drop that field, so none may join afterwards.
+// putWithContent stores a secret that has Content. A manager of 0.4.0 would drop that field, so the data version rises.
 func putWithContent(tx *store.Tx, f *api.File) error {
-	// An older node may have joined since storeContent has checked.
-	if err := control.RequireContentVersion(&tx.View); err != nil {
-		return err
-	}
 	return errors.Join(tx.RequireDataVersion(api.Version05), tx.Put(f))
 }
 
 // migrationRetry is the delay before a failed move to the content store is retried.
 const migrationRetry = 10 * time.Second
 
-// MoveProjectFiles moves the project files that release 0.4.0 has stored in the Raft state to the content store, as soon as
-// the cluster version allows it. It runs on the leader until ctx is canceled.
+// MoveProjectFiles moves the project files that release 0.4.0 has stored in the Raft state to the content store.
+// It runs on the leader until ctx is canceled.
 //
 // A secret keeps its ID, so no service changes and no task restarts. Each secret changes its form in one transaction,
 // after its data is durable, so the next leader can continue after a crash.
@@ -103,17 +99,13 @@ func MoveProjectFiles(ctx context.Context, c *control.Control) error {
 			if f.Content != nil || !isProjectFiles(f.Of, &f.Spec) {
 				continue
 			}
-			// The check reads every node, so it waits until there is something to move.
-			if c.RequireContentStore() != nil {
-				return 0
-			}
 			if err := moveToContentStore(ctx, c, f); err != nil && ctx.Err() == nil {
 				c.Log.Warn("cannot move project files to the content store; retrying", zap.Error(err))
 				return migrationRetry
 			}
 		}
 		return 0
-	}, api.KindCluster, api.KindNode, api.KindSecret)
+	}, api.KindSecret)
 }
 
 func moveToContentStore(ctx context.Context, c *control.Control, f *api.File) error {

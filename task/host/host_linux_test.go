@@ -155,3 +155,22 @@ func TestOnlyTheUnitActs(t *testing.T) {
 		t.Errorf("Stage returned %v", err)
 	}
 }
+
+func TestRollingUpgradeCannotSkipARelease(t *testing.T) {
+	this := api.ReleaseFile{Version: release.Number}
+	for j, isRefused := range map[*job]bool{
+		{File: this, OldVersion: "0.4.0"}:                              true,
+		{File: this, OldVersion: "0.4.0", Finished: true}:              false,
+		{File: this, OldVersion: release.OldestPeer}:                   false,
+		{File: api.ReleaseFile{Version: "0.5.0"}, OldVersion: "0.4.0"}: false,
+	} {
+		dataDir := t.TempDir()
+		dir := workDirOf(dataDir)
+		if err := errors.Join(CheckUpgrade(dataDir), os.Mkdir(string(dir), 0o700), save(dir.job(), j)); err != nil {
+			t.Fatal(err)
+		}
+		if err := CheckUpgrade(dataDir); (err != nil) != isRefused {
+			t.Errorf("%+v: %v", j, err)
+		}
+	}
+}

@@ -104,3 +104,15 @@ func (r *jobRunner) unpack(ctx context.Context) error {
 	}
 	return extractBinary(ctx, r.Kind, r.dir.packed(r.File), nextBinary(r.Binary))
 }
+
+// CheckUpgrade returns an error if "shoal swarm upgrade" is starting this version in place of one that is too old to share
+// a cluster with it. The old leader cannot know that. The daemon must exit before it changes any data, so that the
+// installer takes this node back, and the upgrade stops.
+func CheckUpgrade(dataDir string) error {
+	j, _ := load[job](workDirOf(dataDir).job()) // An unreadable file must not keep the daemon from starting.
+	if j.Finished || j.Accepted || j.File.Version != release.Number || !release.IsTooOld(j.OldVersion) {
+		return nil
+	}
+	return fmt.Errorf("a rolling upgrade cannot go from shoal %s to %s: upgrade all nodes to %s first",
+		j.OldVersion, release.Number, release.OldestPeer)
+}

@@ -50,11 +50,6 @@ func (x Executor) Pull(ctx context.Context, a *api.Assignment, note func(string)
 		return nil
 	}
 	sources, err := x.Fetcher.sources(ctx, w)
-	if errdefs.IsNotFound(err) {
-		// The leader runs an older shoal version that does not support this request. It is also possible that
-		// the leader is unavailable and another manager with an older version has responded.
-		return x.pull(ctx, a, w, note)
-	}
 	if err != nil {
 		return errdefs.ErrUnavailable.WithMessage("find a node that has image " + w.Name + ": " + reason(err))
 	}

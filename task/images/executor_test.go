@@ -128,23 +128,7 @@ func fromRegistry(e *fakeEngine) *fakeEngine {
 	return e
 }
 
-// TestFollowerOfOldVersion covers a manager on an old release that answers "unknown request" while the leader
-// is unavailable. That must not make the node run a different image with the same name.
-func TestFollowerOfOldVersion(t *testing.T) {
-	e := newFakeEngine(first)
-	e.names["app:latest"] = first.id()
-	f := newCluster(t, e).fetcher(0)
-	f.cfg.Find = func(context.Context, Wanted) ([]api.ImageSource, error) {
-		return nil, errdefs.ErrNotFound.WithMessage("404 page not found")
-	}
-	err := Executor{Executor: &registry{engine: e}, Fetcher: f}.Pull(t.Context(), taskOf("app:latest", next), ignore)
-	if !errdefs.IsNotFound(err) {
-		t.Errorf("another image is accepted: %v", err)
-	}
-}
-
-// TestNoLeader checks that a node retries if it cannot ask the leader which nodes have an image. If the
-// leader does not support the request, the node pulls from the registry, as in earlier releases.
+// TestNoLeader checks that a node retries if it cannot ask the leader which nodes have an image.
 func TestNoLeader(t *testing.T) {
 	for _, lost := range []error{errors.New("no manager is known"), errdefs.ErrNotFound.WithMessage("404 page not found")} {
 		e := newFakeEngine()
@@ -152,7 +136,7 @@ func TestNoLeader(t *testing.T) {
 		f.cfg.Find = func(context.Context, Wanted) ([]api.ImageSource, error) { return nil, lost }
 		r := &registry{engine: e, has: &next}
 		err := Executor{Executor: r, Fetcher: f}.Pull(t.Context(), taskOf("app:latest", next), ignore)
-		if old := errdefs.IsNotFound(lost); old != (err == nil) || !old && !errdefs.IsUnavailable(err) {
+		if !errdefs.IsUnavailable(err) {
 			t.Errorf("%v: %v", lost, err)
 		}
 	}

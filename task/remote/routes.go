@@ -39,7 +39,7 @@ func (n *Node) proxyStatus(ctx context.Context, _ session.None) (api.ProxyStatus
 	return n.ProxyStatus(ctx)
 }
 
-// ProxyStatuses implements control.TrafficReader. Nodes of release 0.4.0 do not know the call.
+// ProxyStatuses implements control.TrafficReader.
 func (n *Nodes) ProxyStatuses(ctx context.Context, nodeIDs []string) map[string]api.ProxyStatus {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout+n.Sessions.Delay(nodeIDs...))
 	defer cancel()

@@ -38,18 +38,12 @@ type Volumes interface {
 type volumesArgs struct {
 	Names   []string
 	Measure bool `json:",omitempty"`
-	// KnowsHung says that the leader understands api.VolumeFacts.Hung. Release 0.4.0 would act on the incomplete facts.
+	// KnowsHung is always set. Without it, a node of 0.5.0 answers with an error instead of api.VolumeFacts.Hung.
 	KnowsHung bool `json:",omitempty"`
 }
 
 func (n *Node) volumes(ctx context.Context, a volumesArgs) (api.NodeVolumes, error) {
-	found, err := n.Volumes.Inspect(ctx, a.Names, a.Measure)
-	for name, f := range found.Volumes {
-		if f.Hung && !a.KnowsHung {
-			return api.NodeVolumes{}, errdefs.ErrUnavailable.WithMessage("the file system of volume " + name + " does not respond")
-		}
-	}
-	return found, err
+	return n.Volumes.Inspect(ctx, a.Names, a.Measure)
 }
 
 // InspectVolumes implements control.VolumeNodes.

@@ -159,9 +159,6 @@ func (s *survey) round(ctx context.Context) {
 func (s *survey) note(p api.Peer, answer Answer, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if errdefs.IsNotFound(err) {
-		return // Release 0.4.0 does not know the call.
-	}
 	s.refused = s.refused || errdefs.IsPermissionDenied(err)
 	s.accepted = s.accepted || err == nil
 	if err != nil || answer.HasLeader {

@@ -90,3 +90,13 @@ func (v Version) Compare(other Version) int {
 func (v Version) String() string {
 	return fmt.Sprintf("%d.%d.%d", v.Major, v.Minor, v.Patch)
 }
+
+// OldestPeer is the oldest release whose nodes share a cluster with this version, and whose managers its client can use.
+const OldestPeer = "0.5.0"
+
+// IsTooOld reports whether the version that a daemon reports is older than OldestPeer. A build without a number is not.
+func IsTooOld(reported string) bool {
+	version, err := ParseVersion(reported)
+	oldest, _ := ParseVersion(OldestPeer)
+	return err == nil && version.Compare(oldest) < 0
+}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/cluster/api"
 	"shoal/cluster/lib/release"
 )
 
@@ -37,5 +38,11 @@ func TestChangelogHasThisVersion(t *testing.T) {
 	row := fmt.Sprintf(`(?m)^\| %s \|.*\| %d \|$`, regexp.QuoteMeta(release.Number), release.DataFormat)
 	if !regexp.MustCompile(row).Match(changelog) || !strings.Contains(string(changelog), "\n## "+release.Number+"\n") {
 		t.Errorf("CHANGELOG.md needs a section for %s, and a row with data format %d", release.Number, release.DataFormat)
+	}
+}
+
+func TestOldestPeerHasTheOldestClusterVersion(t *testing.T) {
+	if want := api.OldestVersion.String() + ".0"; release.OldestPeer != want || !strings.Contains(api.TooOld, want) {
+		t.Errorf("OldestPeer and api.TooOld must name %s", want)
 	}
 }

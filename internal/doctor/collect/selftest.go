@@ -94,7 +94,7 @@ func evaluateProxyPort(rules hostfirewall.Rules, links []uplink, number uint16) 
 }
 
 // askToConnectBack asks the next live node in the order of IDs, so that all nodes do not ask the same one. The result is
-// empty if that node does not answer, as with release 0.4.0.
+// empty if that node does not answer.
 func (n *Node) askToConnectBack(ctx context.Context, s *api.NodeState) (attempts proxyAttempts) {
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(s.Peers)), func(id string) bool { return n.Hosts.Reachability(id) != gossip.Alive })
 	if len(ids) == 0 {

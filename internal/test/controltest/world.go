@@ -26,7 +26,7 @@ import (
 	"shoal/service/secrets"
 )
 
-// Upgraded marks a node as running the current release if yes is true, and the previous release otherwise.
+// Upgraded marks a node as running the current release if yes is true, and as last seen with release 0.4.0 otherwise.
 func (w *World) Upgraded(id string, yes bool) {
 	w.T.Helper()
 	n, _ := w.View().Nodes.Get(id)

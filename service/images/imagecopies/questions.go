@@ -74,7 +74,7 @@ func imagesToKeep(outcomes []outcome) map[string][]string {
 	for _, o := range outcomes {
 		for _, n := range o.keepers {
 			for _, id := range o.ids {
-				isDue := o.surveyed && n.has(id) && !n.inventory.Held[id].Stored && n.Supports(api.Version05)
+				isDue := o.surveyed && n.has(id) && !n.inventory.Held[id].Stored
 				if isDue && !slices.Contains(toKeep[n.ID], id) {
 					toKeep[n.ID] = append(toKeep[n.ID], id)
 				}

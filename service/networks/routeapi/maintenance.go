@@ -32,9 +32,6 @@ func BeginMaintenance(ctx context.Context, c *control.Control, name string, m ap
 	case slices.Contains(m.Allow, netip.Prefix{}):
 		return control.Invalid("the list of allowed clients has an empty entry: use subnets such as 192.0.2.7/32")
 	}
-	if err := c.View().RequireVersion(api.Version05, "maintenance mode"); err != nil {
-		return err
-	}
 	services, isStack, err := findServices(c, name)
 	if err != nil {
 		return err

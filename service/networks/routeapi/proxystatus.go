@@ -25,13 +25,13 @@ func proxyStatus(ctx context.Context, c *control.Control, in feature.Path) (api.
 // proxyStartTimeout limits the wait for reverse proxies, because some nodes cannot run one.
 const proxyStartTimeout = 20 * time.Second
 
-// AwaitProxies waits until the reverse proxy has started on every node that is up, and is new enough to report that.
+// AwaitProxies waits until the reverse proxy has started on every node that is up.
 func AwaitProxies(ctx context.Context, c *control.Control) {
 	ctx, cancel := context.WithTimeout(ctx, proxyStartTimeout)
 	defer cancel()
 	var waiting []string
 	for n := range c.View().Nodes.All() {
-		if n.Status.State == swarm.NodeStateReady && n.Supports(api.Version05) {
+		if n.Status.State == swarm.NodeStateReady {
 			waiting = append(waiting, n.ID)
 		}
 	}

@@ -92,9 +92,6 @@ func TestSiteLabelsAreChecked(t *testing.T) {
 	set := func(label, value string) error {
 		return w.ChangeAs(w.Control, web.ID, func(s *swarm.ServiceSpec) { s.Labels[label] = value })
 	}
-	w.Upgraded("node1", false) // Such a node would serve no route of the service.
-	controltest.WantError(t, set(api.CompressLabel, "true"), errdefs.IsFailedPrecondition, api.CompressLabel)
-	controltest.WantError(t, set(api.HeaderLabelPrefix+"Server", ""), errdefs.IsFailedPrecondition, "header.Server")
 	w.Upgraded("node1", true)
 	controltest.WantError(t, set(api.ErrorPageLabel, "error.html"), errdefs.IsInvalidArgument, "no config with this name")
 }

@@ -55,7 +55,7 @@ func runSelfTests(ctx context.Context, c *control.Control, before map[string]nod
 	for n := range c.View().Nodes.All() {
 		if last := before[n.ID]; now.Before(last.next) {
 			tests[n.ID] = last
-		} else if n.Supports(api.Version05) {
+		} else {
 			due = append(due, n.ID)
 		}
 	}

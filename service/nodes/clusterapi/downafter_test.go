@@ -40,7 +40,6 @@ func TestDownAfterSetting(t *testing.T) {
 func TestOfflineSecretsSetting(t *testing.T) {
 	w := controltest.New(t)
 	w.Upgraded("node1", true)
-	w.Put(&api.Node{Meta: api.Meta{ID: "second"}, Role: swarm.NodeRoleManager, Features: api.FeaturesOf(api.Version04)})
 	set := func(value string) error {
 		cl := w.View().Cluster()
 		spec := cl.Spec
@@ -48,21 +47,8 @@ func TestOfflineSecretsSetting(t *testing.T) {
 		return clusterapi.Update(t.Context(), w.Control, cl.Version, spec, swarm.UpdateFlags{})
 	}
 	controltest.WantError(t, set("maybe"), errdefs.IsInvalidArgument, "shoal.offline-secrets=maybe: must be true or false")
-	controltest.WantError(t, set("true"), errdefs.IsFailedPrecondition, "runs an older version of shoal")
-	w.Upgraded("second", true)
 	if err := set("true"); err != nil {
 		t.Fatal(err)
 	}
 	controltest.WantError(t, control.CheckManagerVersion(w.View(), api.Version04, "upgrade"), errdefs.IsFailedPrecondition, "--offline-secrets")
-}
-
-func TestOlderManagerWouldDropThePrivateSource(t *testing.T) {
-	w := controltest.New(t)
-	if err := control.CheckManagerVersion(w.View(), api.Version04, "upgrade"); err != nil {
-		t.Fatal(err)
-	}
-	upgraded := api.Clone(w.View().Cluster())
-	upgraded.PrivateSource = new(true)
-	w.Put(upgraded)
-	controltest.WantError(t, control.CheckManagerVersion(w.View(), api.Version04, "upgrade"), errdefs.IsFailedPrecondition, "--http-private-source")
 }

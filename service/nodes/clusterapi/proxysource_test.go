@@ -22,9 +22,6 @@ func TestPrivateSource(t *testing.T) {
 		return clusterapi.Update(t.Context(), w.Control, c.Version, spec, swarm.UpdateFlags{})
 	}
 	controltest.WantError(t, set("maybe"), errdefs.IsInvalidArgument, "shoal.http.private-source=maybe: must be true or false")
-	w.Put(&api.Node{Meta: api.Meta{ID: "old"}, Features: api.FeaturesOf(api.Version04)})
-	controltest.WantError(t, set("true"), errdefs.IsFailedPrecondition, "--http-private-source needs cluster version 0.5")
-	w.Upgraded("old", true)
 	if err := set("true"); err != nil || !w.View().Cluster().HasPrivateSource() {
 		t.Fatalf("the setting is not on: %v", err)
 	}

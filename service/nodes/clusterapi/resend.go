@@ -32,10 +32,10 @@ func ResendAfterUpgrades(ctx context.Context, c *control.Control) error {
 func resendIfUpgraded(ctx context.Context, s *store.Store) error {
 	v := s.View()
 	version, managers := managersVersion(v)
-	if v.Cluster() == nil || managers < 2 || version == max(v.Cluster().CopiesVersion, api.OldestVersion) {
+	if v.Cluster() == nil || managers < 2 || version == v.Cluster().CopiesVersion {
 		return nil
 	}
-	if version > v.Cluster().CopiesVersion {
+	if version > v.Cluster().CopiesVersion && version >= api.OldestVersion {
 		if err := s.Resend(ctx); err != nil {
 			return err
 		}
@@ -43,9 +43,6 @@ func resendIfUpgraded(ctx context.Context, s *store.Store) error {
 	return s.Update(ctx, func(tx *store.Tx) error {
 		next := tx.Cluster().CloneForSystemUpdate()
 		next.CopiesVersion = version
-		if version == api.OldestVersion {
-			next.CopiesVersion = 0 // The oldest managers would drop the field.
-		}
 		return tx.Put(next)
 	})
 }
@@ -55,7 +52,7 @@ func managersVersion(v *store.View) (version api.ClusterVersion, managers int) {
 	version = api.CurrentVersion
 	for n := range v.Nodes.All() {
 		if n.Role == swarm.NodeRoleManager && len(n.Features) > 0 {
-			version = min(version, max(api.VersionOf(n.Features), api.OldestVersion))
+			version = min(version, api.VersionOf(n.Features))
 			managers++
 		}
 	}

@@ -9,13 +9,11 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/internal/test/controltest"
+	"shoal/service/control"
 	"shoal/service/nodes/clusterapi"
-	"shoal/service/rollout/serviceapi"
 )
 
-// TestOlderNodesAndNewerSettings checks both directions: a setting waits for all nodes, and a manager must know the
-// settings that are in use.
-func TestOlderNodesAndNewerSettings(t *testing.T) {
+func TestNodesThatAreTooOld(t *testing.T) {
 	w := controltest.New(t)
 	controltest.WithRoot(t, w.Control)
 	tokens := w.View().Cluster().JoinTokens
@@ -24,14 +22,13 @@ func TestOlderNodesAndNewerSettings(t *testing.T) {
 		request := clusterapi.JoinRequest{Token: secret.New(token), Request: csr, Addr: "10.0.0.3:2377", Features: features}
 		return clusterapi.Admit(t.Context(), w.Control, request)
 	}
-	noHome := func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.NoHomeLabel: "/cache"} }
-	web := w.Create(controltest.Spec("web", noHome))
-
-	_, err := join(tokens.Worker, []api.Feature{"underlay"})
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "upgrade it to 0.4.0")
-	_, err = join(tokens.Manager, api.FeaturesOf(api.Version04))
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "service web has the label shoal.no-home")
-	joined, err := join(tokens.Worker, api.FeaturesOf(api.Version04))
+	for _, token := range []string{tokens.Worker, tokens.Manager} {
+		for _, features := range [][]api.Feature{{"underlay"}, api.FeaturesOf(api.Version04)} {
+			_, err := join(token, features)
+			controltest.WantError(t, err, errdefs.IsFailedPrecondition, "upgrade it to 0.5.0")
+		}
+	}
+	joined, err := join(tokens.Worker, api.FeaturesOf(api.OldestVersion))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,14 +38,26 @@ func TestOlderNodesAndNewerSettings(t *testing.T) {
 		spec.Role = swarm.NodeRoleManager
 		return clusterapi.UpdateNode(t.Context(), w.Control, n.ID, n.Version, spec)
 	}
-	controltest.WantError(t, promote(), errdefs.IsFailedPrecondition, "before you promote it")
-	_, err = serviceapi.Create(t.Context(), w.Control, controltest.Spec("db", noHome), "")
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "the label shoal.no-home needs cluster version 0.5")
-	w.Change(web.ID, func(s *swarm.ServiceSpec) { s.Labels["team"] = "a" }) // A label that does not change stays allowed.
+	// The record of such a node in old data holds no setting back.
+	w.Upgraded(joined.NodeID, false)
+	controltest.WantError(t, promote(), errdefs.IsFailedPrecondition, "upgrade it to 0.5.0")
+	w.Create(controltest.Spec("web", func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.NoHomeLabel: "/cache"} }))
+	err = control.CheckManagerVersion(w.View(), api.Version04, "upgrade")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "service web has the label shoal.no-home")
 
 	w.Upgraded(joined.NodeID, true)
-	w.Create(controltest.Spec("db", noHome))
 	if err := promote(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestNewerSettingWaitsForTheClusterVersion(t *testing.T) {
+	v := controltest.New(t).View()
+	known := []api.Setting{{Label: "shoal.next.", Since: api.CurrentVersion + 1}}
+	labels := map[string]string{"shoal.next.a": "b"}
+	err := control.RequireSettings(v, known, labels, nil)
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "the label shoal.next.a needs cluster version")
+	if err := control.RequireSettings(v, known, labels, labels); err != nil {
+		t.Errorf("a label that does not change is refused: %v", err)
 	}
 }

@@ -61,14 +61,14 @@ func TestUpgradeRefusals(t *testing.T) {
 	old := func(n *api.Node) { n.Features = []api.Feature{"labels"} }
 	for want, prepare := range map[string]func(*world, *request){
 		"node n4: the node is unreachable":   func(w *world, _ *request) { w.editNode("n4", down) },
-		"upgrade it to 0.4.0 first":          func(w *world, _ *request) { w.editNode("n4", old) },
+		"upgrade it to 0.5.0":                func(w *world, _ *request) { w.editNode("n4", old) },
 		"node n2: the quorum needs 2 of":     func(w *world, _ *request) { w.editNode("n3", down) },
 		"need shoal_2.0.0_arm64.deb":         func(w *world, _ *request) { w.hosts["node4"].Installation.Arch = "arm64" },
 		"has not received":                   func(w *world, _ *request) { w.hosts["node4"].Installation.Staged.SHA256 = "x" },
 		"no systemd":                         func(w *world, _ *request) { w.hosts["node4"].Unsupported = "no systemd" },
 		"--allow-downgrade":                  func(w *world, _ *request) { w.hosts["node4"].Version = "2.1.0" },
 		"reads only formats up to 1":         func(_ *world, r *request) { r.DataFormat = 1 },
-		"install versions before 0.4.0 by":   func(_ *world, r *request) { r.Version = "0.3.0" },
+		"go back to 0.5.0 first":             func(_ *world, r *request) { r.Version = "0.4.0" },
 		`"../x" is not a release number`:     func(_ *world, r *request) { r.Version = "../x" },
 		"--parallelism -1":                   func(_ *world, r *request) { r.Parallelism = -1 },
 		"--timeout 1s: must be at least 10s": func(_ *world, r *request) { r.Timeout = time.Second },
@@ -275,16 +275,16 @@ func TestMaintenanceWindow(t *testing.T) {
 	startsAfter(0, true)
 }
 
-// TestClusterVersionWaitsForTheUpgrade checks that the version stays low while the last node can still go back.
+// TestClusterVersionWaitsForTheUpgrade checks that a run records the version to which its nodes can still go back.
 func TestClusterVersionWaitsForTheUpgrade(t *testing.T) {
 	w := newWorld(t, 1, 1)
-	w.editNode("n2", func(n *api.Node) { n.Features = api.FeaturesOf(api.Version04) })
+	w.editNode("n2", func(n *api.Node) { n.Features = api.FeaturesOf(api.OldestVersion) })
 	w.upgrade()
 	w.until("n2 installing")
 	w.editNode("n2", func(n *api.Node) { n.Features = api.Features() })
 	w.until("n2 recovering")
-	if got := status(w.Control).ClusterVersion; got != api.Version04 {
-		t.Errorf("version %s during the upgrade", got)
+	if got := status(w.Control); got.ClusterVersion != api.OldestVersion || got.Run.ClusterVersion != api.OldestVersion {
+		t.Errorf("version %s during an upgrade that permits %s", got.ClusterVersion, got.Run.ClusterVersion)
 	}
 	w.until("run completed")
 	if got := status(w.Control).ClusterVersion; got != api.CurrentVersion {
@@ -299,9 +299,5 @@ func TestManagersCannotGoBackBehindTheState(t *testing.T) {
 	r.DryRun = true
 	if _, err := upgrade(t.Context(), w.Control, r); !strings.Contains(controltest.ErrorText(err), "the setting --offline-secrets") {
 		t.Errorf("a downgrade of the manager: %v", err)
-	}
-	r.Skip = []string{"n1"}
-	if plan, err := upgrade(t.Context(), w.Control, r); err != nil || len(plan.Nodes) != 1 {
-		t.Errorf("a downgrade of the worker: %+v, %v", plan, err)
 	}
 }

@@ -88,7 +88,7 @@ func checkIdle(v *store.View) error {
 }
 
 // tooOld is the reason for refusing a node that cannot connect to this release.
-const tooOld = `it runs a version of shoal before 0.4.0; upgrade it to 0.4.0 first, over SSH with "shoal node add --release"`
+const tooOld = api.TooOld + ", by installing the package on the node"
 
 func findNodes(v *store.View, names []string) (nodes []*api.Node, err error) {
 	for _, name := range names {

@@ -69,8 +69,8 @@ func (p *proposal) addUpgrade(n *api.Node, target release.Version, request api.U
 	case request.DataFormat < installed.DataFormat:
 		p.refuse(n, fmt.Sprintf("its data has format %d, and release %s reads only formats up to %d",
 			installed.DataFormat, target, request.DataFormat))
-	case api.NewClusterVersion(target.Major, target.Minor) < api.OldestVersion:
-		p.refuse(n, fmt.Sprintf("release %s cannot continue an upgrade; install versions before 0.4.0 by hand", target))
+	case release.IsTooOld(request.Version):
+		p.refuse(n, fmt.Sprintf("release %s cannot share a swarm with this version; go back to %s first", target, release.OldestPeer))
 	case target.Compare(current) < 0 && !request.AllowDowngrade:
 		p.refuse(n, fmt.Sprintf("it runs %s, which is newer than %s; to go back, add --allow-downgrade", current, target))
 	case checksum == "":

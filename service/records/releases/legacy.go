@@ -2,7 +2,6 @@ package releases
 
 import (
 	"encoding/json"
-	"fmt"
 	"iter"
 	"net/url"
 	"strconv"
@@ -12,9 +11,9 @@ import (
 	"shoal/cluster/store"
 )
 
-// This file is the adapter for releases 0.3.0 and 0.4.0, whose managers stop at a kind that they do not know. They store
-// each object as a config with a name that is hidden from clients, and with its fields in labels. An object has the same
-// ID in both forms, so the chunks of a release need no conversion. Fields that are newer than 0.4.0 are not stored.
+// This file reads the data of releases 0.3.0 and 0.4.0 until it is converted. They store each object as a config with a
+// name that is hidden from clients, and with its fields in labels. An object has the same ID in both forms, so the chunks
+// of a release need no conversion.
 
 const (
 	legacyKind   = api.KindConfig
@@ -33,17 +32,6 @@ const (
 )
 
 func folder(stack string) string { return legacyPrefix + url.PathEscape(stack) + "/" }
-
-// legacyName returns the name of an object's config.
-func legacyName(o api.Object) string {
-	switch o := o.(type) {
-	case *api.StoredRelease:
-		return folder(o.Stack) + strconv.FormatUint(o.Number, 10)
-	case *api.StackOrigin:
-		return folder(o.Stack) + originName
-	}
-	return folder(StackOf(o)) + orderName
-}
 
 func legacyStackOf(o api.Object) string {
 	f, ok := o.(*api.File)
@@ -80,8 +68,8 @@ func legacyObjects[T api.Object](v *store.View, prefix string) iter.Seq[T] {
 	}
 }
 
-// isSuperseded reports whether the object of a config also exists in the current form. Two requests can create it in
-// both forms if the cluster version rises between them, because no index of the store spans two kinds.
+// isSuperseded reports whether the object of a config also exists in the current form. Release 0.5.0 could create it
+// in both forms while the cluster version rose, because no index of the store spans two kinds.
 func isSuperseded(v *store.View, o api.Object) (exists bool) {
 	switch o := o.(type) {
 	case *api.StoredRelease:
@@ -125,33 +113,6 @@ func fromLegacy(f *api.File) api.Object {
 		return nil
 	}
 	return r
-}
-
-// putLegacy stores an object as a config.
-func putLegacy(tx *store.Tx, o api.Object) error {
-	f := &api.File{Meta: *o.GetMeta(), Of: legacyKind, Number: 1}
-	f.Spec.Name = legacyName(o)
-	switch o := o.(type) {
-	case *api.StoredRelease:
-		text, err := json.Marshal(o.Release)
-		if err != nil {
-			return fmt.Errorf("encode release %d: %w", o.Number, err)
-		}
-		f.Size, f.Pieces = o.StateSize, o.StateChunks
-		f.Spec.Labels = map[string]string{releaseLabel: string(text), filesLabel: strings.Join(o.FileIDs, " ")}
-		if o.RefusedSince {
-			f.Spec.Labels[refusedLabel] = "true"
-		}
-	case *api.StackOrigin:
-		text, err := json.Marshal(o.Origin)
-		if err != nil {
-			return fmt.Errorf("encode the origin of stack %s: %w", o.Stack, err)
-		}
-		f.Spec.Labels = map[string]string{originLabel: string(text)}
-	case *api.DeploymentOrder:
-		f.Spec.Labels = map[string]string{lastLabel: strconv.FormatUint(o.Last, 10), winnerLabel: strconv.FormatUint(o.Winner, 10)}
-	}
-	return tx.Put(f)
 }
 
 // deleteLegacy removes the config of an object, if it has one.

@@ -7,15 +7,13 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
 	"shoal/cluster/store"
 )
 
 // migrationRetry is the delay before a failed conversion is retried.
 const migrationRetry = 10 * time.Second
 
-// RunMigration converts the objects that are stored as configs, as soon as the cluster version allows it. It runs on the
-// leader until ctx is canceled.
+// RunMigration converts the objects that are stored as configs. It runs on the leader until ctx is canceled.
 func RunMigration(ctx context.Context, s *store.Store, log *zap.Logger) error {
 	return s.RunOnChange(ctx, func() (again time.Duration) {
 		if err := Migrate(ctx, s); err != nil && ctx.Err() == nil {
@@ -23,19 +21,15 @@ func RunMigration(ctx context.Context, s *store.Store, log *zap.Logger) error {
 			return migrationRetry
 		}
 		return 0
-	}, api.KindCluster, api.KindNode, api.KindDataVersion, legacyKind)
+	}, legacyKind)
 }
 
-// Migrate converts the objects that are stored as configs, if the cluster version allows it. Each object changes its form
+// Migrate converts the objects that are stored as configs. Each object changes its form
 // in one transaction, and readers accept any mixture of the forms, so the next leader can continue after a crash.
 func Migrate(ctx context.Context, s *store.Store) error {
 	v := s.View()
 	var ids []string
 	for f := range legacyConfigs(v, legacyPrefix) {
-		// The check reads every node, so it waits until there is something to convert.
-		if len(ids) == 0 && !v.CanStore(api.KindRelease) {
-			return nil
-		}
 		ids = append(ids, f.ID)
 	}
 	return s.UpdateEach(ctx, ids, convert)

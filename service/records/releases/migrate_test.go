@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -34,18 +33,6 @@ func recorded(t *testing.T, commit string) *store.Store {
 	return s
 }
 
-func upgradeNodes(t *testing.T, s *store.Store) {
-	t.Helper()
-	must(t, s.Update(t.Context(), func(tx *store.Tx) (err error) {
-		for n := range tx.Before().Nodes.All() {
-			n = api.Clone(n)
-			n.Features = api.Features()
-			err = errors.Join(err, tx.Put(n))
-		}
-		return err
-	}))
-}
-
 // content returns all that readers can learn about the stacks, except for the versions and times of the objects.
 func content(t *testing.T, v *store.View) string {
 	t.Helper()
@@ -68,39 +55,30 @@ func configsLeft(s *store.Store) []*api.File {
 	return slices.Collect(legacyConfigs(s.View(), legacyPrefix))
 }
 
-func TestAdapterWritesWhatTheLastReleaseWrote(t *testing.T) {
-	s := recorded(t, "1ebd528")
-	kinds := map[api.Kind]bool{}
-	for _, was := range configsLeft(s) {
-		o := fromLegacy(was)
-		kinds[o.Kind()] = true
-		must(t, s.Update(t.Context(), func(tx *store.Tx) error { return Put(tx, o) }))
-		is, ok := s.View().Configs.Get(was.ID)
-		if !ok {
-			t.Fatalf("%s is no longer a config", was.Spec.Name)
-		}
-		is = api.Clone(is)
-		is.Meta = was.Meta
-		if !reflect.DeepEqual(is, was) {
-			t.Errorf("wrote %+v instead of %+v", is, was)
-		}
+// putLegacy stores a release or an origin as release 0.4.0 does.
+func putLegacy(tx *store.Tx, o api.Object) (err error) {
+	f := &api.File{Meta: *o.GetMeta(), Of: legacyKind, Number: 1}
+	var text []byte
+	switch o := o.(type) {
+	case *api.StoredRelease:
+		text, err = json.Marshal(o.Release)
+		f.Spec.Name = fmt.Sprint(folder(o.Stack), o.Number)
+		f.Spec.Labels = map[string]string{"release": string(text), "files": strings.Join(o.FileIDs, " ")}
+	case *api.StackOrigin:
+		text, err = json.Marshal(o.Origin)
+		f.Spec.Name = folder(o.Stack) + "origin"
+		f.Spec.Labels = map[string]string{"origin": string(text)}
 	}
-	if !kinds[api.KindRelease] || !kinds[api.KindDeploymentOrder] {
-		t.Errorf("the recording has only the kinds %v", kinds)
-	}
+	return errors.Join(err, tx.Put(f))
 }
 
+// The recorded nodes still have their old releases, which must not hold the migration back.
 func TestMigrationKeepsEverythingAtEachStep(t *testing.T) {
 	for _, commit := range []string{"fffd74c", "1ebd528"} {
 		s := recorded(t, commit)
-		must(t, s.Update(t.Context(), func(tx *store.Tx) error { return PutOrigin(tx, "a/b", api.Origin{Host: "laptop", Dir: "/shop"}) }))
+		origin := &api.StackOrigin{Meta: api.Meta{ID: "o"}, Stack: "a/b", Origin: api.Origin{Host: "laptop", Dir: "/shop"}}
+		must(t, s.Update(t.Context(), func(tx *store.Tx) error { return putLegacy(tx, origin) }))
 		want, old := content(t, s.View()), configsLeft(s)
-		must(t, Migrate(t.Context(), s))
-		if len(configsLeft(s)) != len(old) || s.View().DataVersion() != api.OldestVersion {
-			t.Fatalf("%s: converted while older nodes are in the cluster", commit)
-		}
-
-		upgradeNodes(t, s)
 		// A leader converts some of the objects, and crashes. The next leader converts the others.
 		for _, f := range old[:len(old)/2] {
 			must(t, s.Update(t.Context(), func(tx *store.Tx) error { return convert(tx, f.ID) }))
@@ -111,6 +89,9 @@ func TestMigrationKeepsEverythingAtEachStep(t *testing.T) {
 		must(t, Migrate(t.Context(), s))
 		if got := content(t, s.View()); got != want || len(configsLeft(s)) > 0 || s.View().Releases.Len() < 2 {
 			t.Errorf("%s: %d configs are left, and the stacks have\n%s\nwant\n%s", commit, len(configsLeft(s)), got, want)
+		}
+		if got := s.View().DataVersion(); got != api.Version05 {
+			t.Errorf("%s: the converted data has version %s", commit, got)
 		}
 	}
 }

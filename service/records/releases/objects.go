@@ -27,9 +27,6 @@ func StackOf(o api.Object) string {
 
 // Put adds or replaces an object.
 func Put(tx *store.Tx, o api.Object) error {
-	if !tx.CanStore(o.Kind()) {
-		return putLegacy(tx, o)
-	}
 	if err := deleteLegacy(tx, o); err != nil {
 		return err
 	}

@@ -1,5 +1,5 @@
 // Package releases reads and writes the releases of stacks, their origins, and the order of their deployments. Other
-// packages use it instead of the store's tables, because a cluster with nodes of release 0.4.0 keeps these objects in
+// packages use it instead of the store's tables, because the data of release 0.4.0 has these objects in
 // another form; see legacy.go.
 package releases
 

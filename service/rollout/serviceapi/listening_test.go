@@ -1,7 +1,9 @@
 package serviceapi_test
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -31,9 +33,10 @@ func TestExplainSilentPorts(t *testing.T) {
 		if err != nil || !slices.Equal(e.Notes, want) {
 			t.Errorf("notes %q, %v; want %q", e.Notes, err, want)
 		}
-		// Clients of release 0.4.0 must find the same ports in the texts.
-		if fromTexts := (api.Explanation{Notes: e.Notes}).AllNotes(); !slices.Equal(e.CodedNotes, fromTexts) {
-			t.Errorf("the notes are %+v, but their texts mean %+v", e.CodedNotes, fromTexts)
+		for _, note := range e.AllNotes() {
+			if note.Code == "" || !strings.Contains(note.Text, fmt.Sprintf("on port %d ", note.Port)) {
+				t.Errorf("the note %+v has no code, or another port than its text", note)
+			}
 		}
 	}
 	run("t1", nil) // This task has no information about listening ports, because its node cannot or does not need to check them.

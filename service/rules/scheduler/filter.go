@@ -43,8 +43,6 @@ func (q *Request) filters() (all []filter, own int) {
 	add(len(q.Plugins) > 0, pluginNames(q.Plugins))
 	needed := versionOf(q.Labels)
 	add(needed.since > 0, needed)
-	add(q.ContentStore, version{since: api.Version05, label: api.ProjectFilesLabel})
-	add(q.WritesHA, version{since: api.HASince, label: api.HALabel})
 	add(q.Networks, networks{})
 	add(q.Encrypted, encryption{})
 	add(len(q.On) > 0, freeRanges{q.On, q.Pools})

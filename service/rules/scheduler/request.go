@@ -10,21 +10,19 @@ import (
 
 // Request holds the scheduling requirements of one revision's tasks.
 type Request struct {
-	ServiceID    string
-	Constraints  []Constraint
-	Platforms    []swarm.Platform
-	NanoCPUs     int64
-	Memory       int64
-	MaxPerNode   int // 0 means no limit
-	HostPorts    []Port
-	Generic      []Amount
-	Plugins      []Plugin
-	Labels       map[string]string
-	Volume       *Volume // nil if the task mounts no volume that has a home node
-	WritesHA     bool    // the task writes a highly available volume, so its node must fence it
-	Networks     bool    // the task is attached to a cluster network
-	ContentStore bool    // the task's project files are in the content store
-	Encrypted    bool    // one of the task's networks is encrypted
+	ServiceID   string
+	Constraints []Constraint
+	Platforms   []swarm.Platform
+	NanoCPUs    int64
+	Memory      int64
+	MaxPerNode  int // 0 means no limit
+	HostPorts   []Port
+	Generic     []Amount
+	Plugins     []Plugin
+	Labels      map[string]string
+	Volume      *Volume // nil if the task mounts no volume that has a home node
+	Networks    bool    // the task is attached to a cluster network
+	Encrypted   bool    // one of the task's networks is encrypted
 	// On lists the task's cluster networks, and Pools lists the address pools of the networks that can grow.
 	On     []*api.Network
 	Pools  []netip.Prefix
@@ -67,7 +65,6 @@ func NewRequest(r *api.Revision) (Request, error) {
 	}
 	q.NanoCPUs, q.Memory = reserved(r)
 	q.Plugins = plugins(&r.Spec)
-	q.WritesHA = api.HAVolume(&r.Spec) != ""
 	if res := r.Spec.TaskTemplate.Resources; res != nil && res.Reservations != nil {
 		q.Generic = amounts(res.Reservations.GenericResources)
 	}

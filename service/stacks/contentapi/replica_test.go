@@ -180,15 +180,17 @@ func TestWorkerReadsOnlyWhatItsTasksNeed(t *testing.T) {
 	}
 }
 
-func TestFilesOfTheLastReleaseMoveAfterTheUpgrade(t *testing.T) {
+func TestFilesOf04MoveAfterTheUpgrade(t *testing.T) {
 	m := newManagers(t)
 	m.Upgraded("node3", false)
+	contentStore := m.Control.Content
+	m.Control.Content = nil
 	old := m.create("conf", "one")
 	if old.Content != nil || len(m.holders("one")) > 0 {
-		t.Fatalf("with a node of 0.4.0, the secret is %+v", old)
+		t.Fatalf("without a content store, the secret is %+v", old)
 	}
 
-	m.Upgraded("node3", true)
+	m.Control.Content = contentStore
 	move := func(ctx context.Context) error { return secrets.MoveProjectFiles(ctx, m.Control) }
 	runUntil(t, move, func() bool { return m.View().Chunks.Len() == 0 })
 	if f, ok := m.View().Secrets.Get(old.ID); !ok || f.Content == nil || len(m.holders("one")) < 2 {

@@ -89,10 +89,8 @@ func mayChange(c *control.Control, stack string, change api.VariableChange) erro
 		return control.LongName(stack)
 	case !control.ServiceName.MatchString(stack):
 		return control.BadName(stack)
-	case c.View().CanStore(api.KindStackVariables):
-		return nil
 	}
-	return c.View().RequireVersion(api.Version05, "storing variables")
+	return nil
 }
 
 // maxChanges limits the names in one request. More variables than this cannot fit into maxVariables.

@@ -39,12 +39,9 @@ func deployCommitAgain(tx *store.Tx, stack string, hasChanged bool) (*api.GitSta
 }
 
 // MoveGitFlags stores the values of --env and --set of "stack deploy --git" as variables of the stack, in place of those of
-// the last such command. Only their names stay in the spec. While the cluster cannot store variables, the spec keeps the
-// values, as in release 0.4.0. So it does for variables that configure Compose itself.
+// the last such command. Only their names stay in the spec. The spec keeps the values of variables that
+// configure Compose itself.
 func MoveGitFlags(c *control.Control, tx *store.Tx, spec *api.GitSpec) error {
-	if !tx.CanStore(api.KindStackVariables) {
-		return nil
-	}
 	stored := tx.VariablesOf(spec.Stack)
 	next := api.WithoutGitFlags(stored)
 	for _, flags := range []*[]string{&spec.Env, &spec.Set} {

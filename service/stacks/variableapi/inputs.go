@@ -18,7 +18,7 @@ import (
 // Inputs lists what the cluster can provide to a deployment of a stack.
 func Inputs(c *control.Control, stack string) (api.StackInputs, error) {
 	v := c.View()
-	inputs := api.StackInputs{Supported: v.CanStore(api.KindStackSources)}
+	inputs := api.StackInputs{Supported: true}
 	// A token gets its rights in a preview environment only when the deployment creates it, so this is no error.
 	if c.May(access.Read, access.Services, "", stack) != nil {
 		return inputs, nil

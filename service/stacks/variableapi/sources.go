@@ -36,7 +36,7 @@ func putSources(tx *store.Tx, stack string, sources *api.ComposeSources) error {
 // RecordSources stores the sources of a deployment that begins. The caller must have checked the right to deploy.
 // selected names the services of a partial deployment, and is empty for any other.
 func RecordSources(ctx context.Context, c *control.Control, stack string, sent *api.ComposeSources, selected []string) error {
-	if sent == nil || !c.View().CanStore(api.KindStackSources) {
+	if sent == nil {
 		return nil
 	}
 	if raw, err := json.Marshal(sent); err != nil || len(raw) > api.MaxSources {
