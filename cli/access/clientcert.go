@@ -87,9 +87,6 @@ func showClientCert(cli *command.CLI, dir string, req api.ClientCertRequest, cer
 	switch {
 	case req.Role == "":
 		p.Line("Anyone who has these files has full (root) access to the cluster.")
-	case cert.Name == "": // A leader that runs an older version does not return the name that it gave the certificate.
-		p.Line("Anyone who has these files has the role %s. To revoke the certificate, find it with \"shoal token ls\" and use "+
-			"\"shoal token rm\".", req.Role)
 	default:
 		p.Line("Anyone who has these files has the role %s. To revoke the certificate, run \"shoal token rm %s\".", req.Role, cert.Name)
 	}

@@ -11,7 +11,6 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/lib/bounded"
 	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/secret"
@@ -76,7 +75,6 @@ func runAdd(ctx context.Context, cli *command.CLI, in command.Input) error {
 	r.Every = flags.Get[time.Duration](in.Set, "every")
 	switch {
 	case !in.Changed("every"):
-	// The client checks this because a manager that runs an older version would ignore the flag.
 	case r.Type != api.ReceiverHeartbeat:
 		return fmt.Errorf("--every %s: only a receiver of type heartbeat has an interval", r.Every)
 	case r.Every == 0:
@@ -128,14 +126,14 @@ func runRotate(ctx context.Context, cli *command.CLI, in command.Input) error {
 		r.URL = secret.New(strings.TrimSpace(in.Args[1]))
 	}
 	return cli.Each(in.Args[:1], func(name string) error {
-		return client.ExplainUnknownEndpoint(cli.Cluster().RotateAlertReceiver(ctx, name, r))
+		return cli.Cluster().RotateAlertReceiver(ctx, name, r)
 	})
 }
 
 func runAlerts(ctx context.Context, cli *command.CLI, in command.Input) error {
 	all, err := cli.Cluster().Alerts(ctx)
 	if err != nil {
-		return client.ExplainUnknownEndpoint(err)
+		return err
 	}
 	t := format.Table{
 		Headers: map[string]string{

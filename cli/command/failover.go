@@ -243,8 +243,8 @@ func (c *CLI) LearnManagers(ctx context.Context, l *login.Login) {
 	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
 	defer cancel()
 	addrs, err := c.Cluster().ManagerAddresses(ctx)
-	// An older manager, or a role that may not list nodes, leads to an empty list, so that not every command asks.
-	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
+	// A role that may not list nodes gets an empty list, so that not every command asks.
+	if err != nil && !errdefs.IsPermissionDenied(err) {
 		return
 	}
 	clusterID := ""

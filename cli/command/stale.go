@@ -30,10 +30,14 @@ func (c *CLI) newDockerClient(opts []dockerclient.Opt) (*dockerclient.Client, er
 		return dockerclient.WithHTTPClient(shared)(conn)
 	}
 	conn, err := dockerclient.NewClientWithOpts(append(opts, share)...)
-	if err == nil && c.allowsStale {
+	if err != nil {
+		return nil, err
+	}
+	shared.Transport = &versionCheck{next: shared.Transport}
+	if c.allowsStale {
 		shared.Transport = client.AllowStale(shared.Transport, sync.OnceFunc(c.warnOfStaleState))
 	}
-	return conn, err
+	return conn, nil
 }
 
 func (c *CLI) warnOfStaleState() {

@@ -9,7 +9,6 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/lib/format"
 )
 
@@ -53,7 +52,7 @@ func runCreate(ctx context.Context, cli *command.CLI, in command.Input) error {
 func runRotate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	h, err := cli.Cluster().RotateWebhook(ctx, in.Args[0])
 	if err != nil {
-		return client.ExplainUnknownEndpoint(err)
+		return err
 	}
 	return showSecret(cli, in, h)
 }

@@ -10,7 +10,6 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 )
 
 // runFlags returns the flags that upgrades and reboots have in common.
@@ -27,13 +26,6 @@ func runFlags() flags.Set {
 // dryRunOptions returns the options of a command's first request, which only asks for the plan.
 func dryRunOptions(in command.Input) api.MaintenanceOptions {
 	return api.MaintenanceOptions{Skip: in.List("skip"), Timeout: flags.Get[time.Duration](in.Set, "timeout"), DryRun: true}
-}
-
-func explainOldManagers(err error) error {
-	if client.IsUnknownEndpoint(err) {
-		return errors.New(`a manager runs a version of shoal before 0.4.0: upgrade all nodes to 0.4.0 first, over SSH with "shoal node add --release"`)
-	}
-	return err
 }
 
 // approve shows a plan, and reports whether the command should carry it out.

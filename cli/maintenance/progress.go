@@ -51,12 +51,12 @@ func runStatus(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	if in.Bool("cancel") {
 		if err := cli.Cluster().CancelMaintenance(ctx); err != nil {
-			return explainOldManagers(err)
+			return err
 		}
 	}
 	status, err := cli.Cluster().Maintenance(ctx)
 	if err != nil {
-		return explainOldManagers(err)
+		return err
 	}
 	if in.Bool("wait") && status.Run != nil {
 		return Follow(ctx, cli, status.Run.ID, cli.Cluster().Maintenance)
@@ -83,7 +83,7 @@ func printSummary(cli *command.CLI, status api.MaintenanceStatus) {
 		window += " (suspended until you dismiss the failure with --cancel)"
 	}
 	fmt.Fprintf(cli.Out, "Maintenance window: %s\n", window)
-	fmt.Fprintf(cli.Out, "Cluster version: %s\n", max(status.ClusterVersion, api.Version04))
+	fmt.Fprintf(cli.Out, "Cluster version: %s\n", status.ClusterVersion)
 	if run == nil {
 		fmt.Fprintln(cli.Out, "No upgrade or reboot has run.")
 		return

@@ -42,7 +42,7 @@ func runReboot(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	plan, err := cli.Cluster().RebootNodes(ctx, request)
 	if err != nil {
-		return explainOldManagers(err)
+		return err
 	}
 	if yes, err := approve(cli, in, "Reboot", plan); !yes {
 		return err

@@ -9,12 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/swarm"
-
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
+	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/release"
 )
@@ -58,10 +56,10 @@ func runUpgrade(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	plan, err := cli.Cluster().UpgradeNodes(ctx, request)
 	if err != nil {
-		return explainOldManagers(err)
+		return err
 	}
-	if len(plan.Skipped) > 0 {
-		warnAboutOldNodes(ctx, cli)
+	if err := CheckClusterVersion(ctx, cli.Cluster(), source.Version); err != nil {
+		return err
 	}
 	if yes, err := approve(cli, in, "Upgrade to "+source.Version, plan); !yes {
 		return err
@@ -76,20 +74,19 @@ func runUpgrade(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return afterStart(ctx, cli, in, plan)
 }
 
-// warnAboutOldNodes names the running nodes that are too old for this release. A leader of 0.4.0 lets a user skip them,
-// because it cannot know that they will be refused afterwards.
-func warnAboutOldNodes(ctx context.Context, cli *command.CLI) {
-	nodes, err := cli.Cluster().NodesWithReasons(ctx, filters.Args{})
-	if err != nil {
-		cli.Warnf("cannot check the versions of the skipped nodes: %v", err)
+// CheckClusterVersion returns an error if a cluster may still have nodes that cannot work with the release to install.
+// The leader cannot check that, because it does not know what later releases support.
+func CheckClusterVersion(ctx context.Context, manager *client.Client, target string) error {
+	version, err := release.ParseVersion(target)
+	if err != nil || api.NewClusterVersion(version.Major, version.Minor) <= api.OldestVersion {
+		return err
 	}
-	for _, n := range nodes {
-		version, err := release.ParseVersion(n.ShoalVersion)
-		if err == nil && n.Status.State == swarm.NodeStateReady && api.NewClusterVersion(version.Major, version.Minor) < api.OldestVersion {
-			cli.Warnf("node %s runs shoal %s, which cannot connect to managers of 0.5.0 or later: upgrade it to 0.4.0 first",
-				n.Description.Hostname, version)
-		}
+	status, err := manager.Maintenance(ctx)
+	if err != nil || status.ClusterVersion >= api.OldestVersion {
+		return err
 	}
+	return fmt.Errorf(`shoal %s needs cluster version %s: upgrade all nodes to %s first, remove the nodes that no longer exist, `+
+		`and check the version with "shoal swarm maintenance"`, target, api.OldestVersion, release.OldestPeer)
 }
 
 func openRelease(ctx context.Context, cli *command.CLI, in command.Input) (*release.Release, error) {

@@ -2,7 +2,6 @@ package network
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -109,10 +108,6 @@ func runCA(ctx context.Context, cli *command.CLI, _ command.Input) error {
 	root, err := cli.Cluster().HTTPRootCertificate(ctx)
 	if err != nil {
 		return err
-	}
-	if root.PEM == "" {
-		// Only managers that run an earlier release return an empty certificate.
-		return errors.New("the cluster has not issued a certificate yet: it issues one when a client first requests a route that needs a certificate")
 	}
 	fmt.Fprint(visible.Raw(cli.Out), root.PEM)
 	return nil

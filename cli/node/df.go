@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/visible"
@@ -44,9 +42,6 @@ func runDF(ctx context.Context, cli *command.CLI, in command.Input) error {
 	query := endpoint.DiskParams{Nodes: which.Get("node")}
 	slices.Sort(query.Nodes)
 	found, err := cli.Cluster().DiskUsage(ctx, query)
-	if client.IsUnknownEndpoint(err) {
-		return errors.New("the leader's version of shoal does not report disk usage; upgrade it")
-	}
 	if err != nil {
 		return err
 	}

@@ -82,7 +82,6 @@ func awaitDrain(ctx context.Context, cli *command.CLI, node swarm.Node, displace
 func awaitLoadBalancers(ctx context.Context, cli *command.CLI, node swarm.Node) {
 	ctx, cancel := context.WithTimeout(ctx, api.HealthCheckGrace)
 	defer cancel()
-	// A leader of release 0.4.0 does not have this endpoint.
 	if status, err := cli.Cluster().NodeProxyStatus(ctx, node.ID); err != nil || !status.InRotation {
 		return
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
 
 	"shoal/cli/command"
@@ -29,9 +28,6 @@ type paths struct {
 
 func askPaths(ctx context.Context, cli *command.CLI, params endpoint.PathsParams) (p paths, err error) {
 	p.ClusterPaths, err = cli.Cluster().Paths(ctx, params)
-	if errdefs.IsNotFound(err) {
-		return p, nil // the leader runs an earlier release without WireGuard networks
-	}
 	slices.SortStableFunc(p.Nodes, func(a, b api.NodePaths) int { return format.Naturally(a.Name, b.Name) })
 	p.at = map[netip.Addr]api.NodePaths{}
 	for _, n := range p.Nodes {

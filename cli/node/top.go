@@ -17,7 +17,6 @@ import (
 	"shoal/cli/flags"
 	"shoal/cli/top"
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/notify"
@@ -156,10 +155,7 @@ func (t *topView) observe(ctx context.Context) error {
 func (c *topCluster) observe(ctx context.Context, filter endpoint.ServiceFilter) {
 	u, err := c.Cluster().Usage(ctx, filter)
 	c.err = err
-	switch {
-	case client.IsUnknownEndpoint(err):
-		c.err = errors.New("the leader's version of shoal does not report usage metrics; upgrade it")
-	case c.err == nil:
+	if err == nil {
 		c.rows, c.notes = c.watch.Observe(u)
 	}
 }

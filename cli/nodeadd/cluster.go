@@ -39,7 +39,7 @@ func (c *cluster) listNodes(ctx context.Context) ([]swarm.Node, error) {
 func (c *cluster) checkNoMaintenance(ctx context.Context) error {
 	status, err := c.manager.Maintenance(ctx)
 	switch {
-	case client.IsUnknownEndpoint(err): // A manager of 0.3.0 has no such runs.
+	case client.IsUnknownEndpoint(err): // A single server of 0.3.0, which is upgraded directly, has no such runs.
 	case err != nil:
 		return fmt.Errorf("check for a running upgrade or reboot: %w", err)
 	case status.Run.IsRunning():

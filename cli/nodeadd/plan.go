@@ -114,17 +114,13 @@ func (pl planner) plan(f facts, isFirst bool) hostPlan {
 	return p
 }
 
-const (
-	// firstClusterUpgrade is the first release whose nodes take part in "shoal swarm upgrade".
-	firstClusterUpgrade = "0.4.0"
-	// firstSelfInstall is the first release that has "shoal system install".
-	firstSelfInstall = "0.5.0"
-)
+// firstSelfInstall is the first release that has "shoal system install".
+const firstSelfInstall = "0.5.0"
 
 // canUpgradeItself reports whether the daemon can take part in the cluster's upgrade. That upgrade goes back to the
 // binary on the disk after a failure, so the daemon must be running that binary.
 func (f facts) canUpgradeItself() bool {
-	return isSameVersion(f.running, f.installed) && !isOlder(f.running, firstClusterUpgrade) && !f.cannotUnpack
+	return isSameVersion(f.running, f.installed) && !release.IsTooOld(f.running) && !f.cannotUnpack
 }
 
 // oldestPeer returns the oldest release whose nodes work in one cluster with nodes of a given release.
@@ -132,7 +128,10 @@ func oldestPeer(version string) string {
 	if isOlder(version, "0.5.0") {
 		return "0.3.0"
 	}
-	return "0.4.0"
+	if isOlder(version, "0.6.0") {
+		return "0.4.0"
+	}
+	return release.OldestPeer
 }
 
 // compareVersions compares two reported versions. ok is false for a build that has no release number.

@@ -130,16 +130,16 @@ func TestPlanRefuses(t *testing.T) {
 
 func TestWhoUpgrades(t *testing.T) {
 	_, next := testSources()
-	next.Version, next.DataFormat = "0.5.0", 4
+	next.Version, next.DataFormat = "0.6.0", 5
 	for name, c := range map[string]struct {
 		facts     facts
 		byCluster bool
 	}{
-		"last release":     {nodeFacts("n0", "0.4.0", "package=deb"), true},
-		"before 0.4.0":     {nodeFacts("n0", "fffd74c", ""), false},
+		"last release":     {nodeFacts("n0", "0.5.0", "package=deb"), true},
+		"before 0.5.0":     {nodeFacts("n0", "0.4.0", ""), false},
 		"without a number": {nodeFacts("n0", "dev", ""), false},
-		"not restarted":    {nodeFacts("n0", "0.4.0", "installed=0.5.0"), false},
-		"no rpm2archive":   {nodeFacts("n0", "0.4.0", "package=rpm rpm2archive=no"), false},
+		"not restarted":    {nodeFacts("n0", "0.5.0", "installed=0.6.0"), false},
+		"no rpm2archive":   {nodeFacts("n0", "0.5.0", "package=rpm rpm2archive=no"), false},
 	} {
 		h := &host{facts: c.facts, nodeID: "n0"}
 		h.plan = planner{source: next, nodes: nodesOf("L")}.plan(c.facts, true)

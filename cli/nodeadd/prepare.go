@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"shoal/cli/maintenance"
 	"shoal/cluster/lib/release"
 )
 
@@ -33,6 +34,9 @@ func (o *operation) prepare(ctx context.Context) error {
 	}
 	if o.cluster.manager != nil && len(withAction(o.hosts, upgrade)) > 0 {
 		problems = append(problems, o.cluster.checkNoMaintenance(ctx))
+		if !o.upgradesOnlyNode() {
+			problems = append(problems, maintenance.CheckClusterVersion(ctx, o.cluster.manager, o.source.Version))
+		}
 	}
 	_, err := eachHost(o.newHosts(), maxParallel, o.checkAddresses)
 	if err := errors.Join(append(problems, err)...); err != nil {

@@ -53,7 +53,7 @@ func (o *operation) planClusterUpgrade(ctx context.Context) error {
 	request := o.upgradeRequest(hosts)
 	request.DryRun = true
 	plan, err := o.cluster.manager.UpgradeNodes(ctx, request)
-	if err != nil && !client.IsUnknownEndpoint(err) { // A leader of 0.3.0 upgrades no node.
+	if err != nil {
 		return err
 	}
 	for _, h := range hosts {

@@ -47,9 +47,6 @@ func runExplain(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	if from != "" && e.Connection == nil {
-		return errors.New("the manager runs an older version of shoal that does not support --from: upgrade the manager")
-	}
 	if in.Changed("format") {
 		return format.Inspect(cli.Out, in.Args, in.Text("format"), func(string) (format.Object, error) {
 			return format.Object{Value: e}, nil

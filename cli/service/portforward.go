@@ -144,7 +144,7 @@ func (f *portForwarder) serve(ctx context.Context, conn net.Conn, port uint16) e
 	}
 	tunnel.Reset(conn)
 	if errdefs.IsPermissionDenied(err) || errdefs.IsUnauthorized(err) || errdefs.IsNotFound(err) {
-		return cmp.Or(checkTool(ctx, f.cli, endpoint.PortForward, f.ref), err) // checkTool explains an older leader.
+		return err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -5,20 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net/url"
 	"os"
 	"os/signal"
 	"sync/atomic"
 
-	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/swarm"
 	"github.com/moby/term"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/spec"
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/lib/visible"
 )
 
@@ -90,18 +86,10 @@ func Run(ctx context.Context, cli *command.CLI, name string, options api.RunOpti
 	if options.TTY && r.terminal {
 		options.Size = r.size()
 	}
-	switch err := cli.Cluster().CheckRunCommand(ctx, name); {
-	case errdefs.IsNotFound(err) && serviceExists(ctx, cli, name):
-		return errors.New("the managers run an older version of shoal that does not support 'shoal run --like': upgrade the managers")
-	case err != nil:
+	if err := cli.Cluster().CheckRunCommand(ctx, name); err != nil {
 		return err
 	}
 	return r.run(ctx, name, options)
-}
-
-func serviceExists(ctx context.Context, cli *command.CLI, name string) bool {
-	_, err := client.GetDocker[swarm.Service](ctx, cli.Cluster(), "/services/"+url.PathEscape(name))
-	return err == nil
 }
 
 // containerRun is the client side of a one-off command that runs in its own container.

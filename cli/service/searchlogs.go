@@ -15,7 +15,6 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/parse"
 	"shoal/cluster/lib/visible"
@@ -80,9 +79,6 @@ func runSearchLogs(ctx context.Context, cli *command.CLI, in command.Input) erro
 		params.Grep = "(?i)" + params.Grep
 	}
 	response, err := cli.Cluster().Logs(ctx, params)
-	if client.IsUnknownEndpoint(err) {
-		return errors.New(`a manager runs an older version of shoal, which does not store logs: upgrade the managers, or use "shoal service logs SERVICE"`)
-	}
 	if err != nil {
 		return err
 	}

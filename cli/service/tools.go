@@ -17,8 +17,7 @@ import (
 // waitNoticeDelay is how long a tool waits for a task before it tells the user.
 const waitNoticeDelay = 3 * time.Second
 
-// checkTargetName rejects names that cannot be part of a URL path. The daemon would report an unknown endpoint, as an
-// older version does.
+// checkTargetName rejects names that cannot be part of a URL path. The daemon would report an unknown endpoint.
 func checkTargetName(ref string) error {
 	switch {
 	case ref == "":
@@ -29,16 +28,12 @@ func checkTargetName(ref string) error {
 	return nil
 }
 
-// checkTool checks that the user may use a tool on a service or task. The request has no body, because an older daemon
-// would wait for the end of the body before it says that it does not have the endpoint.
+// checkTool checks that the user may use a tool on a service or task.
 func checkTool(ctx context.Context, cli *command.CLI, tool tunnel.Endpoint, ref string) error {
 	if err := checkTargetName(ref); err != nil {
 		return err
 	}
 	response, err := client.Open(ctx, cli.Cluster(), tool, ref, endpoint.ToolParams{DryRun: true}, nil)
-	if client.IsUnknownEndpoint(err) {
-		return errors.New("a manager runs an older version of shoal that does not support this command: upgrade the managers")
-	}
 	if err != nil {
 		return err
 	}

@@ -84,12 +84,9 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 	}
 	// The leader sends the credentials during the request, even if the request then fails.
 	warn(cli, git.PlainHTTPWarning(&spec))
-	g, err := setGitStack(ctx, cli, spec)
+	g, err := cli.Cluster().SetGitStack(ctx, spec)
 	if err != nil {
 		return reportEarlyFailure(ctx, cli, spec.Stack, err)
-	}
-	if g.StatusURL != spec.StatusURL {
-		warn(cli, "--git-status-url is ignored, because the leader runs an older version of shoal")
 	}
 	if !in.Bool("quiet") {
 		fmt.Fprintf(cli.Out, "Stack %s is deployed automatically from %s\n", g.Stack, deploy.Followed(&g.GitSpec))
@@ -101,15 +98,6 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 		return nil
 	}
 	return awaitCommit(ctx, cli, g.GitStack, in.Bool("quiet"))
-}
-
-// setGitStack stores the settings of a git stack. An older leader refuses --compose as a field that it does not know.
-func setGitStack(ctx context.Context, cli *command.CLI, spec api.GitSpec) (api.GitStatus, error) {
-	g, err := cli.Cluster().SetGitStack(ctx, spec)
-	if spec.Compose && errdefs.IsNotImplemented(err) {
-		err = errors.New("a manager runs an older version of shoal that does not support --compose together with --git: upgrade the managers first")
-	}
-	return g, err
 }
 
 // awaitCommit waits for the git deployment that the request triggered, prints its output, and returns its result.

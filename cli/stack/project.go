@@ -130,14 +130,13 @@ type projectClaim struct {
 // check returns an error if the stack belongs to another project, unless the user has chosen its name.
 func (c projectClaim) check(ctx context.Context, cli *command.CLI) error {
 	recorded, err := cli.Cluster().StackOrigin(ctx, c.stack)
-	// Older daemons answer unknown paths only to callers who may read the cluster's settings.
-	olderLeader := errdefs.IsNotFound(err) || errdefs.IsPermissionDenied(err)
+	isHidden := errdefs.IsPermissionDenied(err) // A role may deploy a stack without the right to read its origin.
 	switch {
-	case err != nil && !olderLeader:
+	case err != nil && !isHidden:
 		return err
 	case recorded != api.Origin{}:
 		return c.checkRecorded(cli, recorded)
-	case c.adoptsUnknown && (c.named || olderLeader):
+	case c.adoptsUnknown && (c.named || isHidden):
 		return nil
 	}
 	services, err := stackServices(ctx, cli, c.stack)
@@ -146,7 +145,7 @@ func (c projectClaim) check(ctx context.Context, cli *command.CLI) error {
 		return err
 	case len(services) == 0 && (c.named || !c.deletesData):
 		return nil
-	case (olderLeader || c.adoptsUnknown) && !c.deletesData:
+	case (isHidden || c.adoptsUnknown) && !c.deletesData:
 		warn(cli, fmt.Sprintf("cannot check that the existing stack %s came from this folder: older versions of shoal do not record that", c.stack))
 		return nil
 	case len(services) == 0:

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
-
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cli/suggest"
@@ -54,7 +52,7 @@ func runPS(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	fromGit, err := cli.Cluster().GitStacks(ctx)
-	if err != nil && !errdefs.IsNotFound(err) { // A leader that runs an older version does not have this API endpoint.
+	if err != nil {
 		return err
 	}
 	rows, unknown := selectRows(healthRows(overview.Services, fromGit), in.Args)

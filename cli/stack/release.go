@@ -80,7 +80,7 @@ func runHistory(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if len(releases) == 0 {
 		return suggest.UnknownStack(in.Args[0], fmt.Errorf("stack %s has no releases: see 'shoal stack ls'", in.Args[0]))
 	}
-	// An older leader has no restore points, and the history is also useful without a quorum.
+	// Restore points need a quorum, and the history is also useful without them.
 	points, _ := cli.Cluster().RestorePoints(ctx, in.Args[0])
 	return cli.PrintTable(historyTable(releases, points, in.Bool("no-trunc")), in.Text("format"))
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
@@ -120,10 +119,10 @@ func runList(ctx context.Context, cli *command.CLI, conn command.API, in command
 		return err
 	}
 	fromGit, err := cli.Cluster().GitStacks(ctx)
-	if err != nil && !errdefs.IsNotFound(err) { // A leader that runs an older version does not have this API endpoint.
+	if err != nil {
 		return err
 	}
-	previews, _ := cli.Cluster().StackPreviews(ctx) // Older daemons do not support preview environments.
+	previews, _ := cli.Cluster().StackPreviews(ctx) // The list is also useful without them.
 	stacks := table(services, fromGit, previews)
 	if len(fromGit)+len(previews) > 0 || strings.Contains(in.Text("format"), "Status") || strings.Contains(in.Text("format"), "json") {
 		addProblems(stacks, fromGit, previews, problemsByStack(ctx, cli, services))

@@ -14,7 +14,6 @@ import (
 	"shoal/cli/flags"
 	"shoal/cli/spec"
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/lib/format"
 )
 
@@ -50,11 +49,7 @@ func runExtraToken(ctx context.Context, cli *command.CLI, in command.Input) erro
 	default:
 		run = makeToken
 	}
-	err := run(ctx, cli, in)
-	if client.IsUnknownEndpoint(err) {
-		return errors.New("the leader's version of shoal does not support additional join tokens; upgrade the leader")
-	}
-	return err
+	return run(ctx, cli, in)
 }
 
 func tokenRequest(in command.Input) (api.JoinTokenRequest, error) {
@@ -111,7 +106,7 @@ func tokensOf(ctx context.Context, cli *command.CLI, role string) (all []api.Joi
 
 // validTokens returns the IDs of a role's additional tokens that have not expired.
 func validTokens(ctx context.Context, cli *command.CLI, role string) (ids []string) {
-	// Ignore the error, because a leader that runs an older version has no additional join tokens.
+	// The list is only for a hint, so an error must not fail the command.
 	all, _ := tokensOf(ctx, cli, role)
 	for _, t := range all {
 		if !t.Expired(time.Now()) {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
@@ -268,9 +267,6 @@ func (s *importer) mayJoin(ctx context.Context, j *journal) error {
 		return err
 	}
 	role, err := s.checks.Token(ctx, j.Join, j.JoinToken.Reveal())
-	if errdefs.IsNotFound(err) {
-		return nil // A manager of an earlier shoal release cannot check a token in advance, only when the node joins.
-	}
 	if err == nil && role != swarm.NodeRoleManager {
 		err = fmt.Errorf(
 			`--join-token is the token for %ss, but this node must join as a manager: run "shoal swarm join-token -q manager" on a manager of the new cluster to print the right token`,

@@ -97,11 +97,8 @@ func check(ctx context.Context, to http.RoundTripper) error {
 		return err
 	}
 	defer response.Body.Close()
-	switch response.StatusCode {
-	case http.StatusOK:
+	if response.StatusCode == http.StatusOK {
 		return nil
-	case http.StatusNotFound:
-		return errors.New("the daemon runs an older version of shoal, which has no console: upgrade it")
 	}
 	return fmt.Errorf("the daemon refused access to the web console: %s", response.Status)
 }

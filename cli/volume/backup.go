@@ -13,7 +13,6 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
 )
 
 // exitIncomplete is the exit code of a command that could recover only part of a damaged backup.
@@ -152,25 +151,13 @@ func request(cli *command.CLI, in command.Input, isNew bool) (r api.BackupReques
 	return r, err
 }
 
-// askWithPassphrase sends a backup-related request. An older manager rejects the Spellings field (alternative
-// forms of the passphrase), so the request is then repeated with only the form that the older release would
-// have sent.
-func askWithPassphrase[Response any](ctx context.Context, send backupCall[Response], name string, r api.BackupRequest) (Response, error) {
-	response, err := send(ctx, name, r)
-	if err != nil && len(r.Spellings) > 0 && strings.Contains(err.Error(), "Spellings") {
-		r.Spellings = nil
-		return send(ctx, name, r)
-	}
-	return response, err
-}
-
 // backupCall is a method of the client that sends a request about the backups of a volume.
 type backupCall[Response any] = func(ctx context.Context, volume string, r api.BackupRequest) (Response, error)
 
 // startWithPassphrase sends a request that starts a volume backup or restore, and shows the progress until
 // the operation finishes. The request may include a passphrase.
 func startWithPassphrase(ctx context.Context, cli *command.CLI, send backupCall[api.Started], name string, r api.BackupRequest, detach bool) error {
-	started, err := askWithPassphrase(ctx, send, name, r)
+	started, err := send(ctx, name, r)
 	if err != nil {
 		return err
 	}
@@ -186,17 +173,6 @@ func markWarnings(cli *command.CLI, started api.Started) api.Started {
 	return started
 }
 
-// scheduleOfOlderLeader returns the target of a volume's backup schedule if the leader runs an older release
-// that supports only one schedule per volume. Otherwise it returns "".
-func scheduleOfOlderLeader(ctx context.Context, cli *command.CLI, name string) string {
-	// Ignore an error here, because the next request will fail and report the cause.
-	s, err := cli.Cluster().Volume(ctx, name, endpoint.VolumeParams{})
-	if err != nil || s.Backup == nil || len(s.Backups) > 0 || s.Backup.Every == 0 {
-		return ""
-	}
-	return s.Backup.Target
-}
-
 // endSchedule removes the volume's backup schedule for TARGET, or all of its backup schedules if no TARGET is given.
 func endSchedule(ctx context.Context, cli *command.CLI, in command.Input) error {
 	name := in.Args[0]
@@ -205,12 +181,6 @@ func endSchedule(ctx context.Context, cli *command.CLI, in command.Input) error 
 		change.ScheduleTarget = strings.TrimSpace(in.Args[1])
 		if change.ScheduleTarget == "" {
 			return errors.New("the TARGET is empty: name the target whose backup schedule to remove, or omit it to remove all schedules")
-		}
-		if only := scheduleOfOlderLeader(ctx, cli, name); only != "" {
-			if !api.SameBackupURL(only, change.ScheduleTarget) {
-				return fmt.Errorf("volume %s has no schedule for backups to that TARGET, only to %s", name, only)
-			}
-			change.ScheduleTarget = ""
 		}
 	}
 	return cli.Each(in.Args[:1], func(string) error {
@@ -233,15 +203,6 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	r.Every, r.Keep, r.Verify, r.TakeOver, r.Limit = every, int(keep), in.Bool("verify"), in.Bool("take-over"), flags.Get[uint64](in.Set, "limit")
 	r.ConfirmPrune = in.Bool("confirm-prune")
-	if every > 0 && r.Target.URL != "" {
-		if only := scheduleOfOlderLeader(ctx, cli, name); only != "" && !api.SameBackupURL(only, r.Target.URL) {
-			return fmt.Errorf(
-				`volume %s already has a schedule for backups to %s, and the leader runs an older version of shoal, which supports only one schedule per volume: upgrade the managers first, or remove that schedule with "shoal volume backup --every 0 %[1]s"`,
-				name,
-				only,
-			)
-		}
-	}
 	return startWithPassphrase(ctx, cli, cli.Cluster().BackUpVolume, name, r, in.Bool("detach"))
 }
 

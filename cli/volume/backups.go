@@ -12,7 +12,6 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
 )
@@ -71,7 +70,7 @@ func runBackups(ctx context.Context, cli *command.CLI, in command.Input) error {
 // findBackups lists the backups at a target. The notes name other places that have backups of the volume.
 func findBackups(ctx context.Context, cli *command.CLI, name string, r api.BackupRequest, local bool) (all []api.VolumeSnapshot, notes []string, err error) {
 	if !local {
-		all, err = askWithPassphrase(ctx, cli.Cluster().VolumeBackups, name, r)
+		all, err = cli.Cluster().VolumeBackups(ctx, name, r)
 		// If the cluster does not know the volume, there are no other backup locations to report.
 		if err == nil && r.Node == "" {
 			if s, err := cli.Cluster().Volume(ctx, name, endpoint.VolumeParams{}); err == nil {
@@ -141,7 +140,7 @@ func backupTable(all []api.VolumeSnapshot) format.Table {
 }
 
 func runBackupRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
-	// The daemon would report an unknown endpoint for these names, as an older version does.
+	// The daemon would report an unknown endpoint for these names.
 	if name := in.Args[0]; name == "" || strings.Contains(name, "/") {
 		return fmt.Errorf("invalid volume name %q: it must not be empty or contain a slash", name)
 	}
@@ -156,10 +155,7 @@ func runBackupRemove(ctx context.Context, cli *command.CLI, in command.Input) er
 	r.Node = in.Text("node")
 	r.Force = in.Bool("force")
 	r.TakeOver = in.Bool("take-over")
-	removed, err := askWithPassphrase(ctx, cli.Cluster().RemoveVolumeBackups, in.Args[0], r)
-	if client.IsUnknownEndpoint(err) {
-		return errors.New("a manager runs an older version of shoal, which cannot remove backups: upgrade the managers first")
-	}
+	removed, err := cli.Cluster().RemoveVolumeBackups(ctx, in.Args[0], r)
 	if err != nil {
 		return err
 	}

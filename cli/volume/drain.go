@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/containerd/errdefs"
-
 	"shoal/cli/command"
 	"shoal/cluster/api"
 	"shoal/service/rollout/manage"
@@ -21,8 +19,8 @@ func BeforeDrain(ctx context.Context, cli *command.CLI, nodeID, node string, mov
 		return err
 	}
 	left, err := m.VolumesOn(ctx, nodeID)
-	if errdefs.IsNotFound(err) || err != nil && !move {
-		return nil // the leader runs an older release, or the caller may drain nodes but not list services
+	if err != nil && !move {
+		return nil // the caller may drain nodes but not list services
 	}
 	if err != nil {
 		return err

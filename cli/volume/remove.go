@@ -55,8 +55,8 @@ func Remove(ctx context.Context, cli *command.CLI, name string, how endpoint.Rem
 	return undoNote(was, before, after), nil
 }
 
-// undoNote says how to get a removed volume back. It goes by what has appeared in the trash, because an empty volume,
-// a full disk and a leader with release 0.4.0 put nothing there.
+// undoNote says how to get a removed volume back. It goes by what has appeared in the trash, because an empty volume
+// and a full disk put nothing there.
 func undoNote(was api.VolumeStatus, before, after []api.TrashEntry) string {
 	const text = "%s of %s is in the trash until %s. To restore it:\n  shoal volume undelete %s\n"
 	note := fmt.Sprintf("Volume %s has nothing to undelete: it was empty, or its data was deleted at once.\n", was.Name)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/lib/secret"
 )
 
@@ -52,7 +51,7 @@ func alertList(v *visit) (any, error) {
 	p := alertPage{Receivers: receivers}
 	p.AlertList, err = cachedForVisit(v, "alerts", alertsEvery, func() (api.AlertList, error) { return v.cluster.Alerts(v.Context()) })
 	if err != nil {
-		p.Error = plain(client.ExplainUnknownEndpoint(err))
+		p.Error = plain(err)
 	}
 	p.Shown = search(v, p.Firing, func(a api.Alert) string { return a.Kind + " " + a.Summary })
 	return p, nil
@@ -105,7 +104,7 @@ func sendTestAlert(ctx context.Context, o *operation) error {
 
 func rotateReceiver(ctx context.Context, o *operation) error {
 	change := api.ReceiverRotation{URL: secret.New(o.field("url")), Secret: secret.New(o.form.Get("secret"))}
-	return o.report(o.field("name"), client.ExplainUnknownEndpoint(o.Cluster.RotateAlertReceiver(ctx, o.field("name"), change)))
+	return o.report(o.field("name"), o.Cluster.RotateAlertReceiver(ctx, o.field("name"), change))
 }
 
 func removeReceiver(ctx context.Context, o *operation) error {

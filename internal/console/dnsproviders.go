@@ -8,7 +8,6 @@ import (
 
 	"shoal/cluster/acme/dns01"
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/lib/secret"
 )
 
@@ -31,8 +30,7 @@ func dnsProviderArea() area {
 }
 
 func dnsProviderList(v *visit) (any, error) {
-	all, err := v.cluster.DNSProviders(v.Context())
-	return all, client.ExplainUnknownEndpoint(err)
+	return v.cluster.DNSProviders(v.Context())
 }
 
 func setDNSProvider(ctx context.Context, o *operation) error {
@@ -72,7 +70,7 @@ func requireNoDNSProvider(ctx context.Context, o *operation) error {
 	}
 	all, err := o.Cluster.DNSProviders(ctx)
 	if err != nil {
-		return client.ExplainUnknownEndpoint(err)
+		return err
 	}
 	if slices.ContainsFunc(all, func(p api.DNSProvider) bool { return p.Domain == domain }) {
 		return fmt.Errorf(`%s already has a DNS provider: select "Replace the existing provider" and save again`, domain)

@@ -13,7 +13,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/lazyregexp"
 	"shoal/service/git"
@@ -182,5 +181,5 @@ func (d *gitDraft) deploy(v *visit) (err error) {
 	} else {
 		_, err = v.cluster.UpdateGitStack(v.Context(), d.Stack, d.params(), d.GitChange)
 	}
-	return client.ExplainUnknownEndpoint(err)
+	return err
 }

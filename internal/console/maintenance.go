@@ -8,7 +8,6 @@ import (
 	"net/url"
 
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 )
 
 func maintenanceArea() area {
@@ -32,8 +31,7 @@ func maintenanceArea() area {
 }
 
 func maintenanceStatus(v *visit) (any, error) {
-	status, err := v.cluster.Maintenance(v.Context())
-	return status, client.ExplainUnknownEndpoint(err)
+	return v.cluster.Maintenance(v.Context())
 }
 
 // currentMaintenance returns the run that is in progress or has failed, or nil.
@@ -88,7 +86,7 @@ func planReboot(v *visit, c *confirmation) error {
 			c.Effects = append(c.Effects, fmt.Sprintf("Service %s %s during the reboot: %s", i.Service, effect, i.Reason))
 		}
 	}
-	return client.ExplainUnknownEndpoint(err)
+	return err
 }
 
 func rebootNode(ctx context.Context, o *operation) error {

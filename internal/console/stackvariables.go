@@ -37,7 +37,7 @@ func (s *console) variableActions() map[string]action {
 // stackVariables returns the variables of a stack, or nothing if the user may not list them.
 func (v *visit) stackVariables(stack string) ([]api.VariableStatus, error) {
 	list, err := v.cluster.Variables(v.Context(), stack)
-	if errdefs.IsPermissionDenied(err) || errdefs.IsNotFound(err) { // An older leader does not have the endpoint.
+	if errdefs.IsPermissionDenied(err) {
 		return nil, nil
 	}
 	return list, err

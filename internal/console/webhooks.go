@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"shoal/cluster/api"
-	"shoal/cluster/client"
 )
 
 func webhookArea() area {
@@ -81,7 +80,7 @@ func rotateWebhook(ctx context.Context, o *operation) error {
 
 func (o *operation) showWebhook(h api.HookSummary, err error) error {
 	if err != nil {
-		return client.ExplainUnknownEndpoint(err)
+		return err
 	}
 	o.print("URL: " + webhookURL(h))
 	if h.Host == "" {

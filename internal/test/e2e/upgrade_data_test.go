@@ -36,6 +36,8 @@ func TestUpgradeFromStoredData(t *testing.T) {
 				}
 				if release == "fffd74c" || release == "1ebd528" || release == "4af6d0c" {
 					hasRecordedObjects(t, h)
+					// The record of the old worker, which never returns, must not hold the migration back.
+					testbed.Eventually(t, patience, func() error { return hasDataFormat(h, 4) })
 				}
 			}
 
