@@ -44,6 +44,7 @@ func newShopFixture(t testing.TB) *shopFixture {
 		"/services/shop_web":               f.web,
 		"/shoal/preview":                   []api.Preview{{}},
 		"/shoal/stack-previews":            []api.StackPreview{},
+		"/shoal/stacks/shop/variables":     []api.VariableStatus{},
 		"/shoal/git-stacks/shop":           api.GitStatus{GitStack: api.GitStack{GitSpec: git}},
 		"/shoal/services/shop_web/history": []api.RevisionSummary{{Number: 1, Failed: true}},
 	}
