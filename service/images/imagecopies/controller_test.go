@@ -14,6 +14,14 @@ import (
 	"shoal/service/records/releases"
 )
 
+// wipe removes a node's images from its engine and from its content store.
+func (w *world) wipe(nodeID string) {
+	w.prune(nodeID)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	clear(w.engines[nodeID].stored)
+}
+
 func TestLostCopyIsReplaced(t *testing.T) {
 	for name, tt := range map[string]struct {
 		lose   func(*world)
@@ -24,7 +32,7 @@ func TestLostCopyIsReplaced(t *testing.T) {
 		"no engine": {func(w *world) { w.editNode("b", func(n *api.Node) { n.NoEngine = true }) }, grace + 5*time.Second, "x>c"},
 		"drained":   {func(w *world) { w.setAvailability("b", swarm.NodeAvailabilityDrain) }, 3 * time.Second, "x>c"},
 		"removed":   {func(w *world) { w.update(func(tx *store.Tx) error { return tx.Delete(api.KindNode, "b") }) }, 3 * time.Second, "x>c"},
-		"pruned":    {func(w *world) { w.prune("b") }, checkEvery + 15*time.Second, "x>b"},
+		"wiped":     {func(w *world) { w.wipe("b") }, checkEvery + 15*time.Second, "x>b"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, "a b c", func(w *world) {
