@@ -9,12 +9,13 @@ import (
 // The endpoints for full backups.
 var (
 	SaveFullBackup = declare[None, api.FullBackupRequest, api.Started](Spec{
-		Name:    "SaveFullBackup",
-		Summary: "starts a backup of the cluster's state, images and data, and can set a schedule",
-		Method:  http.MethodPost,
-		Path:    "/shoal/backups",
-		Rights:  Rights{Rule: Admin},
-		RunsOn:  Leader,
+		Name:       "SaveFullBackup",
+		Summary:    "starts a backup of the cluster's state, images and data, and can set a schedule",
+		Method:     http.MethodPost,
+		Path:       "/shoal/backups",
+		Rights:     Rights{Rule: Admin},
+		RunsOn:     Leader,
+		Repeatable: true,
 	})
 	FullBackupTargets = declare[None, None, []api.FullBackupStatus](Spec{
 		Name:        "FullBackupTargets",

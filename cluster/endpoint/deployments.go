@@ -10,12 +10,13 @@ import (
 // The endpoints for the deployments that the leader runs. They need cluster version 0.5.
 var (
 	SubmitDeployment = declare[None, api.DeploymentRequest, api.DeploymentStatus](Spec{
-		Name:    "SubmitDeployment",
-		Summary: "stores a deployment or rollback of a stack, which the leader then runs with the caller's rights",
-		Method:  http.MethodPost,
-		Path:    "/shoal/stacks/{name}/deployments",
-		Rights:  May(access.Update, access.Services),
-		RunsOn:  Leader,
+		Name:       "SubmitDeployment",
+		Summary:    "stores a deployment or rollback of a stack, which the leader then runs with the caller's rights",
+		Method:     http.MethodPost,
+		Path:       "/shoal/stacks/{name}/deployments",
+		Rights:     May(access.Update, access.Services),
+		RunsOn:     Leader,
+		Repeatable: true,
 	})
 	Deployments = declare[None, None, []api.DeploymentStatus](Spec{
 		Name:    "Deployments",

@@ -42,6 +42,9 @@ type Spec struct {
 	// AllowsStale lets a manager without a quorum answer from its own copy of the state, if the request has
 	// AllowStaleHeader. It is for endpoints that show state or reach a running task, and not for those that plan.
 	AllowsStale bool
+	// Repeatable lets the next leader run a request again after the former leader has applied a part of it. The
+	// handler must reach the same state as without the leader change.
+	Repeatable bool
 	// Status is the HTTP status of a successful response. The default is 200, or 204 if the response is None.
 	Status int
 	// RequestMedia and ResponseMedia are the media types of bodies of type Stream.

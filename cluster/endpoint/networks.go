@@ -31,20 +31,22 @@ var (
 		AllowsStale: true,
 	})
 	BeginHTTPMaintenance = declare[None, api.HTTPMaintenance, None](Spec{
-		Name:    "BeginHTTPMaintenance",
-		Summary: "makes the built-in reverse proxy answer the requests of a stack or service with status 503",
-		Method:  http.MethodPost,
-		Path:    "/shoal/http/maintenance/{name}",
-		Rights:  May(access.Update, access.Services),
-		RunsOn:  Leader,
+		Name:       "BeginHTTPMaintenance",
+		Summary:    "makes the built-in reverse proxy answer the requests of a stack or service with status 503",
+		Method:     http.MethodPost,
+		Path:       "/shoal/http/maintenance/{name}",
+		Rights:     May(access.Update, access.Services),
+		RunsOn:     Leader,
+		Repeatable: true,
 	})
 	EndHTTPMaintenance = declare[None, None, None](Spec{
-		Name:    "EndHTTPMaintenance",
-		Summary: "lets the requests of a stack or service reach its tasks again",
-		Method:  http.MethodDelete,
-		Path:    "/shoal/http/maintenance/{name}",
-		Rights:  May(access.Update, access.Services),
-		RunsOn:  Leader,
+		Name:       "EndHTTPMaintenance",
+		Summary:    "lets the requests of a stack or service reach its tasks again",
+		Method:     http.MethodDelete,
+		Path:       "/shoal/http/maintenance/{name}",
+		Rights:     May(access.Update, access.Services),
+		RunsOn:     Leader,
+		Repeatable: true,
 	})
 	RotateNetworkKeys = declare[None, None, None](Spec{
 		Name:    "RotateNetworkKeys",

@@ -12,20 +12,22 @@ import (
 // The endpoints for services, tasks, secrets and configs.
 var (
 	ReplaceSecret = declare[ReplaceParams, swarm.ConfigSpec, Replacement](Spec{
-		Name:    "ReplaceSecret",
-		Summary: "stores a new version of a secret and updates the services that use it",
-		Method:  http.MethodPost,
-		Path:    "/shoal/secrets/{id}/replace",
-		Rights:  May(access.Update, access.Secrets),
-		RunsOn:  Leader,
+		Name:       "ReplaceSecret",
+		Summary:    "stores a new version of a secret and updates the services that use it",
+		Method:     http.MethodPost,
+		Path:       "/shoal/secrets/{id}/replace",
+		Rights:     May(access.Update, access.Secrets),
+		RunsOn:     Leader,
+		Repeatable: true,
 	})
 	ReplaceConfig = declare[ReplaceParams, swarm.ConfigSpec, Replacement](Spec{
-		Name:    "ReplaceConfig",
-		Summary: "stores a new version of a config and updates the services that use it",
-		Method:  http.MethodPost,
-		Path:    "/shoal/configs/{id}/replace",
-		Rights:  May(access.Update, access.Configs),
-		RunsOn:  Leader,
+		Name:       "ReplaceConfig",
+		Summary:    "stores a new version of a config and updates the services that use it",
+		Method:     http.MethodPost,
+		Path:       "/shoal/configs/{id}/replace",
+		Rights:     May(access.Update, access.Configs),
+		RunsOn:     Leader,
+		Repeatable: true,
 	})
 	Explain = declare[ExplainParams, None, api.Explanation](Spec{
 		Name:        "Explain",
@@ -89,12 +91,13 @@ var (
 		RunsOn:  Leader,
 	})
 	PullForService = declare[None, PullRequest, PullResult](Spec{
-		Name:    "PullForService",
-		Summary: "pulls an image on the node that has a service's data",
-		Method:  http.MethodPost,
-		Path:    "/shoal/services/{id}/pull",
-		Rights:  May(access.Update, access.Services),
-		RunsOn:  Leader,
+		Name:       "PullForService",
+		Summary:    "pulls an image on the node that has a service's data",
+		Method:     http.MethodPost,
+		Path:       "/shoal/services/{id}/pull",
+		Rights:     May(access.Update, access.Services),
+		RunsOn:     Leader,
+		Repeatable: true,
 	})
 	CheckRunCommand = declare[None, None, None](Spec{
 		Name:    "CheckRunCommand",

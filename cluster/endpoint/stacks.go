@@ -47,20 +47,22 @@ var (
 		AllowsStale: true,
 	})
 	RecordRelease = declare[None, api.Deployment, api.Release](Spec{
-		Name:    "RecordRelease",
-		Summary: "records the start or the end of a deployment; at the end, the stack becomes a release",
-		Method:  http.MethodPost,
-		Path:    "/shoal/stacks/{name}/releases",
-		Rights:  May(access.Update, access.Services),
-		RunsOn:  Leader,
+		Name:       "RecordRelease",
+		Summary:    "records the start or the end of a deployment; at the end, the stack becomes a release",
+		Method:     http.MethodPost,
+		Path:       "/shoal/stacks/{name}/releases",
+		Rights:     May(access.Update, access.Services),
+		RunsOn:     Leader,
+		Repeatable: true,
 	})
 	ForgetStack = declare[None, None, Forgotten](Spec{
-		Name:    "ForgetStack",
-		Summary: "removes the releases of a stack without services, and the rest of a preview environment",
-		Method:  http.MethodDelete,
-		Path:    "/shoal/stacks/{name}/releases",
-		Rights:  May(access.Remove, access.Services),
-		RunsOn:  Leader,
+		Name:       "ForgetStack",
+		Summary:    "removes the releases of a stack without services, and the rest of a preview environment",
+		Method:     http.MethodDelete,
+		Path:       "/shoal/stacks/{name}/releases",
+		Rights:     May(access.Remove, access.Services),
+		RunsOn:     Leader,
+		Repeatable: true,
 	})
 	StackOrigin = declare[None, None, api.Origin](Spec{
 		Name:        "StackOrigin",
@@ -80,12 +82,13 @@ var (
 		RunsOn:  Leader,
 	})
 	RollBackStack = declare[None, api.RollbackStep, swarm.ServiceCreateResponse](Spec{
-		Name:    "RollBackStack",
-		Summary: "applies one step of the rollback of a stack",
-		Method:  http.MethodPost,
-		Path:    "/shoal/stacks/{name}/rollback",
-		Rights:  May(access.Update, access.Services),
-		RunsOn:  Leader,
+		Name:       "RollBackStack",
+		Summary:    "applies one step of the rollback of a stack",
+		Method:     http.MethodPost,
+		Path:       "/shoal/stacks/{name}/rollback",
+		Rights:     May(access.Update, access.Services),
+		RunsOn:     Leader,
+		Repeatable: true,
 	})
 	StackPreviews = declare[None, None, []api.StackPreview](Spec{
 		Name:        "StackPreviews",

@@ -44,12 +44,13 @@ var (
 		RunsOn:  Leader,
 	})
 	UpdateVolume = declare[None, api.VolumeChange, None](Spec{
-		Name:    "UpdateVolume",
-		Summary: "changes the settings of a volume",
-		Method:  http.MethodPost,
-		Path:    "/shoal/volumes/{name}/update",
-		Rights:  Rights{Rule: Admin},
-		RunsOn:  Leader,
+		Name:       "UpdateVolume",
+		Summary:    "changes the settings of a volume",
+		Method:     http.MethodPost,
+		Path:       "/shoal/volumes/{name}/update",
+		Rights:     Rights{Rule: Admin},
+		RunsOn:     Leader,
+		Repeatable: true,
 	})
 	CancelVolumeOperation = declare[None, None, None](Spec{
 		Name:    "CancelVolumeOperation",

@@ -156,6 +156,7 @@ func (s *Store) try(ctx context.Context, fn func(tx *Tx) error) error {
 		return s.apply(encodeTxn(s.now().UTC(), text), func() uint64 { return s.live.Index + 1 })
 	}
 	err := s.commit(ctx, tx.changes, text)
+	reportEffect(ctx, tx.changes, err)
 	if err == nil && s.observeUpdate != nil {
 		s.observeUpdate(ctx)
 	}

@@ -60,7 +60,8 @@ func (s *server) serverRoutes() routeTable {
 
 // bindRaw returns the route of an endpoint whose handler reads the request and writes the response itself.
 func bindRaw(e *endpoint.Spec, h handler) route {
-	return routes.On(e.Method, e.Path, e.Rights, placement{runsOn: e.RunsOn, allowsStale: e.AllowsStale}, h)
+	where := placement{runsOn: e.RunsOn, allowsStale: e.AllowsStale, repeatable: e.Repeatable}
+	return routes.On(e.Method, e.Path, e.Rights, where, h)
 }
 
 // bindHandler returns the HTTP route for an API endpoint that a feature package implements.

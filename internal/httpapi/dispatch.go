@@ -32,6 +32,7 @@ type request struct {
 	version  version
 	explicit bool // true if the URL path contained an API version
 	vars     map[string]string
+	response *recorder // shows whether the response has begun
 	// control gives access to the cluster state. It is set for endpoints that need a manager, if this node is
 	// the leader or serves the request itself.
 	control *control.Control
@@ -47,7 +48,7 @@ type request struct {
 // dispatch finds the endpoint for a request and checks its access rule. Like the Docker engine, it matches
 // the decoded path, so /swarm%2Finit is the same as /swarm/init.
 func (s *server) dispatch(w http.ResponseWriter, hr *http.Request) (err error) {
-	r := &request{Request: hr}
+	r := &request{Request: hr, response: &recorder{ResponseWriter: w}}
 	defer func() { s.noteRefusal(r, err) }()
 	if refusal := callerOf(hr.Context()).refusal; refusal != nil {
 		return refusal
@@ -78,7 +79,7 @@ func (s *server) dispatch(w http.ResponseWriter, hr *http.Request) (err error) {
 	if err := s.admit(route, r); err != nil {
 		return err
 	}
-	held := &restrictedWriter{w: w}
+	held := &restrictedWriter{w: r.response}
 	if callerOf(r.Context()).limited() {
 		defer s.whileAllowed(r, route)()
 		held.ctx = r.Context()

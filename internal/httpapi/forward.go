@@ -18,6 +18,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/notify"
+	"shoal/cluster/store"
 	"shoal/service/control"
 )
 
@@ -26,7 +27,7 @@ import (
 // at most one hop: a manager that receives a forwarded request and is not the leader returns an error.
 //
 // During a leader change, no manager can respond for a moment. The manager that the client contacted waits,
-// and retries for as long as it is certain that the request has not been applied.
+// and retries for as long as it is certain that the request has had no effect, or its endpoint is repeatable.
 
 // Forwarded marks requests to h as forwarded by another manager, and reads the identity of the original
 // caller. Such requests may access the cluster state, but not this machine's Docker Engine. The calling code
@@ -173,7 +174,7 @@ func (s *server) tryLeader(w http.ResponseWriter, r *request, route *route) erro
 			return err
 		}
 		r.Request = r.WithContext(control.OnRollout(r.Context(), func(id string) { w.Header().Set(api.RolloutHeader, id) }))
-		return route.Handler(w, r)
+		return runAsLeader(w, r, route)
 	}
 	h := s.node.Forward()
 	if h == nil || callerOf(r.Context()).way == fromManager {
@@ -189,4 +190,19 @@ func (s *server) tryLeader(w http.ResponseWriter, r *request, route *route) erro
 		return errNoLeader
 	}
 	return nil
+}
+
+// runAsLeader runs a request's handler. A refused write says nothing about what the handler did before that write, so
+// runAsLeader replaces the error if a retry is not safe.
+func runAsLeader(w http.ResponseWriter, r *request, route *route) error {
+	var hasCommitted atomic.Bool
+	r.Request = r.WithContext(store.OnEffect(r.Context(), func() { hasCommitted.Store(true) }))
+	err := route.Handler(w, r)
+	hasAnswered := r.response.status != 0
+	mayRepeat := !hasAnswered && (!hasCommitted.Load() || route.Where.repeatable)
+	if mayRepeat || !notApplied(err) {
+		return err
+	}
+	return unavailable("the leader of the swarm changed during the request: %v; "+
+		"the request may have been applied in part, so check that before you repeat it", err)
 }

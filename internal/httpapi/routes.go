@@ -35,6 +35,7 @@ func (s *server) dockerRoutes() routeTable {
 		on("GET", "/swarm", may(access.Read, access.Cluster), leaderOrStale, s.swarmInspect),
 		on("POST", "/swarm/update", may(access.Update, access.Cluster), leader, s.swarmUpdate),
 		on("GET", "/swarm/unlockkey", may(access.Update, access.Cluster), leader, s.swarmUnlockKey),
+		bind(activateUnlockKey, handleActivateUnlockKey),
 
 		on("GET", "/nodes", may(access.Read, access.Nodes), leaderOrStale, s.nodeList),
 		on("GET", "/nodes/{id}", may(access.Read, access.Nodes), leaderOrStale, find(clusterapi.Node)),

@@ -17,10 +17,11 @@ import (
 // A manager answers from its own, possibly old copy of the cluster state if three conditions hold: the endpoint
 // allows it, the client has asked for it, and the manager has had no leader for longer than an election takes.
 
-// placement says which nodes answer an endpoint, with and without a quorum.
+// placement says which nodes answer an endpoint, with and without a quorum, and after a leader change.
 type placement struct {
 	runsOn      endpoint.Placement
 	allowsStale bool
+	repeatable  bool
 }
 
 // acceptsStale reports whether both the endpoint and the client accept stale state.

@@ -174,28 +174,3 @@ func (s *server) swarmUpdate(w http.ResponseWriter, r *request) error {
 	keepNewer(r.version, clusterFields, &spec, stored.Spec)
 	return clusterapi.Update(r.Context(), r.control, version, spec, flags)
 }
-
-func (s *server) swarmUnlockKey(w http.ResponseWriter, r *request) error {
-	keys, err := clusterapi.UnlockKey(r.control)
-	if err != nil {
-		return err
-	}
-	if w, err = r.stream(w, routeOnly); err != nil {
-		return err
-	}
-	s.note(r.Context(), "show", "unlock key", "")
-	if err := writeJSON(w, http.StatusOK, keys); err != nil {
-		return err
-	}
-	if err := http.NewResponseController(w).Flush(); err != nil {
-		return err
-	}
-	// A new unlock key takes effect once it has been sent to the client, even if the client has disconnected
-	// since then.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), keyTime)
-	defer cancel()
-	return clusterapi.UnlockKeyShown(ctx, r.control, keys.UnlockKey)
-}
-
-// keyTime is the timeout for activating a new unlock key after it was sent to the client.
-const keyTime = 10 * time.Second
