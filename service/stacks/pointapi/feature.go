@@ -50,7 +50,22 @@ func mayTakeStep(c *control.Control, stack, deployment string) error {
 	if d := deployments.InProgress(c.View(), stack); d == nil || d.Status.ID != deployment {
 		return refuse("Deployment %.50q is not the deployment of stack %s that is in progress", deployment, stack)
 	}
+	if isForeignID(c.View(), stack, deployment) {
+		return refuse("ID %s of the deployment is already in use: choose a random ID", deployment)
+	}
 	return nil
+}
+
+// isForeignID reports whether the ID of a deployment also names another stack's point, or another restore. Clients choose
+// that ID, and the steps look up points and volume operations by it, with all rights.
+func isForeignID(v *store.View, stack, id string) bool {
+	for p := range v.RestorePoints.All() {
+		if p.Stack != stack && (p.Deployment == id || p.ReadBy == id) {
+			return true
+		}
+	}
+	_, isRestore := v.Restores.Get(id)
+	return isRestore
 }
 
 // originalOf returns the stack whose data a preview environment may copy for the caller.

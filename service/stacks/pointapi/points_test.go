@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/mount"
@@ -243,5 +244,40 @@ func TestListWaitsForANodeThatConnects(t *testing.T) {
 	points, err := List(t.Context(), w.Control, "shop")
 	if err != nil || len(points) != 1 || points[0].Problem != "" {
 		t.Errorf("got %+v, %v", points, err)
+	}
+}
+
+func TestEachPointOfADeploymentIsChecked(t *testing.T) {
+	w := newWorld(t)
+	w.service("shop", "web", "shop_uploads")
+	w.point(1)
+	w.service("blog", "web", "shop_data")
+	// The deployment has already restored another point.
+	restored, _ := w.View().Volumes.One(store.ByName, "shop_uploads")
+	restored = api.Clone(restored)
+	restored.RestoredBy = "d"
+	w.Put(restored)
+
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // No node completes a restore that has begun.
+	defer cancel()
+	err := Restore(ctx, w.LimitedTo("shop"), "shop", api.PointRestore{Deployment: "d", Point: "p1", Step: api.RestorePrepare})
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "another stack uses")
+}
+
+func TestDeploymentIDGivesNoAccessToOtherStacks(t *testing.T) {
+	for name, other := range map[string]api.Object{
+		"point":               &api.RestorePoint{Meta: api.Meta{ID: "p"}, Stack: "blog", Deployment: "d", State: api.PointComplete},
+		"rollback":            &api.RestorePoint{Meta: api.Meta{ID: "p"}, Stack: "blog", Deployment: "earlier", ReadBy: "d"},
+		"restore of a backup": &api.Restore{Meta: api.Meta{ID: "d"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.Put(other)
+			caller := w.LimitedTo("shop")
+			_, err := Make(t.Context(), caller, "shop", api.PointRequest{Deployment: "d", Policy: api.PointsAuto})
+			controltest.WantError(t, err, errdefs.IsFailedPrecondition, "already in use")
+			err = Restore(t.Context(), caller, "shop", api.PointRestore{Deployment: "d", Step: api.RestoreCancel})
+			controltest.WantError(t, err, errdefs.IsFailedPrecondition, "already in use")
+		})
 	}
 }

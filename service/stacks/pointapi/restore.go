@@ -68,7 +68,8 @@ func (r restorer) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !hasBegun(r.c.View(), restoration.ID) {
+	isRepeated := p.ReadBy == restoration.ID && hasBegun(r.c.View(), restoration.ID)
+	if !isRepeated {
 		if err := r.check(ctx, p); err != nil {
 			return err
 		}
