@@ -19,9 +19,6 @@ func (s *server) importVolume(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	if params.DryRun {
-		if err := volumeapi.CheckImportSupport(r.control); err != nil {
-			return err
-		}
 		w.WriteHeader(http.StatusOK)
 		return nil
 	}

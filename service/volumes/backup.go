@@ -105,7 +105,7 @@ func (p *planner) schedule(u *Use) {
 		}
 	}
 	if next != nil && !u.isInOtherBackup() {
-		p.BeginBackup(u, api.VolumeOperation{ID: p.newID(), Backup: &next.Plan, Scheduled: true}, p.now)
+		u.BeginBackup(api.VolumeOperation{ID: p.newID(), Backup: &next.Plan, Scheduled: true}, p.now)
 	}
 }
 

@@ -11,12 +11,7 @@ import (
 )
 
 // Only the volume for which a backup was requested has the operation. The other members of its group stay free for
-// their own requests, and a leader of an earlier release can complete the operation.
-
-// BacksUpGroups reports whether a node's version of shoal can back up host paths, and several volumes with one pause.
-func (s *Survey) BacksUpGroups(nodeID string) bool {
-	return s.node(nodeID).Supports(api.Version05)
-}
+// their own requests.
 
 // OtherData returns the other members of a volume's group that can have data of the application. A host path that no
 // service writes belongs to the host.
@@ -25,10 +20,10 @@ func OtherData(u *Use) Group {
 }
 
 // BeginBackup starts a backup of a volume, and chooses the members of its group that are saved with it.
-func (s *Survey) BeginBackup(u *Use, op api.VolumeOperation, now time.Time) {
+func (u *Use) BeginBackup(op api.VolumeOperation, now time.Time) {
 	op.Kind = api.OperationBackup
 	for _, o := range OtherData(u) {
-		if s.BacksUpGroups(u.Home) && (op.Backup.Includes(o.Name) || sharesSchedule(o, &op)) {
+		if op.Backup.Includes(o.Name) || sharesSchedule(o, &op) {
 			op.With = append(op.With, o.Name)
 		}
 	}

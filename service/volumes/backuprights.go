@@ -17,9 +17,6 @@ func (s *Survey) WhyNoBackup(u *Use) string {
 	if !u.IsHostPath() {
 		return ""
 	}
-	if !s.BacksUpGroups(u.Home) {
-		return fmt.Sprintf("node %s runs an older version of shoal, which cannot back up a host path: upgrade it first", s.NodeName(u.Home))
-	}
 	spec := &swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{}}}
 	if len(u.Users) > 0 {
 		spec = &u.Users[0].Spec

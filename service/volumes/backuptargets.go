@@ -12,8 +12,7 @@ import (
 const maxUnscheduled = 4
 
 // setBackups stores the records of all backup targets of a volume. The first target with a schedule, or else
-// the first target, becomes the default target. A manager with an older version keeps only the default
-// target.
+// the first target, becomes the default target.
 func (u *Use) setBackups(all []api.VolumeBackup) {
 	v := u.Edit()
 	v.Backup = nil

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"shoal/cluster/api"
-	"shoal/service/orchestrator"
 )
 
 // An engine ignores the options of a mount if the volume exists already. So the engine's volume, and not the Compose file,
@@ -25,9 +24,9 @@ func (u *Use) namedMount() (m api.VolumeMount, ok bool) {
 }
 
 // keepsHostPath reports whether a volume that is bound to a path gets a home node.
-func (s *Survey) keepsHostPath(u *Use, hostPath string) bool {
+func (u *Use) keepsHostPath(hostPath string) bool {
 	inProject := slices.ContainsFunc(u.Writers, func(svc *api.Service) bool { return api.KeepsHostPaths(&svc.Spec) })
-	return inProject && api.MayHoldData(hostPath) && orchestrator.LocatesHostPaths(s.view)
+	return inProject && api.MayHoldData(hostPath)
 }
 
 // correctBinding updates the record of a bound volume from the nodes' reports about its name. It reports whether the

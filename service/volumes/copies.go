@@ -148,8 +148,8 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	switch {
 	case s.HA:
 		wait = continuousWait(last)
-	case last.AwaitsConfirmation() && p.acceptsShrunkVolumes(nodeID):
-		wait = min(wait, shortRetryTimeout) // The node was upgraded since it refused the transfer.
+	case last.AwaitsConfirmation():
+		wait = min(wait, shortRetryTimeout) // Release 0.4.0 has stored this refusal. The node now accepts the transfer.
 	case last.Problem != "":
 		wait = reconcile.Delay(min(wait, copyRetry), copyRetryMax, last.Failures-1)
 	case g.CopiedAt(nodeID).IsZero():
@@ -177,7 +177,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 		if r.err == nil {
 			u.recordTransfer(nodeID, r)
 		} else {
-			p.recordFailedTransfer(u, nodeID, r)
+			u.recordFailedTransfer(nodeID, r)
 		}
 	}
 }
@@ -210,4 +210,17 @@ func (u *Use) editCopy(nodeID string) *api.VolumeCopy {
 		i, v.Copies = len(v.Copies), append(v.Copies, api.VolumeCopy{NodeID: nodeID})
 	}
 	return &v.Copies[i]
+}
+
+// recordFailedTransfer records why a volume's replica on a node was not updated.
+func (u *Use) recordFailedTransfer(nodeID string, r result) {
+	c := u.editCopy(nodeID)
+	if c.AwaitsConfirmation() {
+		c.Failures, c.Shrunk = 0, false
+	}
+	c.TriedAt = r.at.UTC()
+	c.Problem = r.err.Error()
+	if !errdefs.IsUnavailable(r.err) {
+		c.Failures++
+	}
 }

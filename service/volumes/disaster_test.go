@@ -116,16 +116,3 @@ func (w *world) rejoin(id string) string {
 	w.running.Go(func() { next.run(w.ctx) })
 	return next.id
 }
-
-// refuseShrunk makes a node guard its volume replicas as release 0.4.0 does.
-func (w *world) refuseShrunk(id string) {
-	w.locked(func() { w.nodes[id].refusesShrunk = true })
-	w.editNode(id, func(n *api.Node) {
-		n.Features = api.FeaturesOf(api.Version04)
-	})
-}
-
-func (w *world) upgrade(id string) {
-	w.locked(func() { w.nodes[id].refusesShrunk = false })
-	w.editNode(id, func(n *api.Node) { n.Features = api.Features() })
-}

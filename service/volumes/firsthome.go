@@ -78,7 +78,7 @@ func (s *Survey) nodeWithMostData(u *Use, reports Reports) string {
 	candidates := s.allowedNodes(u)
 	for name, facts := range reports {
 		if strings.HasPrefix(name, "/") {
-			facts = s.aboutHostPath(facts)
+			facts = s.withoutRemoved(facts)
 		}
 		if isSharedPath(facts, candidates) {
 			continue

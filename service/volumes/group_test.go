@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/volumes"
 	"shoal/service/volumes/volumeapi"
 )
 
@@ -109,31 +111,15 @@ func TestReplicasOfTwoVolumes(t *testing.T) {
 			w.must(w.relabel("data", "shoal.copies=1"))
 			w.await("no replica is left", func() bool { return len(w.volume("data").Copies)+len(w.volume("wal").Copies) == 0 })
 		},
-		"a label on the second volume repeats the transfer": func(w *world) {
-			w.withCopy([]option{mounts("wal")})
-			w.rest()
-			w.shrink("wal")
-			triedAt := func() time.Time { return w.volume("data").Copies[0].TriedAt }
-			last := triedAt()
-			w.await("another attempt", func() bool { return !triedAt().Equal(last) })
-			last = triedAt()
-			w.must(w.relabel("wal", "shoal.may-shrink=true"))
-			time.Sleep(time.Minute)
-			if triedAt().Equal(last) {
-				w.t.Error("no transfer a minute after the label")
-			}
-		},
 		"both shrink, and one is restored from the trash": func(w *world) {
 			w.withCopy([]option{mounts("wal")})
 			w.rest()
 			replica := w.held("n2", copyPrefix+"wal")
 			w.empty("n1", "data")
 			w.plant("n1", "data")
-			w.shrink("wal")
-			for _, name := range []string{"data", "wal"} {
-				w.must(volumeapi.Confirm(w.ctx, w.Control, name))
-				time.Sleep(time.Minute)
-			}
+			w.empty("n1", "wal")
+			w.plant("n1", "wal")
+			time.Sleep(time.Hour)
 			trash := volumeapi.Trash(w.ctx, w.Control)
 			i := slices.IndexFunc(trash, func(e api.TrashEntry) bool { return e.Volume == "wal" })
 			if i < 0 || !w.held("n2", trash[i].Name).includes(replica) {
@@ -143,13 +129,21 @@ func TestReplicasOfTwoVolumes(t *testing.T) {
 	}.run(t)
 }
 
-// shrink replaces a volume's data on n1 with much less data, and waits three days during which the volume's
-// replica, on a node with release 0.4.0, refuses to accept the smaller data.
+// shrink replaces a volume's data on n1 with much less data, and stores the frozen replica that release 0.4.0 leaves
+// after three days. Transfers keep failing until the test calls failJobs.
 func (w *world) shrink(name string) {
-	w.refuseShrunk("n2")
+	w.failJobs(api.JobSend, false)
 	w.empty("n1", name)
 	w.plant("n1", name)
 	time.Sleep(72 * time.Hour)
+	w.edit(func(tx *store.Tx) error {
+		u := volumes.NewSurvey(&tx.View).Volume(name)
+		c := &u.Edit().Copies[0]
+		c.Shrunk, c.Frozen = true, true
+		c.Problem = "volume " + name + api.ShrunkMarker + "much to little"
+		c.TriedAt = time.Now()
+		return tx.Put(u.Volume)
+	})
 }
 
 func TestStaleReplicaIsNotPromotedAutomatically(t *testing.T) {
@@ -165,7 +159,6 @@ func TestStaleReplicaIsNotPromotedAutomatically(t *testing.T) {
 		"after another error of the transfer": func(w *world) {
 			w.withCopy(nil)
 			w.shrink("data")
-			w.failJobs(api.JobSend, false)
 			time.Sleep(time.Hour)
 			w.lose("n1")
 			staysOnN1(w, "the volume shrank")

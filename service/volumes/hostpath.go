@@ -49,7 +49,7 @@ func (p *planner) observeHostPath(u *Use) {
 		again = checkAgain
 	}
 	facts, _ := p.ask(u.Home, u.HostPath, again, "observe", u.versionKey(), stamp(u.lastTaskUpdate()))
-	f, answered := p.aboutHostPath(facts)[u.Home]
+	f, answered := p.withoutRemoved(facts)[u.Home]
 	if !answered {
 		return
 	}
@@ -62,11 +62,11 @@ func (p *planner) observeHostPath(u *Use) {
 	}
 }
 
-// aboutHostPath returns the answers of the nodes that can describe host paths.
-func (s *Survey) aboutHostPath(facts map[string]api.VolumeFacts) map[string]api.VolumeFacts {
+// withoutRemoved returns the answers of the nodes that have not been removed since they answered.
+func (s *Survey) withoutRemoved(facts map[string]api.VolumeFacts) map[string]api.VolumeFacts {
 	facts = maps.Clone(facts)
 	maps.DeleteFunc(facts, func(id string, _ api.VolumeFacts) bool {
-		return !s.node(id).Supports(api.Version05)
+		return s.node(id) == nil
 	})
 	return facts
 }
@@ -92,7 +92,7 @@ func (s *Survey) locateHostPath(u *Use, reports Reports) {
 	if slices.ContainsFunc(u.with, isPending) || u.correctBinding(reports[u.Name]) {
 		return
 	}
-	facts := s.aboutHostPath(reports[u.HostPath])
+	facts := s.withoutRemoved(reports[u.HostPath])
 	isDisk := api.PathContains("/dev", u.HostPath) // The engine mounts the file system on a volume's device.
 	if !isDisk && isSharedPath(facts, s.allowedNodes(u)) {
 		v := u.Edit()
@@ -115,7 +115,7 @@ func (s *Survey) locateHostPath(u *Use, reports Reports) {
 
 // findHostPath returns the home node of a host path, or "" if the node of its first task becomes the home.
 func (s *Survey) findHostPath(u *Use, reports Reports) (home, problem string) {
-	facts := s.aboutHostPath(reports[u.HostPath])
+	facts := s.withoutRemoved(reports[u.HostPath])
 	if u.Home != "" {
 		f, answered := facts[u.Home]
 		// A restore of the cluster gives the ID of the former leader to a new machine.
@@ -225,7 +225,7 @@ func (p *planner) releaseHostPath(u *Use) {
 		return
 	}
 	facts, _ := p.ask(u.Home, u.HostPath, lookAgain, "release", u.Tasks[waiting].ID)
-	if f, answered := p.aboutHostPath(facts)[u.Home]; answered && !f.HasData {
+	if f, answered := p.withoutRemoved(facts)[u.Home]; answered && !f.HasData {
 		p.setHostHome(u, "", false)
 	}
 }

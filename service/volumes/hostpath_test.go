@@ -223,16 +223,13 @@ func TestHostPathPinsNothing(t *testing.T) {
 
 func TestHostPathsAfterUpgrade(t *testing.T) {
 	simulate(t, 3, func(w *world) {
-		w.editNode("n1", func(n *api.Node) {
-			n.Features = api.FeaturesOf(api.Version04)
-		})
-		w.deploy("app", "n1", binds(shopPath))
-		w.deploy("worker", "n2", binds(shopPath))
-		w.deploy("web", "n3", binds(shopPath+":ro"))
-		w.deploy("proxy", "n3", binds(shopPath+":ro"), binds("/srv/log"))
+		w.deploy("app", "n1", binds(shopPath), beforeHostHomes)
+		w.deploy("worker", "n2", binds(shopPath), beforeHostHomes)
+		w.deploy("web", "n3", binds(shopPath+":ro"), beforeHostHomes)
+		w.deploy("proxy", "n3", binds(shopPath+":ro"), binds("/srv/log"), beforeHostHomes)
 		w.setPath("/srv/log", withFiles, "n3")
 		w.setPath(shopPath, withFiles, "n1", "n2")
-		w.editNode("n1", func(n *api.Node) { n.Features = api.Features() })
+		w.beginHostHomes()
 		w.rest()
 		if n := w.View().Tasks.Len(); n != 4 {
 			w.t.Fatalf("the upgrade has replaced tasks: there are %d", n)

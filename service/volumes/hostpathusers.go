@@ -121,11 +121,11 @@ func (u *Use) setElsewhere(svc *api.Service, nodeID string) {
 
 // adoptHostPath gives a record the type of a host path. That is needed for a volume that a user has bound to a directory
 // outside the Compose file, and for a record that a leader of release 0.4.0 has written without its type.
-func (s *Survey) adoptHostPath(u *Use, svc *api.Service, m api.VolumeMount) {
+func (u *Use) adoptHostPath(svc *api.Service, m api.VolumeMount) {
 	if u.IsHostPath() || u.HostPath == "" || u.State != api.VolumeShared && m.Type != api.DataHostPath {
 		return
 	}
-	if m.ReadOnly || !api.MayHoldData(u.HostPath) || !api.KeepsHostPaths(&svc.Spec) || !orchestrator.LocatesHostPaths(s.view) {
+	if m.ReadOnly || !api.MayHoldData(u.HostPath) || !api.KeepsHostPaths(&svc.Spec) {
 		return
 	}
 	v := u.Edit()

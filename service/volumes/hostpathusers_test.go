@@ -1,20 +1,24 @@
 package volumes_test
 
 import (
+	"errors"
+	"slices"
 	"testing"
 
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/rules/specs"
 )
 
 func TestRenamedServiceKeepsItsOwnHostPath(t *testing.T) {
 	simulate(t, 3, func(w *world) {
-		w.editNode("n1", func(n *api.Node) {
-			n.Features = api.FeaturesOf(api.Version04)
-		})
-		w.deploy("app", "n1", binds(shopPath))
-		w.deploy("worker", "n2", binds(shopPath))
+		w.deploy("app", "n1", binds(shopPath), beforeHostHomes)
+		w.deploy("worker", "n2", binds(shopPath), beforeHostHomes)
 		w.setPath(shopPath, withFiles, "n1", "n2")
-		w.editNode("n1", func(n *api.Node) { n.Features = api.Features() })
+		w.beginHostHomes()
 		w.rest()
 		if v := w.volume(shopPathName); v.Elsewhere["worker"] != "n2" {
 			w.t.Fatalf("the record is %+v", v)
@@ -32,4 +36,37 @@ func TestRenamedServiceKeepsItsOwnHostPath(t *testing.T) {
 			}
 		}
 	})
+}
+
+// beforeHostHomes places a service as release 0.4.0 did, which gave host paths no home node.
+func beforeHostHomes(s *swarm.ServiceSpec) { *s = withCreatedSources(*s, false) }
+
+// beginHostHomes lets the leader find running tasks whose host paths have no home node yet, as after an upgrade.
+func (w *world) beginHostHomes() {
+	w.stopLeader()
+	w.edit(func(tx *store.Tx) (err error) {
+		for _, r := range slices.Collect(tx.Revisions.All()) {
+			r = api.Clone(r)
+			r.Spec = withCreatedSources(r.Spec, true)
+			err = errors.Join(err, tx.Put(r))
+		}
+		for _, s := range slices.Collect(tx.Services.All()) {
+			s = api.Clone(s)
+			s.Spec = withCreatedSources(s.Spec, true)
+			err = errors.Join(err, tx.Put(s))
+		}
+		return err
+	})
+	w.lead()
+}
+
+// withCreatedSources sets the option by which api.KeepsHostPaths recognizes a Compose project of release 0.4.0.
+func withCreatedSources(spec swarm.ServiceSpec, creates bool) swarm.ServiceSpec {
+	spec = specs.Copy(spec)
+	mounts := slices.Clone(spec.TaskTemplate.ContainerSpec.Mounts)
+	spec.TaskTemplate.ContainerSpec.Mounts = mounts
+	for i := range mounts {
+		mounts[i].BindOptions = &mount.BindOptions{CreateMountpoint: creates}
+	}
+	return spec
 }

@@ -14,7 +14,7 @@ const identifyAgain = time.Minute
 
 // identify makes the home node store the identity of the volume's data. If the home node reports a different
 // identity, the record gets a new generation that is based on it.
-func (p *planner) identify(u *Use, g Group) {
+func (p *planner) identify(u *Use) {
 	if u.Home == "" || u.Unverified {
 		return
 	}
@@ -32,7 +32,6 @@ func (p *planner) identify(u *Use, g Group) {
 		u.setData(r.Data.Next(p.now, u.Data))
 	default:
 		u.Edit().Identified = true
-		g.RetryRefusedTransfers()
 	}
 }
 
@@ -74,10 +73,6 @@ func (s *Survey) Confirm(u *Use, home api.VolumeFacts, now time.Time) {
 // still has the data.
 func (s *Survey) LossAtHome(u *Use, home api.VolumeFacts) string {
 	switch {
-	case home.Lost == api.VolumeEmptied && u.Settings().MayShrink:
-		// Only a node with release 0.4.0 reports an emptied volume as lost. It learns that the volume may
-		// shrink only with the next task, transfer or backup.
-		return ""
 	case home.Lost != "":
 		return home.Lost
 	case !u.Created:

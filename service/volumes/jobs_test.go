@@ -277,8 +277,6 @@ func (n *node) mayReceive(name string, source *dir, guarded bool) error {
 	case !source.identity.IsUnset() && (replica.identity.Line != source.identity.Line || !replica.identity.IsUnset() && !replica.identity.Related(source.identity)):
 		n.trash(copyPrefix+name, name)
 	case !guarded || replica.data.first() == source.data.first():
-	case n.refusesShrunk:
-		return errors.New("volume " + name + api.ShrunkMarker + "much to little")
 	default:
 		n.trash(copyPrefix+name, name)
 	}

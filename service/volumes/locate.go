@@ -63,7 +63,6 @@ func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
 		return
 	}
 	facts := reports[u.Name]
-	facts = u.acceptEmptied(facts)
 	at := s.find(u, facts)
 	u.explain(at.Problem)
 	if u.Unverified || len(at.Conflict) > 0 {
@@ -74,7 +73,7 @@ func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
 	if at.Problem != "" {
 		return
 	}
-	if s.keepsHostPath(u, at.HostPath) {
+	if u.keepsHostPath(at.HostPath) {
 		u.bindTo(at.HostPath)
 		if facts[u.Home].HostPath == "" {
 			u.Home = "" // The binding is that of another node.
@@ -89,7 +88,7 @@ func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
 		at.Home = s.nodeWithMostData(u, reports)
 	}
 	// A volume that its application has emptied is still the same volume, and its last large backup is kept anyway.
-	isEmptied := at.Home == "" && facts[u.Home].Exists && u.isCurrent(facts[u.Home]) && s.acceptsShrunkVolumes(u.Home)
+	isEmptied := at.Home == "" && facts[u.Home].Exists && u.isCurrent(facts[u.Home])
 	if !isEmptied && (u.Home != at.Home || !at.Created) {
 		u.suspendPruning()
 	}
@@ -113,20 +112,6 @@ func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
 	if at.Driver != "" {
 		v.State, v.HostPath = api.VolumeShared, at.HostPath
 	}
-}
-
-// acceptEmptied adjusts what a home node with release 0.4.0 reports about a volume that is allowed to shrink. It
-// returns the reports as they will be once the home node has learned of that setting.
-func (u *Use) acceptEmptied(facts map[string]api.VolumeFacts) map[string]api.VolumeFacts {
-	home := facts[u.Home]
-	if home.Lost != api.VolumeEmptied || !u.Settings().MayShrink {
-		return facts
-	}
-	home.Lost = ""
-	home.Exists = true
-	facts = maps.Clone(facts)
-	facts[u.Home] = home
-	return facts
 }
 
 // SetHome makes a node the volume's home node at a user's request, so that the data on this node becomes the

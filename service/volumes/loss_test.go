@@ -170,26 +170,6 @@ func TestLostData(t *testing.T) {
 			w.runs("db", "n2")
 			w.rest()
 		},
-		"a label accepts an emptied volume": func(w *world) {
-			w.deploy("db", "n1", mounts("data"))
-			w.change("db", replicas(0))
-			time.Sleep(time.Minute)
-			w.empty("n1", "data")
-			w.shows("data", api.VolumeStateMissing, api.ShrinkLabel)
-			w.must(w.relabel("data", "shoal.may-shrink=true"))
-			w.shows("data", "ready")
-		},
-		"an emptied volume that may shrink leaves a drained home": func(w *world) {
-			w.deploy("db", "n1", mounts("data"))
-			w.change("db", replicas(0))
-			time.Sleep(time.Minute)
-			w.empty("n1", "data")
-			w.forgetData("data")
-			w.must(w.relabel("data", "shoal.may-shrink=true"))
-			w.availability("n1", swarm.NodeAvailabilityDrain)
-			w.change("db", replicas(1))
-			w.rest()
-		},
 		"a label does not accept a removed volume": func(w *world) {
 			w.withCopy(nil)
 			w.rest()
@@ -215,7 +195,7 @@ func TestLostData(t *testing.T) {
 		"a replica that release 0.4.0 has frozen resumes after the upgrade": func(w *world) {
 			w.withCopy(nil)
 			w.shrink("data")
-			w.upgrade("n2")
+			w.failJobs("", false)
 			time.Sleep(30 * time.Second)
 			if c := w.volume("data").Copies[0]; c.Frozen || c.Shrunk || c.Problem != "" {
 				w.t.Fatalf("%+v", c)
@@ -223,50 +203,6 @@ func TestLostData(t *testing.T) {
 			w.onlyInTrash()
 			w.lose("n1")
 			w.runs("db", "n2")
-		},
-		"one volume of a service shrinks, with release 0.4.0": func(w *world) {
-			w.refuseShrunk("n2")
-			w.refuseShrunk("n3")
-			w.deploy("db", "n1", mounts("data", "shoal.copies=2"), mounts("log"))
-			w.rest()
-			w.empty("n1", "log")
-			w.plant("n1", "log")
-			time.Sleep(24 * time.Hour)
-			if w.status("data").Copies[0].Shrunk || !w.status("log").Copies[0].Shrunk {
-				w.t.Fatalf("%+v, %+v", w.status("data"), w.status("log"))
-			}
-			w.lose("n1")
-			w.never("db")
-			w.shows("data", "down", "no automatic failover")
-			w.reconnect("n1")
-			w.runs("db", "n1")
-			began := time.Now()
-			w.must(volumeapi.Confirm(w.ctx, w.Control, "log"))
-			w.rest()
-			if took := time.Since(began); took > time.Minute || w.onlyInTrash().Volume != "log" {
-				w.t.Errorf("after %s, the trash has %+v", took, w.onlyInTrash())
-			}
-		},
-		"the volume shrinks while it is in use, with release 0.4.0": func(w *world) {
-			w.withCopy(nil)
-			w.refuseShrunk("n2")
-			w.rest()
-			replica := w.held("n2", copyPrefix+"data")
-			w.empty("n1", "data")
-			w.plant("n1", "data")
-			time.Sleep(time.Hour)
-			if c := w.status("data").Copies; len(c) != 1 || !c[0].Shrunk || w.held("n2", copyPrefix+"data") != replica {
-				w.t.Fatalf("the replica has not stayed: %+v", c)
-			}
-			w.must(w.move("data", "n2"))
-			w.ends("data", true, api.ShrunkMarker)
-			began := time.Now()
-			w.must(volumeapi.Confirm(w.ctx, w.Control, "data"))
-			w.onlyInTrash()
-			w.rest()
-			if took := time.Since(began); took > time.Minute {
-				w.t.Errorf("the replica is up to date only after %s", took)
-			}
 		},
 	}.run(t)
 }

@@ -25,14 +25,13 @@ type node struct {
 	hardware string // the hardware ID, if it is not the hostname
 	wake     notify.Chan
 
-	lostAt        time.Time // when the node was disconnected; zero while it is connected
-	left          bool      // the machine has rejoined the cluster under another node ID
-	refusesShrunk bool      // the node runs release 0.4.0, which refuses the transfer of a volume that has shrunk
-	mute          bool      // the node does not respond to requests about volumes
-	broken        bool      // the node cannot create containers
-	containers    map[string]*container
-	dirs          map[string]*dir // the engine's volumes
-	turn          map[string]int  // counts the jobs for each volume; a later job aborts a running transfer
+	lostAt     time.Time // when the node was disconnected; zero while it is connected
+	left       bool      // the machine has rejoined the cluster under another node ID
+	mute       bool      // the node does not respond to requests about volumes
+	broken     bool      // the node cannot create containers
+	containers map[string]*container
+	dirs       map[string]*dir // the engine's volumes
+	turn       map[string]int  // counts the jobs for each volume; a later job aborts a running transfer
 }
 
 // container is a simulated node's state for one task.

@@ -95,7 +95,7 @@ func (s *Survey) Candidates(g Group) []*api.Node {
 		}
 	}
 	for n := range s.view.Nodes.All() {
-		if n.ID == g[0].Home || !s.Up(n.ID) || !s.CanStore(g, n.ID) || n.Spec.Availability != swarm.NodeAvailabilityActive {
+		if n.ID == g[0].Home || !s.Up(n.ID) || n.Spec.Availability != swarm.NodeAvailabilityActive {
 			continue
 		}
 		nodes = append(nodes, n)

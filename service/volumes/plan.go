@@ -164,7 +164,7 @@ func (p *planner) maintain(g Group) {
 			p.remove(u)
 		default:
 			p.confirm(u)
-			p.identify(u, g)
+			p.identify(u)
 			p.backUp(u)
 			p.release(u)
 		}

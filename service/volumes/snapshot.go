@@ -179,8 +179,8 @@ func (s *Survey) whyNoSnapshot(u *Use) error {
 		return errors.New("no task has run with it yet")
 	case u.Lost != "":
 		return errors.New(api.VolumeMissing(u.Name, s.NodeName(u.Home), u.Lost))
-	case !s.BacksUpGroups(u.Home):
-		return errors.New("node " + s.NodeName(u.Home) + " runs an older version of shoal")
+	case u.Home == "":
+		return errors.New("it has no home node")
 	}
 	if why := s.WhyNoBackup(u); why != "" {
 		return errors.New(why)

@@ -131,7 +131,7 @@ func (s *Survey) use(svc *api.Service, mounts []api.VolumeMount, t *api.Task, cu
 		if u == nil || u.IsPerNodeFor(svc) {
 			continue
 		}
-		s.adoptHostPath(u, svc, m)
+		u.adoptHostPath(svc, m)
 		u.Users = appendNew(u.Users, svc)
 		if !m.ReadOnly {
 			u.Writers = appendNew(u.Writers, svc)

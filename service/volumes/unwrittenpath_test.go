@@ -88,13 +88,10 @@ func TestUnwrittenPathLetsItsServiceGo(t *testing.T) {
 			w.runs("db", "n3")
 		},
 		"after an upgrade": func(w *world) {
-			w.editNode("n1", func(n *api.Node) {
-				n.Features = api.FeaturesOf(api.Version04)
-			})
 			w.setPath(shopPath, withContent("config"), "n1", "n2", "n3")
-			w.deploy("app", "n1", binds(shopPath))
-			w.deploy("worker", "n2", binds(shopPath))
-			w.editNode("n1", func(n *api.Node) { n.Features = api.Features() })
+			w.deploy("app", "n1", binds(shopPath), beforeHostHomes)
+			w.deploy("worker", "n2", binds(shopPath), beforeHostHomes)
+			w.beginHostHomes()
 			w.rest()
 			w.leaves("worker", "n2")
 		},

@@ -160,15 +160,6 @@ func (g Group) hasProjectFiles() bool {
 	return slices.ContainsFunc(g, func(u *Use) bool { return u.Type == api.DataProjectFiles })
 }
 
-// CanStore reports whether a node's version of shoal knows where the volumes of a group belong, and can fence
-// their writers if the group needs that.
-func (s *Survey) CanStore(g Group, nodeID string) bool {
-	if g.Settings().HA && !s.node(nodeID).Supports(api.HASince) {
-		return false
-	}
-	return !g.hasProjectFiles() || s.node(nodeID).Supports(api.Version05)
-}
-
 // FileWarningsOf returns the FileWarnings of the project files that a service mounts.
 func FileWarningsOf(v *store.View, svc *api.Service) (warnings []string) {
 	s := &Survey{view: v}

@@ -1,6 +1,7 @@
 package volumes_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -88,13 +89,18 @@ func TestServicesFollowWrittenFiles(t *testing.T) {
 
 func TestFilesWrittenBeforeTheUpgradeRestartNothing(t *testing.T) {
 	simulate(t, 2, func(w *world) {
-		older := api.FeaturesOf(api.Version04)
-		w.editNode("n2", func(n *api.Node) { n.Features = older })
 		w.deploy("app", "n1", mountsSite())
-		w.writeSite("n1")
 		w.deploy("reader", "n2", mountsSite())
 		w.deploy("idle", "n2", mountsSite())
-		w.editNode("n2", func(n *api.Node) { n.Features = api.Features() })
+		w.edit(func(tx *store.Tx) (err error) {
+			for _, task := range slices.Collect(tx.Tasks.All()) {
+				task = api.Clone(task)
+				task.SetData(api.TaskData{}) // Release 0.4.0 stored none.
+				err = errors.Join(err, tx.Put(task))
+			}
+			return err
+		})
+		w.writeSite("n1")
 		w.awaitSiteHome("n1")
 		if n := len(w.tasks("app")) + len(w.tasks("reader")); n != 2 {
 			w.t.Errorf("the services have %d tasks", n)

@@ -120,15 +120,11 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 		if err != nil {
 			return nil, err
 		}
-		if others := volumes.OtherData(u).Names(); !survey.BacksUpGroups(u.Home) && slices.ContainsFunc(others, plan.Includes) {
-			started.Warnings = append(started.Warnings, "volume "+strings.Join(others, ", ")+" of the same service is not in this backup: "+
-				"node "+started.Node+" runs an older version of shoal")
-		}
 		if plan.Every > 0 {
 			started.Warnings = append(started.Warnings, plan.Target.ScheduleWarnings()...)
 		}
 		started.Warnings = append(started.Warnings, unprotectedWarnings(u)...)
-		survey.BeginBackup(u, api.VolumeOperation{
+		u.BeginBackup(api.VolumeOperation{
 			ID:           started.ID,
 			Backup:       plan,
 			TakeOver:     r.TakeOver,

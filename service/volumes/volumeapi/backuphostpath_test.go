@@ -24,9 +24,4 @@ func TestBackupRefusalsForAHostPath(t *testing.T) {
 	noBinds := []api.Requirement{{Expr: `none(spec.TaskTemplate.ContainerSpec.Mounts, .Type == "bind")`}}
 	w.Put(&api.Policy{Meta: api.Meta{ID: "policy"}, Name: "strict", Spec: api.PolicySpec{Mode: api.PolicyEnforce, Require: noBinds}})
 	refuses(backUp(), "policy strict does not allow mounting the host path /srv/db")
-
-	w.editNode("node1", func(n *api.Node) {
-		n.Features = api.FeaturesOf(api.Version04)
-	})
-	refuses(backUp(), "older version")
 }

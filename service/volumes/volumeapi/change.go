@@ -273,9 +273,6 @@ func relabel(v *store.View, u *volumes.Use, change api.VolumeChange) error {
 			return err
 		}
 	}
-	if labels[api.ShrinkLabel] != u.Labels[api.ShrinkLabel] {
-		volumes.Group{u}.RetryRefusedTransfers()
-	}
 	u.Edit().Labels = labels
 	return nil
 }

@@ -20,7 +20,7 @@ const minHAManagers = 3
 
 // checkHA refuses a mount with api.HALabel if the label cannot work. before has the mounts of the service's old spec.
 // Package serviceapi refuses what no exclusive service can have.
-func checkHA(v *store.View, s *api.Service, m api.VolumeMount, before []api.VolumeMount) error {
+func checkHA(s *api.Service, m api.VolumeMount, before []api.VolumeMount) error {
 	if _, isSet := m.Labels[api.HALabel]; !isSet {
 		return nil
 	}
@@ -34,10 +34,7 @@ func checkHA(v *store.View, s *api.Service, m api.VolumeMount, before []api.Volu
 	if _, err := api.ReadVolumeSettings(m.Labels); err != nil {
 		return control.Invalid("volume %s: %v", m.Source, err)
 	}
-	if !api.IsHA(m.Labels) {
-		return nil
-	}
-	return v.RequireVersion(api.HASince, "the label "+api.HALabel+" of volume "+m.Source)
+	return nil
 }
 
 // whyNotFenced names the service label that rules out fencing, and says what to do. It returns "" if there is none.

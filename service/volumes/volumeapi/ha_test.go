@@ -10,7 +10,6 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/internal/test/controltest"
-	"shoal/service/control"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/volumes/volumeapi"
 )
@@ -54,9 +53,6 @@ func TestHARefusals(t *testing.T) {
 		wantRefusal(t, volumeapi.Update(t.Context(), w.Control, "files", change), "set it in the stack file")
 	}
 	wantRefusal(t, w.updateError(db, mounts("files"), mounts("log", "shoal.pause=false")), "together with volume files")
-	wantRefusal(t, control.CheckManagerVersion(w.View(), api.Version04, "upgrade it"), "volume files has the label shoal.ha")
-	w.editNode("node3", func(n *api.Node) { n.Features = api.FeaturesOf(api.Version04) })
-	wantRefusal(t, w.updateError(db, mounts("data", haLabel)), "needs cluster version 0.5")
 }
 
 func TestHAWarnings(t *testing.T) {

@@ -34,7 +34,7 @@ func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
 		if err := checkNewLabels(v, m, old, before); err != nil {
 			return nil, err
 		}
-		if err := checkHA(v, s, m, before); err != nil {
+		if err := checkHA(s, m, before); err != nil {
 			return nil, err
 		}
 		var err error

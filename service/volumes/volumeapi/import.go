@@ -39,11 +39,6 @@ func MayImport(c *control.Control, name string, o api.VolumeImport) error {
 	return c.MayReach(c.View(), writer)
 }
 
-// CheckImportSupport returns an error if a node could not forward or receive an import.
-func CheckImportSupport(c *control.Control) error {
-	return c.View().RequireVersion(api.Version05, "copying content into a volume")
-}
-
 // BeginImport checks an import, and returns the ID of the node that is to receive the content.
 func BeginImport(ctx context.Context, c *control.Control, name string, o api.VolumeImport) (nodeID string, err error) {
 	if !volumeName().MatchString(name) {
@@ -59,7 +54,7 @@ func BeginImport(ctx context.Context, c *control.Control, name string, o api.Vol
 	if err != nil {
 		return "", control.Invalid("invalid Constraints %q: %v", o.Constraints, err)
 	}
-	if err := cmp.Or(MayImport(c, name, o), CheckImportSupport(c)); err != nil {
+	if err := MayImport(c, name, o); err != nil {
 		return "", err
 	}
 	// The record's checks run now, too, so that no content is stored that the caller could not register.

@@ -116,10 +116,6 @@ func nextHome(v *store.View, survey *volumes.Survey, g volumes.Group, ref string
 		if id == g[0].Home {
 			return "", refuse("volume %s is already on node %s", g[0].Name, survey.NodeName(id))
 		}
-		if !survey.CanStore(g, id) {
-			return "", refuse("node %s runs an older version of shoal, which cannot receive project files "+
-				"or highly available volumes: upgrade it first", survey.NodeName(id))
-		}
 		if why := survey.Refusals(g)(id); why != "" {
 			return "", refuse("on node %s, %s", survey.NodeName(id), why)
 		}
