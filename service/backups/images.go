@@ -123,7 +123,7 @@ func runJob(ctx context.Context, c *control.Control, nodeID string, job api.Volu
 		if failing.IsZero() {
 			failing = time.Now()
 		}
-		mayReturn := errdefs.IsUnavailable(err) && volumes.NewSurvey(c.View()).Up(nodeID) && time.Since(failing) < connectTimeout
+		mayReturn := errdefs.IsUnavailable(err) && volumes.NewSurvey(c.View()).Nodes.Up(nodeID) && time.Since(failing) < connectTimeout
 		if !mayReturn || !notify.Sleep(ctx, time.Second) {
 			return r, err
 		}

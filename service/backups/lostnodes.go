@@ -116,7 +116,7 @@ func (r *restorer) resetVolume(tx *store.Tx, name string, remains map[string]boo
 	}
 	for nodeID, f := range answers.Of(name) {
 		if f.Replica != nil || f.HasData && !f.Data.IsUnset() {
-			r.note("volume %s was not restored, because node %s has its data or a replica", name, survey.NodeName(nodeID))
+			r.note("volume %s was not restored, because node %s has its data or a replica", name, survey.Nodes.Name(nodeID))
 			return nil
 		}
 	}

@@ -41,7 +41,7 @@ func (s *saver) saveData(ctx context.Context, b *Backup) error {
 		b.Data = append(b.Data, dataOf(survey.Volume(r.Name), r))
 		if r.Repository.Storage == api.StorageOfData {
 			s.outcome.Warnings = append(s.outcome.Warnings, fmt.Sprintf("%s is on the same disk as the data of node %s, and would be lost with it",
-				s.request.Target.URL, survey.NodeName(r.NodeID)))
+				s.request.Target.URL, survey.Nodes.Name(r.NodeID)))
 		}
 		for _, warning := range r.Warnings {
 			if text := "volume " + r.Name + ": " + warning; r.Repository.Incomplete {
@@ -91,7 +91,7 @@ func (s *saver) checkArrived(ctx context.Context, survey *volumes.Survey, r volu
 		return hasArrived || err != nil || r.Repository.Storage != api.StorageNetwork
 	})
 	if err == nil && !hasArrived {
-		return errOtherDirectory(s.request.Target.URL, survey.NodeName(r.NodeID))
+		return errOtherDirectory(s.request.Target.URL, survey.Nodes.Name(r.NodeID))
 	}
 	return err
 }

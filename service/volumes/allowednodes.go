@@ -11,19 +11,19 @@ import (
 )
 
 // allows reports whether a service's placement constraints accept a node.
-func (s *Survey) allows(svc *api.Service, nodeID string) bool {
-	n := s.node(nodeID)
+func (nv NodeView) allows(svc *api.Service, nodeID string) bool {
+	n := nv.get(nodeID)
 	return n != nil && scheduler.Allow(orchestrator.ConstraintsOf(&svc.Spec), n)
 }
 
-func (s *Survey) allowsAny(services []*api.Service, nodeID string) bool {
-	return slices.ContainsFunc(services, func(svc *api.Service) bool { return s.allows(svc, nodeID) })
+func (nv NodeView) allowsAny(services []*api.Service, nodeID string) bool {
+	return slices.ContainsFunc(services, func(svc *api.Service) bool { return nv.allows(svc, nodeID) })
 }
 
 // allowedNodes returns the nodes that the constraints of a volume's services and of their groups accept. Constraints that
 // would leave no node are skipped, and those of writers come first.
-func (s *Survey) allowedNodes(u *Use) (ids []string) {
-	nodes := slices.Collect(s.view.Nodes.All())
+func (nv NodeView) allowedNodes(u *Use) (ids []string) {
+	nodes := slices.Collect(nv.view.Nodes.All())
 	narrow := func(constraints []scheduler.Constraint) {
 		left := slices.DeleteFunc(slices.Clone(nodes), func(n *api.Node) bool { return !scheduler.Allow(constraints, n) })
 		if len(left) > 0 {
@@ -44,8 +44,8 @@ func (s *Survey) allowedNodes(u *Use) (ids []string) {
 }
 
 // availability returns 1 for a node that accepts new tasks, and 0 for any other.
-func (s *Survey) availability(nodeID string) int {
-	if s.Up(nodeID) && s.node(nodeID).Spec.Availability == swarm.NodeAvailabilityActive {
+func (nv NodeView) availability(nodeID string) int {
+	if nv.Up(nodeID) && nv.get(nodeID).Spec.Availability == swarm.NodeAvailabilityActive {
 		return 1
 	}
 	return 0

@@ -28,12 +28,12 @@ func (p *planner) backUp(u *Use) {
 		return // The backup job starts after the operation has been stored.
 	}
 	op := u.Operation
-	if !p.Up(u.Home) {
-		Group{u}.Fail(p.WhyUnavailable(u.Home), p.now)
+	if !p.Nodes.Up(u.Home) {
+		Group{u}.Fail(p.Nodes.WhyUnavailable(u.Home), p.now)
 		return
 	}
 	if u.Lost == api.VolumeRolledBack { // The home node detects other kinds of data loss itself.
-		Group{u}.Fail(api.VolumeMissing(u.Name, p.NodeName(u.Home), u.Lost), p.now)
+		Group{u}.Fail(api.VolumeMissing(u.Name, p.Nodes.Name(u.Home), u.Lost), p.now)
 		return
 	}
 	if why := p.WhyNoBackup(u); why != "" {
@@ -69,7 +69,7 @@ func (p *planner) backUp(u *Use) {
 }
 
 // IsMember reports whether a node belongs to the cluster.
-func (s *Survey) IsMember(nodeID string) bool { return s.node(nodeID) != nil }
+func (nv NodeView) IsMember(nodeID string) bool { return nv.get(nodeID) != nil }
 
 // confirmsPruning reports whether the user confirms with this backup that backups of the volume's previous data
 // may be pruned. The flag --keep alone is not a confirmation, because scripts pass it every time.
@@ -95,7 +95,7 @@ func (p *planner) planForJob(u *Use, op *api.VolumeOperation) *api.BackupPlan {
 // schedule starts a scheduled backup if a backup target is due. If several targets are due, the target that
 // has waited longest goes first, so that a target with a short interval does not starve the others.
 func (p *planner) schedule(u *Use) {
-	if !u.Created || !p.Up(u.Home) {
+	if !u.Created || !p.Nodes.Up(u.Home) {
 		return
 	}
 	var next *api.VolumeBackup

@@ -69,7 +69,7 @@ func (u *Use) awaitsOtherBackup() bool {
 func (p *planner) whyLeftOut(u, member *Use) string {
 	switch {
 	case member == nil || member.Home != u.Home || member.State != api.VolumeReady:
-		return "it is no longer ready on node " + p.NodeName(u.Home)
+		return "it is no longer ready on node " + p.Nodes.Name(u.Home)
 	case member.Lost != "":
 		return member.Lost
 	}

@@ -64,12 +64,12 @@ func (u *Use) newest(found []api.FoundData) []api.FoundData {
 
 // choose returns the location of a volume's newest data, or the conflict that a user has to resolve. The
 // argument newest must not be empty.
-func (s *Survey) choose(u *Use, newest []api.FoundData) location {
+func (l *Locator) choose(u *Use, newest []api.FoundData) location {
 	isOriginal := func(f api.FoundData) bool {
-		return !f.Replica && f.Data.ID == u.Data.ID && s.isHomeMachine(u, f.NodeID)
+		return !f.Replica && f.Data.ID == u.Data.ID && l.nodes.isHomeMachine(u, f.NodeID)
 	}
 	if slices.ContainsFunc(newest, isOriginal) {
-		newest = slices.DeleteFunc(slices.Clone(newest), func(f api.FoundData) bool { return s.mayBeClone(u, f) })
+		newest = slices.DeleteFunc(slices.Clone(newest), func(f api.FoundData) bool { return l.nodes.mayBeClone(u, f) })
 	}
 	// Keep one candidate per generation of the data. A generation needs several candidates only if several
 	// nodes have it as a volume and none of them is the home node.
@@ -80,18 +80,18 @@ func (s *Survey) choose(u *Use, newest []api.FoundData) location {
 			rivals = append(rivals, f)
 		}
 	}
-	if first := rivals[0]; len(rivals) == 1 && !first.Replica && !s.mayBeClone(u, first) {
+	if first := rivals[0]; len(rivals) == 1 && !first.Replica && !l.nodes.mayBeClone(u, first) {
 		return location{Home: first.NodeID, Created: true, Data: first.Data}
 	}
-	return location{Problem: s.describeConflict(u, rivals), Conflict: rivals}
+	return location{Problem: l.describeConflict(u, rivals), Conflict: rivals}
 }
 
 // describeConflict returns a message that lists the conflicting copies of a volume's data, and the command
 // with which a user selects each copy.
-func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
+func (l *Locator) describeConflict(u *Use, rivals []api.FoundData) string {
 	var places, commands []string
 	for _, r := range rivals {
-		node := s.nodeArgument(r.NodeID)
+		node := l.nodes.argument(r.NodeID)
 		place := fmt.Sprintf("generation %d (since %s)", r.Data.Generation, r.Data.Since.UTC().Format(timeFormat))
 		command := fmt.Sprintf("\"shoal volume update --home %s %s\"", node, u.Name)
 		if r.Replica {
@@ -107,7 +107,7 @@ func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
 			ways += fmt.Sprintf("promote a volume replica with \"shoal volume failover %s\", ", u.Name)
 		}
 		return fmt.Sprintf("%s, but its hardware differs from the home node's. It may be a clone with old data, or the home node with "+
-			"changed network interfaces. %sor use the data on node %s: %s", places[0], ways, s.nodeArgument(rivals[0].NodeID), commands[0])
+			"changed network interfaces. %sor use the data on node %s: %s", places[0], ways, l.nodes.argument(rivals[0].NodeID), commands[0])
 	}
 	if len(rivals) == 1 && u.Home == "" {
 		return fmt.Sprintf("no node that is up has the volume, but %s. It may be left from an earlier volume of this name. "+
@@ -120,11 +120,11 @@ func (s *Survey) describeConflict(u *Use, rivals []api.FoundData) string {
 	return fmt.Sprintf("its data has diverged: %s. Choose with %s; the other data is kept", strings.Join(places, ", and "), strings.Join(commands, " or "))
 }
 
-// nodeArgument returns the name of a node, or its ID if the name does not select that node. A machine that has rejoined
+// argument returns the name of a node, or its ID if the name does not select that node. A machine that has rejoined
 // shares its name with its old entry.
-func (s *Survey) nodeArgument(nodeID string) string {
-	name := s.NodeName(nodeID)
-	if n, err := control.FindNode(s.view, name); err != nil || n.ID != nodeID {
+func (nv NodeView) argument(nodeID string) string {
+	name := nv.Name(nodeID)
+	if n, err := control.FindNode(nv.view, name); err != nil || n.ID != nodeID {
 		return nodeID
 	}
 	return name

@@ -53,9 +53,9 @@ func (g Group) makeContinuous(w *work) {
 // pullImages makes the nodes of a group's volume replicas download the images of its services, so that a failover does not
 // wait for a registry.
 func (p *planner) pullImages(g Group, nodeIDs []string) {
-	suitable := p.suitable(g)
+	suitable := p.Nodes.suitable(g)
 	for _, id := range nodeIDs {
-		if !p.Up(id) || !suitable(p.node(id)) {
+		if !p.Nodes.Up(id) || !suitable(p.Nodes.get(id)) {
 			continue
 		}
 		for _, user := range g.Users() {

@@ -177,19 +177,19 @@ func (c *Controller) report(p *planner, u *Use) {
 	if op := u.Operation; op != nil && u.stored.Operation == nil && op.Kind == api.OperationFailover {
 		log.Warn(
 			"the volume's home node is lost; promoting a volume replica",
-			zap.String("from", p.NodeName(op.From)),
-			zap.String("to", p.NodeName(op.To)),
+			zap.String("from", p.Nodes.Name(op.From)),
+			zap.String("to", p.Nodes.Name(op.To)),
 			zap.String("data", op.Notice),
 		)
 	}
 	if u.Lost != "" && u.stored.Lost == "" {
-		log.Error("volume has lost its data", zap.String("node", p.NodeName(u.Home)), zap.String("why", u.Lost))
+		log.Error("volume has lost its data", zap.String("node", p.Nodes.Name(u.Home)), zap.String("why", u.Lost))
 	}
 	if len(u.Conflict) > 0 && len(u.stored.Conflict) == 0 {
 		log.Error("a user must choose which data the volume uses", zap.String("why", u.Problem))
 	}
 	if u.stored.Unverified && u.Home != u.stored.Home && u.Operation == nil {
-		log.Warn("newer data found on another node", zap.String("from", p.NodeName(u.stored.Home)), zap.String("to", p.NodeName(u.Home)))
+		log.Warn("newer data found on another node", zap.String("from", p.Nodes.Name(u.stored.Home)), zap.String("to", p.Nodes.Name(u.Home)))
 	}
 	switch o := u.Outcome; {
 	case o == u.stored.Outcome:

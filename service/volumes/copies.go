@@ -26,9 +26,9 @@ const (
 func (p *planner) copies(g Group) {
 	s := g.Settings()
 	keep, leaving := p.copyNodes(g, s.Copies-1)
-	unusable := func(id string) bool { return !p.Up(id) || g.CopiedAt(id).IsZero() }
+	unusable := func(id string) bool { return !p.Nodes.Up(id) || g.CopiedAt(id).IsZero() }
 	complete := len(keep) == s.Copies-1 && !slices.ContainsFunc(keep, unusable)
-	homeHasData := p.Up(g[0].Home) && !slices.ContainsFunc(g, func(u *Use) bool { return u.Lost != "" })
+	homeHasData := p.Nodes.Up(g[0].Home) && !slices.ContainsFunc(g, func(u *Use) bool { return u.Lost != "" })
 	for _, u := range g {
 		for _, id := range keep {
 			if _, has := u.CopyOn(id); !has {
@@ -55,7 +55,7 @@ func (p *planner) copies(g Group) {
 		return
 	}
 	for _, id := range slices.Concat(keep, leaving) {
-		if p.Up(id) && !slices.ContainsFunc(g, func(u *Use) bool { return !u.mayCopyTo(id) }) {
+		if p.Nodes.Up(id) && !slices.ContainsFunc(g, func(u *Use) bool { return !u.mayCopyTo(id) }) {
 			p.refresh(g, id, s)
 		}
 	}
@@ -67,7 +67,7 @@ func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
 	var has []string
 	for _, u := range g {
 		for _, c := range u.Copies {
-			if !c.Unwanted && c.NodeID != u.Home && p.node(c.NodeID) != nil && !slices.Contains(has, c.NodeID) {
+			if !c.Unwanted && c.NodeID != u.Home && p.Nodes.get(c.NodeID) != nil && !slices.Contains(has, c.NodeID) {
 				has = append(has, c.NodeID)
 			}
 		}
@@ -76,24 +76,24 @@ func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
 		return nil, has
 	}
 	slices.SortStableFunc(has, func(a, b string) int { return g.CopiedAt(b).Compare(g.CopiedAt(a)) })
-	suitable, lostAfter := p.suitable(g), copyLostAfter
+	suitable, lostAfter := p.Nodes.suitable(g), copyLostAfter
 	if g.Settings().HA {
 		lostAfter = haCopyLostAfter
 	}
 	for _, id := range has {
-		since, down := p.downSince(id)
+		since, down := p.Nodes.downSince(id)
 		mayReturn := func() bool {
-			return !p.node(id).HasLeft() && !g.CopiedAt(id).IsZero() && !p.due(since, lostAfter)
+			return !p.Nodes.get(id).HasLeft() && !g.CopiedAt(id).IsZero() && !p.due(since, lostAfter)
 		}
-		if len(keep) < want && (p.isRebooting(id) || suitable(p.node(id)) && (!down || mayReturn())) {
+		if len(keep) < want && (p.Nodes.isRebooting(id) || suitable(p.Nodes.get(id)) && (!down || mayReturn())) {
 			keep = append(keep, id)
 		}
 	}
 	if len(keep) < want && !slices.ContainsFunc(g, func(u *Use) bool { return !u.Created || u.justMoved() }) {
-		for _, n := range p.Candidates(g) {
+		for _, n := range p.Placer.Candidates(g) {
 			if len(keep) < want && !slices.Contains(keep, n.ID) {
 				keep = append(keep, n.ID)
-				p.load[n.ID] += len(g)
+				p.Placer.load[n.ID] += len(g)
 			}
 		}
 	}
@@ -162,7 +162,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	w := work{
 		key: key(append(g.Names(), "copy", g[0].Home, nodeID, stamp(last.TriedAt))...), nodeID: g[0].Home, routine: true, retryTimeout: shortRetryTimeout,
 		job: api.VolumeJob{
-			Kind: api.JobSend, Volumes: g.jobVolumes(), To: nodeID, ToAddr: p.node(nodeID).Addr,
+			Kind: api.JobSend, Volumes: g.jobVolumes(), To: nodeID, ToAddr: p.Nodes.get(nodeID).Addr,
 			Limit: s.CopyLimit, Pause: !s.NoPause, Guarded: true, SkipUnsupported: true,
 		},
 	}

@@ -21,8 +21,8 @@ const evacuateAgain = time.Minute
 
 // evacuate begins to move a highly available group if its home node is being emptied, and reports whether it did.
 func (p *planner) evacuate(g Group) bool {
-	home := p.node(g[0].Home)
-	isEmptied := p.Up(g[0].Home) && (home.Rebooting || home.Spec.Availability == swarm.NodeAvailabilityDrain)
+	home := p.Nodes.get(g[0].Home)
+	isEmptied := p.Nodes.Up(g[0].Home) && (home.Rebooting || home.Spec.Availability == swarm.NodeAvailabilityDrain)
 	if !isEmptied || !g.MovesAutomatically() {
 		g.setStranded("")
 		if g.FailedMove() == nil { // A failed move cancels a reboot, and the next reboot should try another node.
@@ -33,7 +33,7 @@ func (p *planner) evacuate(g Group) bool {
 	if slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
 		return false // A backup finishes first.
 	}
-	to, why := p.EvacuationTarget(g)
+	to, why := p.Placer.EvacuationTarget(g)
 	if failed := g.FailedMove(); why == "" && failed != nil && !p.due(failed.At, evacuateAgain) {
 		why = failed.Text
 	}
@@ -53,11 +53,11 @@ func (g Group) MovesAutomatically() bool {
 }
 
 // CanEvacuate reports whether a group moves automatically, and has a node to move to.
-func (s *Survey) CanEvacuate(g Group) bool {
-	if !g.MovesAutomatically() || !s.Up(g[0].Home) {
+func (pl *Placer) CanEvacuate(g Group) bool {
+	if !g.MovesAutomatically() || !pl.nodes.Up(g[0].Home) {
 		return false
 	}
-	to, _ := s.EvacuationTarget(g)
+	to, _ := pl.EvacuationTarget(g)
 	return to != ""
 }
 
@@ -70,8 +70,8 @@ func (g Group) FailedMove() *api.VolumeOutcome {
 }
 
 // EvacuationTarget returns the node to which a group would move automatically, or the reason why it cannot move.
-func (s *Survey) EvacuationTarget(g Group) (nodeID, why string) {
-	isUncertain := func(u *Use) bool { return !u.Created || u.Lost != "" || u.Unverified || s.IsHung(u) }
+func (pl *Placer) EvacuationTarget(g Group) (nodeID, why string) {
+	isUncertain := func(u *Use) bool { return !u.Created || u.Lost != "" || u.Unverified || pl.nodes.IsHung(u) }
 	if !g.isLocated() || slices.ContainsFunc(g, isUncertain) {
 		return "", "the data of its services is not ready"
 	}
@@ -79,45 +79,45 @@ func (s *Survey) EvacuationTarget(g Group) (nodeID, why string) {
 		return "", why
 	}
 	// Nodes that have not been tried come first, and then the node whose attempt is the oldest.
-	candidates, tried := s.Candidates(g), g[0].TriedTargets
+	candidates, tried := pl.Candidates(g), g[0].TriedTargets
 	slices.SortStableFunc(candidates, func(a, b *api.Node) int { return cmp.Compare(slices.Index(tried, a.ID), slices.Index(tried, b.ID)) })
-	return s.firstPossibleHome(g, candidates)
+	return pl.firstPossibleHome(g, candidates)
 }
 
 // NextHome returns the best other node on which the group's services can run, or the reason why there is none.
-func (s *Survey) NextHome(g Group) (nodeID, why string) {
-	return s.firstPossibleHome(g, s.Candidates(g))
+func (pl *Placer) NextHome(g Group) (nodeID, why string) {
+	return pl.firstPossibleHome(g, pl.Candidates(g))
 }
 
-func (s *Survey) firstPossibleHome(g Group, candidates []*api.Node) (nodeID, why string) {
-	refusal := s.Refusals(g)
+func (pl *Placer) firstPossibleHome(g Group, candidates []*api.Node) (nodeID, why string) {
+	refusal := pl.Refusals(g)
 	for _, n := range candidates {
 		refused := refusal(n.ID)
 		if refused == "" {
 			return n.ID, ""
 		}
-		why = cmp.Or(why, fmt.Sprintf("on node %s, for example, %s", s.NodeName(n.ID), refused))
+		why = cmp.Or(why, fmt.Sprintf("on node %s, for example, %s", pl.nodes.Name(n.ID), refused))
 	}
 	return "", cmp.Or(why, "no other node is ready and active")
 }
 
 // Refusals returns a function that explains why a service that uses the group's volumes cannot run on a node.
 // The function returns "" if all these services can run there.
-func (s *Survey) Refusals(g Group) func(nodeID string) string {
-	return s.refusals(g, orchestrator.RefusalAt)
+func (pl *Placer) Refusals(g Group) func(nodeID string) string {
+	return pl.refusals(g, orchestrator.RefusalAt)
 }
 
 // RecoveryRefusals is like Refusals for a restore or a failover, which may put two members of an anti-affinity group on
 // one node. The cluster may have no other node left.
-func (s *Survey) RecoveryRefusals(g Group) func(nodeID string) string {
-	return s.refusals(g, orchestrator.RefusalAtHome)
+func (pl *Placer) RecoveryRefusals(g Group) func(nodeID string) string {
+	return pl.refusals(g, orchestrator.RefusalAtHome)
 }
 
-func (s *Survey) refusals(g Group, refusalAt func(*store.View, *api.Service) func(string) string) func(nodeID string) string {
+func (pl *Placer) refusals(g Group, refusalAt func(*store.View, *api.Service) func(string) string) func(nodeID string) string {
 	users := g.Users()
 	asks := make([]func(string) string, len(users))
 	for i, svc := range users {
-		asks[i] = refusalAt(s.view, svc)
+		asks[i] = refusalAt(pl.view, svc)
 	}
 	return func(nodeID string) string {
 		for i, ask := range asks {

@@ -9,14 +9,21 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 )
+
+// FailoverRules decides when a volume replica may replace a lost home node, and which replica.
+type FailoverRules struct {
+	view  *store.View
+	nodes NodeView
+}
 
 // failOver promotes a volume replica if the group's home node has been down for long enough, and reports
 // whether it started a failover. A new leader also waits for a while after its own election, because after a
 // power outage the home node may be the last host to boot.
 func (p *planner) failOver(g Group) bool {
 	home, s := g[0].Home, g.Settings()
-	since, down := p.downSince(home)
+	since, down := p.Nodes.downSince(home)
 	if !down || s.Manual || len(g.Users()) == 0 {
 		return false
 	}
@@ -25,28 +32,28 @@ func (p *planner) failOver(g Group) bool {
 		return false
 	}
 	// A node is only paused while its tasks and volumes move away, so it has not been told to reboot yet.
-	if p.isRebooting(home) && (!s.HA || p.node(home).Spec.Availability != swarm.NodeAvailabilityPause) {
+	if p.Nodes.isRebooting(home) && (!s.HA || p.Nodes.get(home).Spec.Availability != swarm.NodeAvailabilityPause) {
 		return false
 	}
-	if p.stayingTask(g) != nil || g.WhyNoFailover() != "" {
+	if p.Failover.stayingTask(g) != nil || g.WhyNoFailover() != "" {
 		return false
 	}
-	to := p.BestCopy(g)
-	if to == "" || !p.suitable(g)(p.node(to)) || slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
+	to := p.Failover.BestCopy(g)
+	if to == "" || !p.Nodes.suitable(g)(p.Nodes.get(to)) || slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
 		return false
 	}
-	if p.whyStale(g, to) != "" {
+	if p.Failover.whyStale(g, to) != "" {
 		return false
 	}
 	// If the host is up, its containers are still running, unless they are fenced.
-	if n := p.node(home); n != nil && n.HostUp && !p.failsOverFast(g, to) {
+	if n := p.Nodes.get(home); n != nil && n.HostUp && !p.Failover.failsOverFast(g, to) {
 		return false
 	}
-	delay := p.failoverDelay(g, to)
-	if p.node(home) != nil && (!p.due(since, delay) || !p.due(p.leading, min(delay, copyRetry))) {
+	delay := p.Failover.failoverDelay(g, to)
+	if p.Nodes.get(home) != nil && (!p.due(since, delay) || !p.due(p.leading, min(delay, copyRetry))) {
 		return false
 	}
-	if removed := g[0].HomeRemovedAt; p.node(home) == nil && !removed.IsZero() && !p.due(removed, delay) {
+	if removed := g[0].HomeRemovedAt; p.Nodes.get(home) == nil && !removed.IsZero() && !p.due(removed, delay) {
 		return false
 	}
 	if !p.confirmHostPaths(g, to) {
@@ -55,7 +62,7 @@ func (p *planner) failOver(g Group) bool {
 	if !p.confirmFailover(g, to) {
 		return false
 	}
-	p.FailOver(g, to, p.newID(), nil, p.now)
+	p.Failover.Begin(g, to, p.newID(), nil, p.now)
 	return true
 }
 
@@ -90,13 +97,13 @@ func (g Group) MayUseReplicaAtHome() bool {
 
 // whyStale returns the reason why the volume replicas on a node may be too old for an automatic failover. It
 // returns "" if they are recent enough.
-func (s *Survey) whyStale(g Group, nodeID string) string {
+func (fr FailoverRules) whyStale(g Group, nodeID string) string {
 	if c, _ := g[0].CopyOn(nodeID); c.Frozen {
 		return "replication stopped when the volume shrank"
 	}
 	newest := g.newestReplica()
 	if g.CopiedAt(newest).Sub(g.CopiedAt(nodeID)) > g.Settings().CopyEvery+copyLostAfter {
-		return fmt.Sprintf("node %s has a much newer volume replica (%s)", s.NodeName(newest), g.CopiedAt(newest).UTC().Format(timeFormat))
+		return fmt.Sprintf("node %s has a much newer volume replica (%s)", fr.nodes.Name(newest), g.CopiedAt(newest).UTC().Format(timeFormat))
 	}
 	return ""
 }
@@ -125,9 +132,9 @@ func (g Group) onDisk(nodeID string) *Use {
 
 // stayingTask returns a task that is assumed to keep serving with the group's data while its node is cut off
 // from the cluster, or that runs without its engine, or nil. A failover would discard the data that this task writes.
-func (s *Survey) stayingTask(g Group) *api.Task {
+func (fr FailoverRules) stayingTask(g Group) *api.Task {
 	for _, t := range g.tasks() {
-		if t.NodeID == g[0].Home && (s.view.StaysOnDownNode(t) || s.node(t.NodeID).HasLiveTask(t.ID)) {
+		if t.NodeID == g[0].Home && (fr.view.StaysOnDownNode(t) || fr.nodes.get(t.NodeID).HasLiveTask(t.ID)) {
 			return t
 		}
 	}
@@ -137,14 +144,14 @@ func (s *Survey) stayingTask(g Group) *api.Task {
 // BestCopy returns the node whose replicas should be promoted in a failover of the group. It prefers nodes
 // where the replicas can be promoted and the services may run, and then the newest replicas. It returns "" if
 // no node that is up has complete replicas.
-func (s *Survey) BestCopy(g Group) (nodeID string) {
-	suitable, fits := s.suitable(g), false
+func (fr FailoverRules) BestCopy(g Group) (nodeID string) {
+	suitable, fits := fr.nodes.suitable(g), false
 	for _, c := range g[0].Copies {
 		at := g.CopiedAt(c.NodeID)
-		if at.IsZero() || !s.Up(c.NodeID) || c.NodeID == g[0].Home && !g.MayUseReplicaAtHome() {
+		if at.IsZero() || !fr.nodes.Up(c.NodeID) || c.NodeID == g[0].Home && !g.MayUseReplicaAtHome() {
 			continue
 		}
-		n := s.node(c.NodeID)
+		n := fr.nodes.get(c.NodeID)
 		ok := suitable(n) && n.Spec.Availability == swarm.NodeAvailabilityActive && g.onDisk(c.NodeID) == nil
 		if nodeID == "" || ok && !fits || ok == fits && at.After(g.CopiedAt(nodeID)) {
 			nodeID, fits = c.NodeID, ok
@@ -153,31 +160,31 @@ func (s *Survey) BestCopy(g Group) (nodeID string) {
 	return nodeID
 }
 
-// FailOver starts a failover that promotes the group's replicas on a node to replace the home node. The new
+// Begin starts a failover that promotes the group's replicas on a node to replace the home node. The new
 // data generation supersedes the data that the nodes reported in answers, which may be nil.
-func (s *Survey) FailOver(g Group, nodeID, id string, answers api.VolumeAnswers, now time.Time) {
+func (fr FailoverRules) Begin(g Group, nodeID, id string, answers api.VolumeAnswers, now time.Time) {
 	from, at := g[0].Home, g.CopiedAt(nodeID)
 	if op := g[0].Operation; op != nil && op.Phase == api.PhaseArriving {
 		from = op.From // the data never arrived on the current home node
 	}
-	until, what := now, "the failover from "+s.NodeName(from)
+	until, what := now, "the failover from "+fr.nodes.Name(from)
 	if from == "" {
 		what = "the failover"
-	} else if since, down := s.downSince(from); down && !since.IsZero() {
-		until, what = since, s.NodeName(from)+" was lost"
+	} else if since, down := fr.nodes.downSince(from); down && !since.IsZero() {
+		until, what = since, fr.nodes.Name(from)+" was lost"
 	}
 	notice := fmt.Sprintf("a copy of %s, %s before %s", at.UTC().Format(timeFormat), max(until.Sub(at), 0).Round(time.Second), what)
 	newest := g.newestReplica()
 	passesOver := g.CopiedAt(newest).After(at)
 	if passesOver {
-		notice += fmt.Sprintf("; the newer volume replica on %s goes to the trash", s.NodeName(newest))
+		notice += fmt.Sprintf("; the newer volume replica on %s goes to the trash", fr.nodes.Name(newest))
 	}
 	for _, u := range g {
 		u.abandonArrival()
 		u.Edit().Operation = &api.VolumeOperation{ID: id, Kind: api.OperationFailover, From: from, To: nodeID, Notice: notice}
 		u.arrive(now, until, u.knownData(answers.Of(u.Name))...)
 		// After a cluster restore, the record does not show how recent the replica on a node that is down is.
-		mayBeNewer := func(c api.VolumeCopy) bool { return u.Unverified && !c.At.IsZero() && !s.Up(c.NodeID) }
+		mayBeNewer := func(c api.VolumeCopy) bool { return u.Unverified && !c.At.IsZero() && !fr.nodes.Up(c.NodeID) }
 		// Start a new line of data history. Otherwise the next transfer would overwrite the newer replica,
 		// which may have writes that no other node has.
 		if passesOver || slices.ContainsFunc(u.Copies, mayBeNewer) {

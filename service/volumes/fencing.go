@@ -33,41 +33,41 @@ func (g Group) holdsLease(nodeID string) bool {
 }
 
 // failsOverFast reports whether a failover to a node may skip the precautions for ordinary volumes.
-func (s *Survey) failsOverFast(g Group, to string) bool {
-	return g.Settings().HA && s.whyNotFast(g, to) == ""
+func (fr FailoverRules) failsOverFast(g Group, to string) bool {
+	return g.Settings().HA && fr.whyNotFast(g, to) == ""
 }
 
 // failoverDelay returns how long the group's home node must be down before an automatic failover to a node.
-func (s *Survey) failoverDelay(g Group, to string) time.Duration {
+func (fr FailoverRules) failoverDelay(g Group, to string) time.Duration {
 	settings := g.Settings()
-	if settings.HA && !s.failsOverFast(g, to) {
+	if settings.HA && !fr.failsOverFast(g, to) {
 		return max(settings.Failover, api.DefaultFailover)
 	}
 	return settings.Failover
 }
 
 // whyNotFast says why a highly available group whose home node is down fails over like any other group, or returns "".
-func (s *Survey) whyNotFast(g Group, to string) string {
+func (fr FailoverRules) whyNotFast(g Group, to string) string {
 	for _, u := range g {
 		for _, t := range u.Tasks {
-			if atWork(t, u.Home) && s.writesUnfenced(t, u) {
-				return fmt.Sprintf("%s is not exclusive and may still write volume %s", s.taskName(t), u.Name)
+			if atWork(t, u.Home) && fr.writesUnfenced(t, u) {
+				return fmt.Sprintf("%s is not exclusive and may still write volume %s", taskName(fr.view, t), u.Name)
 			}
 		}
 	}
-	if since, _ := s.downSince(g[0].Home); since.Sub(g.CopiedAt(to)) > maxFastFailoverLoss {
+	if since, _ := fr.nodes.downSince(g[0].Home); since.Sub(g.CopiedAt(to)) > maxFastFailoverLoss {
 		return "the volume replica is far behind"
 	}
 	return ""
 }
 
 // writesUnfenced reports whether a task writes a volume, and keeps running when its node is cut off.
-func (s *Survey) writesUnfenced(t *api.Task, u *Use) bool {
-	r, ok := s.view.Revisions.Get(t.Revision)
+func (fr FailoverRules) writesUnfenced(t *api.Task, u *Use) bool {
+	r, ok := fr.view.Revisions.Get(t.Revision)
 	if !ok || api.Exclusive(&r.Spec) {
 		return false
 	}
-	svc, _ := s.view.Services.Get(t.ServiceID) // A Survey only contains tasks whose service exists.
+	svc, _ := fr.view.Services.Get(t.ServiceID) // A Survey only contains tasks whose service exists.
 	writes := func(m api.VolumeMount) bool { return m.Name == u.Name && !m.ReadOnly }
 	return slices.ContainsFunc(api.DataMounts(svc, &r.Spec, t.Slot), writes)
 }

@@ -17,7 +17,7 @@ import (
 type Reports map[string]map[string]api.VolumeFacts
 
 // Related returns the names under which nodes know the other data of a volume's group, as far as it has no home node.
-func (s *Survey) Related(u *Use) (names []string) {
+func (l *Locator) Related(u *Use) (names []string) {
 	if _, isNamed := u.namedMount(); isNamed && u.IsHostPath() {
 		names = append(names, u.Name)
 	}
@@ -28,7 +28,7 @@ func (s *Survey) Related(u *Use) (names []string) {
 	}
 	for _, svc := range u.Users {
 		for _, data := range api.DataGroupOf(svc.Spec.Labels).Data {
-			known := s.byName[data.Name]
+			known := l.byName[data.Name]
 			// The label is user input. A limited token must not learn from a task's node where other data is.
 			isOwn := data.HostPath == "" && strings.HasPrefix(data.Name, svc.Spec.Labels[api.StackLabel]+"_")
 			if known != u && (known == nil || known.Home == "") && (svc.Scope() == nil || isOwn) {
@@ -43,7 +43,7 @@ func (s *Survey) Related(u *Use) (names []string) {
 // askAboutGroup asks all nodes about a volume and its related data.
 func (p *planner) askAboutGroup(u *Use, purpose ...string) (reports Reports, done bool) {
 	reports, done = Reports{}, true
-	for _, name := range append(p.Related(u), u.InspectName()) {
+	for _, name := range append(p.Locator.Related(u), u.InspectName()) {
 		facts, answered := p.ask("", name, askAgain, purpose...)
 		reports[name] = facts
 		done = done && answered
@@ -52,15 +52,15 @@ func (p *planner) askAboutGroup(u *Use, purpose ...string) (reports Reports, don
 }
 
 // homeOfGroup returns the home node of other data that a volume's services use, or "" if none of it has one.
-func (s *Survey) homeOfGroup(u *Use) string {
+func (l *Locator) homeOfGroup(u *Use) string {
 	others := slices.Clone(u.with)
 	for _, svc := range u.Users {
 		for _, data := range api.DataGroupOf(svc.Spec.Labels).Data {
-			others = append(others, s.byName[data.Name])
+			others = append(others, l.byName[data.Name])
 		}
 	}
 	for _, other := range others {
-		if other != nil && other != u && other.State != api.VolumeRemoving && s.allowsAny(u.Users, other.Home) {
+		if other != nil && other != u && other.State != api.VolumeRemoving && l.nodes.allowsAny(u.Users, other.Home) {
 			return other.Home
 		}
 	}
@@ -69,16 +69,16 @@ func (s *Survey) homeOfGroup(u *Use) string {
 
 // nodeWithMostData returns the node that has files in most of the reported places, among those where a volume's services
 // may run. It returns "" if no node has more than the others.
-func (s *Survey) nodeWithMostData(u *Use, reports Reports) string {
+func (l *Locator) nodeWithMostData(u *Use, reports Reports) string {
 	type score struct {
 		withData, existing int
 		modified           time.Time
 	}
 	scores := map[string]score{}
-	candidates := s.allowedNodes(u)
+	candidates := l.nodes.allowedNodes(u)
 	for name, facts := range reports {
 		if strings.HasPrefix(name, "/") {
-			facts = s.withoutRemoved(facts)
+			facts = l.nodes.withoutRemoved(facts)
 		}
 		if isSharedPath(facts, candidates) {
 			continue
@@ -105,14 +105,14 @@ func (s *Survey) nodeWithMostData(u *Use, reports Reports) string {
 		return cmp.Or(
 			cmp.Compare(x.withData, y.withData),
 			cmp.Compare(x.existing, y.existing),
-			cmp.Compare(s.availability(a), s.availability(b)),
+			cmp.Compare(l.nodes.availability(a), l.nodes.availability(b)),
 			x.modified.Compare(y.modified),
 		)
 	}
 	ranked := slices.SortedStableFunc(slices.Values(slices.Sorted(maps.Keys(scores))), compare)
 	worst, best := ranked[0], ranked[len(ranked)-1]
 	// An empty directory is worth using, because a bind mount may need it, but is not worth waiting for.
-	if scores[best].withData == 0 && (scores[best].existing == scores[worst].existing || s.availability(best) == 0) {
+	if scores[best].withData == 0 && (scores[best].existing == scores[worst].existing || l.nodes.availability(best) == 0) {
 		return ""
 	}
 	return best
@@ -130,10 +130,10 @@ func (s *Survey) LocateAll(answers api.VolumeAnswers, now time.Time) {
 				continue
 			}
 			reports := Reports{}
-			for _, name := range append(s.Related(u), u.InspectName()) {
+			for _, name := range append(s.Locator.Related(u), u.InspectName()) {
 				reports[name] = answers.Of(name)
 			}
-			s.Locate(u, reports, now)
+			s.Locator.Locate(u, reports, now)
 		}
 	}
 }

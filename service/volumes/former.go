@@ -91,13 +91,13 @@ func (u *Use) abandonArrival() {
 // oldHome returns the node that an operation started from. If that machine has rejoined the cluster, oldHome returns its
 // new node ID, unless several nodes could be that machine.
 func (p *planner) oldHome(g Group, op *api.VolumeOperation) string {
-	if op.From == "" || op.From == op.To || p.Up(op.From) {
+	if op.From == "" || op.From == op.To || p.Nodes.Up(op.From) {
 		return op.From
 	}
 	rejoined := map[string]bool{}
 	for _, u := range g {
 		for nodeID, f := range p.inventories.facts[u.Name] {
-			if nodeID != op.To && u.isCurrent(f) && p.hasRejoined(op.From, nodeID) && !p.isOtherMachine(u, nodeID) {
+			if nodeID != op.To && u.isCurrent(f) && p.Nodes.hasRejoined(op.From, nodeID) && !p.Nodes.isOtherMachine(u, nodeID) {
 				rejoined[nodeID] = true
 			}
 		}
@@ -122,12 +122,12 @@ func (u *Use) renameOldHome(nodeID string) {
 
 // inUse reports whether a node is up and has tasks that may be using the group's volumes. Tasks of removed
 // services count too.
-func (s *Survey) inUse(g Group, nodeID string) bool {
-	if !s.Up(nodeID) {
+func (nv NodeView) inUse(g Group, nodeID string) bool {
+	if !nv.Up(nodeID) {
 		return false
 	}
 	names := g.Names()
-	for t := range s.view.Tasks.By(store.ByNode, nodeID) {
+	for t := range nv.view.Tasks.By(store.ByNode, nodeID) {
 		if atWork(t, nodeID) && slices.ContainsFunc(t.Volumes, func(v api.TaskVolume) bool { return slices.Contains(names, v.Name) }) {
 			return true
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 	"shoal/service/orchestrator"
 	"shoal/service/rules/writers"
 )
@@ -13,7 +14,7 @@ import (
 const maxHostnames = 64
 
 // recordHostnames stores the hostnames of a volume's writers with the volume.
-func (s *Survey) recordHostnames(u *Use) {
+func (u *Use) recordHostnames(v *store.View) {
 	for _, svc := range u.Writers {
 		slots := map[int][]*api.Task{}
 		for _, t := range u.Tasks {
@@ -22,7 +23,7 @@ func (s *Survey) recordHostnames(u *Use) {
 			}
 		}
 		for _, slot := range slices.Sorted(maps.Keys(slots)) {
-			hostname, isRunning := orchestrator.LastHostname(s.view, slots[slot])
+			hostname, isRunning := orchestrator.LastHostname(v, slots[slot])
 			if hostname != "" {
 				entry := api.DataHostname{Service: svc.Spec.Name, Slot: slot, Hostname: hostname, Image: writers.Repository(&svc.Spec)}
 				u.recordHostname(entry, isRunning)

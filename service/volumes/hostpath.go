@@ -26,7 +26,7 @@ func (p *planner) maintainHostPath(u *Use) {
 		}
 	default:
 		p.followHomeMachine(u)
-		p.updateElsewhere(u)
+		p.Locator.updateElsewhere(u)
 		p.observeHostPath(u)
 		p.watchContent(u)
 		p.checkLeftPath(u)
@@ -41,7 +41,7 @@ func (p *planner) maintainHostPath(u *Use) {
 
 // observeHostPath updates the record from what the home node reports, whenever a task there changes.
 func (p *planner) observeHostPath(u *Use) {
-	if !p.Up(u.Home) {
+	if !p.Nodes.Up(u.Home) {
 		return
 	}
 	again := lookAgain
@@ -49,7 +49,7 @@ func (p *planner) observeHostPath(u *Use) {
 		again = checkAgain
 	}
 	facts, _ := p.ask(u.Home, u.HostPath, again, "observe", u.versionKey(), stamp(u.lastTaskUpdate()))
-	f, answered := p.withoutRemoved(facts)[u.Home]
+	f, answered := p.Nodes.withoutRemoved(facts)[u.Home]
 	if !answered {
 		return
 	}
@@ -63,10 +63,10 @@ func (p *planner) observeHostPath(u *Use) {
 }
 
 // withoutRemoved returns the answers of the nodes that have not been removed since they answered.
-func (s *Survey) withoutRemoved(facts map[string]api.VolumeFacts) map[string]api.VolumeFacts {
+func (nv NodeView) withoutRemoved(facts map[string]api.VolumeFacts) map[string]api.VolumeFacts {
 	facts = maps.Clone(facts)
 	maps.DeleteFunc(facts, func(id string, _ api.VolumeFacts) bool {
-		return s.node(id) == nil
+		return nv.get(id) == nil
 	})
 	return facts
 }
@@ -87,26 +87,26 @@ func isSharedPath(facts map[string]api.VolumeFacts, nodeIDs []string) bool {
 }
 
 // locateHostPath sets the home node of a host path. Running tasks never have to move for it.
-func (s *Survey) locateHostPath(u *Use, reports Reports) {
+func (l *Locator) locateHostPath(u *Use, reports Reports) {
 	isPending := func(o *Use) bool { return !o.IsHostPath() && o.State == api.VolumeLocating && o.Problem == "" }
 	if slices.ContainsFunc(u.with, isPending) || u.correctBinding(reports[u.Name]) {
 		return
 	}
-	facts := s.withoutRemoved(reports[u.HostPath])
+	facts := l.nodes.withoutRemoved(reports[u.HostPath])
 	isDisk := api.PathContains("/dev", u.HostPath) // The engine mounts the file system on a volume's device.
-	if !isDisk && isSharedPath(facts, s.allowedNodes(u)) {
+	if !isDisk && isSharedPath(facts, l.nodes.allowedNodes(u)) {
 		v := u.Edit()
 		v.State, v.Home = api.VolumeShared, ""
 		v.SetProblem("", nil)
 		v.Created, v.Unverified = false, false
 		return
 	}
-	home, problem := s.findHostPath(u, reports)
+	home, problem := l.findHostPath(u, reports)
 	u.explain(problem)
 	if problem == "" {
 		u.Edit().Content.Digest = "" // The path was not watched meanwhile.
-		s.setHostHome(u, home, facts[home].HasData || u.Created && home == u.Home)
-		s.keepRunningTasks(u, facts)
+		l.setHostHome(u, home, facts[home].HasData || u.Created && home == u.Home)
+		l.keepRunningTasks(u, facts)
 		if own := reports[u.Name][home]; own.HasData || own.HostPath != "" {
 			u.correctBinding(reports[u.Name])
 		}
@@ -114,13 +114,13 @@ func (s *Survey) locateHostPath(u *Use, reports Reports) {
 }
 
 // findHostPath returns the home node of a host path, or "" if the node of its first task becomes the home.
-func (s *Survey) findHostPath(u *Use, reports Reports) (home, problem string) {
-	facts := s.withoutRemoved(reports[u.HostPath])
+func (l *Locator) findHostPath(u *Use, reports Reports) (home, problem string) {
+	facts := l.nodes.withoutRemoved(reports[u.HostPath])
 	if u.Home != "" {
 		f, answered := facts[u.Home]
 		// A restore of the cluster gives the ID of the former leader to a new machine.
-		isReplaced := u.Created && u.HomeHardware != "" && !s.isHomeMachine(u, u.Home)
-		rejoined := s.rejoinedHome(u)
+		isReplaced := u.Created && u.HomeHardware != "" && !l.nodes.isHomeMachine(u, u.Home)
+		rejoined := l.rejoinedHome(u)
 		switch {
 		case !f.HasData && facts[rejoined].HasData:
 			return rejoined, ""
@@ -128,7 +128,7 @@ func (s *Survey) findHostPath(u *Use, reports Reports) (home, problem string) {
 			return u.Home, ""
 		case isReplaced:
 			return "", fmt.Sprintf("node %s is now another machine, which has no files in %s: put the files back, join the former machine, "+
-				"or start empty with \"shoal volume update --force --home NODE %s\"", s.NodeName(u.Home), u.HostPath, u.Name)
+				"or start empty with \"shoal volume update --force --home NODE %s\"", l.nodes.Name(u.Home), u.HostPath, u.Name)
 		}
 	}
 	at, last := u.tasksOf(u.Writers...).nodesOfTasks()
@@ -136,22 +136,22 @@ func (s *Survey) findHostPath(u *Use, reports Reports) (home, problem string) {
 	switch {
 	case len(at) > 0:
 		return at[max(0, slices.IndexFunc(at, func(id string) bool { return facts[id].HasData }))], ""
-	case f.HasData || !answered && s.node(last) != nil:
+	case f.HasData || !answered && l.nodes.get(last) != nil:
 		return last, ""
 	}
-	if i := slices.IndexFunc(u.Tasks, placed); i >= 0 && s.allowsAny(u.Writers, u.Tasks[i].NodeID) {
+	if i := slices.IndexFunc(u.Tasks, placed); i >= 0 && l.nodes.allowsAny(u.Writers, u.Tasks[i].NodeID) {
 		return u.Tasks[i].NodeID, ""
 	}
-	if home := s.homeOfGroup(u); home != "" {
+	if home := l.homeOfGroup(u); home != "" {
 		return home, ""
 	}
-	if home := s.nodeWithMostData(u, reports); home != "" {
+	if home := l.nodeWithMostData(u, reports); home != "" {
 		return home, ""
 	}
-	return "", s.silentNode(reports[u.HostPath])
+	return "", l.nodes.silentNode(reports[u.HostPath])
 }
 
-func (s *Survey) setHostHome(u *Use, nodeID string, hasData bool) {
+func (l *Locator) setHostHome(u *Use, nodeID string, hasData bool) {
 	v := u.Edit()
 	if v.Home != nodeID {
 		u.suspendPruning()
@@ -163,25 +163,25 @@ func (s *Survey) setHostHome(u *Use, nodeID string, hasData bool) {
 	v.State, v.Home = api.VolumeReady, nodeID
 	v.SetProblem("", nil)
 	v.Created, v.Unverified = hasData, false
-	if n := s.node(nodeID); n != nil {
+	if n := l.nodes.get(nodeID); n != nil {
 		v.HomeHardware, v.HomeBoot = n.Machine.Hardware, n.Machine.Boot
 	}
 }
 
 // SetHostHome makes all services of a host path use the directory on one node, at a user's request.
-func (s *Survey) SetHostHome(u *Use, nodeID string, f api.VolumeFacts) {
-	s.setHostHome(u, nodeID, f.HasData)
+func (l *Locator) SetHostHome(u *Use, nodeID string, f api.VolumeFacts) {
+	l.setHostHome(u, nodeID, f.HasData)
 	u.Elsewhere = nil
 	u.Left = api.LeftPath{}
 	u.Awaited = false
-	s.updateElsewhere(u)
+	l.updateElsewhere(u)
 }
 
 // rejoinedHome returns the node that runs on the machine of a volume's home node under another ID, or "".
-func (s *Survey) rejoinedHome(u *Use) string {
-	for n := range s.view.Nodes.All() {
-		hasLostItsID := s.hasRejoined(u.Home, n.ID) || !s.isHomeMachine(u, u.Home)
-		if n.ID != u.Home && s.Up(n.ID) && s.isHomeMachine(u, n.ID) && hasLostItsID {
+func (l *Locator) rejoinedHome(u *Use) string {
+	for n := range l.view.Nodes.All() {
+		hasLostItsID := l.nodes.hasRejoined(u.Home, n.ID) || !l.nodes.isHomeMachine(u, u.Home)
+		if n.ID != u.Home && l.nodes.Up(n.ID) && l.nodes.isHomeMachine(u, n.ID) && hasLostItsID {
 			return n.ID
 		}
 	}
@@ -190,9 +190,9 @@ func (s *Survey) rejoinedHome(u *Use) string {
 
 // followHomeMachine keeps a host path with its machine when the machine joins the cluster again.
 func (p *planner) followHomeMachine(u *Use) {
-	if p.Up(u.Home) {
-		p.setHostHome(u, u.Home, u.Created)
-	} else if id := p.rejoinedHome(u); id != "" && u.Operation == nil {
+	if p.Nodes.Up(u.Home) {
+		p.Locator.setHostHome(u, u.Home, u.Created)
+	} else if id := p.Locator.rejoinedHome(u); id != "" && u.Operation == nil {
 		u.Edit().Home = id
 	}
 }
@@ -206,27 +206,27 @@ func (p *planner) releaseHostPath(u *Use) {
 	if waiting < 0 || u.Operation != nil || u.Home != u.stored.Home {
 		return
 	}
-	if !p.allowsAny(u.writersOrUsers(), u.Home) && p.node(u.Home) != nil {
+	if !p.Nodes.allowsAny(u.writersOrUsers(), u.Home) && p.Nodes.get(u.Home) != nil {
 		facts, _ := p.ask("", u.HostPath, checkAgain, "constrained", u.Tasks[waiting].ID)
-		if to := p.nodeWithMostData(u, Reports{u.HostPath: facts}); facts[to].HasData && p.allowsAny(u.writersOrUsers(), to) {
-			p.setHostHome(u, to, true)
+		if to := p.Locator.nodeWithMostData(u, Reports{u.HostPath: facts}); facts[to].HasData && p.Nodes.allowsAny(u.writersOrUsers(), to) {
+			p.Locator.setHostHome(u, to, true)
 			return
 		}
 	}
 	// On a node that is up, an empty path is released below, which leaves the choice of the node to the scheduler.
-	if !p.Up(u.Home) || u.Content.HadFiles {
+	if !p.Nodes.Up(u.Home) || u.Content.HadFiles {
 		from := u.Home
 		p.leaveUnwrittenPaths(DataOf(u), u.Tasks[waiting])
 		if u.Home != from {
 			return
 		}
 	}
-	if !p.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return t.NodeID != "" && !ended(t) }) {
+	if !p.Nodes.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return t.NodeID != "" && !ended(t) }) {
 		return
 	}
 	facts, _ := p.ask(u.Home, u.HostPath, lookAgain, "release", u.Tasks[waiting].ID)
-	if f, answered := p.withoutRemoved(facts)[u.Home]; answered && !f.HasData {
-		p.setHostHome(u, "", false)
+	if f, answered := p.Nodes.withoutRemoved(facts)[u.Home]; answered && !f.HasData {
+		p.Locator.setHostHome(u, "", false)
 	}
 }
 
@@ -244,8 +244,8 @@ func (g Group) HostPathsOn(nodeID string) (paths Group) {
 }
 
 // DescribeLeftPath returns the warning that services leave the files of a host path behind.
-func (s *Survey) DescribeLeftPath(u *Use) string {
-	return fmt.Sprintf("the files in %s stay on node %s, because shoal does not move or replicate host paths", u.HostPath, s.NodeName(u.Home))
+func (l *Locator) DescribeLeftPath(u *Use) string {
+	return fmt.Sprintf("the files in %s stay on node %s, because shoal does not move or replicate host paths", u.HostPath, l.nodes.Name(u.Home))
 }
 
 // WhyNoFailover returns the reason why a host path keeps a group from failing over automatically, or "".
@@ -266,7 +266,7 @@ func (p *planner) leaveHostPaths(g Group, op *api.VolumeOperation) (text string)
 		return ""
 	}
 	for _, u := range g.HostPathsOn(op.From) {
-		text += "; " + p.DescribeLeftPath(u)
+		text += "; " + p.Locator.DescribeLeftPath(u)
 		p.leaveHostPath(u, op.To)
 	}
 	return text

@@ -30,7 +30,7 @@ func (u *Use) writersOrUsers() []*api.Service {
 }
 
 // keepRunningTasks lets the services that already use a host path on other nodes stay with the files that they have there.
-func (s *Survey) keepRunningTasks(u *Use, facts map[string]api.VolumeFacts) {
+func (l *Locator) keepRunningTasks(u *Use, facts map[string]api.VolumeFacts) {
 	home := facts[u.Home]
 	for _, svc := range u.Users {
 		at, _ := u.tasksOf(svc).nodesOfTasks()
@@ -45,57 +45,57 @@ func (s *Survey) keepRunningTasks(u *Use, facts map[string]api.VolumeFacts) {
 			u.setElsewhere(svc, at[0])
 		}
 	}
-	s.updateElsewhere(u)
+	l.updateElsewhere(u)
 }
 
 // updateElsewhere lists the services whose constraints keep them from joining the other users of a host path.
-func (s *Survey) updateElsewhere(u *Use) {
-	if u.Home == "" || !s.allowsAny(u.Users, u.Home) {
+func (l *Locator) updateElsewhere(u *Use) {
+	if u.Home == "" || !l.nodes.allowsAny(u.Users, u.Home) {
 		return
 	}
 	for _, svc := range u.Users {
 		nodeID, isListed := u.Elsewhere[svc.Spec.Name]
-		if next, ok := s.view.Services.One(store.ByName, svc.Spec.Labels[api.ReplacedByLabel]); ok && isListed {
+		if next, ok := l.view.Services.One(store.ByName, svc.Spec.Labels[api.ReplacedByLabel]); ok && isListed {
 			u.setElsewhere(next, nodeID)
 		}
-		if isListed && nodeID == "" && s.hasJoined(u, svc) {
+		if isListed && nodeID == "" && l.hasJoined(u, svc) {
 			u.Edit().Elsewhere = maps.Clone(u.Elsewhere)
 			delete(u.Elsewhere, svc.Spec.Name)
 		}
-		if !isListed && s.isReadBesideOtherData(u, svc) {
+		if !isListed && l.isReadBesideOtherData(u, svc) {
 			u.setElsewhere(svc, "")
 		}
-		if isListed || s.allows(svc, u.Home) || orchestrator.NeedsSeveralNodes(&svc.Spec) {
+		if isListed || l.nodes.allows(svc, u.Home) || orchestrator.NeedsSeveralNodes(&svc.Spec) {
 			continue
 		}
-		if !slices.Contains(u.Writers, svc) || !s.needsFilesAtHome(u, svc) {
+		if !slices.Contains(u.Writers, svc) || !l.needsFilesAtHome(u, svc) {
 			u.setElsewhere(svc, "")
 		}
 	}
 }
 
 // hasJoined reports whether a service now runs only on the home node of a host path, and may stay there.
-func (s *Survey) hasJoined(u *Use, svc *api.Service) bool {
+func (l *Locator) hasJoined(u *Use, svc *api.Service) bool {
 	tasks := u.tasksOf(svc).Tasks
 	isAway := func(t *api.Task) bool { return !ended(t) && t.NodeID != u.Home }
-	return slices.ContainsFunc(tasks, placed) && !slices.ContainsFunc(tasks, isAway) && s.CouldJoin(u, svc.Spec.Name)
+	return slices.ContainsFunc(tasks, placed) && !slices.ContainsFunc(tasks, isAway) && l.nodes.CouldJoin(u, svc.Spec.Name)
 }
 
 // needsFilesAtHome reports whether a writer whose constraints exclude the home node has to wait for the files there. That
 // holds if it has run there, or if only readers are left there, which could follow it.
-func (s *Survey) needsFilesAtHome(u *Use, svc *api.Service) bool {
+func (l *Locator) needsFilesAtHome(u *Use, svc *api.Service) bool {
 	if slices.ContainsFunc(u.tasksOf(svc).Tasks, func(t *api.Task) bool { return t.NodeID == u.Home }) {
 		return true
 	}
 	suitsAll := func(nodeID string) bool {
-		return !slices.ContainsFunc(u.Users, func(user *api.Service) bool { return !s.allows(user, nodeID) })
+		return !slices.ContainsFunc(u.Users, func(user *api.Service) bool { return !l.nodes.allows(user, nodeID) })
 	}
-	return u.Content.HadFiles && !s.allowsAny(u.Writers, u.Home) && slices.ContainsFunc(s.allowedNodes(u), suitsAll)
+	return u.Content.HadFiles && !l.nodes.allowsAny(u.Writers, u.Home) && slices.ContainsFunc(l.nodes.allowedNodes(u), suitsAll)
 }
 
 // isReadBesideOtherData reports whether a service has read a host path on another node since before the path had a home,
 // and cannot leave that node because it writes other data there.
-func (s *Survey) isReadBesideOtherData(u *Use, svc *api.Service) bool {
+func (l *Locator) isReadBesideOtherData(u *Use, svc *api.Service) bool {
 	isAway := func(t *api.Task) bool {
 		followed := slices.ContainsFunc(t.Data().HostPaths, func(h api.TaskHostPath) bool { return h.Name == u.Name })
 		return t.ServiceID == svc.ID && placed(t) && t.NodeID != u.Home && !followed
@@ -104,7 +104,7 @@ func (s *Survey) isReadBesideOtherData(u *Use, svc *api.Service) bool {
 		return false
 	}
 	return slices.ContainsFunc(api.DataMounts(svc, &svc.Spec, 1), func(m api.VolumeMount) bool {
-		other := s.byName[m.Name]
+		other := l.byName[m.Name]
 		if other == nil || m.ReadOnly || !m.RunsOnHomeNode() {
 			return false
 		}
@@ -133,8 +133,8 @@ func (u *Use) adoptHostPath(svc *api.Service, m api.VolumeMount) {
 }
 
 // CouldJoin reports whether the named service uses a host path, and its constraints accept the path's home node.
-func (s *Survey) CouldJoin(u *Use, name string) bool {
+func (nv NodeView) CouldJoin(u *Use, name string) bool {
 	return slices.ContainsFunc(u.Users, func(svc *api.Service) bool {
-		return svc.Spec.Name == name && s.allows(svc, u.Home) && !orchestrator.NeedsSeveralNodes(&svc.Spec)
+		return svc.Spec.Name == name && nv.allows(svc, u.Home) && !orchestrator.NeedsSeveralNodes(&svc.Spec)
 	})
 }

@@ -21,7 +21,7 @@ func (p *planner) identify(u *Use) {
 	if u.Data.IsUnset() { // the record was written by release 0.3.0, which has no data identities
 		u.setData(u.Data.Next(p.now))
 	}
-	if u.Identified || !u.Created || u.Lost != "" || !p.Up(u.Home) {
+	if u.Identified || !u.Created || u.Lost != "" || !p.Nodes.Up(u.Home) {
 		return
 	}
 	job := api.VolumeJob{Kind: api.JobIdentify, Volumes: Group{u}.jobVolumes()}
@@ -56,8 +56,8 @@ func (u *Use) setData(data api.DataIdentity) {
 
 // Confirm accepts the data that the home node has now, even if the volume is empty or much smaller than
 // before. It starts a new line of data history, which makes the other nodes move their replicas to the trash.
-func (s *Survey) Confirm(u *Use, home api.VolumeFacts, now time.Time) {
-	lost := s.LossAtHome(u, home) != ""
+func (l *Locator) Confirm(u *Use, home api.VolumeFacts, now time.Time) {
+	lost := l.LossAtHome(u, home) != ""
 	if lost {
 		u.suspendPruning()
 		u.Edit().Created = home.Exists || home.Lost != ""
@@ -71,7 +71,7 @@ func (s *Survey) Confirm(u *Use, home api.VolumeFacts, now time.Time) {
 
 // LossAtHome returns the reason why the home node no longer has the volume's data. It returns "" if the node
 // still has the data.
-func (s *Survey) LossAtHome(u *Use, home api.VolumeFacts) string {
+func (l *Locator) LossAtHome(u *Use, home api.VolumeFacts) string {
 	switch {
 	case home.Lost != "":
 		return home.Lost
@@ -79,7 +79,7 @@ func (s *Survey) LossAtHome(u *Use, home api.VolumeFacts) string {
 		return ""
 	case !home.Exists:
 		return api.VolumeRemoved
-	case u.Identified && home.Data.IsUnset() && !home.HasData && s.Up(u.Home):
+	case u.Identified && home.Data.IsUnset() && !home.HasData && l.nodes.Up(u.Home):
 		return api.VolumeRecreated
 	case u.isRolledBack(home):
 		return api.VolumeRolledBack
@@ -93,15 +93,15 @@ func (u *Use) isRolledBack(f api.VolumeFacts) bool { return u.Identified && u.Da
 // hasRejoined reports whether a node may be the same machine as a former node, which has rejoined the cluster
 // under a new ID. The check is needed because a clone of that machine would have the same data identity, but
 // only the data from the time of cloning.
-func (s *Survey) hasRejoined(formerID, nodeID string) bool {
-	former, n := s.node(formerID), s.node(nodeID)
+func (nv NodeView) hasRejoined(formerID, nodeID string) bool {
+	former, n := nv.get(formerID), nv.get(nodeID)
 	if former == nil {
 		return true
 	}
 	if n == nil || former.Status.State != swarm.NodeStateDown {
 		return false
 	}
-	return former.HasLeft() || s.hasSameHostname(formerID, nodeID)
+	return former.HasLeft() || nv.hasSameHostname(formerID, nodeID)
 }
 
 // isCurrent reports whether a node has the generation of a volume's data that the record names.
@@ -112,7 +112,7 @@ func (p *planner) recordHomeMachine(u *Use) {
 	if op := u.Operation; op != nil && op.Phase == api.PhaseArriving {
 		return // The volume may still return to the old home node, which has to be recognized if it rejoins.
 	}
-	n := p.node(u.Home)
+	n := p.Nodes.get(u.Home)
 	if n == nil || n.Machine.Hardware == u.HomeHardware && n.Machine.Boot == u.HomeBoot || !p.mayRecordMachine(u, n) {
 		return
 	}
@@ -124,25 +124,25 @@ func (p *planner) recordHomeMachine(u *Use) {
 // mayRecordMachine reports whether the present machine of the home node counts as the machine with the volume's data.
 // A restore of the cluster gives a node ID to another machine, but the data stays on the old machine, which may rejoin.
 func (p *planner) mayRecordMachine(u *Use, home *api.Node) bool {
-	if u.stored == nil || !u.Created || u.HomeHardware == "" || p.isHomeMachine(u, home.ID) {
+	if u.stored == nil || !u.Created || u.HomeHardware == "" || p.Nodes.isHomeMachine(u, home.ID) {
 		return true
 	}
 	op := u.stored.Operation
 	if u.stored.Home != u.Home || op != nil && op.Phase == api.PhaseArriving {
 		return true // This plan has seen the data on that node.
 	}
-	if !p.Up(home.ID) || u.Lost != "" {
+	if !p.Nodes.Up(home.ID) || u.Lost != "" {
 		return false
 	}
 	facts, _ := p.ask(home.ID, u.Name, checkAgain, "machine", home.Machine.Hardware, u.versionKey())
 	f, answered := facts[home.ID]
-	return answered && p.LossAtHome(u, f) == ""
+	return answered && p.Locator.LossAtHome(u, f) == ""
 }
 
 // isHomeMachine reports whether a node is known to run on the machine of the volume's home node. The boot ID
 // counts too, because the hardware ID changes when a network interface is added or removed.
-func (s *Survey) isHomeMachine(u *Use, nodeID string) bool {
-	n := s.node(nodeID)
+func (nv NodeView) isHomeMachine(u *Use, nodeID string) bool {
+	n := nv.get(nodeID)
 	if n == nil {
 		return false
 	}
@@ -152,16 +152,16 @@ func (s *Survey) isHomeMachine(u *Use, nodeID string) bool {
 }
 
 // isOtherMachine reports whether a node has another hardware ID and another boot ID than the volume's home node.
-func (s *Survey) isOtherMachine(u *Use, nodeID string) bool {
-	n := s.node(nodeID)
+func (nv NodeView) isOtherMachine(u *Use, nodeID string) bool {
+	n := nv.get(nodeID)
 	isKnown := n != nil && u.HomeHardware != "" && n.Machine.Hardware != ""
-	return isKnown && nodeID != u.Home && !s.isHomeMachine(u, nodeID)
+	return isKnown && nodeID != u.Home && !nv.isHomeMachine(u, nodeID)
 }
 
 // mayBeClone reports whether the home node's generation was found on another machine. That machine is a clone with
 // old data, has the home node's disk, or is the home node with changed network interfaces. Only a user knows which.
-func (s *Survey) mayBeClone(u *Use, f api.FoundData) bool {
-	return !f.Replica && f.Data.ID == u.Data.ID && s.isOtherMachine(u, f.NodeID)
+func (nv NodeView) mayBeClone(u *Use, f api.FoundData) bool {
+	return !f.Replica && f.Data.ID == u.Data.ID && nv.isOtherMachine(u, f.NodeID)
 }
 
 // outdateClones starts a new generation if another node has the generation of the home node while the home node
@@ -174,13 +174,13 @@ func (p *planner) outdateClones(u *Use) {
 	}
 	for nodeID, f := range p.inventories.facts[u.Name] {
 		isSuspect := nodeID != u.Home && u.Identified && !f.Data.IsUnset() && f.Data.ID == u.Data.ID
-		if isSuspect && u.State == api.VolumeReady && p.Up(u.Home) && hasCurrentData(nodeID, u.Home) && hasCurrentData(u.Home, nodeID) {
+		if isSuspect && u.State == api.VolumeReady && p.Nodes.Up(u.Home) && hasCurrentData(nodeID, u.Home) && hasCurrentData(u.Home, nodeID) {
 			u.setData(u.Data.Next(p.now))
 			return
 		}
 	}
 }
 
-func (s *Survey) hasSameHostname(a, b string) bool {
-	return s.node(a) != nil && s.node(b) != nil && s.node(a).Description.Hostname == s.node(b).Description.Hostname
+func (nv NodeView) hasSameHostname(a, b string) bool {
+	return nv.get(a) != nil && nv.get(b) != nil && nv.get(a).Description.Hostname == nv.get(b).Description.Hostname
 }

@@ -38,11 +38,11 @@ func (p *planner) takeInventories() inventories {
 		return all
 	}
 	for n := range p.view.Nodes.All() {
-		if !p.Up(n.ID) {
+		if !p.Nodes.Up(n.ID) {
 			continue
 		}
 		again := lookAgain
-		if p.loads()[n.ID] > 0 {
+		if p.Placer.loads()[n.ID] > 0 {
 			again = inventoryAgain
 		}
 		r, _ := p.do(work{key: key("inventory", n.ID, again.String()), nodeID: n.ID, inventory: true, again: again})
@@ -119,7 +119,7 @@ func (p *planner) nodesToCheck(u *Use) []string {
 	rejected := func(t *api.Task) bool {
 		return t.StatusReason().Involves(api.ReasonVolumeMissing) && p.now.Sub(t.UpdatedAt) < inventoryAgain
 	}
-	if p.Up(u.Home) && len(u.Users) > 0 && (u.Lost != "" || slices.ContainsFunc(u.Tasks, rejected)) {
+	if p.Nodes.Up(u.Home) && len(u.Users) > 0 && (u.Lost != "" || slices.ContainsFunc(u.Tasks, rejected)) {
 		nodes = append(nodes, u.Home)
 	}
 	slices.Sort(nodes)
@@ -136,7 +136,7 @@ func (p *planner) reconcile(u *Use, nodeID string, f api.VolumeFacts) {
 	if c, _ := u.CopyOn(nodeID); c.Unwanted && u.Lost != "" && f.Replica != nil && f.Replica.Complete && !f.Replica.At.IsZero() {
 		*u.editCopy(nodeID) = api.VolumeCopy{NodeID: nodeID, At: f.Replica.At}
 	}
-	isRejoinedHome := p.hasSameHostname(u.Home, nodeID) && p.hasRejoined(u.Home, nodeID) && !p.isOtherMachine(u, nodeID)
+	isRejoinedHome := p.Nodes.hasSameHostname(u.Home, nodeID) && p.Nodes.hasRejoined(u.Home, nodeID) && !p.Nodes.isOtherMachine(u, nodeID)
 	switch {
 	case nodeID == u.Home:
 		p.reconcileHome(u, f)
@@ -149,7 +149,7 @@ func (p *planner) reconcile(u *Use, nodeID string, f api.VolumeFacts) {
 	case f.HasData && u.Identified && u.Data.Replaces(f.Data):
 		u.addFormer(nodeID, p.now, false)
 	}
-	if p.Up(nodeID) {
+	if p.Nodes.Up(nodeID) {
 		u.reconcileReplica(nodeID, f.Replica)
 	}
 	if c, listed := u.CopyOn(nodeID); listed && nodeID != u.Home && c.OnDisk != f.Mounted {
@@ -180,7 +180,7 @@ func (u *Use) reconcileReplica(nodeID string, r *api.ReplicaFacts) {
 // contradicts reports whether a node has data that the volume's record cannot explain: newer data, data that
 // has diverged, or the data of a home node that has rejoined under a new ID.
 func (p *planner) contradicts(u *Use, nodeID string, f api.VolumeFacts) bool {
-	if nodeID == u.Home || !u.Identified && p.Up(u.Home) && u.Lost == "" {
+	if nodeID == u.Home || !u.Identified && p.Nodes.Up(u.Home) && u.Lost == "" {
 		// Report no contradiction. The planner's identify step is about to find out which version of the
 		// volume's data the home node has.
 		return false
@@ -189,12 +189,12 @@ func (p *planner) contradicts(u *Use, nodeID string, f api.VolumeFacts) bool {
 		return true
 	}
 	// After a restore of the cluster, the home node's ID can belong to another machine, which never had the data.
-	hasLostItsID := u.Lost != "" && p.isHomeMachine(u, nodeID) && !p.isHomeMachine(u, u.Home)
-	return (f.Exists || f.Lost != "") && u.isCurrent(f) && (p.hasRejoined(u.Home, nodeID) || hasLostItsID)
+	hasLostItsID := u.Lost != "" && p.Nodes.isHomeMachine(u, nodeID) && !p.Nodes.isHomeMachine(u, u.Home)
+	return (f.Exists || f.Lost != "") && u.isCurrent(f) && (p.Nodes.hasRejoined(u.Home, nodeID) || hasLostItsID)
 }
 
 func (p *planner) reconcileHome(u *Use, f api.VolumeFacts) {
-	loss := p.LossAtHome(u, f)
+	loss := p.Locator.LossAtHome(u, f)
 	hasVolume := f.Exists || f.Lost != ""
 	if hasVolume && !u.Identified && u.Lost == "" && f.Data.Line != u.Data.Line {
 		return // a user has accepted the data on the home node, and the node has not been told yet
@@ -204,7 +204,7 @@ func (p *planner) reconcileHome(u *Use, f api.VolumeFacts) {
 		u.Edit().Prunable = f.Prunable
 	}
 	switch {
-	case !u.Identified || loss != "" || f.Data.ID == u.Data.ID || !p.Up(u.Home):
+	case !u.Identified || loss != "" || f.Data.ID == u.Data.ID || !p.Nodes.Up(u.Home):
 	case f.Data.IsUnset(): // a user has put the data into a new volume
 		u.Edit().Identified = false
 	default: // the node's disk was replaced

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 )
 
 const (
@@ -42,6 +43,13 @@ type location struct {
 	HostPath string
 }
 
+// Locator decides from the answers of the nodes which node has a volume's data, and makes that node the home node.
+type Locator struct {
+	view   *store.View
+	nodes  NodeView
+	byName map[string]*Use // all volumes, because data that is used together gets the same home node
+}
+
 // locate finds the node that has a volume's data, before the volume's first task is assigned to a node.
 func (p *planner) locate(u *Use) {
 	if u.stored == nil || u.stored.State != api.VolumeLocating {
@@ -51,24 +59,24 @@ func (p *planner) locate(u *Use) {
 	}
 	reports, done := p.askAboutGroup(u, "locate", u.ID, strconv.FormatBool(u.Unverified))
 	if done && (!u.Unverified || !p.awaitsNodes(reports[u.InspectName()])) {
-		p.Locate(u, reports, p.now)
+		p.Locator.Locate(u, reports, p.now)
 	}
 }
 
 // Locate sets the home node of a volume from the answers of the nodes, or records the problem that prevents
 // choosing a home node.
-func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
+func (l *Locator) Locate(u *Use, reports Reports, now time.Time) {
 	if u.IsHostPath() {
-		s.locateHostPath(u, reports)
+		l.locateHostPath(u, reports)
 		return
 	}
 	facts := reports[u.Name]
-	at := s.find(u, facts)
+	at := l.find(u, facts)
 	u.explain(at.Problem)
 	if u.Unverified || len(at.Conflict) > 0 {
 		u.Edit().Conflict = at.Conflict
 		u.Unverified = true
-		s.learnReplicas(u, facts)
+		l.learnReplicas(u, facts)
 	}
 	if at.Problem != "" {
 		return
@@ -81,11 +89,11 @@ func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
 		return
 	}
 	if u.Unverified && at.Created {
-		s.resume(u, at, facts, now)
+		l.resume(u, at, facts, now)
 		return
 	}
-	if isNew := u.Data.IsUnset() && at.Home == "" && at.Driver == ""; isNew && len(reports) > 1 && s.homeOfGroup(u) == "" {
-		at.Home = s.nodeWithMostData(u, reports)
+	if isNew := u.Data.IsUnset() && at.Home == "" && at.Driver == ""; isNew && len(reports) > 1 && l.homeOfGroup(u) == "" {
+		at.Home = l.nodeWithMostData(u, reports)
 	}
 	// A volume that its application has emptied is still the same volume, and its last large backup is kept anyway.
 	isEmptied := at.Home == "" && facts[u.Home].Exists && u.isCurrent(facts[u.Home])
@@ -93,7 +101,7 @@ func (s *Survey) Locate(u *Use, reports Reports, now time.Time) {
 		u.suspendPruning()
 	}
 	home, answered := facts[at.Home]
-	removedOnPurpose := u.Lost != "" && !u.hasCopy() && !s.mayHaveMoved(u) && answered && home.Lost == "" && !home.HasData
+	removedOnPurpose := u.Lost != "" && !u.hasCopy() && !l.mayHaveMoved(u) && answered && home.Lost == "" && !home.HasData
 	switch {
 	case at.Driver != "":
 	case u.Data.IsUnset():
@@ -159,28 +167,30 @@ func (u *Use) decided(now time.Time) {
 }
 
 // find determines the location of a volume's data from the answers of the nodes.
-func (s *Survey) find(u *Use, facts map[string]api.VolumeFacts) location {
+func (l *Locator) find(u *Use, facts map[string]api.VolumeFacts) location {
 	if u.Unverified {
-		return s.verify(u, facts)
+		return l.verify(u, facts)
 	}
 	f, answered := facts[u.Home]
 	// If a user removes the volume of a removed service, assume that the user wants to start with an empty
 	// volume, unless the volume has a replica.
-	lost := f.Lost != "" || s.mayHaveMoved(u) && f.Driver == "" || u.hasCopy() && (!f.Exists || s.LossAtHome(u, f) != "")
+	lost := f.Lost != "" || l.mayHaveMoved(u) && f.Driver == "" || u.hasCopy() && (!f.Exists || l.LossAtHome(u, f) != "")
 	if u.Home != "" && (!answered || f.HasData && f.Driver == "" || lost) {
 		return location{Home: u.Home, Created: u.Created || f.Exists}
 	}
-	return s.search(u, facts)
+	return l.search(u, facts)
 }
 
 // mayHaveMoved reports whether a volume that is missing on its home node may be on a node that is down. A
 // record that was restored from a cluster backup does not show later moves.
-func (s *Survey) mayHaveMoved(u *Use) bool { return u.Lost == api.VolumeRemoved && s.hasNodeDown() }
+func (l *Locator) mayHaveMoved(u *Use) bool {
+	return u.Lost == api.VolumeRemoved && l.nodes.hasNodeDown()
+}
 
 // search looks for the data of a volume on all nodes. Several nodes may have a volume of that name, left
 // behind by tasks that moved without their data, as they do in Swarm. In that case, search prefers the data
 // that the service's last task used.
-func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
+func (l *Locator) search(u *Use, facts map[string]api.VolumeFacts) location {
 	var with []string
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
 		if f := facts[id]; f.Driver != "" {
@@ -198,13 +208,13 @@ func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
 	case len(at) == 1:
 		return location{Home: at[0], Created: facts[at[0]].Exists}
 	case len(at) > 1:
-		return s.undecided(u, "tasks use it on "+s.nodeList(at))
+		return undecided(u, "tasks use it on "+l.nodes.list(at))
 	case slices.Contains(with, last):
 		return location{Home: last, Created: true}
-	case last != "" && !answered && s.node(last) != nil:
+	case last != "" && !answered && l.nodes.get(last) != nil:
 		return location{Home: last, Created: true}
 	}
-	if problem := s.silentNode(facts); problem != "" {
+	if problem := l.nodes.silentNode(facts); problem != "" {
 		return location{Problem: problem}
 	}
 	if !slices.ContainsFunc(with, func(id string) bool { return facts[id].Data.IsUnset() }) {
@@ -215,7 +225,7 @@ func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
 			return !slices.Contains(with, f.NodeID)
 		})
 		if newest := u.newest(found); len(newest) > 0 {
-			return s.choose(u, newest)
+			return l.choose(u, newest)
 		}
 	}
 	switch len(with) {
@@ -228,7 +238,7 @@ func (s *Survey) search(u *Use, facts map[string]api.VolumeFacts) location {
 	case 1:
 		return location{Home: with[0], Created: true}
 	}
-	return s.undecided(u, "it has data on "+s.nodeList(with))
+	return undecided(u, "it has data on "+l.nodes.list(with))
 }
 
 // isReplicaOfEmpty reports whether the volume that a replica was made from exists on some node and is empty.
@@ -242,23 +252,23 @@ func isReplicaOfEmpty(replica api.FoundData, facts map[string]api.VolumeFacts) b
 }
 
 // silentNode returns the description of a problem if some node is up but has not answered.
-func (s *Survey) silentNode(facts map[string]api.VolumeFacts) string {
-	for n := range s.view.Nodes.All() {
-		if _, answered := facts[n.ID]; !answered && s.Up(n.ID) {
-			return "node " + s.NodeName(n.ID) + " has not yet reported whether it has data of the volume"
+func (nv NodeView) silentNode(facts map[string]api.VolumeFacts) string {
+	for n := range nv.view.Nodes.All() {
+		if _, answered := facts[n.ID]; !answered && nv.Up(n.ID) {
+			return "node " + nv.Name(n.ID) + " has not yet reported whether it has data of the volume"
 		}
 	}
 	return ""
 }
 
-func (s *Survey) undecided(u *Use, why string) location {
+func undecided(u *Use, why string) location {
 	return location{Problem: fmt.Sprintf("%s: choose with \"shoal volume update --home NODE %s\", or give it the label %s=false", why, u.Name, api.HomeLabel)}
 }
 
-func (s *Survey) nodeList(ids []string) string {
+func (nv NodeView) list(ids []string) string {
 	var names []string
 	for _, id := range ids {
-		names = append(names, s.NodeName(id))
+		names = append(names, nv.Name(id))
 	}
 	slices.Sort(names)
 	if len(names) > 5 {

@@ -20,13 +20,13 @@ type partners struct {
 
 // findPartners sets the partners of all volumes. It keeps unused partner volumes in one group, because their
 // service may be deployed again.
-func (s *Survey) findPartners() {
+func findPartners(volumes []*Use) {
 	type transfer struct {
 		nodeID string
 		at     int64
 	}
 	all := map[transfer]*partners{}
-	for _, u := range s.Volumes {
+	for _, u := range volumes {
 		for _, c := range u.Copies {
 			if c.At.IsZero() || c.Unwanted {
 				continue

@@ -77,7 +77,7 @@ func plan(v *store.View, results map[string]result, now, leading time.Time, newI
 	for _, u := range p.Volumes {
 		u.Follow()
 		u.forgetDroppedMounts(v)
-		p.recordHostnames(u)
+		u.recordHostnames(v)
 		if op := u.Operation; op != nil && op.Kind != api.OperationBackup {
 			if _, known := operations[op.ID]; !known {
 				operations[op.ID] = len(p.together)
@@ -136,7 +136,7 @@ func (p *planner) maintain(g Group) {
 	for _, u := range g {
 		switch {
 		case u.State != api.VolumeReady || u.Home == "":
-		case u.Unverified && (p.Up(u.Home) || len(u.Conflict) > 0):
+		case u.Unverified && (p.Nodes.Up(u.Home) || len(u.Conflict) > 0):
 			u.unverify(p.now)
 		default:
 			p.check(u)

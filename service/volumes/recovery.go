@@ -110,8 +110,8 @@ func (p *planner) awaitsNodes(facts map[string]api.VolumeFacts) bool {
 
 // verify locates the data of a volume whose record may be out of date. Unlike find, it does not trust the
 // stored tasks, and it never concludes that a volume that had data is empty.
-func (s *Survey) verify(u *Use, facts map[string]api.VolumeFacts) location {
-	if problem := s.silentNode(facts); problem != "" {
+func (l *Locator) verify(u *Use, facts map[string]api.VolumeFacts) location {
+	if problem := l.nodes.silentNode(facts); problem != "" {
 		return location{Problem: problem, Conflict: u.Conflict}
 	}
 	found := slices.DeleteFunc(identified(facts), func(f api.FoundData) bool {
@@ -120,11 +120,11 @@ func (s *Survey) verify(u *Use, facts map[string]api.VolumeFacts) location {
 		return !u.Data.Related(f.Data) && f.Data.Since.Before(u.Data.Since) && f.NodeID != u.Home
 	})
 	for _, f := range u.Conflict { // a conflict does not end because one of its nodes goes down
-		if _, answered := facts[f.NodeID]; !answered && s.node(f.NodeID) != nil {
+		if _, answered := facts[f.NodeID]; !answered && l.nodes.get(f.NodeID) != nil {
 			found = append(found, f)
 		}
 	}
-	if assumed, ok := s.assumedAtHome(u, facts, found); ok {
+	if assumed, ok := l.assumedAtHome(u, facts, found); ok {
 		found = append(found, assumed)
 	}
 	newest := u.newest(found)
@@ -132,41 +132,41 @@ func (s *Survey) verify(u *Use, facts map[string]api.VolumeFacts) location {
 		return f.Data.ID == u.Data.ID && f.Replica || f.NodeID == u.Home && !f.Replica
 	}
 	if slices.ContainsFunc(newest, func(f api.FoundData) bool { return !isRecorded(f) }) {
-		return s.choose(u, newest)
+		return l.choose(u, newest)
 	}
-	return s.verifyWithoutIdentity(u, facts)
+	return l.verifyWithoutIdentity(u, facts)
 }
 
 // assumedAtHome returns the data that the home node has according to the volume's record. It is used when the
 // home node has not reported a data identity.
-func (s *Survey) assumedAtHome(u *Use, facts map[string]api.VolumeFacts, found []api.FoundData) (api.FoundData, bool) {
+func (l *Locator) assumedAtHome(u *Use, facts map[string]api.VolumeFacts, found []api.FoundData) (api.FoundData, bool) {
 	home, answered := facts[u.Home]
 	assumed := api.FoundData{NodeID: u.Home, Data: u.Data}
 	switch {
-	case u.Data.IsUnset() || !u.Created || s.node(u.Home) == nil:
+	case u.Data.IsUnset() || !u.Created || l.nodes.get(u.Home) == nil:
 		return assumed, false
 	case answered:
 		return assumed, home.HasData && home.Data.IsUnset()
 	}
 	accountedFor := func(f api.FoundData) bool {
-		return !f.Replica && (f.NodeID == u.Home || f.Data.ID == u.Data.ID && s.hasRejoined(u.Home, f.NodeID))
+		return !f.Replica && (f.NodeID == u.Home || f.Data.ID == u.Data.ID && l.nodes.hasRejoined(u.Home, f.NodeID))
 	}
 	return assumed, !slices.ContainsFunc(found, accountedFor)
 }
 
 // verifyWithoutIdentity locates the data of a volume when no data identity contradicts the record. Data
 // written by release 0.3.0 has no identity, and may still be newer than the data on the home node.
-func (s *Survey) verifyWithoutIdentity(u *Use, facts map[string]api.VolumeFacts) location {
+func (l *Locator) verifyWithoutIdentity(u *Use, facts map[string]api.VolumeFacts) location {
 	home, answered := facts[u.Home]
 	if u.Home == "" || !u.Created && !home.HasData && home.Lost == "" {
-		return s.search(u, facts)
+		return l.search(u, facts)
 	}
 	homeHasNone := answered && !home.HasData && home.Data.IsUnset()
 	var others []string
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
 		f := facts[id]
 		_, hadReplica := u.CopyOn(id)
-		unidentified := f.HasData && f.Data.IsUnset() && (u.Data.IsUnset() || !s.Up(id))
+		unidentified := f.HasData && f.Data.IsUnset() && (u.Data.IsUnset() || !l.nodes.Up(id))
 		if id != u.Home && unidentified && (hadReplica || u.isFormer(id) || homeHasNone || !answered) {
 			others = append(others, id)
 		}
@@ -179,11 +179,11 @@ func (s *Survey) verifyWithoutIdentity(u *Use, facts map[string]api.VolumeFacts)
 	case !homeHasNone:
 		others = append(others, u.Home)
 	}
-	return s.undecided(u, "it has data on "+s.nodeList(others))
+	return undecided(u, "it has data on "+l.nodes.list(others))
 }
 
 // resume makes a volume ready again, with the data that the verification has found.
-func (s *Survey) resume(u *Use, at location, facts map[string]api.VolumeFacts, now time.Time) {
+func (l *Locator) resume(u *Use, at location, facts map[string]api.VolumeFacts, now time.Time) {
 	v := u.Edit()
 	v.State = api.VolumeReady
 	v.Created = true
@@ -203,7 +203,7 @@ func (s *Survey) resume(u *Use, at location, facts map[string]api.VolumeFacts, n
 	if slices.ContainsFunc(identified(facts), func(f api.FoundData) bool { return f.Replica && f.Data.ID == v.Data.ID }) {
 		v.Identified = true // only a home node that had this identity can have sent the replica
 	}
-	u.setLost(s.LossAtHome(u, home), now)
+	u.setLost(l.LossAtHome(u, home), now)
 	// Nodes that have not answered may have newer data. Starting a new generation makes it possible to detect
 	// later that both copies were written to.
 	switch {
@@ -218,12 +218,12 @@ func (s *Survey) resume(u *Use, at location, facts map[string]api.VolumeFacts, n
 }
 
 // learnReplicas corrects the volume's list of replicas to match what the nodes report.
-func (s *Survey) learnReplicas(u *Use, facts map[string]api.VolumeFacts) {
+func (l *Locator) learnReplicas(u *Use, facts map[string]api.VolumeFacts) {
 	for _, id := range slices.Sorted(maps.Keys(facts)) {
 		r := facts[id].Replica
 		c, listed := u.CopyOn(id)
 		switch {
-		case !s.Up(id) || c.Unwanted:
+		case !l.nodes.Up(id) || c.Unwanted:
 		case r == nil || !r.Complete:
 			if listed && !c.At.IsZero() {
 				*u.editCopy(id) = api.VolumeCopy{NodeID: id}

@@ -10,7 +10,7 @@ import (
 // confirm asks the home node whether the volume has data. This is needed because a task may exit before it is
 // reported as running.
 func (p *planner) confirm(u *Use) {
-	if u.Created || u.Operation != nil || !p.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, u.Home) }) {
+	if u.Created || u.Operation != nil || !p.Nodes.Up(u.Home) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, u.Home) }) {
 		return
 	}
 	if facts, _ := p.ask(u.Home, u.Name, lookAgain, "confirm", stamp(u.lastTaskUpdate())); facts[u.Home].HasData {
@@ -39,15 +39,15 @@ func (p *planner) release(u *Use) {
 	switch {
 	case u.Home == "":
 		p.deleted[u] = forgettable && p.due(u.UpdatedAt, keepEmpty)
-	case !p.Up(u.Home):
+	case !p.Nodes.Up(u.Home):
 	case waiting >= 0 && u.Lost == "":
 		facts, _ := p.ask(u.Home, u.InspectName(), lookAgain, "release", u.Tasks[waiting].ID)
 		f, answered := facts[u.Home]
 		staysForReplica := u.hasCopy() && !f.Exists // Locating the volume would give it the same home again, without end.
-		if answered && !f.HasData && p.LossAtHome(u, f) == "" && !staysForReplica {
+		if answered && !f.HasData && p.Locator.LossAtHome(u, f) == "" && !staysForReplica {
 			u.Edit().State = api.VolumeLocating
 		}
-	case forgettable && !p.mayHaveMoved(u):
+	case forgettable && !p.Locator.mayHaveMoved(u):
 		facts, _ := p.ask(u.Home, u.InspectName(), lookAgain, "forget", stamp(u.UpdatedAt))
 		f, answered := facts[u.Home]
 		p.deleted[u] = answered && !f.HasData && f.Lost == "" && p.due(u.UpdatedAt, keepEmpty)

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/go-units"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 	"shoal/service/orchestrator"
 	"shoal/service/rules/scheduler"
 )
@@ -38,10 +39,10 @@ func (p *planner) relocate(g Group) {
 		return
 	}
 	switch {
-	case !p.Up(op.To):
-		g.Fail(p.WhyUnavailable(op.To), p.now)
-	case op.Kind == api.OperationMove && !p.Up(op.From):
-		g.Fail(p.WhyUnavailable(op.From), p.now)
+	case !p.Nodes.Up(op.To):
+		g.Fail(p.Nodes.WhyUnavailable(op.To), p.now)
+	case op.Kind == api.OperationMove && !p.Nodes.Up(op.From):
+		g.Fail(p.Nodes.WhyUnavailable(op.From), p.now)
 	case op.Kind == api.OperationRestore && op.Phase == api.PhaseCopying:
 		p.download(g)
 	case op.Phase == api.PhaseCopying:
@@ -53,7 +54,7 @@ func (p *planner) relocate(g Group) {
 		if p.prepared(g, op) && p.send(g, op, false) {
 			g.enter(api.PhaseStopping, p.now)
 		}
-	case p.inUse(g, op.From), g.hasProjectFiles() && p.inUse(g, op.To):
+	case p.Nodes.inUse(g, op.From), g.hasProjectFiles() && p.Nodes.inUse(g, op.To):
 	case op.Kind == api.OperationRestore || p.send(g, op, true):
 		for _, u := range g {
 			u.arrive(p.now, p.now)
@@ -66,7 +67,7 @@ func (p *planner) relocate(g Group) {
 func (p *planner) send(g Group, op *api.VolumeOperation, final bool) bool {
 	w := work{
 		key: key(op.ID, string(op.Phase)), nodeID: op.From, retryTimeout: longRetryTimeout,
-		job: api.VolumeJob{Kind: api.JobSend, Volumes: g.jobVolumes(), To: op.To, ToAddr: p.node(op.To).Addr, Limit: op.Limit},
+		job: api.VolumeJob{Kind: api.JobSend, Volumes: g.jobVolumes(), To: op.To, ToAddr: p.Nodes.get(op.To).Addr, Limit: op.Limit},
 	}
 	// A replica that a failover may use must remain a consistent snapshot of a single point in time.
 	w.job.Guarded = !final && !g.CopiedAt(op.To).IsZero()
@@ -115,12 +116,12 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 	}
 	old, replaced, waiting := map[slot]*api.Task{}, map[slot]bool{}, ""
 	for _, t := range g.tasks() {
-		name, k := p.taskName(t), slot{t.ServiceID, t.Slot}
+		name, k := taskName(p.view, t), slot{t.ServiceID, t.Slot}
 		refused := t.StatusReason().Code == api.ReasonNoSuitableNode
 		switch {
 		case t.NodeID == op.To && api.Terminal(t.Status.State) && t.Status.Err != "" && !t.CreatedAt.Before(op.Since),
 			t.NodeID == "" && !ended(t) && refused && !t.UpdatedAt.Before(op.Since):
-			g.Fail(fmt.Sprintf("%s cannot run on %s: %s", name, p.NodeName(op.To), t.Status.Err), p.now)
+			g.Fail(fmt.Sprintf("%s cannot run on %s: %s", name, p.Nodes.Name(op.To), t.Status.Err), p.now)
 			return false
 		case ended(t) || !scheduler.Wanted(t):
 		case t.NodeID == op.From, orchestrator.HasStarted(t): // A task with project files may not have followed them yet.
@@ -132,12 +133,12 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 		case t.Status.State == ready && !t.HasUnpreparedSidecar():
 			replaced[k] = true
 		default:
-			waiting = name + " is not ready on " + p.NodeName(op.To) + " yet"
+			waiting = name + " is not ready on " + p.Nodes.Name(op.To) + " yet"
 		}
 	}
 	for k, t := range old {
 		if (!replaced[k] || t.RunsOnce()) && waiting == "" { // the next run of a job does not replace the current run
-			waiting = p.taskName(t) + " still runs on " + p.NodeName(t.NodeID)
+			waiting = taskName(p.view, t) + " still runs on " + p.Nodes.Name(t.NodeID)
 		}
 	}
 	if waiting != "" && p.due(op.Since, prepareTimeout) {
@@ -146,8 +147,8 @@ func (p *planner) prepared(g Group, op *api.VolumeOperation) bool {
 	return waiting == ""
 }
 
-func (s *Survey) taskName(t *api.Task) string {
-	svc, _ := s.view.Services.Get(t.ServiceID) // a Survey only contains tasks whose service exists
+func taskName(v *store.View, t *api.Task) string {
+	svc, _ := v.Services.Get(t.ServiceID) // a Survey only contains tasks whose service exists
 	return "task " + api.SlotName(svc.Spec.Name, t)
 }
 
@@ -180,13 +181,13 @@ func (u *Use) arrive(now, until time.Time, replaced ...api.DataIdentity) {
 // activate makes the new home node turn the transferred data into its volume. No task has run on that node
 // yet, so the volume can still return to the old home node.
 func (p *planner) activate(g Group, op *api.VolumeOperation) {
-	problem := p.WhyUnavailable(op.To)
-	if p.Up(op.To) {
-		if slices.ContainsFunc(g[0].Former, func(h api.FormerHome) bool { return h.Aside == "" && p.inUse(g, h.NodeID) }) && !p.due(op.Since, stopTimeout) {
+	problem := p.Nodes.WhyUnavailable(op.To)
+	if p.Nodes.Up(op.To) {
+		if slices.ContainsFunc(g[0].Former, func(h api.FormerHome) bool { return h.Aside == "" && p.Nodes.inUse(g, h.NodeID) }) && !p.due(op.Since, stopTimeout) {
 			return
 		}
 		// After a user's failover, no service of a highly available group may start while another one still writes.
-		if g.Settings().HA && op.From != op.To && !p.Up(op.From) && g.holdsLease(op.From) {
+		if g.Settings().HA && op.From != op.To && !p.Nodes.Up(op.From) && g.holdsLease(op.From) {
 			return
 		}
 		job := api.VolumeJob{Kind: api.JobActivate, Volumes: g.jobVolumes(), Until: op.Since, Restored: op.Kind == api.OperationRestore, Undelete: op.Undelete}
@@ -202,7 +203,7 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 			return
 		}
 		if r.NothingToUndelete {
-			g.Fail(fmt.Sprintf("%s has expired or was removed from node %s; the volume keeps its data", op.Undelete, p.NodeName(op.To)), p.now)
+			g.Fail(fmt.Sprintf("%s has expired or was removed from node %s; the volume keeps its data", op.Undelete, p.Nodes.Name(op.To)), p.now)
 			return
 		}
 		if r.err == nil {
@@ -217,7 +218,7 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 	// Only abort if the old home node is up. While it is down, the new home node may be the first to come
 	// back. Do not abort a restore on the old home node itself, which may already have set the data aside.
 	from := p.oldHome(g, op)
-	if p.Up(from) && from != op.To && p.oldHomeHasData(g, op, from) {
+	if p.Nodes.Up(from) && from != op.To && p.oldHomeHasData(g, op, from) {
 		for _, u := range g {
 			u.setLost("", p.now)
 			u.renameOldHome(from)
@@ -237,7 +238,7 @@ func (p *planner) oldHomeHasData(g Group, op *api.VolumeOperation, from string) 
 		// LossAtHome only detects a recreated volume on the current home node.
 		isRecreated := u.Created && !f.HasData && f.Data.IsUnset()
 		isOtherData := from != op.From && u.Created && !u.isCurrent(f)
-		hasAll = hasAll && answered && !isRecreated && !isOtherData && p.LossAtHome(u, f) == ""
+		hasAll = hasAll && answered && !isRecreated && !isOtherData && p.Locator.LossAtHome(u, f) == ""
 	}
 	return hasAll
 }
@@ -259,9 +260,9 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		if op.Kind == api.OperationFailover {
 			v.FailedOverAt = p.now
 		}
-		text := fmt.Sprintf("moved from %s to %s, %s sent", p.NodeName(op.From), p.NodeName(op.To), size(op.Sent))
+		text := fmt.Sprintf("moved from %s to %s, %s sent", p.Nodes.Name(op.From), p.Nodes.Name(op.To), size(op.Sent))
 		if op.Kind != api.OperationMove {
-			text = fmt.Sprintf("is on %s: %s", p.NodeName(op.To), v.Notice)
+			text = fmt.Sprintf("is on %s: %s", p.Nodes.Name(op.To), v.Notice)
 			for i := range v.Copies {
 				if v.Copies[i].AwaitsConfirmation() {
 					v.Copies[i].Shrunk, v.Copies[i].Problem = false, ""

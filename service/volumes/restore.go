@@ -95,7 +95,7 @@ func (g Group) outermostAround(u *Use) (outer string) {
 
 // restoredHostPath updates the record of a host path whose files have arrived. It returns a text for the outcome.
 func (p *planner) restoredHostPath(u *Use, aside []string) string {
-	p.setHostHome(u, u.Home, true)
+	p.Locator.setHostHome(u, u.Home, true)
 	u.Content, u.Left, u.Elsewhere = api.PathContent{HadFiles: true}, api.LeftPath{}, nil
 	if !slices.Contains(aside, u.Name) {
 		return ""

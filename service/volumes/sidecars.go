@@ -8,21 +8,21 @@ import (
 
 // linkSidecars makes the volumes of a main service's task and of its sidecars move together, as if one task mounted them
 // all. The tasks run on one node, so none of these volumes could move alone.
-func (s *Survey) linkSidecars(users []*api.Service) {
+func (b *surveyBuilder) linkSidecars(users []*api.Service) {
 	type replica struct {
 		mainID string
 		slot   int
 	}
 	firsts := map[replica]*Use{}
 	for _, svc := range users {
-		members := s.view.GroupOf(svc)
+		members := b.view.GroupOf(svc)
 		if members == nil {
 			continue
 		}
-		s.eachSlot(svc, func(mounts []api.VolumeMount, t *api.Task, _ bool) {
+		b.eachSlot(svc, func(mounts []api.VolumeMount, t *api.Task, _ bool) {
 			key := replica{members[0].ID, cmp.Or(t, &api.Task{Slot: 1}).Slot}
 			for _, m := range mounts {
-				u := s.byName[m.Name]
+				u := b.byName[m.Name]
 				if u == nil || u.State == api.VolumeShared {
 					continue
 				}

@@ -169,8 +169,8 @@ func (s *Survey) whyNoSnapshot(u *Use) error {
 		return errors.New("it has no home node")
 	case len(u.Conflict) > 0:
 		return errors.New("it needs a decision: " + u.Problem)
-	case u.Home != "" && !s.Up(u.Home):
-		return errors.New(s.WhyUnavailable(u.Home))
+	case u.Home != "" && !s.Nodes.Up(u.Home):
+		return errors.New(s.Nodes.WhyUnavailable(u.Home))
 	case u.State != api.VolumeReady || u.Unverified:
 		return errdefs.ErrUnavailable.WithMessage("the leader is still looking for its data")
 	case isSwitching(u.Operation):
@@ -178,7 +178,7 @@ func (s *Survey) whyNoSnapshot(u *Use) error {
 	case !u.Created:
 		return errors.New("no task has run with it yet")
 	case u.Lost != "":
-		return errors.New(api.VolumeMissing(u.Name, s.NodeName(u.Home), u.Lost))
+		return errors.New(api.VolumeMissing(u.Name, s.Nodes.Name(u.Home), u.Lost))
 	case u.Home == "":
 		return errors.New("it has no home node")
 	}

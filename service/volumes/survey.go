@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -10,7 +9,6 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/service/orchestrator"
 	"shoal/service/rules/scheduler"
 )
 
@@ -18,8 +16,12 @@ import (
 type Survey struct {
 	view    *store.View
 	byName  map[string]*Use
-	Volumes []*Use         // sorted by name
-	load    map[string]int // the number of volumes and volume replicas on each node; nil until loads is called
+	Volumes []*Use // sorted by name
+
+	Nodes    NodeView
+	Locator  *Locator
+	Placer   *Placer
+	Failover FailoverRules
 }
 
 // Use is a volume with the services and tasks that mount it.
@@ -36,154 +38,13 @@ type Use struct {
 	stored   *api.Volume // nil if the volume is not stored yet
 }
 
-// NewSurvey builds a Survey from the services that mount named volumes, and from the tasks of the services
-// whose volumes have a home node.
-func NewSurvey(v *store.View) *Survey {
-	s := &Survey{view: v, byName: map[string]*Use{}}
-	listed := map[string]bool{}
-	for vol := range v.Volumes.All() {
-		s.byName[vol.Name] = &Use{Volume: vol, stored: vol}
-		for _, id := range vol.Services {
-			listed[id] = true
-		}
-	}
-	var users []*api.Service
-	for id := range listed {
-		if svc, ok := v.Services.Get(id); ok {
-			users = append(users, svc)
-		}
-	}
-	for svc := range v.Services.By(store.ByVolume, store.AnyVolume) {
-		if !listed[svc.ID] {
-			users = append(users, svc)
-		}
-	}
-	slices.SortFunc(users, func(a, b *api.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
-	s.addWrittenFiles(users)
-	// First add the volumes of the services that request a home node, because other services that mount these
-	// volumes must run on the same node.
-	for _, svc := range users {
-		if orchestrator.RequestsHomes(svc) {
-			s.eachSlot(svc, func(mounts []api.VolumeMount, _ *api.Task, _ bool) { s.add(svc, mounts) })
-		}
-	}
-	for _, svc := range users {
-		homed := func(m api.VolumeMount) bool { return m.RunsOnHomeNode() && (m.PerSlot || s.byName[m.Name] != nil) }
-		if listed[svc.ID] || len(s.byName) > 0 && slices.ContainsFunc(api.DataMounts(svc, &svc.Spec, 1), homed) {
-			s.eachSlot(svc, func(mounts []api.VolumeMount, t *api.Task, current bool) { s.use(svc, mounts, t, current) })
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.byName)) {
-		s.Volumes = append(s.Volumes, s.byName[name])
-	}
-	s.linkSidecars(users)
-	s.findPartners()
-	return s
-}
-
-// eachSlot calls visit once with the mounts of a service's spec and a nil task, and then with the mounts of
-// each task. current is false for the mounts of a task that runs an earlier revision.
-func (s *Survey) eachSlot(svc *api.Service, visit func(mounts []api.VolumeMount, t *api.Task, current bool)) {
-	following := func(spec *swarm.ServiceSpec, slot int) []api.VolumeMount {
-		return slices.DeleteFunc(api.DataMounts(svc, spec, slot), func(m api.VolumeMount) bool { return !m.RunsOnHomeNode() })
-	}
-	visit(slices.DeleteFunc(following(&svc.Spec, 1), func(m api.VolumeMount) bool { return m.PerSlot }), nil, true)
-	for t := range s.view.Tasks.By(store.ByService, svc.ID) {
-		r, ok := s.view.Revisions.Get(t.Revision)
-		switch {
-		case !ok:
-		case t.Revision == svc.Revision && (!ended(t) || t.DesiredState != swarm.TaskStateRemove):
-			visit(following(&svc.Spec, t.Slot), t, true)
-		// The task has not exited. This case includes a task whose service revision had opted out of a home
-		// node for its volumes, although the service now requests one.
-		case !ended(t):
-			has := following(&svc.Spec, t.Slot)
-			visit(
-				slices.DeleteFunc(api.DataMounts(svc, &r.Spec, t.Slot), func(m api.VolumeMount) bool { return !m.RunsOnHomeNode() && !mounted(has, m) }),
-				t,
-				false,
-			)
-		// an exited task shows where the data is, if the service still mounts the volume
-		case t.DesiredState != swarm.TaskStateRemove:
-			had := api.DataMounts(svc, &r.Spec, t.Slot)
-			visit(slices.DeleteFunc(following(&svc.Spec, t.Slot), func(m api.VolumeMount) bool { return !mounted(had, m) }), t, true)
-		}
-	}
-}
-
-func mounted(all []api.VolumeMount, m api.VolumeMount) bool {
-	return slices.ContainsFunc(all, func(o api.VolumeMount) bool { return o.Name == m.Name })
-}
-
-// add adds the volumes for which a service requests a home node.
-func (s *Survey) add(svc *api.Service, mounts []api.VolumeMount) {
-	for _, m := range mounts {
-		if s.byName[m.Name] == nil && m.Type != api.DataProjectFiles && orchestrator.RequestsHome(s.view, svc, m) {
-			s.byName[m.Name] = &Use{Volume: &api.Volume{Name: m.Name, Type: m.Type, HostPath: m.HostPath, State: api.VolumeLocating}}
-		}
-	}
-}
-
-func (s *Survey) use(svc *api.Service, mounts []api.VolumeMount, t *api.Task, current bool) {
-	var first *Use
-	for _, m := range mounts {
-		u := s.byName[m.Name]
-		if u == nil || u.IsPerNodeFor(svc) {
-			continue
-		}
-		u.adoptHostPath(svc, m)
-		u.Users = appendNew(u.Users, svc)
-		if !m.ReadOnly {
-			u.Writers = appendNew(u.Writers, svc)
-		}
-		if t != nil {
-			u.Tasks = appendNew(u.Tasks, t)
-		}
-		if current && s.mayLabel(svc, m, u) {
-			given := u.labels
-			u.labels = map[string]string{}
-			maps.Copy(u.labels, m.Labels)
-			maps.Copy(u.labels, given) // If several services give the volume the same label, the first service's value takes precedence.
-		}
-		if u.State == api.VolumeShared {
-			continue
-		}
-		if first = cmp.Or(first, u); first != u {
-			first.with, u.with = appendNew(first.with, u), appendNew(u.with, first)
-		}
-	}
-}
-
-// mayLabel reports whether the labels of a mount apply to its volume. A service that only uses the volume of
-// another stack must not be able to remove the volume's replicas. A token that is limited to one stack must
-// not be able to take over the volume.
-func (s *Survey) mayLabel(svc *api.Service, m api.VolumeMount, u *Use) bool {
-	stack, owner := orchestrator.StackOf(s.view, svc.Spec.Labels), u.Labels[api.StackLabel]
-	switch {
-	case u.stored == nil || stack == owner:
-		return true
-	case svc.Scope() != nil:
-		return owner == "" && strings.HasPrefix(u.Name, stack+"_") && !api.Ambiguous(u.Name, stack)
-	}
-	return owner == "" || len(m.Labels) > 0
-}
-
-// appendNew appends v unless it is already the last element. Duplicates in a survey are always adjacent, so
-// this avoids them without a search.
-func appendNew[T comparable](list []T, v T) []T {
-	if len(list) > 0 && list[len(list)-1] == v {
-		return list
-	}
-	return append(list, v)
-}
-
 // Add adds a volume that should get a home node even though no service requests one.
 func (s *Survey) Add(name string) *Use {
 	u := &Use{Volume: &api.Volume{Name: name}}
 	if api.IsProjectFilesName(name) {
 		u.Type = api.DataProjectFiles
 	}
-	with := &Survey{view: s.view, byName: map[string]*Use{name: u}}
+	with := &surveyBuilder{view: s.view, nodes: s.Nodes, byName: map[string]*Use{name: u}}
 	for svc := range s.view.Services.By(store.ByVolume, store.AnyVolume) {
 		with.eachSlot(svc, func(mounts []api.VolumeMount, t *api.Task, current bool) { with.use(svc, mounts, t, current) })
 	}

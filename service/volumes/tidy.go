@@ -28,9 +28,9 @@ func (p *planner) tidy(u *Use, g Group) {
 		if op := u.Operation; p.homeUnavailable(u) && u.State != api.VolumeRemoving && (op == nil || op.To != c.NodeID) {
 			unwanted = false // even a partial replica may be all that is left of the data
 		}
-		if p.node(c.NodeID) == nil || unwanted && p.runCleanupJob(u, c.NodeID, api.VolumeJob{Kind: api.JobDropCopy, Purge: u.Purge}, stamp(c.TriedAt)) != nil {
+		if p.Nodes.get(c.NodeID) == nil || unwanted && p.runCleanupJob(u, c.NodeID, api.VolumeJob{Kind: api.JobDropCopy, Purge: u.Purge}, stamp(c.TriedAt)) != nil {
 			u.Edit().Copies = slices.Delete(u.Edit().Copies, i, i+1)
-			if op := u.Operation; op != nil && op.To == c.NodeID && p.node(c.NodeID) != nil {
+			if op := u.Operation; op != nil && op.To == c.NodeID && p.Nodes.get(c.NodeID) != nil {
 				u.editCopy(c.NodeID) // the operation was waiting for the old replica to be removed
 			}
 		}
@@ -46,10 +46,10 @@ func (p *planner) tidy(u *Use, g Group) {
 
 // homeUnavailable reports whether a volume has a home node that is not known to have the volume's data.
 func (p *planner) homeUnavailable(u *Use) bool {
-	if u.Home == "" || u.State == api.VolumeRemoving && p.Up(u.Home) {
+	if u.Home == "" || u.State == api.VolumeRemoving && p.Nodes.Up(u.Home) {
 		return false
 	}
-	return !p.Up(u.Home) || u.Lost != "" || u.Unverified
+	return !p.Nodes.Up(u.Home) || u.Lost != "" || u.Unverified
 }
 
 // tidyFormer cleans up the data on a former home node. It returns the updated entry, and whether the entry
@@ -59,14 +59,14 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 	op := u.Operation
 	comesBack := op != nil && op.Kind == api.OperationMove && op.To == h.NodeID
 	switch {
-	case p.node(h.NodeID) == nil:
+	case p.Nodes.get(h.NodeID) == nil:
 		return h, false
 	case h.NodeID == u.Home && h.Aside == "":
 		// The first task of an empty volume was scheduled on this node, so the node's data under the volume's
 		// name is in use again.
 		next.Aside = api.AsideName(u.Name, h.Until)
 		return next, true
-	case !p.Up(h.NodeID):
+	case !p.Nodes.Up(h.NodeID):
 	case h.Aside != "":
 		facts, _ := p.ask(h.NodeID, h.Aside, lookAgain)
 		f, answered := facts[h.NodeID]
@@ -83,7 +83,7 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 			break // the remains of the unwanted replica must be removed first
 		}
 		job := api.VolumeJob{Kind: api.JobKeepAsCopy, Version: stamp(h.Until), Until: h.Until}
-		job.BeginsGeneration = p.Up(u.Home) && u.Data.Since.Equal(h.Until)
+		job.BeginsGeneration = p.Nodes.Up(u.Home) && u.Data.Since.Equal(h.Until)
 		if r := p.runCleanupJob(u, h.NodeID, job, stamp(h.Until)); r != nil {
 			c := u.editCopy(h.NodeID)
 			*c = api.VolumeCopy{NodeID: h.NodeID}
@@ -107,7 +107,7 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 // runCleanupJob runs a cleanup job on a node and retries it until it succeeds. It returns the result after the job
 // has succeeded, and nil until then.
 func (p *planner) runCleanupJob(u *Use, nodeID string, job api.VolumeJob, occasion string) *result {
-	if !p.Up(nodeID) {
+	if !p.Nodes.Up(nodeID) {
 		return nil
 	}
 	job.Volumes = Group{u}.jobVolumes()
@@ -125,9 +125,9 @@ func (p *planner) remove(u *Use) {
 		}
 	}
 	var left []string
-	if u.Home != "" && p.node(u.Home) != nil {
+	if u.Home != "" && p.Nodes.get(u.Home) != nil {
 		r, done := result{}, false
-		if p.Up(u.Home) {
+		if p.Nodes.Up(u.Home) {
 			job := api.VolumeJob{Kind: api.JobDelete, Volumes: Group{u}.jobVolumes(), Purge: u.Purge, Reason: "the volume was removed"}
 			r, done = p.do(work{key: key(u.ID, "remove", strconv.FormatBool(u.Purge)), nodeID: u.Home, job: job, again: tidyAgain})
 		}
@@ -149,8 +149,8 @@ func (p *planner) remove(u *Use) {
 	}
 	p.deleted[u] = len(left) == 0
 	problem := ""
-	if i := slices.IndexFunc(left, func(id string) bool { return !p.Up(id) }); i >= 0 {
-		problem = p.WhyUnavailable(left[i]) + `, and still has data of the volume: "shoal volume rm --force" leaves that data on the node`
+	if i := slices.IndexFunc(left, func(id string) bool { return !p.Nodes.Up(id) }); i >= 0 {
+		problem = p.Nodes.WhyUnavailable(left[i]) + `, and still has data of the volume: "shoal volume rm --force" leaves that data on the node`
 	}
 	u.explain(problem)
 }

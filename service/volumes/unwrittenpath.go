@@ -64,12 +64,12 @@ func (u *Use) differsAtReplicas(facts map[string]api.VolumeFacts, digest string)
 
 // watchContent removes the digest from the record when the content changes, or may have changed unnoticed.
 func (p *planner) watchContent(u *Use) {
-	since, down := p.downSince(u.Home)
-	switch home := p.node(u.Home); {
+	since, down := p.Nodes.downSince(u.Home)
+	switch home := p.Nodes.get(u.Home); {
 	case u.Content.Digest == "":
 	case len(u.Users) == 0, down && home != nil && (home.HostUp || home.ServesWithoutEngine()) && p.due(since, maxUnwatched):
 		u.Edit().Content.Digest = ""
-	case p.Up(u.Home):
+	case p.Nodes.Up(u.Home):
 		r, done := p.do(work{
 			key:          key("watch", u.ID, u.Home, u.Content.Digest),
 			nodeID:       u.Home,
@@ -134,7 +134,7 @@ func (p *planner) leaveUnwrittenPaths(g Group, waiting *api.Task) {
 			}
 		}
 	}
-	if p.Up(home) && matches[home] < len(g) {
+	if p.Nodes.Up(home) && matches[home] < len(g) {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(matches)) {
@@ -160,31 +160,31 @@ func (g Group) isUnwritten() bool {
 // mayLeaveHome reports whether the group's tasks on its home node have exited, or count as lost without a write.
 func (p *planner) mayLeaveHome(g Group) bool {
 	home := g[0].Home
-	since, down := p.downSince(home)
+	since, down := p.Nodes.downSince(home)
 	if !down {
-		return p.Up(home) && !slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return t.NodeID == home && !ended(t) })
+		return p.Nodes.Up(home) && !slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return t.NodeID == home && !ended(t) })
 	}
 	// An empty directory is mounted to be written. Redis, for example, first saves when its host shuts down.
 	if slices.ContainsFunc(g, func(u *Use) bool { return !u.Content.HadFiles }) {
 		return false
 	}
-	n := p.node(home)
-	return (n == nil || !n.HostUp) && p.stayingTask(g) == nil && p.due(since, leaveAfter) && p.due(p.leading, leaveAfter)
+	n := p.Nodes.get(home)
+	return (n == nil || !n.HostUp) && p.Failover.stayingTask(g) == nil && p.due(since, leaveAfter) && p.due(p.leading, leaveAfter)
 }
 
 // leaveHostPath gives a host path another home node, and remembers what content was assumed on a node that is down.
 func (p *planner) leaveHostPath(u *Use, to string) {
-	if u.Content.Digest != "" && !p.Up(u.Home) {
+	if u.Content.Digest != "" && !p.Nodes.Up(u.Home) {
 		u.Edit().Left = api.LeftPath{NodeID: u.Home, Digest: u.Content.Digest}
 	}
-	p.setHostHome(u, to, false)
+	p.Locator.setHostHome(u, to, false)
 }
 
 // checkLeftPath looks for files that containers wrote while their node was cut off. The services return to these files
 // if they have no other data. Otherwise a user has to merge the files.
 func (p *planner) checkLeftPath(u *Use) {
 	left := u.Left
-	if !p.Up(left.NodeID) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, left.NodeID) }) {
+	if !p.Nodes.Up(left.NodeID) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, left.NodeID) }) {
 		return
 	}
 	again := checkAgain
@@ -197,11 +197,11 @@ func (p *planner) checkLeftPath(u *Use) {
 	case !answered || f.Lost != "":
 	case f.Digest == left.Digest || !f.HasData || u.findsContent(f, u.Content.Digest):
 		u.Edit().Left = api.LeftPath{}
-	case u.Content.Digest == left.Digest && g.isUnwritten() && p.availability(left.NodeID) > 0 && p.suitable(g)(p.node(left.NodeID)):
+	case u.Content.Digest == left.Digest && g.isUnwritten() && p.Nodes.availability(left.NodeID) > 0 && p.Nodes.suitable(g)(p.Nodes.get(left.NodeID)):
 		for _, o := range g {
 			// The tasks still run, and may write when they stop.
 			o.Edit().Left = api.LeftPath{NodeID: o.Home, Digest: o.Content.Digest}
-			p.setHostHome(o, left.NodeID, true)
+			p.Locator.setHostHome(o, left.NodeID, true)
 		}
 	default:
 		u.Edit().Left.Written = true

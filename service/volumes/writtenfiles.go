@@ -17,18 +17,18 @@ import (
 
 // addWrittenFiles adds a volume for each project path that a node reports as written, and decides which services
 // cannot follow its home node.
-func (s *Survey) addWrittenFiles(users []*api.Service) {
+func (b *surveyBuilder) addWrittenFiles(users []*api.Service) {
 	for _, svc := range users {
 		for _, m := range orchestrator.FollowedFiles(svc) {
-			if s.byName[m.Name] == nil && orchestrator.FilesNeedHome(s.view, m) {
-				vol := &api.Volume{Name: m.Name, Labels: m.Labels, State: api.VolumeLocating, Home: s.firstHome(m)}
-				s.byName[m.Name] = &Use{Volume: vol}
+			if b.byName[m.Name] == nil && orchestrator.FilesNeedHome(b.view, m) {
+				vol := &api.Volume{Name: m.Name, Labels: m.Labels, State: api.VolumeLocating, Home: b.firstHome(m)}
+				b.byName[m.Name] = &Use{Volume: vol}
 			}
 		}
 	}
 	for _, svc := range users {
 		for _, m := range orchestrator.FollowedFiles(svc) {
-			u := s.byName[m.Name]
+			u := b.byName[m.Name]
 			if u == nil {
 				continue
 			}
@@ -36,7 +36,7 @@ func (s *Survey) addWrittenFiles(users []*api.Service) {
 				u.Edit().Type = api.DataProjectFiles
 				u.Files.Folder = m.Folder
 			}
-			if !u.IsPerNodeFor(svc) && s.needsOwnFiles(u, svc) {
+			if !u.IsPerNodeFor(svc) && b.needsOwnFiles(u, svc) {
 				perNode := append(slices.Clip(u.Files.PerNode), svc.Spec.Name)
 				u.Edit().Files.PerNode = perNode
 			}
@@ -44,23 +44,23 @@ func (s *Survey) addWrittenFiles(users []*api.Service) {
 	}
 }
 
-// nodesWithFiles returns the IDs of the nodes on which containers have written to a folder.
-func (s *Survey) nodesWithFiles(folder string) (ids []string) {
-	for n := range s.view.Nodes.By(store.ByVolume, folder) {
+// withFiles returns the IDs of the nodes on which containers have written to a folder.
+func (nv NodeView) withFiles(folder string) (ids []string) {
+	for n := range nv.view.Nodes.By(store.ByVolume, folder) {
 		ids = append(ids, n.ID)
 	}
 	return ids
 }
 
 // firstHome chooses among the nodes with written files: the node of a running writer, or else that of the last writer.
-func (s *Survey) firstHome(m api.VolumeMount) string {
-	nodes := s.nodesWithFiles(m.Folder)
+func (b *surveyBuilder) firstHome(m api.VolumeMount) string {
+	nodes := b.nodes.withFiles(m.Folder)
 	best := &api.Task{NodeID: nodes[0], DesiredState: swarm.TaskStateShutdown}
-	for svc := range s.view.Services.By(store.ByVolume, m.Name) {
+	for svc := range b.view.Services.By(store.ByVolume, m.Name) {
 		if !orchestrator.WritesFiles(svc, m.Name) {
 			continue
 		}
-		for t := range s.view.Tasks.By(store.ByService, svc.ID) {
+		for t := range b.view.Tasks.By(store.ByService, svc.ID) {
 			isBetter := t.CreatedAt.After(best.CreatedAt)
 			if placed(t) != placed(best) {
 				isBetter = placed(t)
@@ -74,14 +74,14 @@ func (s *Survey) firstHome(m api.VolumeMount) string {
 }
 
 // needsOwnFiles reports whether a service would lose data, or could not run, if it had to follow the files' home node.
-func (s *Survey) needsOwnFiles(u *Use, svc *api.Service) bool {
-	home := s.node(u.Home)
+func (b *surveyBuilder) needsOwnFiles(u *Use, svc *api.Service) bool {
+	home := b.nodes.get(u.Home)
 	if home == nil || u.Files.HomeChosen || u.Operation != nil && u.Operation.Kind != api.OperationBackup {
 		return false
 	}
-	written := s.nodesWithFiles(u.Files.Folder)
+	written := b.nodes.withFiles(u.Files.Folder)
 	var runsAtHome, runsElsewhere bool
-	for t := range s.view.Tasks.By(store.ByService, svc.ID) {
+	for t := range b.view.Tasks.By(store.ByService, svc.ID) {
 		switch {
 		case !orchestrator.HasStarted(t) || ended(t) || t.OneOff != nil:
 		case t.NodeID == u.Home:
@@ -97,16 +97,16 @@ func (s *Survey) needsOwnFiles(u *Use, svc *api.Service) bool {
 		return false // A later change of the service's spec must not separate the service from its data.
 	case needsSeveralNodes(&svc.Spec), runsElsewhere && svc.Spec.Labels[api.SidecarOfLabel] != "":
 		return true
-	case runsAtHome || s.mayRunOn(svc, home):
+	case runsAtHome || b.mayRunOn(svc, home):
 		return false
 	}
-	return runsElsewhere || s.hasWriterFor(u, home)
+	return runsElsewhere || b.hasWriterFor(u, home)
 }
 
 // hasWriterFor reports whether some service that writes the files may run on a node.
-func (s *Survey) hasWriterFor(u *Use, n *api.Node) bool {
-	for svc := range s.view.Services.By(store.ByVolume, u.Name) {
-		if orchestrator.WritesFiles(svc, u.Name) && s.mayRunOn(svc, n) {
+func (b *surveyBuilder) hasWriterFor(u *Use, n *api.Node) bool {
+	for svc := range b.view.Services.By(store.ByVolume, u.Name) {
+		if orchestrator.WritesFiles(svc, u.Name) && b.mayRunOn(svc, n) {
 			return true
 		}
 	}
@@ -114,9 +114,9 @@ func (s *Survey) hasWriterFor(u *Use, n *api.Node) bool {
 }
 
 // mayRunOn reports whether a service's constraints and its other data allow a node.
-func (s *Survey) mayRunOn(svc *api.Service, n *api.Node) bool {
+func (b *surveyBuilder) mayRunOn(svc *api.Service, n *api.Node) bool {
 	isElsewhere := func(m api.VolumeMount) bool {
-		other := s.byName[m.Name]
+		other := b.byName[m.Name]
 		return other != nil && m.RunsOnHomeNode() && !other.IsPerNodeFor(svc) && other.Home != "" && other.Home != n.ID
 	}
 	return scheduler.Allow(orchestrator.ConstraintsOf(&svc.Spec), n) && !slices.ContainsFunc(api.DataMounts(svc, &svc.Spec, 1), isElsewhere)
@@ -136,12 +136,12 @@ func (p *planner) adoptFiles(g Group) (adopted bool) {
 		if u.Files.Folder == "" || u.stored == nil || u.State == api.VolumeRemoving {
 			continue
 		}
-		nodes := p.nodesWithFiles(u.Files.Folder)
+		nodes := p.Nodes.withFiles(u.Files.Folder)
 		if len(nodes) == 0 && u.Data.IsUnset() && u.State == api.VolumeLocating && u.Backup == nil {
 			p.deleted[u] = true // The report was about files that have just been removed.
 			adopted = false
 		}
-		for _, id := range slices.DeleteFunc(nodes, func(id string) bool { return !p.Up(id) }) {
+		for _, id := range slices.DeleteFunc(nodes, func(id string) bool { return !p.Nodes.Up(id) }) {
 			job := api.VolumeJob{Kind: api.JobAdoptFiles, Volumes: []api.JobVolume{{Name: u.Name, Folder: u.Files.Folder}}}
 			r, done := p.do(work{key: key(u.ID, "adopt", id), nodeID: id, job: job, retryTimeout: shortRetryTimeout, again: askAgain})
 			if done && r.err == nil || id != u.Home || u.Identified || u.Files.HomeChosen {
@@ -149,7 +149,7 @@ func (p *planner) adoptFiles(g Group) (adopted bool) {
 			}
 			adopted = false
 			if done && u.State == api.VolumeLocating {
-				u.explain(fmt.Sprintf("node %s cannot turn the written files into a volume: %v", p.NodeName(id), r.err))
+				u.explain(fmt.Sprintf("node %s cannot turn the written files into a volume: %v", p.Nodes.Name(id), r.err))
 			}
 		}
 	}
@@ -162,7 +162,7 @@ func (g Group) hasProjectFiles() bool {
 
 // FileWarningsOf returns the FileWarnings of the project files that a service mounts.
 func FileWarningsOf(v *store.View, svc *api.Service) (warnings []string) {
-	s := &Survey{view: v}
+	s := &Survey{view: v, Nodes: NodeView{view: v}}
 	for _, m := range orchestrator.FollowedFiles(svc) {
 		if vol, isStored := v.Volumes.One(store.ByName, m.Name); isStored {
 			warnings = append(warnings, s.FileWarnings(&Use{Volume: vol})...)
@@ -190,11 +190,11 @@ func (s *Survey) FileWarnings(u *Use) (warnings []string) {
 		return nil // The services have declared the files disposable.
 	}
 	source := vol.Labels[api.ProjectPathLabel]
-	others := slices.DeleteFunc(s.nodesWithFiles(vol.Files.Folder), func(id string) bool { return id == vol.Home || u.isFormer(id) })
+	others := slices.DeleteFunc(s.Nodes.withFiles(vol.Files.Folder), func(id string) bool { return id == vol.Home || u.isFormer(id) })
 	if len(others) > 0 && !vol.Files.HomeChosen {
 		warnings = append(warnings, fmt.Sprintf("containers have written to %s on the nodes %s, but only the files on %s are moved and "+
 			"backed up: choose one node with \"shoal volume update --home NODE %s\", or list the mount in the label %s if it is disposable",
-			source, s.nodeList(append(others, vol.Home)), s.NodeName(vol.Home), vol.Name, api.NoHomeLabel))
+			source, s.Nodes.list(append(others, vol.Home)), s.Nodes.Name(vol.Home), vol.Name, api.NoHomeLabel))
 	}
 	if len(services) > 0 {
 		slices.Sort(services)

@@ -22,7 +22,7 @@ func (f facts) leavingVolumes(nodeID string) (groups []volumes.Group) {
 			survey = volumes.NewSurvey(f.view)
 		}
 		g := volumes.GroupOf(survey.Volume(vol.Name))
-		if to, _ := survey.EvacuationTarget(g); isMoving || to != "" && g.MovesAutomatically() {
+		if to, _ := survey.Placer.EvacuationTarget(g); isMoving || to != "" && g.MovesAutomatically() {
 			groups = append(groups, g)
 		}
 	}

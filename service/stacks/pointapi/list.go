@@ -46,7 +46,7 @@ func List(ctx context.Context, c *control.Control, stack string) ([]api.PointSta
 		status.Problem, status.Warnings = checkRestorable(survey, p)
 		for _, part := range p.Volumes {
 			if _, hasAnswered := held[part.NodeID]; !hasAnswered && status.Problem == "" {
-				status.Problem = "node " + survey.NodeName(part.NodeID) + " does not answer"
+				status.Problem = "node " + survey.Nodes.Name(part.NodeID) + " does not answer"
 			}
 		}
 		all = append(all, status)
@@ -121,10 +121,10 @@ func checkRestorable(s *volumes.Survey, p *api.RestorePoint) (problem string, wa
 		return slices.ContainsFunc(p.Volumes, func(part api.PointVolume) bool { return part.Name == u.Name })
 	}
 	for _, part := range p.Volumes {
-		u, node := s.Volume(part.Name), s.NodeName(part.NodeID)
+		u, node := s.Volume(part.Name), s.Nodes.Name(part.NodeID)
 		switch {
-		case !s.Up(part.NodeID):
-			return s.WhyUnavailable(part.NodeID), nil
+		case !s.Nodes.Up(part.NodeID):
+			return s.Nodes.WhyUnavailable(part.NodeID), nil
 		case u == nil:
 			continue
 		case isSharedWithOthers(s, u, p.Stack):
@@ -132,14 +132,14 @@ func checkRestorable(s *volumes.Survey, p *api.RestorePoint) (problem string, wa
 		case u.Home == "" || u.Home == part.NodeID:
 			continue
 		}
-		moved := fmt.Sprintf("%s has moved to node %s, and the point is on node %s", nameOf(u), s.NodeName(u.Home), node)
+		moved := fmt.Sprintf("%s has moved to node %s, and the point is on node %s", nameOf(u), s.Nodes.Name(u.Home), node)
 		if n, _ := s.View().Nodes.Get(part.NodeID); n.Spec.Availability != swarm.NodeAvailabilityActive {
 			return fmt.Sprintf(`%s, which takes no new tasks: run "shoal node update --availability active %s"`, moved, node), nil
 		}
 		if staying := slices.DeleteFunc(volumes.DataOf(u), isInPoint); len(staying) > 0 {
 			return fmt.Sprintf(`%s without %s: run "shoal volume move %s %s"`, moved, nameOf(staying[0]), u.Name, node), nil
 		}
-		warnings = append(warnings, fmt.Sprintf("%s returns from node %s to node %s, which has the restore point", nameOf(u), s.NodeName(u.Home), node))
+		warnings = append(warnings, fmt.Sprintf("%s returns from node %s to node %s, which has the restore point", nameOf(u), s.Nodes.Name(u.Home), node))
 	}
 	return "", warnings
 }

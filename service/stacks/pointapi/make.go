@@ -191,8 +191,8 @@ func (m *maker) store(ctx context.Context) error {
 func (m *maker) measure(ctx context.Context) (parts []api.PointVolume, _ error) {
 	var names, nodes []string
 	for _, u := range m.chosen.volumes {
-		if !m.survey.Up(u.Home) {
-			return nil, skip("%s is on a node that is not available: %s", nameOf(u), m.survey.WhyUnavailable(u.Home))
+		if !m.survey.Nodes.Up(u.Home) {
+			return nil, skip("%s is on a node that is not available: %s", nameOf(u), m.survey.Nodes.WhyUnavailable(u.Home))
 		}
 		names, nodes = append(names, u.InspectName()), append(nodes, u.Home)
 	}
@@ -211,7 +211,7 @@ func (m *maker) measure(ctx context.Context) (parts []api.PointVolume, _ error) 
 		answer, hasAnswered := answers[u.Home]
 		switch bytes := answer.Volumes[u.InspectName()].Bytes; {
 		case !hasAnswered:
-			return nil, skip("node %s does not report the size of %s", m.survey.NodeName(u.Home), nameOf(u))
+			return nil, skip("node %s does not report the size of %s", m.survey.Nodes.Name(u.Home), nameOf(u))
 		case bytes != nil:
 			part.Bytes = *bytes
 		case isUnmeasured(u) && m.request.Policy == api.PointsAuto:

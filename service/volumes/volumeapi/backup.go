@@ -101,8 +101,8 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 				"use %d characters or more", minPassphrase)
 		case !u.Created:
 			return nil, refuse("volume %s has no data yet: no task has run with it", name)
-		case !survey.Up(u.Home):
-			return nil, refuse("volume %s cannot be backed up: %s", name, survey.WhyUnavailable(u.Home))
+		case !survey.Nodes.Up(u.Home):
+			return nil, refuse("volume %s cannot be backed up: %s", name, survey.Nodes.WhyUnavailable(u.Home))
 		}
 		if why := survey.WhyNoBackup(u); why != "" {
 			return nil, refuse("volume %s cannot be backed up: %s", name, why)
@@ -115,7 +115,7 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 				return nil, err
 			}
 		}
-		started.Node = survey.NodeName(u.Home)
+		started.Node = survey.Nodes.Name(u.Home)
 		started.Warnings, err = checkSchedule(u, plan)
 		if err != nil {
 			return nil, err
@@ -154,12 +154,12 @@ func backupReaderNode(c *control.Control, v *store.View, survey *volumes.Survey,
 		return findNode(v, survey, ref)
 	}
 	for _, u := range of {
-		if u != nil && survey.Up(u.Home) {
+		if u != nil && survey.Nodes.Up(u.Home) {
 			return u.Home, nil
 		}
 	}
 	g := volumes.Group{cmp.Or(of[0], &volumes.Use{Volume: &api.Volume{}})}
-	if len(g.Users()) == 0 && c.Members != nil && survey.Up(c.Members.Leader()) {
+	if len(g.Users()) == 0 && c.Members != nil && survey.Nodes.Up(c.Members.Leader()) {
 		return c.Members.Leader(), nil
 	}
 	return nextHome(v, survey, g, "")

@@ -41,8 +41,8 @@ func backupWarningsForMove(survey *volumes.Survey, g volumes.Group, to string) (
 		for _, b := range u.Backups() {
 			var nodes []string
 			for _, l := range b.Locations {
-				if l.NodeID != to && l.Storage != api.StorageNetwork && survey.IsMember(l.NodeID) {
-					nodes = append(nodes, survey.NodeName(l.NodeID))
+				if l.NodeID != to && l.Storage != api.StorageNetwork && survey.Nodes.IsMember(l.NodeID) {
+					nodes = append(nodes, survey.Nodes.Name(l.NodeID))
 				}
 			}
 			if len(nodes) == 0 {
@@ -53,7 +53,7 @@ func backupWarningsForMove(survey *volumes.Survey, g volumes.Group, to string) (
 				u.Name,
 				b.Plan.Target.URL,
 				strings.Join(nodes, ", "),
-				survey.NodeName(to),
+				survey.Nodes.Name(to),
 			))
 		}
 	}
@@ -80,7 +80,7 @@ func listOnNodes(
 ) []listing {
 	all := []listing{{nodeID: first}}
 	for _, l := range others {
-		if l.NodeID != first && survey.Up(l.NodeID) {
+		if l.NodeID != first && survey.Nodes.Up(l.NodeID) {
 			all = append(all, listing{nodeID: l.NodeID})
 		}
 	}
@@ -116,9 +116,9 @@ func unlistedLocationNotes(survey *volumes.Survey, all []listing, locations []ap
 		if slices.ContainsFunc(all, func(asked listing) bool { return asked.nodeID == l.NodeID }) {
 			continue
 		}
-		note := fmt.Sprintf("backups up to %s are on node %s", l.At.UTC().Format(timeFormat), survey.NodeName(l.NodeID))
-		if !survey.Up(l.NodeID) {
-			note += ", but " + survey.WhyUnavailable(l.NodeID)
+		note := fmt.Sprintf("backups up to %s are on node %s", l.At.UTC().Format(timeFormat), survey.Nodes.Name(l.NodeID))
+		if !survey.Nodes.Up(l.NodeID) {
+			note += ", but " + survey.Nodes.WhyUnavailable(l.NodeID)
 		}
 		notes = append(notes, note)
 	}
@@ -139,7 +139,7 @@ func mergeListings(survey *volumes.Survey, all []listing) []api.VolumeSnapshot {
 				merged = append(merged, s)
 			}
 			known := &merged[position[s.ID]]
-			known.Nodes = append(known.Nodes, survey.NodeName(l.nodeID))
+			known.Nodes = append(known.Nodes, survey.Nodes.Name(l.nodeID))
 		}
 		if len(merged) > before {
 			sources++
@@ -215,18 +215,18 @@ func restoreNode(
 			found = last
 		}
 	}
-	isFixed := r.Node != "" || survey.Up(u.Home)
+	isFixed := r.Node != "" || survey.Nodes.Up(u.Home)
 	switch {
 	case nodeID == "":
 		return "", nil, notListed(survey, all, locations, source, id)
 	case nodeID != preferred && isFixed:
 		return "", nil, refuse("backup %s is in %s on node %s, and node %s does not have it: use --node %[3]s, which makes that node the home of volume %[5]s",
-			found.ID, plan.Target.URL, survey.NodeName(nodeID), survey.NodeName(preferred), u.Name)
+			found.ID, plan.Target.URL, survey.Nodes.Name(nodeID), survey.Nodes.Name(preferred), u.Name)
 	}
 	for _, l := range locations {
 		if id == "" && l.NodeID != nodeID && l.At.Sub(found.At) > recordDelay && !sharesDirectory(all, l, found) {
 			warnings = append(warnings, fmt.Sprintf("restoring backup %s of %s from node %s; node %s has a newer backup, of %s, unless the nodes share %s",
-				found.ID, found.At.UTC().Format(timeFormat), survey.NodeName(nodeID), survey.NodeName(l.NodeID), l.At.UTC().Format(timeFormat), plan.Target.URL))
+				found.ID, found.At.UTC().Format(timeFormat), survey.Nodes.Name(nodeID), survey.Nodes.Name(l.NodeID), l.At.UTC().Format(timeFormat), plan.Target.URL))
 		}
 	}
 	return nodeID, warnings, nil

@@ -137,8 +137,8 @@ func findNode(v *store.View, survey *volumes.Survey, ref string) (string, error)
 	if err != nil {
 		return "", err
 	}
-	if !survey.Up(n.ID) {
-		return "", refuse("%s", survey.WhyUnavailable(n.ID))
+	if !survey.Nodes.Up(n.ID) {
+		return "", refuse("%s", survey.Nodes.WhyUnavailable(n.ID))
 	}
 	return n.ID, nil
 }
@@ -333,7 +333,7 @@ func Confirm(ctx context.Context, c *control.Control, name string) error {
 		if u.Home != home {
 			return nil, refuse("volume %s has changed meanwhile: try again", name)
 		}
-		survey.Confirm(u, facts, c.Now())
+		survey.Locator.Confirm(u, facts, c.Now())
 		return volumes.Group{u}, nil
 	})
 }
@@ -351,8 +351,8 @@ func toConfirm(c *control.Control, survey *volumes.Survey, name string) (*volume
 		return nil, err
 	case u.Home == "":
 		return nil, refuse("volume %s has no data yet", name)
-	case !survey.Up(u.Home):
-		return nil, refuse("the data of volume %s cannot be confirmed: %s; %s", name, survey.WhyUnavailable(u.Home), survey.Remedy(volumes.GroupOf(u)))
+	case !survey.Nodes.Up(u.Home):
+		return nil, refuse("the data of volume %s cannot be confirmed: %s; %s", name, survey.Nodes.WhyUnavailable(u.Home), survey.Failover.Remedy(volumes.GroupOf(u)))
 	}
 	return u, nil
 }

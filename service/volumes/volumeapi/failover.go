@@ -35,12 +35,12 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 		return started, err
 	}
 	started = api.Started{ID: api.NewID(), Volumes: g.Names(), Node: control.NodeName(v, to)}
-	if why := survey.RecoveryRefusals(g)(to); why != "" {
+	if why := survey.Placer.RecoveryRefusals(g)(to); why != "" {
 		started.Warnings = []string{fmt.Sprintf("on node %s, %s", started.Node, why)}
 	}
 	if home, _ := v.Nodes.Get(g[0].Home); home.ServesWithoutEngine() {
 		started.Warnings = append(started.Warnings, fmt.Sprintf("tasks on node %s still run without their Docker engine: "+
-			"the volume replica does not have what they have written since the engine stopped responding", survey.NodeName(home.ID)))
+			"the volume replica does not have what they have written since the engine stopped responding", survey.Nodes.Name(home.ID)))
 	}
 	return started, update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		m.Node = to
@@ -52,7 +52,7 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 			return nil, refuse("volume %s has changed meanwhile: try again", m.Names[0])
 		}
 		g.RecordLastTransfer(to, answers[to].Volumes[g[0].Name].Replica, c.Now())
-		survey.FailOver(g, to, started.ID, answers, c.Now().UTC())
+		survey.Failover.Begin(g, to, started.ID, answers, c.Now().UTC())
 		return g, nil
 	})
 }
@@ -75,7 +75,7 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 			return nil, "", err
 		}
 	}
-	to = survey.BestCopy(g)
+	to = survey.Failover.BestCopy(g)
 	if m.Node != "" {
 		if to, err = findNode(v, survey, m.Node); err != nil {
 			return nil, "", err
@@ -85,14 +85,14 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 	case to == "":
 		err = refuse("no node that is up has a complete copy of volume %s; \"shoal volume restore\" brings a backup back", strings.Join(g.Names(), " with "))
 	case g.CopiedAt(to).IsZero() || to == u.Home && !g.MayUseReplicaAtHome():
-		err = refuse("node %s has no complete copy of volume %s", survey.NodeName(to), strings.Join(g.Names(), " with "))
+		err = refuse("node %s has no complete copy of volume %s", survey.Nodes.Name(to), strings.Join(g.Names(), " with "))
 	case m.Force || u.Operation != nil || len(u.Conflict) > 0:
-	case survey.Up(u.Home):
+	case survey.Nodes.Up(u.Home):
 		err = refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; "+
-			"if the data there is gone or damaged, --force promotes the volume replica", survey.NodeName(u.Home), u.Name)
+			"if the data there is gone or damaged, --force promotes the volume replica", survey.Nodes.Name(u.Home), u.Name)
 	case home != nil && home.HostUp:
 		err = refuse("the host of node %s is reachable, so no data is lost: start its daemon; "+
-			"with --force, the service goes back to the data of the volume replica", survey.NodeName(u.Home))
+			"with --force, the service goes back to the data of the volume replica", survey.Nodes.Name(u.Home))
 	}
 	return g, to, err
 }

@@ -101,7 +101,7 @@ func haWarnings(survey *volumes.Survey, u *volumes.Use, reader *api.Service) (ou
 			"while any manager is down, the services that write the volume stop, and nothing fails over; "+
 			"promote more nodes, or use %s=2 instead", api.HALabel, minHAManagers, managers, api.CopiesLabel))
 	}
-	if survey.CountPossibleHomes(g) < 2 {
+	if survey.Nodes.CountPossibleHomes(g) < 2 {
 		out = append(out, api.HALabel+" cannot fail over, because the volume's services may run on only one node: "+
 			"add a node, or loosen their placement constraints")
 	}

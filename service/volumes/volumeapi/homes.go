@@ -194,8 +194,8 @@ func downHomeNotes(v *store.View, s *api.Service) (out []string) {
 	}
 	survey := volumes.NewSurvey(v)
 	for _, u := range survey.Volumes {
-		if u.Home != "" && u.Operation == nil && !survey.Up(u.Home) && slices.Contains(u.Services, s.ID) {
-			out = append(out, fmt.Sprintf("volume %s: %s; %s", u.Name, survey.WhyUnavailable(u.Home), survey.Remedy(volumes.GroupOf(u))))
+		if u.Home != "" && u.Operation == nil && !survey.Nodes.Up(u.Home) && slices.Contains(u.Services, s.ID) {
+			out = append(out, fmt.Sprintf("volume %s: %s; %s", u.Name, survey.Nodes.WhyUnavailable(u.Home), survey.Failover.Remedy(volumes.GroupOf(u))))
 		}
 	}
 	return out

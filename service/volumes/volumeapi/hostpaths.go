@@ -46,11 +46,11 @@ func setHostHome(ctx context.Context, c *control.Control, path *volumes.Use, cha
 			return nil, checkIdle(u)
 		}
 		data := volumes.DataOf(u)
-		if i := slices.IndexFunc(data, func(o *volumes.Use) bool { return !o.IsHostPath() }); i >= 0 && u.Home != home && survey.Up(u.Home) {
+		if i := slices.IndexFunc(data, func(o *volumes.Use) bool { return !o.IsHostPath() }); i >= 0 && u.Home != home && survey.Nodes.Up(u.Home) {
 			return nil, refuse("the services of %s also use volume %s: \"shoal volume move --all --force %[2]s %s\" takes them to that node",
 				u.HostPath, data[i].Name, change.Home)
 		}
-		survey.SetHostHome(u, home, facts)
+		survey.Locator.SetHostHome(u, home, facts)
 		return volumes.Group{u}, nil
 	})
 }
@@ -73,7 +73,7 @@ func pathsLeftByMove(ctx context.Context, c *control.Control, survey *volumes.Su
 		f := answers[from].Volumes[u.HostPath]
 		isSame := f.Digest != "" && f.Digest == answers[to].Volumes[u.HostPath].Digest
 		if f.HasData && !f.Network && !isSame {
-			out = append(out, survey.DescribeLeftPath(u))
+			out = append(out, survey.Locator.DescribeLeftPath(u))
 		}
 	}
 	return out, nil
@@ -87,9 +87,9 @@ func hostPathWarnings(survey *volumes.Survey, u *volumes.Use) (out []string) {
 	}
 	if u.Left.Written {
 		out = append(out, fmt.Sprintf("%s has changed on node %s, which its services have left, so they do not see these files: "+
-			"merge the files on one node and run \"shoal volume update --home NODE %s\"", u.HostPath, survey.NodeName(u.Left.NodeID), u.Name))
+			"merge the files on one node and run \"shoal volume update --home NODE %s\"", u.HostPath, survey.Nodes.Name(u.Left.NodeID), u.Name))
 	}
-	apart := slices.DeleteFunc(slices.Sorted(maps.Keys(u.Elsewhere)), func(name string) bool { return !survey.CouldJoin(u, name) })
+	apart := slices.DeleteFunc(slices.Sorted(maps.Keys(u.Elsewhere)), func(name string) bool { return !survey.Nodes.CouldJoin(u, name) })
 	if len(apart) > 0 {
 		out = append(out, fmt.Sprintf("service %s uses %s on another node, and sees other files there: merge the files on one node and run "+
 			"\"shoal volume update --home NODE %s\", or list the mount in the service label %s",

@@ -24,8 +24,8 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 		return api.Started{}, err
 	}
 	from, to := g[0].Home, ""
-	if !survey.Up(from) {
-		return api.Started{}, refuse("volume %s cannot move: %s; %s", g[0].Name, survey.WhyUnavailable(from), survey.Remedy(g))
+	if !survey.Nodes.Up(from) {
+		return api.Started{}, refuse("volume %s cannot move: %s; %s", g[0].Name, survey.Nodes.WhyUnavailable(from), survey.Failover.Remedy(g))
 	}
 	if to, err = nextHome(v, survey, g, m.Node); err != nil {
 		return api.Started{}, err
@@ -46,8 +46,8 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 	if err := mayMove(ctx, c, survey, g, to); err != nil {
 		return api.Started{}, err
 	}
-	started := api.Started{ID: api.NewID(), Volumes: g.Names(), Node: survey.NodeName(to)}
-	started.Warnings = slices.Concat(lost, leftByMove(v, g, survey.NodeName(from)), backupWarningsForMove(survey, g, to))
+	started := api.Started{ID: api.NewID(), Volumes: g.Names(), Node: survey.Nodes.Name(to)}
+	started.Warnings = slices.Concat(lost, leftByMove(v, g, survey.Nodes.Name(from)), backupWarningsForMove(survey, g, to))
 	return started, update(ctx, c, func(_ *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		g, err := toMove(c, survey, m)
 		if err == nil && (g[0].Home != from || !slices.Equal(g.Names(), started.Volumes)) {
@@ -114,14 +114,14 @@ func nextHome(v *store.View, survey *volumes.Survey, g volumes.Group, ref string
 			return "", err
 		}
 		if id == g[0].Home {
-			return "", refuse("volume %s is already on node %s", g[0].Name, survey.NodeName(id))
+			return "", refuse("volume %s is already on node %s", g[0].Name, survey.Nodes.Name(id))
 		}
-		if why := survey.Refusals(g)(id); why != "" {
-			return "", refuse("on node %s, %s", survey.NodeName(id), why)
+		if why := survey.Placer.Refusals(g)(id); why != "" {
+			return "", refuse("on node %s, %s", survey.Nodes.Name(id), why)
 		}
 		return id, nil
 	}
-	id, why := survey.NextHome(g)
+	id, why := survey.Placer.NextHome(g)
 	if id == "" {
 		return "", refuse("no node can take volume %s: %s", g[0].Name, why)
 	}
@@ -150,7 +150,7 @@ func refuseOtherTasks(survey *volumes.Survey, g volumes.Group, nodeIDs ...string
 				}
 				return refuse("volume %s is in use by service %s on node %s, which does not follow the volume because %s: "+
 					"run \"shoal service stop %[2]s\" first, and start it again afterwards",
-					m.Name, r.Spec.Name, survey.NodeName(nodeID), why)
+					m.Name, r.Spec.Name, survey.Nodes.Name(nodeID), why)
 			}
 		}
 	}
@@ -169,40 +169,40 @@ func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g 
 	if source.Owners != target.Owners {
 		return refuse(
 			"the Docker engines of nodes %s and %s map users differently (userns-remap), so the files would get the wrong owners",
-			survey.NodeName(from),
-			survey.NodeName(to),
+			survey.Nodes.Name(from),
+			survey.Nodes.Name(to),
 		)
 	}
 	for _, u := range g {
 		here, there := source.Volumes[u.Name], target.Volumes[u.Name]
 		wasHome := slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == to && h.Aside == "" })
 		switch {
-		case survey.LossAtHome(u, here) != "" && (here.Exists || here.Lost != ""):
-			return refuse("%s", survey.DescribeLoss(u, survey.LossAtHome(u, here)))
+		case survey.Locator.LossAtHome(u, here) != "" && (here.Exists || here.Lost != ""):
+			return refuse("%s", survey.Failover.DescribeLoss(u, survey.Locator.LossAtHome(u, here)))
 		case !u.Created && !here.HasData:
 			return refuse("volume %s has no data yet, so there is nothing to move: \"shoal volume update --force --home %s %[1]s\" gives it another home",
-				u.Name, survey.NodeName(to))
+				u.Name, survey.Nodes.Name(to))
 		case !here.Exists || !u.Created:
-			return refuse("node %s does not have volume %s, so there is nothing to move", survey.NodeName(from), u.Name)
+			return refuse("node %s does not have volume %s, so there is nothing to move", survey.Nodes.Name(from), u.Name)
 		case len(here.Others) > 0:
-			return refuse("volume %s is in use by container %s on node %s, which would not move with it: stop it first", u.Name, here.Others[0], survey.NodeName(from))
+			return refuse("volume %s is in use by container %s on node %s, which would not move with it: stop it first", u.Name, here.Others[0], survey.Nodes.Name(from))
 		case len(there.Others) > 0:
-			return refuse("container %s on node %s uses its own volume named %s: stop the container first", there.Others[0], survey.NodeName(to), u.Name)
+			return refuse("container %s on node %s uses its own volume named %s: stop the container first", there.Others[0], survey.Nodes.Name(to), u.Name)
 		case there.Mounted:
-			return refuse(isOnDisk+"unmount the disk, or choose another node", u.Name, survey.NodeName(to))
+			return refuse(isOnDisk+"unmount the disk, or choose another node", u.Name, survey.Nodes.Name(to))
 		case there.HasData && !wasHome && u.Type == api.DataProjectFiles:
 			return refuse("containers have also written to the files of volume %s on node %s: "+
-				"first choose the files to keep with \"shoal volume update --home NODE %[1]s\"", u.Name, survey.NodeName(to))
+				"first choose the files to keep with \"shoal volume update --home NODE %[1]s\"", u.Name, survey.Nodes.Name(to))
 		case there.HasData && !wasHome:
 			return refuse("node %s already has a volume %s, and it is not empty: "+
-				"check its contents on that node, and remove it with \"docker volume rm %[2]s\"", survey.NodeName(to), u.Name)
+				"check its contents on that node, and remove it with \"docker volume rm %[2]s\"", survey.Nodes.Name(to), u.Name)
 		}
 		if _, has := u.CopyOn(to); !has && !wasHome && here.Bytes != nil {
 			needed += *here.Bytes
 		}
 	}
 	if needed > target.Free {
-		return refuse("node %s has %s free, and the data takes %s", survey.NodeName(to), units.HumanSize(float64(target.Free)), units.HumanSize(float64(needed)))
+		return refuse("node %s has %s free, and the data takes %s", survey.Nodes.Name(to), units.HumanSize(float64(target.Free)), units.HumanSize(float64(needed)))
 	}
 	return nil
 }

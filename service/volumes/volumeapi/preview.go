@@ -41,7 +41,7 @@ func locateNow(ctx context.Context, c *control.Control, survey *volumes.Survey) 
 	var unknown []string
 	for _, u := range survey.Volumes {
 		if u.State == api.VolumeLocating {
-			unknown = append(append(unknown, u.InspectName()), survey.Related(u)...)
+			unknown = append(append(unknown, u.InspectName()), survey.Locator.Related(u)...)
 		}
 	}
 	if len(unknown) == 0 {

@@ -52,15 +52,15 @@ func remove(ctx context.Context, c *control.Control, name string, how removal) e
 			return checkIdle(u) // The nodes are about to report where the volume's data is, so the user should retry.
 		case u.Home == "":
 		case !how.keepData:
-			if err := refuseOtherServices(&tx.View, name, survey.Up(u.Home) && u.Lost == ""); err != nil {
+			if err := refuseOtherServices(&tx.View, name, survey.Nodes.Up(u.Home) && u.Lost == ""); err != nil {
 				return err
 			}
 		case u.State == api.VolumeRemoving:
 			return refuse("the data of volume %s is being deleted already", name)
-		case !survey.Up(u.Home):
+		case !survey.Nodes.Up(u.Home):
 			return refuse(
 				"%s, so the replicas of volume %s may be the only data that is left: fail over first, or wait for the node",
-				survey.WhyUnavailable(u.Home),
+				survey.Nodes.WhyUnavailable(u.Home),
 				name,
 			)
 		case u.Lost != "":

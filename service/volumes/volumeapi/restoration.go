@@ -137,7 +137,7 @@ func awaitAnswer(ctx context.Context, c *control.Control, names []string, nodeID
 	notify.Until(limited, progressEvery, func() bool {
 		answers = c.Volumes.InspectVolumes(limited, names, false, nodeID)
 		_, hasAnswered := answers[nodeID]
-		return hasAnswered || !volumes.NewSurvey(c.View()).Up(nodeID)
+		return hasAnswered || !volumes.NewSurvey(c.View()).Nodes.Up(nodeID)
 	})
 	return checkAnswers(c, answers, names, nodeID)
 }
@@ -156,7 +156,7 @@ func (r Restoration) begin(v *store.View, survey *volumes.Survey, now time.Time)
 		if err := endOtherOperation(u, now); err != nil {
 			return nil, err
 		}
-		if !u.Created || u.Lost != "" || !survey.IsMember(u.Home) {
+		if !u.Created || u.Lost != "" || !survey.Nodes.IsMember(u.Home) {
 			u.Edit().Awaited = true
 		}
 		u.Edit().State = api.VolumeReady

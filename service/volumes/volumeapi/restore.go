@@ -18,7 +18,7 @@ func Restore(ctx context.Context, c *control.Control, name string, request api.B
 	survey := volumes.NewSurvey(c.View())
 	if u := survey.Volume(name); isBeingRestored(u, request) {
 		warning := "volume " + name + " is already being restored with its group, from backup " + u.Operation.Snapshot
-		return api.Started{ID: u.Operation.ID, Volumes: []string{name}, Node: survey.NodeName(u.Operation.To), Warnings: []string{warning}}, nil
+		return api.Started{ID: u.Operation.ID, Volumes: []string{name}, Node: survey.Nodes.Name(u.Operation.To), Warnings: []string{warning}}, nil
 	}
 	r, err := newRestoration(ctx, c, survey, name, request)
 	if err != nil {
@@ -37,7 +37,7 @@ func Restore(ctx context.Context, c *control.Control, name string, request api.B
 	if found.HostPath != "" && r.volume.Version == 0 {
 		return api.Started{}, refuse(isHostPath, name, hostPathAdvice(r.members[0], found.HostPath))
 	}
-	started := api.Started{ID: api.NewID(), Volumes: []string{name}, Node: survey.NodeName(r.nodeID)}
+	started := api.Started{ID: api.NewID(), Volumes: []string{name}, Node: survey.Nodes.Name(r.nodeID)}
 	if holder != "" && !request.Force {
 		started.ID = impliedRestore(r.volume, found.ID, c.Now())
 		if started.ID == "" || r.volume.Home != r.nodeID {
@@ -87,8 +87,8 @@ func newRestoration(
 // checkDestination returns an error if a volume cannot get other data on the restore's node. Otherwise it returns the name
 // of the node with the data that the restore would replace, or "" if the volume has no data.
 func (r *restoration) checkDestination(ctx context.Context, u *volumes.Use) (holder string, _ error) {
-	node := r.survey.NodeName(r.nodeID)
-	if why := r.survey.RecoveryRefusals(volumes.Group{u})(r.nodeID); why != "" && r.nodeID != u.Home {
+	node := r.survey.Nodes.Name(r.nodeID)
+	if why := r.survey.Placer.RecoveryRefusals(volumes.Group{u})(r.nodeID); why != "" && r.nodeID != u.Home {
 		return "", refuse("on node %s, %s; --node chooses another", node, why)
 	}
 	if err := refuseOtherTasks(r.survey, volumes.Group{u}, r.nodeID); err != nil {
@@ -106,7 +106,7 @@ func (r *restoration) checkDestination(ctx context.Context, u *volumes.Use) (hol
 	case f.HasData:
 		return node, nil
 	case u.Created && u.Lost == "" && u.Home != r.nodeID:
-		return r.survey.NodeName(u.Home), nil
+		return r.survey.Nodes.Name(u.Home), nil
 	}
 	return "", nil
 }

@@ -64,7 +64,7 @@ func (r *restoration) followGroup(ctx context.Context, found api.VolumeSnapshot)
 	own := r.members[0]
 	for _, name := range found.With {
 		o := r.survey.Volume(name)
-		if o == nil || !r.survey.Up(o.Home) {
+		if o == nil || !r.survey.Nodes.Up(o.Home) {
 			continue
 		}
 		if o.Home != r.nodeID {

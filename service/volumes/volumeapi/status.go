@@ -90,8 +90,8 @@ func measureSizes(ctx context.Context, c *control.Control, all []api.VolumeStatu
 		case f.Bytes != nil && s.State != api.VolumeStateMissing:
 			all[i].Bytes = f.Bytes
 		case s.Type == api.DataHostPath:
-		case answered && !f.Exists && vol != nil && vol.Home == s.NodeID && s.State == stateReady && survey.LossAtHome(vol, f) != "":
-			markMissing(&all[i], survey.DescribeLoss(vol, survey.LossAtHome(vol, f)))
+		case answered && !f.Exists && vol != nil && vol.Home == s.NodeID && s.State == stateReady && survey.Locator.LossAtHome(vol, f) != "":
+			markMissing(&all[i], survey.Failover.DescribeLoss(vol, survey.Locator.LossAtHome(vol, f)))
 		}
 	}
 }
@@ -118,7 +118,7 @@ const (
 func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	settings := volumes.GroupOf(u).Settings()
 	s := api.VolumeStatus{
-		Name: u.Name, Stack: u.Labels[api.StackLabel], Labels: u.Labels, Services: names(u.Users), NodeID: u.Home, Node: survey.NodeName(u.Home),
+		Name: u.Name, Stack: u.Labels[api.StackLabel], Labels: u.Labels, Services: names(u.Users), NodeID: u.Home, Node: survey.Nodes.Name(u.Home),
 		State: cmp.Or(
 			string(u.State),
 			stateReady,
@@ -129,7 +129,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	s.Prunable = u.Prunable
 	s.Type = u.Type
 	s.HA = settings.HA
-	s.MovesOnDrain = s.HA && survey.CanEvacuate(volumes.GroupOf(u))
+	s.MovesOnDrain = s.HA && survey.Placer.CanEvacuate(volumes.GroupOf(u))
 	if u.Type == api.DataHostPath {
 		s.HostPath = u.HostPath
 		s.Unwritten = u.Content.Digest != ""
@@ -144,16 +144,16 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	for _, k := range u.Copies {
 		if !k.Unwanted && (k.NodeID != u.Home || volumes.Group{u}.MayUseReplicaAtHome()) {
 			replica := api.CopyStatus{
-				Node:    survey.NodeName(k.NodeID),
+				Node:    survey.Nodes.Name(k.NodeID),
 				At:      k.At,
-				Down:    !survey.Up(k.NodeID),
+				Down:    !survey.Nodes.Up(k.NodeID),
 				Shrunk:  k.Shrunk,
 				Warning: k.Warning,
 				Problem: k.Problem,
 			}
 			if s.HA && !k.At.IsZero() {
 				replica.Lag = volumes.Lag(k, time.Now())
-				if !survey.Up(u.Home) { // The last report does not cover what the node has written since.
+				if !survey.Nodes.Up(u.Home) { // The last report does not cover what the node has written since.
 					replica.Lag = max(time.Since(k.At), 0)
 				}
 				replica.Slow = k.Slow
@@ -163,7 +163,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	}
 	for _, h := range u.Former {
 		if !h.Moved && !survey.Mounted(h.Aside) {
-			s.Former = append(s.Former, api.FormerStatus{Node: survey.NodeName(h.NodeID), Volume: cmp.Or(h.Aside, u.Name), Until: h.Until})
+			s.Former = append(s.Former, api.FormerStatus{Node: survey.Nodes.Name(h.NodeID), Volume: cmp.Or(h.Aside, u.Name), Until: h.Until})
 		}
 	}
 	s.Backup, s.Backups = backupStatus(survey, u)
@@ -181,7 +181,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	}
 	switch op := u.Operation; {
 	case op != nil:
-		s.State, s.Operation = operationStates[op.Kind], &api.OperationStatus{ID: op.ID, Kind: op.Kind, Phase: op.Phase, Node: survey.NodeName(op.To)}
+		s.State, s.Operation = operationStates[op.Kind], &api.OperationStatus{ID: op.ID, Kind: op.Kind, Phase: op.Phase, Node: survey.Nodes.Name(op.To)}
 		if op.Phase == api.PhaseArriving && u.Problem != "" {
 			s.Problem += "; " + stuckTransferAdvice(u.Name)
 		}
@@ -192,12 +192,12 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	case u.State != api.VolumeReady:
 	case u.Home == "":
 		s.State = "empty"
-	case !survey.Up(u.Home):
-		s.State, s.Problem = "down", survey.WhyUnavailable(u.Home)+"; "+survey.Remedy(volumes.GroupOf(u))
+	case !survey.Nodes.Up(u.Home):
+		s.State, s.Problem = "down", survey.Nodes.WhyUnavailable(u.Home)+"; "+survey.Failover.Remedy(volumes.GroupOf(u))
 		s.ProblemReason = nil
 	case u.Lost != "":
-		markMissing(&s, survey.DescribeLoss(u, u.Lost))
-	case survey.IsHung(u):
+		markMissing(&s, survey.Failover.DescribeLoss(u, u.Lost))
+	case survey.Nodes.IsHung(u):
 		markHung(&s)
 	}
 	return s
@@ -274,11 +274,11 @@ func backupStatus(survey *volumes.Survey, u *volumes.Use) (*api.BackupStatus, []
 		}
 		for _, l := range b.Locations {
 			s.Locations = append(s.Locations, api.BackupLocationStatus{
-				Node:    survey.NodeName(l.NodeID),
+				Node:    survey.Nodes.Name(l.NodeID),
 				At:      l.At,
 				Storage: l.Storage,
-				Down:    !survey.Up(l.NodeID),
-				Removed: !survey.IsMember(l.NodeID),
+				Down:    !survey.Nodes.Up(l.NodeID),
+				Removed: !survey.Nodes.IsMember(l.NodeID),
 			})
 		}
 		all = append(all, s)

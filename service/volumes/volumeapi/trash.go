@@ -61,7 +61,7 @@ func findDeleted(ctx context.Context, c *control.Control, name string) (api.Tras
 					Name:      name,
 					Volume:    u.Name,
 					NodeID:    h.NodeID,
-					Node:      survey.NodeName(h.NodeID),
+					Node:      survey.Nodes.Name(h.NodeID),
 					DeletedAt: h.Until,
 					Hostnames: u.HostnamesOf(h),
 				})
@@ -72,8 +72,8 @@ func findDeleted(ctx context.Context, c *control.Control, name string) (api.Tras
 		return findInTrash(ctx, c, name)
 	}
 	for _, entry := range aside {
-		if !survey.Up(entry.NodeID) {
-			return entry, refuse("%s", survey.WhyUnavailable(entry.NodeID))
+		if !survey.Nodes.Up(entry.NodeID) {
+			return entry, refuse("%s", survey.Nodes.WhyUnavailable(entry.NodeID))
 		}
 		answers, err := inspect(ctx, c, []string{name}, false, entry.NodeID)
 		if err != nil || answers[entry.NodeID].Volumes[name].HasData {
@@ -115,7 +115,7 @@ func Undelete(ctx context.Context, c *control.Control, name string, r api.Undele
 		}
 		g := volumes.Group{u}
 		started.Warnings = nil
-		if why := survey.RecoveryRefusals(g)(entry.NodeID); why != "" && entry.NodeID != u.Home {
+		if why := survey.Placer.RecoveryRefusals(g)(entry.NodeID); why != "" && entry.NodeID != u.Home {
 			started.Warnings = append(started.Warnings, fmt.Sprintf("on node %s, %s; \"shoal volume move\" moves the data to another node", entry.Node, why))
 		}
 		if split := splitWarning(u, entry); split != "" {
@@ -182,9 +182,9 @@ func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, 
 	case u.Created && u.Lost == "" && u.Home != entry.NodeID:
 		if split := splitWarning(u, entry); split != "" {
 			return refuse("volume %s has data on node %s: undelete to another name with --to, or add --force; "+
-				"the data is then kept under another name, and %s", to, survey.NodeName(u.Home), split)
+				"the data is then kept under another name, and %s", to, survey.Nodes.Name(u.Home), split)
 		}
-		return refuse(hasData, to, survey.NodeName(u.Home))
+		return refuse(hasData, to, survey.Nodes.Name(u.Home))
 	}
 	return nil
 }
