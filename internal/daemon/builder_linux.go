@@ -15,7 +15,7 @@ import (
 // newBuilder returns the component that runs this node's builds and removes their data.
 func (a *assembly) newBuilder() *builder.Builder {
 	return builder.New(builder.Config{
-		Engine:     a.engine,
+		Engine:     a.engine.Builds,
 		Dir:        filepath.Join(a.cfg.DataDir, "builds"),
 		Contexts:   contentDir(a.cfg.DataDir, "builds"),
 		Disk:       usage.FileSystemOf,

@@ -111,14 +111,14 @@ func (g *cloneGuard) stopEverything(ctx context.Context) {
 // their anonymous volumes.
 func (g *cloneGuard) stopContainers(ctx context.Context) error {
 	engine := g.member.engine
-	containers, err := engine.List(ctx, g.member.parts.Record.Get().ClusterID)
+	containers, err := engine.Tasks.List(ctx, g.member.parts.Record.Get().ClusterID)
 	if err != nil {
 		return err
 	}
 	var stops errgroup.Group
 	for _, c := range containers {
 		if c.Phase == task.Running || c.HookRuns {
-			stops.Go(func() error { return engine.Stop(ctx, c.ID) })
+			stops.Go(func() error { return engine.Tasks.Stop(ctx, c.ID) })
 		}
 	}
 	return stops.Wait()

@@ -12,14 +12,14 @@ import (
 // those ports to containers.
 type containerPorts struct {
 	*mesh
-	engine *docker.Executor
+	engine *docker.Engine
 	state  func() *api.NodeState
 }
 
 func (c containerPorts) Choose(ctx context.Context, want []plugin.PortRequest) (out []api.Port, err error) {
 	state := c.state()
 	for _, w := range want {
-		p, err := c.engine.ChoosePort(ctx, state, w.Port, w.First, w.Last, out)
+		p, err := c.engine.Ports.ChoosePort(ctx, state, w.Port, w.First, w.Last, out)
 		if err != nil {
 			return nil, err
 		}

@@ -99,7 +99,7 @@ type downloads struct {
 // newImageStore returns the part of this node's content store that has images.
 func (a *assembly) newImageStore() *images.Store {
 	return images.NewStore(images.StoreConfig{
-		Engine: a.engine,
+		Engine: a.engine.Images,
 		Dir:    contentDir(a.cfg.DataDir, "images"),
 		Needed: func(ctx context.Context, stored []api.LocalImage) ([]string, error) {
 			return admission.NeededImagesCall.Ask(ctx, a.peers.client.ToLeader, stored)

@@ -101,7 +101,7 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 	hub := events.NewHub() // The event hub keeps running when the node joins or leaves a cluster, because its subscribers do too.
 	machine := membership.Machine{
 		Network:   platform.Network,
-		InUse:     func(ctx context.Context) ([]api.Range, error) { return inuse.Find(ctx, engine.Ranges) },
+		InUse:     func(ctx context.Context) ([]api.Range, error) { return inuse.Find(ctx, engine.Networks.Ranges) },
 		Features:  append(supportedFeatures(cfg, routing, log), addressFeatures(cfg)...),
 		Underlay:  checkUnderlay,
 		HostAddrs: floating.HostAddrs,
@@ -110,8 +110,8 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 	if platform.Features != nil {
 		machine.Features = platform.Features
 	}
-	n := &node{Node: membership.NewNode(cfg.DataDir, engine, machine, log), machine: collect.NewMachine(engine, cfg.DataDir), dataPlane: cfg.DataPlane}
-	watched := &prometheusHandler{node: n, engine: engine, images: newImagesSize(engine.ImagesSize), router: web, addr: cfg.MetricsAddr}
+	n := &node{Node: membership.NewNode(cfg.DataDir, engine.Conn, machine, log), machine: collect.NewMachine(engine.Conn, cfg.DataDir), dataPlane: cfg.DataPlane}
+	watched := &prometheusHandler{node: n, engine: engine, images: newImagesSize(engine.Images.ImagesSize), router: web, addr: cfg.MetricsAddr}
 	figures := metrics.New(cfg.Build.Version, watched.facts)
 	monitor := watched.handler(figures)
 	journal := audit.NewCollector()
@@ -125,10 +125,10 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 		Tools:      n,
 		Doctor:     n,
 		Published:  n.published(routing),
-		CheckSpace: volume.SpaceCheck(engine.RootDir, platform.HostPath),
+		CheckSpace: volume.SpaceCheck(engine.Volumes.RootDir, platform.HostPath),
 		Events:     hub,
 		DockerHost: cfg.DockerHost,
-		Breaker:    engine.Breaker,
+		Breaker:    engine.Conn.Breaker,
 		APIAddr:    cfg.APIAddr,
 		DNS:        []string{netkit.Gateway.String()},
 		Build:      cfg.Build,
@@ -160,7 +160,7 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 		journal:      journal,
 		metrics:      figures,
 		images:       images,
-		disk:         &engineDisk{find: engine.DataDir},
+		disk:         &engineDisk{find: engine.Conn.DataDir},
 		history:      usage.NewHistory(),
 		log:          log,
 	}

@@ -33,7 +33,7 @@ type describer struct {
 	features    []api.Feature
 	hostNetwork hostnet.Network
 	machine     func() api.Machine
-	engine      *docker.Executor
+	engine      *docker.Engine
 	worker      *task.Worker
 	processes   lease.Machine
 	isBlocked   func(pid int) bool // see Platform.OutputIsBlocked
@@ -73,7 +73,7 @@ func (d *describer) run(ctx context.Context) error {
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	watch.Go(func() {
-		docker.WatchHealth(ctx, d.engine, d.pingRarelyUntil, d.log, func(w docker.EngineStatus) {
+		docker.WatchHealth(ctx, d.engine.Conn, d.pingRarelyUntil, d.log, func(w docker.EngineStatus) {
 			select {
 			case words <- w:
 			case <-ctx.Done():
@@ -99,7 +99,7 @@ func (d *describer) run(ctx context.Context) error {
 			describeEngine(&h, w)
 		case <-probeAgain:
 			probeAgain = nil
-		case <-d.engine.Mounts.Changed:
+		case <-d.engine.Volumes.Mounts.Changed:
 		case <-d.renewed:
 		case <-d.net.WireGuardChanged():
 		case <-d.net.ProblemChanged():
@@ -125,7 +125,7 @@ func (d *describer) run(ctx context.Context) error {
 		h.Description.TLSInfo, h.WireGuard, h.Ranges = d.credentials.TLSInfo(), d.net.WireGuard(), d.inUse.Ranges()
 		h.HostAddrs, h.HeldAddrs = d.floating.HostAddrs(), d.floating.HeldAddrs()
 		h.Networkless, h.NetworklessCode = d.whyNetworkless()
-		h.HungMounts = d.engine.HungMounts()
+		h.HungMounts = d.engine.Volumes.HungMounts()
 		h.Endpoints = d.nodenet.Endpoints()
 		d.outbox.Hello(h) // The node description is sent to the leader only if it differs from the previous description.
 	}
@@ -140,7 +140,7 @@ func (d *describer) probeProcess(containerID string, pid int) ([]netip.AddrPort,
 	if d.isBlocked != nil && d.isBlocked(pid) {
 		return nil, false
 	}
-	listeners, err := d.engine.Listeners(pid)
+	listeners, err := d.engine.Tasks.Listeners(pid)
 	return listeners, err == nil
 }
 
@@ -150,7 +150,7 @@ func (d *describer) pingRarelyUntil() <-chan struct{} {
 	if s := d.state(); s == nil || len(s.Peers) > 0 {
 		return nil
 	}
-	return d.engine.WatchEnded()
+	return d.engine.Conn.WatchEnded()
 }
 
 // describeSecond adds the node's addresses of the other IP version (IPv4 or IPv6) to its description. After

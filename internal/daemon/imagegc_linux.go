@@ -15,7 +15,7 @@ import (
 // cannot contact the managers.
 func (h *host) newImageGC(state func() *api.NodeState, ask rpc.Target) *imagegc.Collector {
 	return imagegc.New(imagegc.Config{
-		Engine: h.engine, Record: h.images, State: state, Removed: h.metrics.ImagesRemoved.Inc, Log: h.log,
+		Engine: h.engine.Images, Record: h.images, State: state, Removed: h.metrics.ImagesRemoved.Inc, Log: h.log,
 		Full: func(ctx context.Context) (float64, error) {
 			fs, err := h.disk.measure(ctx)
 			return fs.Pressure(), err

@@ -38,7 +38,7 @@ type local struct {
 	net         network
 	nameServer  nameServer
 	mesh        *mesh
-	engine      *docker.Executor
+	engine      *docker.Engine
 	inUse       *inuse.Watcher
 	floating    *floating.Holder
 	worker      *task.Worker
@@ -80,9 +80,9 @@ func (h *host) addNetworks(l *local, id membership.Identity, ask rpc.Target) {
 	l.attachments = plugin.NewAttachments(plugin.AttachmentsConfig{
 		State:        l.state,
 		Ask:          ask,
-		Names:        h.engine.NamesAt,
-		FailedStarts: h.engine.FailedStarts,
-		Start:        h.engine.Start,
+		Names:        h.engine.Networks.NamesAt,
+		FailedStarts: h.engine.Networks.FailedStarts,
+		Start:        h.engine.Tasks.Start,
 		Log:          h.log,
 	})
 	var keys *wireguard.NodeKeys
@@ -90,7 +90,7 @@ func (h *host) addNetworks(l *local, id membership.Identity, ask rpc.Target) {
 		l.wireguard = newWireGuard()
 		keys = wireguard.NewNodeKeys(l.wireguard, h.log)
 		l.net = overlay.New(h.log.Named("overlay"),
-			overlay.WithBridges(h.engine.Bridges), overlay.WithFirewalld(), overlay.WithEncryption(l.wireguard, keys))
+			overlay.WithBridges(h.engine.Networks.Bridges), overlay.WithFirewalld(), overlay.WithEncryption(l.wireguard, keys))
 		l.nameServer = dns.New(dir, h.log.Named("dns"))
 	}
 	h.addUnderlay(l, id, keys)
@@ -103,7 +103,7 @@ func (h *host) addNetworks(l *local, id membership.Identity, ask rpc.Target) {
 		Closed:    l.net.Closed,
 		Log:       h.log.Named("plugin"),
 	})
-	l.inUse = inuse.New(h.engine.Ranges, h.log)
+	l.inUse = inuse.New(h.engine.Networks.Ranges, h.log)
 	l.floating = floating.New(floating.Config{
 		NodeID:   id.NodeID,
 		Hostname: h.platform.Hostname(),
@@ -113,28 +113,28 @@ func (h *host) addNetworks(l *local, id membership.Identity, ask rpc.Target) {
 }
 
 func (h *host) pathDisks() volume.PathDisks {
-	return volume.PathDisks{Dir: filepath.Join(h.cfg.DataDir, "path-disks"), Mounts: h.engine.Mounts}
+	return volume.PathDisks{Dir: filepath.Join(h.cfg.DataDir, "path-disks"), Mounts: h.engine.Volumes.Mounts}
 }
 
 // addWorker constructs the worker, which runs the tasks. It needs the network driver.
 func (h *host) addWorker(l *local, state func() *api.NodeState, from *downloads, outbox *session.Outbox) {
-	executor := task.Executor(h.engine)
+	executor := task.Executor(h.engine.Tasks)
 	if from != nil {
-		executor = images.Executor{Executor: h.engine, Fetcher: from.images}
-		executor = projectfiles.Executor{Executor: executor, Store: h.engine.ProjectFiles(), State: state, Managers: from.managers}
+		executor = images.Executor{Executor: h.engine.Tasks, Fetcher: from.images}
+		executor = projectfiles.Executor{Executor: executor, Store: h.engine.ProjectFiles, State: state, Managers: from.managers}
 	}
-	l.logs = logstore.NewCollector(logstore.NewStore(filepath.Join(h.cfg.DataDir, "logs"), usage.FileSystemOf, h.log), h.engine)
-	guard := volume.NewExecutor(executor, docker.AllVolumes{Executor: h.engine})
+	l.logs = logstore.NewCollector(logstore.NewStore(filepath.Join(h.cfg.DataDir, "logs"), usage.FileSystemOf, h.log), h.engine.Logs)
+	guard := volume.NewExecutor(executor, h.engine.AllVolumes)
 	guard.Disks = h.pathDisks()
 	executor = l.logs.Observe(guard)
 	l.worker = task.New(task.Config{
-		Executor:        startedHook{l.images.Guard(h.engine.WithMountedImages(executor)), l.plugin.Started},
+		Executor:        startedHook{l.images.Guard(h.engine.Images.WithMountedImages(executor)), l.plugin.Started},
 		Report:          reportTo(l.usage.Report, l.logs.WithLastLines(outbox.Report)),
 		StateDir:        workerDir(h.cfg.DataDir),
 		Booted:          h.platform.Booted(),
-		RestoreFiles:    h.engine.RestoreFiles,
-		FindPlainWriter: h.engine.FindPlainWriter,
-		RunHook:         h.engine.RunHook,
+		RestoreFiles:    h.engine.Files.RestoreFiles,
+		FindPlainWriter: h.engine.PlainWriters.FindPlainWriter,
+		RunHook:         h.engine.Commands.RunHook,
 		Leases:          lease.NewKeeper(lease.Config{Machine: l.leases, Renew: outbox.Renew, Log: h.log}),
 		Log:             h.log,
 	})

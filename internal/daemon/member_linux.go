@@ -43,7 +43,7 @@ type host struct {
 	platform Platform
 	leases   Leases
 	features []api.Feature // features that this daemon supports
-	engine   *docker.Executor
+	engine   *docker.Engine
 	mesh     *mesh
 	events   *events.Hub
 	api      http.Handler // also answers requests that other managers forward
@@ -132,7 +132,7 @@ func (a *assembly) addCore() {
 		a.manager.parts.API = a.apiFor
 	}
 	a.storedImages = a.newImageStore()
-	a.fetcher = newImageFetcher(a.engine, a.storedImages, a.peers, a.log)
+	a.fetcher = newImageFetcher(a.engine.Images, a.storedImages, a.peers, a.log)
 	a.local = a.newLocal(a.id, a.state.Load, a.peers.client.ToLeader, &downloads{a.fetcher, a.peers.contentSources}, a.outbox)
 }
 
@@ -196,7 +196,7 @@ func (a *assembly) addRemote() {
 		Log:          a.log,
 	}
 	a.remote.DNSChallenges = &dns01.Responder{Network: a.platform.Network}
-	a.source = newImageSource(a.engine, a.storedImages, a.cfg.DataDir, a.peers, a.log)
+	a.source = newImageSource(a.engine.Images, a.storedImages, a.cfg.DataDir, a.peers, a.log)
 	a.volumes.Images = a.source
 }
 
@@ -275,7 +275,7 @@ func (a *assembly) doctorFacts() *collect.Node {
 		Unserved:     a.keeper.Unserved,
 		Managers:     a.peers.managers,
 		Hosts:        a.peers.hosts,
-		HungMounts:   a.engine.FindHungMounts,
+		HungMounts:   a.engine.Volumes.FindHungMounts,
 		Cluster:      a.peers.node,
 		Store:        a.peers.store,
 		Credentials:  a.plan.Credentials,
@@ -289,10 +289,10 @@ func (a *assembly) doctorFacts() *collect.Node {
 		Paths:        a.local.underlay.Status,
 		InUse:        a.local.inUse,
 		Floating:     a.local.floating,
-		Containers:   a.engine.List,
+		Containers:   a.engine.Tasks.List,
 		HeldBy:       a.remote.HeldBy,
 		FileSystem:   a.disk.measure,
-		DiskUses:     a.engine.DiskUses,
+		DiskUses:     a.engine.Disk.DiskUses,
 		ImagesStuck:  a.local.images.Stuck,
 		Session:      a.manager.hasSession,
 		Refused:      a.client.Refused,
@@ -302,7 +302,7 @@ func (a *assembly) doctorFacts() *collect.Node {
 		facts.ImageProblems = a.manager.parts.ImageCopies.Problems
 	}
 	if a.platform.Plane == nil {
-		facts.TryCreate = a.engine.TryCreate
+		facts.TryCreate = a.engine.Tasks.TryCreate
 	}
 	a.remote.SelfTest = facts.SelfTest
 	return facts
@@ -349,7 +349,7 @@ func (a *assembly) work() []func(context.Context) error {
 		a.client.Run,
 		a.renewer.Run,
 		l.net.RotateKeys,
-		a.engine.CollectDebugContainers,
+		a.engine.Tools.CollectDebugContainers,
 		l.inUse.Run,
 		l.images.Run,
 		a.builder.Run,
@@ -360,12 +360,12 @@ func (a *assembly) work() []func(context.Context) error {
 			// Record which services may already have clients on this node before the node sends its first
 			// message (Hello) to the leader.
 			outbox.Clients(earlierClients())
-			a.engine.ProjectFiles().ReportTo(outbox.WrittenFiles)
+			a.engine.ProjectFiles.ReportTo(outbox.WrittenFiles)
 			return describe.run(ctx)
 		},
-		func(ctx context.Context) error { return a.engine.ProjectFiles().Watch(ctx, a.platform.PollsFiles) },
+		func(ctx context.Context) error { return a.engine.ProjectFiles.Watch(ctx, a.platform.PollsFiles) },
 		func(ctx context.Context) error {
-			return a.engine.ProjectFiles().CollectDownloads(ctx, a.state.Load, func(err error) {
+			return a.engine.ProjectFiles.CollectDownloads(ctx, a.state.Load, func(err error) {
 				a.log.Warn("cannot remove unused downloads of project files", zap.Error(err))
 			})
 		},

@@ -34,7 +34,7 @@ const (
 // prometheusHandler serves Prometheus requests, both on the API socket and over the network.
 type prometheusHandler struct {
 	node   *node
-	engine *docker.Executor
+	engine *docker.Engine
 	images *imagesSize
 	router ReverseProxy
 	addr   string // where metrics are served over the network; "" if they are not
@@ -52,7 +52,7 @@ func (p *prometheusHandler) handler(m http.Handler) http.Handler {
 func (p *prometheusHandler) facts(ctx context.Context) metrics.Facts {
 	ping, cancel := context.WithTimeout(ctx, pingTime)
 	defer cancel()
-	f := metrics.Facts{EngineUp: p.engine.Ping(ping) == nil}
+	f := metrics.Facts{EngineUp: p.engine.Conn.Ping(ping) == nil}
 	if f.EngineUp {
 		f.Images = p.images.get()
 	}

@@ -122,7 +122,7 @@ func (m *member) Clear(ctx context.Context) error {
 		_ = m.plugin.Run(pctx) // If the network driver fails, the Docker Engine call below returns an error.
 	}()
 	clusterID := m.parts.Record.Get().ClusterID
-	if err := m.engine.RemoveAll(ctx, clusterID); errdefs.IsUnavailable(err) {
+	if err := m.engine.Tasks.RemoveAll(ctx, clusterID); errdefs.IsUnavailable(err) {
 		errs = append(
 			errs,
 			fmt.Errorf(

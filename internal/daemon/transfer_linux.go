@@ -34,7 +34,7 @@ var imagePermitCall = rpc.Call[images.Permission, rpc.None]{
 func workerDir(dataDir string) string { return filepath.Join(dataDir, "worker") }
 
 // newImageFetcher returns the component that downloads images from other nodes.
-func newImageFetcher(engine *docker.Executor, stored *images.Store, p *peers, log *zap.Logger) *images.Fetcher {
+func newImageFetcher(engine *docker.Images, stored *images.Store, p *peers, log *zap.Logger) *images.Fetcher {
 	addr := func(s api.ImageSource) string { return p.currentAddr(s.NodeID, s.Addr) }
 	return images.New(images.Config{
 		Engine: engine, Store: stored, Log: log,
@@ -54,7 +54,7 @@ func newImageFetcher(engine *docker.Executor, stored *images.Store, p *peers, lo
 }
 
 // newImageSource returns the component that serves images to other nodes.
-func newImageSource(engine *docker.Executor, stored *images.Store, dir string, p *peers, log *zap.Logger) *images.Source {
+func newImageSource(engine *docker.Images, stored *images.Store, dir string, p *peers, log *zap.Logger) *images.Source {
 	return images.NewSource(images.SourceConfig{
 		Engine: engine, Store: stored, Dir: dir, Log: log, Caller: rpc.Identify,
 		Permit: func(ctx context.Context, want images.Permission) error {

@@ -18,7 +18,7 @@ import (
 // newUsage returns the sampler that collects all usage metrics of this node and its tasks.
 func (h *host) newUsage(state func() *api.NodeState) *usage.Sampler {
 	return usage.New(usage.Config{
-		State: state, EngineDir: h.engine.DataDir, Flows: func(do func(netkit.Flow)) error { return h.mesh.flows(state(), do) }, Traffic: h.mesh.traffic(h.log),
+		State: state, EngineDir: h.engine.Conn.DataDir, Flows: func(do func(netkit.Flow)) error { return h.mesh.flows(state(), do) }, Traffic: h.mesh.traffic(h.log),
 		History: h.history, Routes: routeCounts(state, h.mesh.http), RouteBounds: router.DurationBounds[:],
 	})
 }

@@ -14,10 +14,10 @@ import (
 )
 
 // newVolumeAgent returns the agent that manages the volumes on this node.
-func newVolumeAgent(engine *docker.Executor, p *peers, state func() *api.NodeState, log *zap.Logger) *volume.Agent {
+func newVolumeAgent(engine *docker.Engine, p *peers, state func() *api.NodeState, log *zap.Logger) *volume.Agent {
 	return volume.New(volume.Config{
-		Engine:     docker.AllVolumes{Executor: engine},
-		AdoptFiles: engine.ProjectFiles().Adopt,
+		Engine:     engine.AllVolumes,
+		AdoptFiles: engine.ProjectFiles.Adopt,
 		State:      state,
 		Caller:     rpc.Identify,
 		Log:        log,

@@ -28,8 +28,8 @@ const noDetachKeys = "ctrl-^,ctrl-@,ctrl-],ctrl-@,ctrl-^"
 
 // Attach connects to the container of a task. If the container has not started yet, no output is missed. The
 // caller must close the connection.
-func (e *Executor) Attach(ctx context.Context, taskID string, o api.ExecOptions) (*Attached, error) {
-	c, id, err := e.taskContainer(ctx, taskID)
+func (cm *Commands) Attach(ctx context.Context, taskID string, o api.ExecOptions) (*Attached, error) {
+	c, id, err := cm.conn.taskContainer(ctx, taskID)
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
 	"github.com/tonistiigi/fsutil"
+	"go.uber.org/zap"
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
@@ -26,11 +27,20 @@ import (
 	"shoal/task/builder/steplimit"
 )
 
-var _ builder.Engine = (*Executor)(nil)
+// Builds builds images, and manages the build cache.
+type Builds struct {
+	conn           *Connection
+	images         *Images
+	platformDigest func(ctx context.Context, image, platform string, logins []string) (string, error) // see Config.PlatformDigest
+	log            *zap.Logger
+	relays         builder.RelayServer // serves the ADD downloads of builds by callers with limited permissions
+}
+
+var _ builder.Engine = (*Builds)(nil)
 
 // Build implements builder.Engine. It uses BuildKit, unless BuildKit is disabled in the engine's configuration.
-func (e *Executor) Build(ctx context.Context, job builder.Job, progress io.Writer) (id string, err error) {
-	c, err := e.engine(ctx)
+func (bs *Builds) Build(ctx context.Context, job builder.Job, progress io.Writer) (id string, err error) {
+	c, err := bs.conn.engine(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -39,28 +49,28 @@ func (e *Executor) Build(ctx context.Context, job builder.Job, progress io.Write
 		return "", engineLost(err)
 	}
 	isClassic := ping.BuilderVersion == build.BuilderV1
-	if err := e.nameBases(ctx, c, job.BuildRequest); err != nil {
+	if err := bs.nameBases(ctx, c, job.BuildRequest); err != nil {
 		return "", err
 	}
 	// With an outbound limit, buildLimited pins the base images itself, after it has checked their registries.
 	isGuarded := job.Limit != nil && job.Limit.Outbound != nil
 	if job.Pull && usesBuiltImages(job.BuildRequest) && !isGuarded {
 		job.BuildRequest = api.Clone(job.BuildRequest)
-		if job.Dockerfile, err = e.withLatestImages(ctx, c, job.BuildRequest); err != nil {
+		if job.Dockerfile, err = bs.withLatestImages(ctx, c, job.BuildRequest); err != nil {
 			return "", err
 		}
 	}
 	run := buildWith
 	if job.Limit != nil {
-		run = e.buildLimited
+		run = bs.buildLimited
 	}
 	if !isClassic {
-		stop := e.limitSteps(ctx, job.Memory)
+		stop := bs.limitSteps(ctx, job.Memory)
 		defer stop()
 	}
 	id, err = run(ctx, c, job, isClassic, progress)
 	// A build that changes nothing in its base may result in a converted image.
-	return e.received.clusterID(id, job.Image(), nil), explainKill(err, job.Memory)
+	return bs.images.received.clusterID(id, job.Image(), nil), explainKill(err, job.Memory)
 }
 
 // buildWith sends a build job to the engine without checking or rewriting its Dockerfile.
@@ -128,8 +138,8 @@ func openSession(ctx context.Context, c *client.Client, session *buildkit.Sessio
 }
 
 // CanBuild returns an error if the engine does not answer.
-func (e *Executor) CanBuild(ctx context.Context) error {
-	return e.do(ctx, func(c *client.Client) error {
+func (bs *Builds) CanBuild(ctx context.Context) error {
+	return bs.conn.do(ctx, func(c *client.Client) error {
 		_, err := c.Ping(ctx)
 		return err
 	})
@@ -227,4 +237,9 @@ func runBuild(ctx context.Context, c *client.Client, archive io.Reader, options 
 			fmt.Fprintln(progress, strings.TrimPrefix(line.ID+": "+line.Status, ": "))
 		}
 	}
+}
+
+// Image implements builder.Engine.
+func (bs *Builds) Image(ctx context.Context, name string, ids []string) (api.NodeImage, error) {
+	return bs.images.Image(ctx, name, ids)
 }

@@ -13,13 +13,13 @@ import (
 
 // nameBases gives the base images of a build the names by which its Dockerfile refers to them. A name is missing if an
 // image was removed and built again with the same ID, because its service then keeps the earlier name.
-func (e *Executor) nameBases(ctx context.Context, c *client.Client, r *api.BuildRequest) error {
+func (bs *Builds) nameBases(ctx context.Context, c *client.Client, r *api.BuildRequest) error {
 	for _, base := range r.Bases {
 		if _, err := c.ImageInspect(ctx, base.Name); !errdefs.IsNotFound(err) {
 			continue // The build reports other errors.
 		}
 		for _, id := range base.IDs {
-			id = e.localImageRef(ctx, id)
+			id = bs.images.localImageRef(ctx, id)
 			found, err := c.ImageInspect(ctx, id)
 			if err != nil || !api.ImageRunsOn(platformOf(found), withoutVariant(r.Platform)) {
 				continue
@@ -39,7 +39,7 @@ func usesBuiltImages(r *api.BuildRequest) bool { return len(r.Bases) > 0 || r.Ad
 
 // withLatestImages returns a Dockerfile in which each image from a registry has its current digest. This has the same
 // effect as the option to pull.
-func (e *Executor) withLatestImages(ctx context.Context, c *client.Client, r *api.BuildRequest) (string, error) {
+func (bs *Builds) withLatestImages(ctx context.Context, c *client.Client, r *api.BuildRequest) (string, error) {
 	options, latest := imagerefs.Options{Args: r.Args, Target: r.Target}, map[string]string{}
 	for _, name := range imagerefs.List(r.Dockerfile, options) {
 		if api.IsBuilt(name) || pinned(name) {
@@ -50,7 +50,7 @@ func (e *Executor) withLatestImages(ctx context.Context, c *client.Client, r *ap
 			return "", engineLost(err)
 		}
 		if err != nil {
-			return "", fmt.Errorf("cannot get image %s: %s", name, e.explainPull(nil, name, err))
+			return "", fmt.Errorf("cannot get image %s: %s", name, bs.images.explainPull(nil, name, err))
 		}
 		latest[name] = name + "@" + found.Descriptor.Digest.String()
 	}

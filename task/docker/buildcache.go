@@ -15,8 +15,8 @@ import (
 )
 
 // BuildCache implements builder.Engine.
-func (e *Executor) BuildCache(ctx context.Context) (records []builder.CacheRecord, err error) {
-	err = e.do(ctx, func(c *client.Client) error {
+func (bs *Builds) BuildCache(ctx context.Context) (records []builder.CacheRecord, err error) {
+	err = bs.conn.do(ctx, func(c *client.Client) error {
 		usage, err := measureDisk(ctx, c, types.BuildCacheObject)
 		for _, r := range usage.BuildCache {
 			records = append(records, cacheRecord(r))
@@ -45,8 +45,8 @@ func cacheRecord(r *build.CacheRecord) builder.CacheRecord {
 const recordsPerPrune = 100
 
 // PruneBuildCache implements builder.Engine. Images keep their layers.
-func (e *Executor) PruneBuildCache(ctx context.Context, ids []string) error {
-	return e.do(ctx, func(c *client.Client) error {
+func (bs *Builds) PruneBuildCache(ctx context.Context, ids []string) error {
+	return bs.conn.do(ctx, func(c *client.Client) error {
 		for some := range slices.Chunk(ids, recordsPerPrune) {
 			// The filter takes one value, which BuildKit reads as a quoted regular expression. IDs are alphanumeric.
 			filter := filters.NewArgs(filters.Arg("id", `"^(`+strings.Join(some, "|")+`)$"`))
@@ -54,7 +54,7 @@ func (e *Executor) PruneBuildCache(ctx context.Context, ids []string) error {
 			if err != nil {
 				return err
 			}
-			e.log.Info("pruned the build cache", zap.Int("records", len(report.CachesDeleted)), zap.Uint64("bytes", report.SpaceReclaimed))
+			bs.log.Info("pruned the build cache", zap.Int("records", len(report.CachesDeleted)), zap.Uint64("bytes", report.SpaceReclaimed))
 		}
 		return nil
 	})

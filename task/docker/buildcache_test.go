@@ -23,7 +23,7 @@ func testBuildCache(t *testing.T, b *bench) {
 			BuildOptions: api.BuildOptions{Dockerfile: "FROM scratch\nCOPY file /a\nCOPY file /b\n"},
 			Tag:          "0123456789ab",
 		}
-		id, err := b.Build(ctx, builder.Job{BuildRequest: request, Files: files}, io.Discard)
+		id, err := b.Builds.Build(ctx, builder.Job{BuildRequest: request, Files: files}, io.Discard)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -33,7 +33,7 @@ func testBuildCache(t *testing.T, b *bench) {
 	between := time.Now()
 	build("kept")
 	list := func() (gone, kept []string) {
-		records, err := b.BuildCache(ctx)
+		records, err := b.Builds.BuildCache(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,7 +52,7 @@ func testBuildCache(t *testing.T, b *bench) {
 		t.Fatalf("the builds have left the records %v and %v", gone, kept)
 	}
 	testbed.Eventually(t, time.Minute, func() error { // The engine releases records in the background.
-		if err := b.PruneBuildCache(ctx, gone); err != nil {
+		if err := b.Builds.PruneBuildCache(ctx, gone); err != nil {
 			return err
 		}
 		var left []string
@@ -61,7 +61,7 @@ func testBuildCache(t *testing.T, b *bench) {
 		}
 		return nil
 	})
-	if _, err := b.client.ImageInspect(ctx, image); err != nil {
+	if _, err := b.Conn.client.ImageInspect(ctx, image); err != nil {
 		t.Error(err)
 	}
 }

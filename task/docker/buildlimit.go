@@ -20,14 +20,14 @@ import (
 
 // buildLimited builds an image for a caller with limited permissions. The Dockerfile is checked and rewritten
 // before it is sent to the engine.
-func (e *Executor) buildLimited(ctx context.Context, c *client.Client, job builder.Job, isClassic bool, progress io.Writer) (id string, err error) {
-	relay := e.relays.NewRelay(job.BuildRequest, &api.OutboundLimit{})
+func (bs *Builds) buildLimited(ctx context.Context, c *client.Client, job builder.Job, isClassic bool, progress io.Writer) (id string, err error) {
+	relay := bs.relays.NewRelay(job.BuildRequest, &api.OutboundLimit{})
 	defer func() {
 		if failure := relay.Close(); err != nil && failure != nil && !errdefs.IsUnavailable(err) {
 			err = failure
 		}
 	}()
-	node := &buildNode{executor: e, client: c, request: job.BuildRequest, relay: relay, progress: progress, repositoryImage: job.RepositoryImage}
+	node := &buildNode{builds: bs, client: c, request: job.BuildRequest, relay: relay, progress: progress, repositoryImage: job.RepositoryImage}
 	checked := *job.BuildRequest
 	checked.Dockerfile, err = dockerfile.Restrict(ctx, job.BuildRequest, node, isClassic)
 	if err != nil {
@@ -39,7 +39,7 @@ func (e *Executor) buildLimited(ctx context.Context, c *client.Client, job build
 
 // buildNode implements dockerfile.Node.
 type buildNode struct {
-	executor *Executor
+	builds   *Builds
 	client   *client.Client
 	request  *api.BuildRequest
 	relay    *builder.Relay
@@ -93,7 +93,7 @@ func (n *buildNode) mustPull(name string) bool { return n.request.Pull && !api.I
 // local returns the image that the engine has under the given name. isHere is false if the engine has no such
 // image or the image is for a different platform.
 func (n *buildNode) local(ctx context.Context, name, platform string) (found image.InspectResponse, isHere bool, err error) {
-	if err := n.executor.refuseLocalID(ctx, name); err != nil {
+	if err := n.builds.images.refuseLocalID(ctx, name); err != nil {
 		return found, false, err
 	}
 	found, err = n.client.ImageInspect(ctx, name)
@@ -149,10 +149,10 @@ func (n *buildNode) resolve(ctx context.Context, name, platform, auth string) (r
 	if isNative || !slices.Contains(indexTypes, found.Descriptor.MediaType) {
 		return ref, platform, nil
 	}
-	if n.executor.cfg.PlatformDigest == nil {
+	if n.builds.platformDigest == nil {
 		return "", "", fmt.Errorf("cannot get image %s for platform %s on this node: remove --platform", name, platform)
 	}
-	digest, err := n.executor.cfg.PlatformDigest(outbound.WithLimit(ctx, n.request.Limit.Outbound), ref, platform, []string{auth})
+	digest, err := n.builds.platformDigest(outbound.WithLimit(ctx, n.request.Limit.Outbound), ref, platform, []string{auth})
 	if err != nil {
 		return "", "", fmt.Errorf("cannot get image %s: %w", name, err)
 	}
@@ -174,7 +174,7 @@ func (n *buildNode) pull(ctx context.Context, name, platform string) (string, er
 		return ref, err
 	}
 	fmt.Fprintln(n.progress, "Pulling base image", ref)
-	err = n.executor.recordNew(ctx, n.client, ref, ref, func() error {
+	err = n.builds.images.recordNew(ctx, n.client, ref, ref, func() error {
 		return fetch(ctx, n.client, ref, image.PullOptions{RegistryAuth: auth.Reveal(), Platform: platform}, 0)
 	})
 	if err != nil {
@@ -187,7 +187,7 @@ func (n *buildNode) explain(name string, err error) error {
 	if lostEngine(err) {
 		return engineLost(err)
 	}
-	return fmt.Errorf("cannot get image %s: %s", name, n.executor.explainPull(n.request.Limit.Outbound, name, err))
+	return fmt.Errorf("cannot get image %s: %s", name, n.builds.images.explainPull(n.request.Limit.Outbound, name, err))
 }
 
 // withKnownDigest appends to an image name the registry digest with which the engine pulled the image.

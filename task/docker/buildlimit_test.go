@@ -49,7 +49,7 @@ func TestBaseImagesAreGuarded(t *testing.T) {
 			})
 			r := &api.BuildRequest{Platform: "linux/amd64", Pull: tt.pull, Limit: &api.BuildLimit{Outbound: &api.OutboundLimit{Ports: tt.ports}}}
 			r.Dockerfile = "FROM " + name
-			_, err := e.Build(t.Context(), builder.Job{BuildRequest: r}, io.Discard)
+			_, err := e.Builds.Build(t.Context(), builder.Job{BuildRequest: r}, io.Discard)
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil || !strings.Contains(err.Error(), tt.want) || !slices.Equal(requests, tt.requests) {

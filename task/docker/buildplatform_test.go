@@ -48,7 +48,7 @@ func TestBaseImageOfAnotherPlatform(t *testing.T) {
 					w.WriteHeader(http.StatusNotFound)
 				}
 			})
-			e.cfg.PlatformDigest = func(ctx context.Context, image, platform string, _ []string) (string, error) {
+			e.Builds.platformDigest = func(ctx context.Context, image, platform string, _ []string) (string, error) {
 				if !strings.HasSuffix(image, top) || platform != "linux/arm64" || outbound.RegistryLimit(ctx, api.ImageHost(name)) == nil {
 					t.Errorf("asked for %s of %s, or without a limit", platform, image)
 				}
@@ -56,7 +56,7 @@ func TestBaseImageOfAnotherPlatform(t *testing.T) {
 			}
 			r := &api.BuildRequest{Platform: "linux/amd64", Limit: &api.BuildLimit{Outbound: &api.OutboundLimit{}}}
 			r.Dockerfile = "FROM " + tt.from
-			_, err := e.Build(t.Context(), builder.Job{BuildRequest: r}, io.Discard)
+			_, err := e.Builds.Build(t.Context(), builder.Job{BuildRequest: r}, io.Discard)
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil || !strings.Contains(err.Error(), "ONBUILD ADD") || !slices.Equal(pulls, []string{tt.pull}) {

@@ -14,8 +14,8 @@ const thisHost = steplimit.Host("/")
 
 // limitSteps limits the CPU and the memory of BuildKit's steps until stop is called. If the engine's files are not on this
 // host, the build runs without limits.
-func (e *Executor) limitSteps(ctx context.Context, memory api.BuildMemory) (stop func()) {
-	dir, err := e.DataDir(ctx)
+func (bs *Builds) limitSteps(ctx context.Context, memory api.BuildMemory) (stop func()) {
+	dir, err := bs.conn.DataDir(ctx)
 	if err != nil {
 		return func() {}
 	}

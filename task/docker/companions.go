@@ -68,8 +68,8 @@ func ranBeside(plain, task lifetime) bool {
 }
 
 // lifetimeOf returns the zero value for a container that no longer exists.
-func (e *Executor) lifetimeOf(ctx context.Context, c *client.Client, id string) (lifetime, error) {
-	in, err := e.inspectDuringCopy(ctx, c, id)
+func (pw *PlainWriters) lifetimeOf(ctx context.Context, c *client.Client, id string) (lifetime, error) {
+	in, err := pw.copies.inspectDuringCopy(ctx, c, id)
 	if errdefs.IsNotFound(err) {
 		return lifetime{}, nil
 	}
@@ -84,17 +84,17 @@ func (e *Executor) lifetimeOf(ctx context.Context, c *client.Client, id string) 
 }
 
 // isCompanion reports whether a plain container is a companion for the data of a task's mount, and records a new one.
-func (e *Executor) isCompanion(
+func (pw *PlainWriters) isCompanion(
 	ctx context.Context, c *client.Client, s *writerSurvey, other container.Summary, m container.MountPoint,
 ) (bool, error) {
 	if s.isUnderCompose(other) {
 		return false, nil
 	}
 	entry := companion{ContainerID: other.ID, Source: s.locate(m).Source, Service: s.own.Labels[labelServiceName], Target: m.Destination}
-	if e.companions.has(e.cfg.StateDir, entry) {
+	if pw.companions.has(pw.stateDir, entry) {
 		return true, nil
 	}
-	plain, err := e.lifetimeOf(ctx, c, other.ID)
+	plain, err := pw.lifetimeOf(ctx, c, other.ID)
 	if err != nil {
 		return false, err
 	}
@@ -103,13 +103,13 @@ func (e *Executor) isCompanion(
 		if t.Labels[labelServiceName] != entry.Service && !hasSameTarget {
 			continue
 		}
-		earlier, err := e.lifetimeOf(ctx, c, t.ID)
+		earlier, err := pw.lifetimeOf(ctx, c, t.ID)
 		if err != nil {
 			return false, err
 		}
 		if ranBeside(plain, earlier) {
-			if err := e.companions.add(e.cfg.StateDir, entry, s.plain); err != nil {
-				e.log.Warn("cannot save the containers that accompany tasks", zap.Error(err))
+			if err := pw.companions.add(pw.stateDir, entry, s.plain); err != nil {
+				pw.log.Warn("cannot save the containers that accompany tasks", zap.Error(err))
 			}
 			return true, nil
 		}
@@ -118,7 +118,7 @@ func (e *Executor) isCompanion(
 }
 
 // recordCompanionsOf records the companions of a task's container that is about to be removed.
-func (e *Executor) recordCompanionsOf(ctx context.Context, c *client.Client, in *container.InspectResponse) {
+func (pw *PlainWriters) recordCompanionsOf(ctx context.Context, c *client.Client, in *container.InspectResponse) {
 	isData := func(m mount.Mount) bool {
 		isGenerated := m.Target == hostsFilePath || m.Target == resolvConf
 		return !m.ReadOnly && m.Source != "" && (m.Type == mount.TypeVolume || api.MayHoldData(m.Source) && !isGenerated)
@@ -126,16 +126,16 @@ func (e *Executor) recordCompanionsOf(ctx context.Context, c *client.Client, in 
 	if in.ContainerJSONBase == nil || in.HostConfig == nil || !slices.ContainsFunc(requestedMounts(in.HostConfig), isData) {
 		return
 	}
-	s, err := e.surveyWriters(ctx, c, in.ID)
+	s, err := pw.surveyWriters(ctx, c, in.ID)
 	for _, m := range s.own.Mounts {
 		for _, other := range s.writersOf(m, s.plain) {
 			if err == nil {
-				_, err = e.isCompanion(ctx, c, s, other, m)
+				_, err = pw.isCompanion(ctx, c, s, other, m)
 			}
 		}
 	}
 	if err != nil && ctx.Err() == nil {
-		e.log.Warn("cannot find the containers that accompany a task", zap.String("container", in.ID), zap.Error(err))
+		pw.log.Warn("cannot find the containers that accompany a task", zap.String("container", in.ID), zap.Error(err))
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
@@ -22,11 +21,30 @@ import (
 // container's task was canceled.
 const cleanupTimeout = 10 * time.Second
 
+// Executor takes the containers of tasks from their creation to their removal. It implements task.Executor.
+type Executor struct {
+	cfg       Config
+	conn      *Connection
+	images    *Images
+	networks  *Networks
+	ports     *Ports
+	volumes   *LocalVolumes
+	files     *TaskFiles
+	projects  *projectMounts
+	logs      *Logs
+	writers   *PlainWriters
+	copies    *copyLocks
+	preStarts *preStarts
+	probes    *probes
+	signals   *signals
+	ends      *containerExits
+}
+
 // List implements task.Executor.
 func (e *Executor) List(ctx context.Context, clusterID string) ([]task.Container, error) {
-	withFiles, withResolver := e.files.begin(), e.resolvers.begin()
-	e.projects.BeginCollect()
-	found, err := e.find(ctx, labelCluster+"="+clusterID)
+	withFiles, withResolver := e.files.secrets.begin(), e.files.resolvers.begin()
+	e.projects.store.BeginCollect()
+	found, err := e.conn.find(ctx, labelCluster+"="+clusterID)
 	if err != nil {
 		return nil, err
 	}
@@ -41,27 +59,13 @@ func (e *Executor) List(ctx context.Context, clusterID string) ([]task.Container
 	has := func(taskID string) bool {
 		return slices.ContainsFunc(cs, func(c task.Container) bool { return c.TaskID == taskID })
 	}
-	e.files.sweep(withFiles, has)
-	e.resolvers.sweep(withResolver, has)
-	e.Mounts.Start(e.pathsToCheck(found)...)
-	e.collectProjectFiles(found)
-	e.sweepLogProbes(ctx, found)
-	e.listPreStart(ctx, found, cs)
+	e.files.secrets.sweep(withFiles, has)
+	e.files.resolvers.sweep(withResolver, has)
+	e.volumes.Mounts.Start(e.volumes.pathsToCheck(found)...)
+	e.projects.collect(found)
+	e.logs.sweepLogProbes(ctx, found)
+	e.preStarts.list(ctx, found, cs)
 	return cs, nil
-}
-
-// find returns all containers with the given labels.
-func (e *Executor) find(ctx context.Context, labels ...string) ([]container.Summary, error) {
-	c, err := e.engine(ctx)
-	if err != nil {
-		return nil, err
-	}
-	f := filters.NewArgs()
-	for _, l := range labels {
-		f.Add("label", l)
-	}
-	cs, err := c.ContainerList(ctx, container.ListOptions{All: true, Filters: f})
-	return cs, translateError(err)
 }
 
 // Inspect implements task.Executor.
@@ -75,12 +79,12 @@ func (e *Executor) Inspect(ctx context.Context, id string) (*task.Container, err
 		e.probes.nameOtherPorts(out)
 		e.probes.sockets.addFindings(out)
 		if out.Phase == task.Exited && in != nil {
-			e.projects.Exited(mountSources(in.Mounts))
+			e.projects.store.Exited(mountSources(in.Mounts))
 		}
 	case errdefs.IsNotFound(err):
 		e.probes.end(id)
 		// A hook must not outlive its task. After an error, the next list of containers removes it.
-		_ = e.do(ctx, func(c *client.Client) error { return e.removePreStart(ctx, c, id) })
+		_ = e.conn.do(ctx, func(c *client.Client) error { return e.preStarts.remove(ctx, c, id) })
 		e.copies.forget(id)
 	}
 	return out, err
@@ -89,11 +93,11 @@ func (e *Executor) Inspect(ctx context.Context, id string) (*task.Container, err
 // inspect returns the state of a container, the engine's response if there was one, and the container's
 // readiness condition. The condition is nil if the container has none.
 func (e *Executor) inspect(ctx context.Context, id string) (*task.Container, *container.InspectResponse, condition, error) {
-	c, err := e.engine(ctx)
+	c, err := e.conn.engine(ctx)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	in, err := e.inspectDuringCopy(ctx, c, id)
+	in, err := e.copies.inspectDuringCopy(ctx, c, id)
 	if err != nil {
 		err = translateError(err)
 		if out := e.ends.get(id); out != nil && errdefs.IsUnavailable(err) {
@@ -108,14 +112,14 @@ func (e *Executor) inspect(ctx context.Context, id string) (*task.Container, *co
 		return nil, nil, nil, &engineError{text: "container " + id + " is being removed", kind: errdefs.ErrNotFound}
 	}
 	out := observed(&in)
-	if err := e.observePreStart(ctx, c, out); err != nil {
+	if err := e.preStarts.observe(ctx, c, out); err != nil {
 		return nil, nil, nil, err
 	}
 	if out.Health == task.Unhealthy && e.copies.get(id).blockedLastCheck(in.State.Health.Log) {
 		out.Health = task.Starting // The container's health is unknown until the next health check.
 	}
 	out.Signalled = e.signals.to(id)
-	if err := e.explainExit(ctx, c, &in, out); err != nil {
+	if err := e.conn.explainExit(ctx, c, &in, out); err != nil {
 		return nil, nil, nil, err
 	}
 	return out, &in, e.probes.conditionOf(c, &in), nil
@@ -123,11 +127,11 @@ func (e *Executor) inspect(ctx context.Context, id string) (*task.Container, *co
 
 // Create implements task.Executor.
 func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignment) (id string, warnings []api.Note, err error) {
-	c, err := e.engine(ctx)
+	c, err := e.conn.engine(ctx)
 	if err != nil {
 		return "", nil, err
 	}
-	names, err := e.ensureNetworks(ctx, c, s, a)
+	names, err := e.networks.ensureNetworks(ctx, c, s, a)
 	if err != nil {
 		return "", nil, err
 	}
@@ -135,29 +139,29 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	if err != nil {
 		return "", nil, err
 	}
-	if err := e.checkMounts(ctx, cc.host.Mounts...); err != nil {
+	if err := e.volumes.checkMounts(ctx, cc.host.Mounts...); err != nil {
 		return "", nil, err
 	}
-	if cc.config.Image, err = e.imageFor(ctx, c, a.Revision); err != nil {
+	if cc.config.Image, err = e.images.imageFor(ctx, c, a.Revision); err != nil {
 		return "", nil, err
 	}
-	if err := e.checkPorts(ctx, s, a, cc); err != nil {
+	if err := e.ports.checkPorts(ctx, s, a, cc); err != nil {
 		return "", nil, err
 	}
 	if len(cc.networks) > 0 {
-		made, err := e.choosePorts(ctx, s, cc)
+		made, err := e.ports.choosePorts(ctx, s, cc)
 		if err != nil {
 			return "", nil, err
 		}
 		defer made()
 	}
-	defer e.files.created(a.Task.ID)
-	defer e.resolvers.created(a.Task.ID)
-	labelled, err := e.mountFiles(ctx, c, s, a, cc.host)
+	defer e.files.secrets.created(a.Task.ID)
+	defer e.files.resolvers.created(a.Task.ID)
+	labelled, err := e.files.mount(ctx, s, a, cc.host)
 	if err != nil {
 		return "", nil, err
 	}
-	hidden, release, err := e.mountProjectFiles(ctx, s, a, cc.host)
+	hidden, release, err := e.projects.mount(ctx, s, a, cc.host)
 	defer release()
 	if err != nil {
 		return "", nil, err
@@ -178,8 +182,8 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 		return "", nil, err
 	}
 	defer created()
-	made, err := e.createWithLogs(ctx, cc.host.LogConfig, s.TaskDefaults.LogDriver, func(logs container.LogConfig) (container.CreateResponse, error) {
-		logs, err := e.rotated(ctx, c, cc.config, logs)
+	made, err := e.logs.createWithLogs(ctx, cc.host.LogConfig, s.TaskDefaults.LogDriver, func(logs container.LogConfig) (container.CreateResponse, error) {
+		logs, err := e.logs.rotated(ctx, c, cc.config, logs)
 		if err != nil {
 			return container.CreateResponse{}, err
 		}
@@ -204,9 +208,9 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	if known {
 		rest = cc.networks // an earlier Create call may have been interrupted before it connected the networks
 	}
-	err = e.attach(ctx, c, id, rest)
+	err = connectNetworks(ctx, c, id, rest)
 	if err == nil {
-		err = e.addOwnName(a, id, cc.config, cc.host.Mounts)
+		err = e.files.addOwnName(a, id, cc.config, cc.host.Mounts)
 	}
 	if err == nil && len(labelled) > 0 {
 		err = labelFiles(ctx, c, id, a.Task.ID, labelled)
@@ -215,68 +219,24 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 		err = preflight(ctx, c, id, a.Revision.Spec.TaskTemplate.ContainerSpec.Mounts)
 	}
 	if err == nil {
-		err = e.createPreStart(ctx, c, s, a, cc, id)
+		err = e.preStarts.create(ctx, c, s, a, cc, id)
 	}
 	if err != nil {
 		// Remove the container here, because the caller gets only an error and never learns the container's ID.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		_ = e.removePreStart(ctx, c, id)
+		_ = e.preStarts.remove(ctx, c, id)
 		_ = c.ContainerRemove(ctx, id, container.RemoveOptions{RemoveVolumes: true, Force: true})
 		return "", nil, err
 	}
 	return id, warnings, nil
 }
 
-// mountFiles adds the task's secrets and configs to a container's mounts, and also a resolv.conf if the
-// container needs its own. labelled lists the file stores whose files need the container's SELinux label.
-func (e *Executor) mountFiles(
-	ctx context.Context,
-	c *client.Client,
-	s *api.NodeState,
-	a *api.Assignment,
-	host *container.HostConfig,
-) (labelled []*fileStore, err error) {
-	spec, files, err := filesOf(s, a)
-	if err != nil {
-		return nil, err
-	}
-	var resolver []file
-	if e.resolvers.dir != "" && len(e.cfg.DNS) > 0 && usesClusterDNSDirectly(s, a) && !mountsResolvConf(host.Mounts, files) {
-		resolver = []file{e.resolvConfFile(spec.DNSConfig, host.ReadonlyRootfs)}
-	}
-	resolver = append(resolver, e.ownHostsFile(s, a, host, files)...)
-	if len(files)+len(resolver) == 0 {
-		return nil, nil
-	}
-	on, err := e.fileHost(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, set := range []struct {
-		store *fileStore
-		files []file
-	}{{e.files, files}, {e.resolvers, resolver}} {
-		if err := on.own(set.files); err != nil {
-			return nil, err
-		}
-		mounts, err := set.store.put(a.Task.ID, set.files)
-		if err != nil {
-			return nil, err
-		}
-		host.Mounts = slices.Concat(host.Mounts, mounts)
-		if on.selinux && len(mounts) > 0 {
-			labelled = append(labelled, set.store)
-		}
-	}
-	return labelled, nil
-}
-
 // ownContainer resolves a container name conflict. It returns the ID of the existing container if that
 // container belongs to the same task, which happens when an earlier call created the container but the
 // engine's response was lost.
 func (e *Executor) ownContainer(ctx context.Context, name, taskID string, conflict error) (string, error) {
-	found, err := e.find(ctx, labelTaskID+"="+taskID)
+	found, err := e.conn.find(ctx, labelTaskID+"="+taskID)
 	if err != nil {
 		return "", err
 	}
@@ -290,8 +250,8 @@ func (e *Executor) ownContainer(ctx context.Context, name, taskID string, confli
 	return "", conflict
 }
 
-// attach connects a container to each of the given networks that it is not connected to yet.
-func (e *Executor) attach(ctx context.Context, c *client.Client, id string, to []attachment) error {
+// connectNetworks connects a container to each of the given networks that it is not connected to yet.
+func connectNetworks(ctx context.Context, c *client.Client, id string, to []attachment) error {
 	if len(to) == 0 {
 		return nil
 	}
@@ -323,22 +283,22 @@ func endpoints(to []attachment) *network.NetworkingConfig {
 
 // Start implements task.Executor.
 func (e *Executor) Start(ctx context.Context, id string) error {
-	release, err := e.activateProjectFiles(ctx, id)
+	release, err := e.projects.activate(ctx, id)
 	defer release()
 	if err != nil {
 		return err
 	}
-	if err := e.startNextHook(ctx, id); err != nil {
+	if err := e.preStarts.startNextHook(ctx, id); err != nil {
 		return err
 	}
-	err = e.do(ctx, func(c *client.Client) error {
+	err = e.conn.do(ctx, func(c *client.Client) error {
 		return c.ContainerStart(ctx, id, container.StartOptions{})
 	})
-	if err != nil && e.files.lost(err) {
+	if err != nil && e.files.secrets.lost(err) {
 		return &engineError{text: "its secrets and configs were in memory, and were lost when the host restarted", kind: errdefs.ErrFailedPrecondition}
 	}
 	if err != nil {
-		return e.addPortOwner(ctx, id, err)
+		return e.ports.addPortOwner(ctx, id, err)
 	}
 	return nil
 }
@@ -347,8 +307,8 @@ func (e *Executor) Start(ctx context.Context, id string) error {
 // container.
 func (e *Executor) Stop(ctx context.Context, id string) error {
 	defer e.copies.interrupt(id)()
-	return e.do(ctx, func(c *client.Client) error {
-		if err := e.stopPreStart(ctx, c, id); err != nil {
+	return e.conn.do(ctx, func(c *client.Client) error {
+		if err := e.preStarts.stop(ctx, c, id); err != nil {
 			return err
 		}
 		return c.ContainerStop(ctx, id, container.StopOptions{})
@@ -358,13 +318,13 @@ func (e *Executor) Stop(ctx context.Context, id string) error {
 // Remove implements task.Executor.
 func (e *Executor) Remove(ctx context.Context, id string) error {
 	defer e.copies.interrupt(id)()
-	return e.do(ctx, func(c *client.Client) error {
+	return e.conn.do(ctx, func(c *client.Client) error {
 		in, err := c.ContainerInspect(ctx, id)
 		if err != nil {
 			return err
 		}
-		e.recordCompanionsOf(ctx, c, &in)
-		if err := e.removePreStart(ctx, c, id); err != nil {
+		e.writers.recordCompanionsOf(ctx, c, &in)
+		if err := e.preStarts.remove(ctx, c, id); err != nil {
 			return err
 		}
 		if err := c.ContainerRemove(ctx, id, container.RemoveOptions{RemoveVolumes: true, Force: true}); err != nil {
@@ -373,17 +333,9 @@ func (e *Executor) Remove(ctx context.Context, id string) error {
 		e.probes.end(id)
 		e.copies.forget(id)
 		if in.Config != nil {
-			e.files.drop(in.Config.Labels[labelTaskID])
-			e.resolvers.drop(in.Config.Labels[labelTaskID])
+			e.files.secrets.drop(in.Config.Labels[labelTaskID])
+			e.files.resolvers.drop(in.Config.Labels[labelTaskID])
 		}
 		return nil
 	})
-}
-
-func (e *Executor) do(ctx context.Context, f func(*client.Client) error) error {
-	c, err := e.engine(ctx)
-	if err != nil {
-		return err
-	}
-	return translateError(f(c))
 }

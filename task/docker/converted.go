@@ -17,14 +17,14 @@ import (
 // between the two, so that the leader and other nodes see only the cluster's ID.
 
 // RecordConversion implements images.Engine.
-func (e *Executor) RecordConversion(ctx context.Context, localID string, conversion images.Conversion) error {
-	return e.do(ctx, func(c *client.Client) error {
+func (im *Images) RecordConversion(ctx context.Context, localID string, conversion images.Conversion) error {
+	return im.conn.do(ctx, func(c *client.Client) error {
 		_, err := c.ImageInspect(ctx, localID)
 		if err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
 		conversion.Name = familiar(conversion.Name)
-		if err := e.received.addConversion(localID, conversion, err == nil); err != nil {
+		if err := im.received.addConversion(localID, conversion, err == nil); err != nil {
 			return fmt.Errorf("record the image's ID: %w", err)
 		}
 		return nil
@@ -63,13 +63,13 @@ func (r *received) conversionOf(id string) (localID string, conversion images.Co
 }
 
 // ResolveImage implements images.Engine.
-func (e *Executor) ResolveImage(ctx context.Context, id string) (localID string, manifests []string) {
-	localID, conversion := e.received.conversionOf(id)
+func (im *Images) ResolveImage(ctx context.Context, id string) (localID string, manifests []string) {
+	localID, conversion := im.received.conversionOf(id)
 	if localID == id {
 		return id, nil
 	}
 	// The engine may have got the original since. Other errors show in the caller's next request.
-	err := e.do(ctx, func(c *client.Client) error {
+	err := im.conn.do(ctx, func(c *client.Client) error {
 		_, err := c.ImageInspect(ctx, id)
 		return err
 	})
@@ -80,8 +80,8 @@ func (e *Executor) ResolveImage(ctx context.Context, id string) (localID string,
 }
 
 // localImageRef returns the reference by which the engine finds an image. It changes only the IDs of converted images.
-func (e *Executor) localImageRef(ctx context.Context, ref string) string {
-	local, _ := e.ResolveImage(ctx, ref)
+func (im *Images) localImageRef(ctx context.Context, ref string) string {
+	local, _ := im.ResolveImage(ctx, ref)
 	return local
 }
 
@@ -114,13 +114,13 @@ func (r *received) clusterID(localID, name string, asked []string) string {
 
 // refuseLocalID returns an error if ref is the local ID of a converted build, or a prefix of that ID. Managers keep users
 // from the builds of other stacks, but they recognize only the cluster's IDs.
-func (e *Executor) refuseLocalID(ctx context.Context, ref string) error {
+func (im *Images) refuseLocalID(ctx context.Context, ref string) error {
 	digits := strings.TrimPrefix(ref, "sha256:")
 	if digits == "" || strings.Trim(digits, "0123456789abcdef") != "" {
 		return nil
 	}
 	var id string
-	err := e.do(ctx, func(c *client.Client) error {
+	err := im.conn.do(ctx, func(c *client.Client) error {
 		in, err := c.ImageInspect(ctx, ref)
 		id = in.ID
 		return err
@@ -129,7 +129,7 @@ func (e *Executor) refuseLocalID(ctx context.Context, ref string) error {
 		return err
 	}
 	isBuild := func(c images.Conversion) bool { return api.IsBuilt(c.Name) && !api.IsSpareCopy(c.Name) }
-	if strings.HasPrefix(id, "sha256:"+digits) && slices.ContainsFunc(e.received.get(id).Conversions, isBuild) {
+	if strings.HasPrefix(id, "sha256:"+digits) && slices.ContainsFunc(im.received.get(id).Conversions, isBuild) {
 		return refuse("image %s is an ID that only this node uses: use the image's name", ref)
 	}
 	return nil

@@ -33,17 +33,17 @@ func TestIDsOfConvertedImage(t *testing.T) {
 	}))
 	t.Cleanup(engine.Close)
 	dir := t.TempDir()
-	open := func() *Executor {
+	open := func() *Engine {
 		e := New(Config{Host: "tcp://" + engine.Listener.Addr().String(), StateDir: dir})
 		t.Cleanup(func() { _ = e.Close() })
 		return e
 	}
 	for _, tag := range []string{"a", "b"} {
 		e := open()
-		if _, err := e.NameFor(t.Context(), local, built+tag); err != nil {
+		if _, err := e.Images.NameFor(t.Context(), local, built+tag); err != nil {
 			t.Fatal(err)
 		}
-		if err := e.RecordConversion(t.Context(), local, images.Conversion{ID: "sha256:" + tag, Name: built + tag}); err != nil {
+		if err := e.Images.RecordConversion(t.Context(), local, images.Conversion{ID: "sha256:" + tag, Name: built + tag}); err != nil {
 			t.Fatal(err)
 		}
 		loaded = true
@@ -56,19 +56,19 @@ func TestIDsOfConvertedImage(t *testing.T) {
 		{"app", "sha256:b", "sha256:b"},
 		{"app", local, local},
 	} {
-		found, err := e.Image(t.Context(), c.name, []string{c.asked, "sha256:c"})
+		found, err := e.Images.Image(t.Context(), c.name, []string{c.asked, "sha256:c"})
 		if err != nil || found.ID != c.want || !slices.Equal(found.Held, []string{c.asked}) {
 			t.Errorf("%+v: %+v, %v", c, found, err)
 		}
 	}
-	if held, err := e.HeldImages(t.Context(), []string{"sha256:a", "sha256:c"}); err != nil || len(held) != 1 {
+	if held, err := e.Images.HeldImages(t.Context(), []string{"sha256:a", "sha256:c"}); err != nil || len(held) != 1 {
 		t.Errorf("held: %v, %v", held, err)
 	}
-	if all, err := e.Images(t.Context()); err != nil || !slices.Equal(all[0].ClusterIDs, []string{"sha256:a", "sha256:b"}) {
+	if all, err := e.Images.Images(t.Context()); err != nil || !slices.Equal(all[0].ClusterIDs, []string{"sha256:a", "sha256:b"}) {
 		t.Errorf("images for garbage collection: %+v, %v", all, err)
 	}
 	for ref, refused := range map[string]bool{local: true, "10c": true, "cafe": false, "sha256:a": false, built + "a": false} {
-		if err := e.refuseLocalID(t.Context(), ref); (err != nil) != refused {
+		if err := e.Images.refuseLocalID(t.Context(), ref); (err != nil) != refused {
 			t.Errorf("%s: %v", ref, err)
 		}
 	}

@@ -23,6 +23,7 @@ var errCopyInterrupted = errors.New("the copy was canceled: the task is stopping
 
 // copyLocks tracks the copies of each container, by container ID.
 type copyLocks struct {
+	conn     *Connection
 	stopping sync.Map
 
 	mu sync.Mutex
@@ -92,7 +93,7 @@ func (l copyLock) blockedLastCheck(log []*container.HealthcheckResult) bool {
 // caller must call cancel at the end of the copy.
 func (t *RunningTask) BeginCopy(parent context.Context) (ctx context.Context, cancel context.CancelCauseFunc) {
 	ctx, cancel = context.WithCancelCause(parent)
-	locks, id, pid := &t.executor.copies, t.container.ID, t.container.State.Pid
+	locks, id, pid := t.tools.copies, t.container.ID, t.container.State.Pid
 	isVisible := inContainer(pid, id)
 	began := time.Now()
 	locks.begin(t.container)
@@ -114,10 +115,10 @@ func (t *RunningTask) BeginCopy(parent context.Context) (ctx context.Context, ca
 
 // inspectDuringCopy inspects a container without waiting for a copy. It returns the state from before the copy if the
 // engine's list, which needs no lock, confirms that state.
-func (e *Executor) inspectDuringCopy(ctx context.Context, c *client.Client, id string) (container.InspectResponse, error) {
-	if lock := e.copies.get(id); lock.copies > 0 {
+func (l *copyLocks) inspectDuringCopy(ctx context.Context, c *client.Client, id string) (container.InspectResponse, error) {
+	if lock := l.get(id); lock.copies > 0 {
 		was := observed(&lock.before)
-		listed, _ := e.find(ctx, labelTaskID+"="+was.TaskID) // The inspection below reports a failed engine.
+		listed, _ := l.conn.find(ctx, labelTaskID+"="+was.TaskID) // The inspection below reports a failed engine.
 		for _, now := range listed {
 			if now.ID == id && now.State == lock.before.State.Status && listedHealth(now.Status) == was.Health {
 				return lock.before, nil

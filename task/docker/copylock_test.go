@@ -27,7 +27,7 @@ func testStopDuringCopy(t *testing.T, b *bench) {
 	stopWorker()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	running, err := b.RunningTask(ctx, a.Task.ID)
+	running, err := b.Tools.RunningTask(ctx, a.Task.ID)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,10 +39,10 @@ func testStopDuringCopy(t *testing.T, b *bench) {
 	if _, err := archive.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.Inspect(ctx, running.container.ID); err != nil || copying.Err() != nil {
+	if _, err := b.Tasks.Inspect(ctx, running.container.ID); err != nil || copying.Err() != nil {
 		t.Fatalf("inspection: %v; copy: %v", err, copying.Err())
 	}
-	if err := b.Stop(ctx, running.container.ID); err != nil {
+	if err := b.Tasks.Stop(ctx, running.container.ID); err != nil {
 		t.Fatal(err)
 	}
 	<-copying.Done()

@@ -23,9 +23,15 @@ import (
 // debugCreateTimeout limits the creation of a debug container, which a lost client does not cancel.
 const debugCreateTimeout = 2 * time.Minute
 
-// debugSessions tracks the debug containers that have a client.
-type debugSessions struct {
-	active   sync.Map    // The keys are container names.
+// Tools gives port-forward, cp and debug access to running tasks.
+type Tools struct {
+	conn    *Connection
+	images  *Images
+	copies  *copyLocks
+	network ContainerNetwork
+	log     *zap.Logger
+
+	active   sync.Map    // The keys are the names of the debug containers that have a client.
 	leftover notify.Chan // leftover is notified when a container could not be removed.
 }
 
@@ -37,7 +43,7 @@ func (t *RunningTask) Debug(ctx context.Context, r api.ToolRequest, progress io.
 	if err := t.pullDebugImage(ctx, r, name, progress); err != nil {
 		return 0, err
 	}
-	if err := t.executor.refuseLocalID(ctx, o.Image); err != nil {
+	if err := t.tools.images.refuseLocalID(ctx, o.Image); err != nil {
 		return 0, err
 	}
 	image, err := t.engine.ImageInspect(ctx, o.Image)
@@ -48,12 +54,11 @@ func (t *RunningTask) Debug(ctx context.Context, r api.ToolRequest, progress io.
 	if image.Config != nil {
 		imageLabels = image.Config.Labels
 	}
-	sessions := &t.executor.debug
-	sessions.active.Store(name, true)
+	t.tools.active.Store(name, true)
 	defer func() {
-		sessions.active.Delete(name)
-		if t.executor.removeDebugContainer(context.WithoutCancel(ctx), name) != nil {
-			sessions.leftover.Notify()
+		t.tools.active.Delete(name)
+		if t.tools.removeDebugContainer(context.WithoutCancel(ctx), name) != nil {
+			t.tools.leftover.Notify()
 		}
 	}()
 	// If this request were canceled, the container could appear after its removal.
@@ -73,7 +78,7 @@ func (t *RunningTask) pullDebugImage(ctx context.Context, r api.ToolRequest, nam
 	}
 	fmt.Fprintln(progress, "Pulling", familiar(r.Debug.Image))
 	auths := distinctCredentials(append([]string{""}, secret.RevealAll(r.RegistryAuths)...)...)
-	_, err := t.executor.pullNow(ctx, t.engine, wantedImage{ref: r.Debug.Image, auths: auths, key: name, limit: r.PullLimit}, false)
+	_, err := t.tools.images.pullNow(ctx, t.engine, wantedImage{ref: r.Debug.Image, auths: auths, key: name, limit: r.PullLimit}, false)
 	if errdefs.IsNotFound(err) {
 		return fmt.Errorf("%w: use --image with an image that the task's node has or can pull", err)
 	}
@@ -123,41 +128,41 @@ func awaitExit(exited <-chan container.WaitResponse, failed <-chan error) (exitC
 }
 
 // CollectDebugContainers removes the debug containers that an earlier daemon or a failed removal has left, until ctx is canceled.
-func (e *Executor) CollectDebugContainers(ctx context.Context) error {
+func (ts *Tools) CollectDebugContainers(ctx context.Context) error {
 	for {
 		backoff := reconcile.Backoff{Min: time.Second, Max: time.Minute}
 		for range backoff.Attempts(ctx) {
-			err := e.removeLeftoverDebugContainers(ctx)
+			err := ts.removeLeftoverDebugContainers(ctx)
 			if err == nil {
 				break
 			}
-			e.log.Debug("cannot remove debug containers; retrying", zap.Error(err))
+			ts.log.Debug("cannot remove debug containers; retrying", zap.Error(err))
 		}
 		select {
-		case <-e.debug.leftover:
+		case <-ts.leftover:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-func (e *Executor) removeLeftoverDebugContainers(ctx context.Context) error {
-	found, err := e.find(ctx, labelDebug)
+func (ts *Tools) removeLeftoverDebugContainers(ctx context.Context) error {
+	found, err := ts.conn.find(ctx, labelDebug)
 	for _, c := range found {
 		name := c.Labels[labelDebug]
-		_, isActive := e.debug.active.Load(name)
+		_, isActive := ts.active.Load(name)
 		// A container with another name has only inherited the label from an image that was committed from a debug container.
 		if !isActive && slices.Contains(c.Names, "/"+name) {
-			err = errors.Join(err, e.removeDebugContainer(ctx, c.ID))
+			err = errors.Join(err, ts.removeDebugContainer(ctx, c.ID))
 		}
 	}
 	return err
 }
 
-func (e *Executor) removeDebugContainer(ctx context.Context, ref string) error {
+func (ts *Tools) removeDebugContainer(ctx context.Context, ref string) error {
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	c, err := e.engine(ctx)
+	c, err := ts.conn.engine(ctx)
 	if err == nil {
 		err = c.ContainerRemove(ctx, ref, container.RemoveOptions{RemoveVolumes: true, Force: true})
 	}

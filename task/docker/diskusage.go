@@ -22,9 +22,12 @@ const (
 	diskUsageTimeout = 10 * time.Minute
 )
 
-// diskUsage measures the engine's disk usage. Each object type is measured separately. A measurement
+// DiskMeter measures the engine's disk usage. Each object type is measured separately. A measurement
 // continues even if no request is waiting for it any more, so that the next request can use the result.
-type diskUsage struct {
+type DiskMeter struct {
+	conn    *Connection
+	volumes *LocalVolumes
+
 	mu      sync.Mutex
 	parts   map[types.DiskUsageObject]*diskPart
 	running sync.WaitGroup
@@ -32,14 +35,14 @@ type diskUsage struct {
 	end     context.CancelFunc
 }
 
-func newDiskUsage() *diskUsage {
-	d := &diskUsage{parts: map[types.DiskUsageObject]*diskPart{}}
+func newDiskMeter(conn *Connection, volumes *LocalVolumes) *DiskMeter {
+	d := &DiskMeter{conn: conn, volumes: volumes, parts: map[types.DiskUsageObject]*diskPart{}}
 	d.life, d.end = context.WithCancel(context.Background())
 	return d
 }
 
 // close cancels all running disk usage measurements.
-func (d *diskUsage) close() {
+func (d *DiskMeter) close() {
 	d.end()
 	d.running.Wait()
 }
@@ -57,7 +60,7 @@ type diskPart struct {
 // types separately.
 const allDiskObjects types.DiskUsageObject = ""
 
-func (d *diskUsage) part(kind types.DiskUsageObject) *diskPart {
+func (d *DiskMeter) part(kind types.DiskUsageObject) *diskPart {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.parts[kind] == nil {
@@ -68,7 +71,7 @@ func (d *diskUsage) part(kind types.DiskUsageObject) *diskPart {
 
 // get returns a recent disk usage measurement. If ctx is canceled before a new measurement finishes, it
 // returns the previous measurement.
-func (d *diskUsage) get(
+func (d *DiskMeter) get(
 	ctx context.Context,
 	kind types.DiskUsageObject,
 	measure func(context.Context) (types.DiskUsage, error),
@@ -111,14 +114,14 @@ func (p *diskPart) measure(ctx context.Context, done chan struct{}, measure func
 
 // DiskUsage returns the engine's disk usage. If ctx is canceled before an object type has been measured, the
 // result for that type is missing or outdated. A later call returns the finished measurement.
-func (e *Executor) DiskUsage(ctx context.Context) (api.NodeDisk, error) {
-	u, err := e.measureEngine(ctx)
+func (d *DiskMeter) DiskUsage(ctx context.Context) (api.NodeDisk, error) {
+	u, err := d.measureEngine(ctx)
 	if err != nil {
 		return api.NodeDisk{}, err
 	}
 	out := api.NodeDisk{Age: u.age, HungVolume: u.hungVolume}
 	u.summarize(&out)
-	if root, err := e.DataDir(ctx); err == nil {
+	if root, err := d.conn.DataDir(ctx); err == nil {
 		logs := logSizes(root)
 		for _, size := range logs {
 			out.Logs += size
@@ -129,8 +132,8 @@ func (e *Executor) DiskUsage(ctx context.Context) (api.NodeDisk, error) {
 }
 
 // measureEngine returns the measurements of all object types that are available when ctx is canceled.
-func (e *Executor) measureEngine(ctx context.Context) (engineDisk, error) {
-	c, err := e.engine(ctx)
+func (d *DiskMeter) measureEngine(ctx context.Context) (engineDisk, error) {
+	c, err := d.conn.engine(ctx)
 	if err != nil {
 		return engineDisk{}, err
 	}
@@ -138,7 +141,7 @@ func (e *Executor) measureEngine(ctx context.Context) (engineDisk, error) {
 	if versions.LessThan(c.ClientVersion(), "1.42") {
 		kinds = []types.DiskUsageObject{allDiskObjects}
 	}
-	volumes, err := e.scanVolumes(ctx)
+	volumes, err := d.volumes.scanVolumes(ctx)
 	if err != nil {
 		return engineDisk{}, err
 	}
@@ -151,7 +154,7 @@ func (e *Executor) measureEngine(ctx context.Context) (engineDisk, error) {
 	var all sync.WaitGroup
 	for i, kind := range kinds {
 		all.Go(func() {
-			found[i], at[i], errs[i] = e.disk.get(ctx, kind, func(ctx context.Context) (types.DiskUsage, error) { return measureDisk(ctx, c, kind) })
+			found[i], at[i], errs[i] = d.get(ctx, kind, func(ctx context.Context) (types.DiskUsage, error) { return measureDisk(ctx, c, kind) })
 		})
 	}
 	all.Wait()

@@ -68,7 +68,7 @@ func TestSharedLayersInUseAreNotReclaimable(t *testing.T) {
 // must continue after the request times out, and later requests must get its result.
 func TestSlowEngine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, calls, fail := newDiskUsage(), 0, error(nil)
+		d, calls, fail := newDiskMeter(nil, nil), 0, error(nil)
 		defer d.close()
 		ask := func() (int64, error) {
 			ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)

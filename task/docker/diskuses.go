@@ -11,8 +11,8 @@ import (
 
 // DiskUses returns the sizes of the things in the engine's data directory, keyed by descriptions such as
 // "volume shop_data". complete is false if ctx was canceled before the engine had measured everything.
-func (e *Executor) DiskUses(ctx context.Context, dir string) (uses map[string]uint64, complete bool) {
-	containers, err := e.find(ctx)
+func (d *DiskMeter) DiskUses(ctx context.Context, dir string) (uses map[string]uint64, complete bool) {
+	containers, err := d.conn.find(ctx)
 	if err != nil {
 		return nil, false
 	}
@@ -21,7 +21,7 @@ func (e *Executor) DiskUses(ctx context.Context, dir string) (uses map[string]ui
 	for _, c := range containers {
 		uses["container logs of "+describeOwner(&c)] += logs[c.ID]
 	}
-	measured, err := e.measureEngine(ctx)
+	measured, err := d.measureEngine(ctx)
 	if err != nil {
 		return uses, false
 	}

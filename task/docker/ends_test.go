@@ -45,7 +45,7 @@ func TestEndWhileEngineStops(t *testing.T) {
 	ctx, stop := t.Context(), make(chan struct{})
 	go func() {
 		defer close(stop)
-		_ = e.Watch(ctx, func() {}, func(id string) {
+		_ = e.Tasks.Watch(ctx, func() {}, func(id string) {
 			if id == "task-last" {
 				stop <- struct{}{}
 			}
@@ -58,7 +58,7 @@ func TestEndWhileEngineStops(t *testing.T) {
 		"restarted": nil,
 		"unknown":   nil,
 	} {
-		got, err := e.Inspect(t.Context(), id)
+		got, err := e.Tasks.Inspect(t.Context(), id)
 		if diff := cmp.Diff(want, got, cmp.Comparer(time.Time.Equal)); diff != "" || (err == nil) != (want != nil) {
 			t.Errorf("%s: %v\n%s", id, err, diff)
 		}

@@ -48,7 +48,7 @@ func TestEngine(t *testing.T) {
 
 // bench is a test fixture that acts as a separate cluster on a shared real engine.
 type bench struct {
-	*Executor
+	*Engine
 	cluster, image string
 
 	mu       sync.Mutex
@@ -61,11 +61,11 @@ func newBench(t *testing.T, host string) *bench {
 	b := &bench{
 		cluster: api.NewID(), statuses: map[string]swarm.TaskStatus{}, changed: make(chan struct{}, 1),
 	}
-	b.Executor = New(Config{Host: host, NetworkDriver: "bridge", IPAMDriver: "default", FilesDir: "/run/shoal/test-" + b.cluster})
+	b.Engine = New(Config{Host: host, NetworkDriver: "bridge", IPAMDriver: "default", FilesDir: "/run/shoal/test-" + b.cluster})
 	// This registry refuses connections at once, so that pulls fail without delay.
 	b.image = "127.0.0.1:1/shoal-task-test:" + b.cluster
 	t.Cleanup(func() { _ = b.Close() })
-	c, err := b.engine(t.Context())
+	c, err := b.Conn.engine(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func newBench(t *testing.T, host string) *bench {
 	_ = progress.Close()
 	t.Cleanup(func() {
 		ctx := context.Background()
-		if err := b.RemoveAll(ctx, b.cluster); err != nil {
+		if err := b.Tasks.RemoveAll(ctx, b.cluster); err != nil {
 			t.Error(err)
 		}
 		if _, err := c.ImageRemove(ctx, b.image, image.RemoveOptions{}); err != nil {
@@ -170,7 +170,7 @@ func (b *bench) await(t *testing.T, id string, state swarm.TaskState) swarm.Task
 // work runs a worker until the test ends or the returned function is called.
 func (b *bench) work(t *testing.T, dir string) (*task.Worker, func()) {
 	t.Helper()
-	w := task.New(task.Config{Executor: b, Report: b.report, StateDir: dir})
+	w := task.New(task.Config{Executor: b.Tasks, Report: b.report, StateDir: dir})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); _ = w.Run(ctx) }()
@@ -181,11 +181,11 @@ func (b *bench) work(t *testing.T, dir string) (*task.Worker, func()) {
 
 func (b *bench) containerOf(t *testing.T, id string) container.InspectResponse {
 	t.Helper()
-	found, err := b.find(t.Context(), labelTaskID+"="+id)
+	found, err := b.Conn.find(t.Context(), labelTaskID+"="+id)
 	if err != nil || len(found) != 1 {
 		t.Fatalf("containers of %s: %v %v", id, found, err)
 	}
-	c, _ := b.engine(t.Context())
+	c, _ := b.Conn.engine(t.Context())
 	in, err := c.ContainerInspect(t.Context(), found[0].ID)
 	if err != nil {
 		t.Fatal(err)
@@ -209,7 +209,7 @@ func testTakenPort(t *testing.T, b *bench) {
 	both.Tasks[first.Task.ID] = first
 	w.Set(both)
 	st := b.await(t, second.Task.ID, swarm.TaskStateFailed)
-	info, err := b.Info(t.Context())
+	info, err := b.Conn.Info(t.Context())
 	want := "port 18090/tcp is already in use on node " + info.Name + " by container web.1." + first.Task.ID
 	if err != nil || !strings.HasSuffix(st.Err, want) {
 		t.Errorf("%q, %v; want %q", st.Err, err, want)
@@ -267,7 +267,7 @@ func testEnds(t *testing.T, b *bench) {
 		{
 			name: "removed behind our back", script: forever, state: swarm.TaskStateFailed, says: "container was removed outside of shoal",
 			then: func(t *testing.T, id string) {
-				c, _ := b.engine(t.Context())
+				c, _ := b.Conn.engine(t.Context())
 				if err := c.ContainerRemove(t.Context(), b.containerOf(t, id).ID, container.RemoveOptions{Force: true}); err != nil {
 					t.Error(err)
 				}
@@ -276,7 +276,7 @@ func testEnds(t *testing.T, b *bench) {
 		{
 			name: "killed behind our back", script: forever, state: swarm.TaskStateFailed, says: "task: non-zero exit (137)",
 			then: func(t *testing.T, id string) {
-				c, _ := b.engine(t.Context())
+				c, _ := b.Conn.engine(t.Context())
 				if err := c.ContainerKill(t.Context(), b.containerOf(t, id).ID, "KILL"); err != nil {
 					t.Error(err)
 				}
@@ -322,7 +322,7 @@ func testAdoption(t *testing.T, b *bench) {
 	}
 	// A running container may not have written its output yet.
 	testbed.Eventually(t, time.Minute, func() error {
-		logs, tty, err := b.Logs(t.Context(), a.Task.ID, api.LogOptions{Stdout: true, Stderr: true, Tail: "all"})
+		logs, tty, err := b.Logs.Logs(t.Context(), a.Task.ID, api.LogOptions{Stdout: true, Stderr: true, Tail: "all"})
 		if err != nil {
 			return err
 		}
@@ -347,7 +347,7 @@ func testAdoption(t *testing.T, b *bench) {
 	w.Set(none)
 	deadline := time.Now().Add(20 * time.Second)
 	for range time.Tick(20 * time.Millisecond) {
-		found, err := b.find(t.Context(), labelTaskID+"="+a.Task.ID)
+		found, err := b.Conn.find(t.Context(), labelTaskID+"="+a.Task.ID)
 		if err == nil && len(found) == 0 {
 			break
 		}
@@ -355,7 +355,7 @@ func testAdoption(t *testing.T, b *bench) {
 			t.Fatalf("container is still there: %v %v", found, err)
 		}
 	}
-	if _, _, err := b.Logs(t.Context(), a.Task.ID, api.LogOptions{Stdout: true}); !errdefs.IsNotFound(err) {
+	if _, _, err := b.Logs.Logs(t.Context(), a.Task.ID, api.LogOptions{Stdout: true}); !errdefs.IsNotFound(err) {
 		t.Errorf("logs of nothing: %v", err)
 	}
 }
@@ -409,7 +409,7 @@ func testMapping(t *testing.T, b *bench) {
 	st := b.await(t, a.Task.ID, swarm.TaskStateRunning)
 	if p := st.PortStatus.Ports; len(p) != 1 || p[0].TargetPort != 80 || p[0].PublishedPort == 0 || p[0].PublishMode != "host" {
 		t.Errorf("ports %+v", p)
-	} else if who, err := b.PublishedBy(t.Context(), api.Port{Protocol: "tcp", Published: uint16(p[0].PublishedPort)}); err != nil || who != "web.1."+a.Task.ID {
+	} else if who, err := b.Ports.PublishedBy(t.Context(), api.Port{Protocol: "tcp", Published: uint16(p[0].PublishedPort)}); err != nil || who != "web.1."+a.Task.ID {
 		t.Errorf("published by %q: %v", who, err)
 	}
 	in := b.containerOf(t, a.Task.ID)
@@ -445,7 +445,7 @@ func testMapping(t *testing.T, b *bench) {
 			t.Errorf("network %s: %+v", name, n)
 		}
 	}
-	if _, tty, err := b.Logs(t.Context(), a.Task.ID, api.LogOptions{Stdout: true}); err != nil || !tty {
+	if _, tty, err := b.Logs.Logs(t.Context(), a.Task.ID, api.LogOptions{Stdout: true}); err != nil || !tty {
 		t.Errorf("tty %v: %v", tty, err)
 	}
 }
@@ -466,7 +466,7 @@ func testGrownNetwork(t *testing.T, b *bench) {
 		s.Networks = map[string]*api.Network{n.ID: n}
 		return s, a
 	}
-	c, err := b.engine(t.Context())
+	c, err := b.Conn.engine(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -488,10 +488,10 @@ func testGrownNetwork(t *testing.T, b *bench) {
 	s.AddrPools = []netip.Prefix{netip.MustParsePrefix("10.213.4.0/22")}
 	known := &api.Assignment{Task: api.Clone(next.Task), Revision: next.Revision}
 	known.Task.Networks = []api.Attachment{{NetworkID: n.ID, Addr: netip.MustParsePrefix("10.213.4.4/29")}}
-	if _, err := b.ensureNetworks(t.Context(), c, s, known); err != nil {
+	if _, err := b.Networks.ensureNetworks(t.Context(), c, s, known); err != nil {
 		t.Errorf("for an address that it knows: %v", err)
 	}
-	if _, err := b.ensureNetworks(t.Context(), c, s, next); err == nil || !strings.Contains(err.Error(), "created the network before subnets were added") {
+	if _, err := b.Networks.ensureNetworks(t.Context(), c, s, next); err == nil || !strings.Contains(err.Error(), "created the network before subnets were added") {
 		t.Errorf("for another while somebody is on it: %v", err)
 	}
 	knows("10.213.4.0/29")
@@ -509,8 +509,9 @@ func testGrownNetwork(t *testing.T, b *bench) {
 // testResolver tests the resolv.conf that shoal generates for a container. The container can modify the file,
 // the file is kept for the container's next start, and it is removed together with the container.
 func testResolver(t *testing.T, b *bench) {
-	b.cfg.DNS = []string{"169.254.1.1"}
-	b.resolvers = newFileStore(filepath.Join(t.TempDir(), "resolvers"), onDisk)
+	b.Files.dns = []string{"169.254.1.1"}
+	b.Tasks.cfg.DNS = b.Files.dns
+	b.Files.resolvers = newFileStore(filepath.Join(t.TempDir(), "resolvers"), onDisk)
 	n := &api.Network{Meta: api.Meta{ID: "shared" + b.cluster}, Subnets: []api.Subnet{{Prefix: netip.MustParsePrefix("10.213.6.0/24")}}}
 	n.Spec.Name = n.ID
 	for _, readOnly := range []bool{false, true} {
@@ -520,28 +521,28 @@ func testResolver(t *testing.T, b *bench) {
 			spec.TaskTemplate.ContainerSpec.ReadOnly = readOnly
 		})
 		s.Networks = map[string]*api.Network{n.ID: n}
-		id, _, err := b.Create(t.Context(), s, a)
+		id, _, err := b.Tasks.Create(t.Context(), s, a)
 		if err != nil {
 			t.Fatal(err)
 		}
-		text := string(resolvConfText(b.cfg.DNS, a.Revision.Spec.TaskTemplate.ContainerSpec.DNSConfig, resolverSettings{}, resolverSettings{}))
+		text := string(resolvConfText(b.Files.dns, a.Revision.Spec.TaskTemplate.ContainerSpec.DNSConfig, resolverSettings{}, resolverSettings{}))
 		want := text + "end\n" + text + "# changed\nend\n"
 		if readOnly {
 			want = text + "end\n" + text + "end\n"
 		}
 		for starts := range 2 {
-			if err := b.Start(t.Context(), id); err != nil {
+			if err := b.Tasks.Start(t.Context(), id); err != nil {
 				t.Fatal(err)
 			}
 			testbed.Eventually(t, time.Minute, func() error {
-				if c, err := b.Inspect(t.Context(), id); err != nil || c.Phase != task.Exited {
+				if c, err := b.Tasks.Inspect(t.Context(), id); err != nil || c.Phase != task.Exited {
 					return fmt.Errorf("start %d: %+v, %w", starts, c, err)
 				}
 				return nil
 			})
 		}
 		testbed.Eventually(t, time.Minute, func() error {
-			logs, _, err := b.Logs(t.Context(), a.Task.ID, api.LogOptions{Stdout: true, Tail: "all"})
+			logs, _, err := b.Logs.Logs(t.Context(), a.Task.ID, api.LogOptions{Stdout: true, Tail: "all"})
 			if err != nil {
 				return err
 			}
@@ -553,14 +554,14 @@ func testResolver(t *testing.T, b *bench) {
 			}
 			return nil
 		})
-		if _, err := b.List(t.Context(), b.cluster); err != nil {
+		if _, err := b.Tasks.List(t.Context(), b.cluster); err != nil {
 			t.Fatal(err)
 		}
-		own := filepath.Join(b.resolvers.dir, a.Task.ID)
+		own := filepath.Join(b.Files.resolvers.dir, a.Task.ID)
 		if _, err := os.Stat(own); err != nil {
 			t.Errorf("a stopped container, which may start again: %v", err)
 		}
-		if err := b.Remove(t.Context(), id); err != nil {
+		if err := b.Tasks.Remove(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(own); !errors.Is(err, os.ErrNotExist) {
@@ -570,7 +571,7 @@ func testResolver(t *testing.T, b *bench) {
 }
 
 func testDescription(t *testing.T, b *bench) {
-	d, err := b.Describe(t.Context())
+	d, err := b.Conn.Describe(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -581,11 +582,11 @@ func testDescription(t *testing.T, b *bench) {
 
 func TestNoEngine(t *testing.T) {
 	e := New(Config{Host: "unix://" + filepath.Join(t.TempDir(), "none.sock")})
-	err := e.Watch(t.Context(), func() { t.Error("up") }, func(string) {})
+	err := e.Tasks.Watch(t.Context(), func() { t.Error("up") }, func(string) {})
 	if !errdefs.IsUnavailable(err) {
 		t.Errorf("error %v is not of kind unavailable", err)
 	}
-	if _, err := e.List(t.Context(), "x"); !errdefs.IsUnavailable(err) {
+	if _, err := e.Tasks.List(t.Context(), "x"); !errdefs.IsUnavailable(err) {
 		t.Errorf("error %v is not of kind unavailable", err)
 	}
 }

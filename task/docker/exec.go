@@ -38,22 +38,29 @@ type Exec struct {
 	ended  atomic.Bool
 }
 
+// Commands runs commands in the containers of tasks.
+type Commands struct {
+	conn  *Connection
+	files *TaskFiles
+	gate  execGate
+}
+
 // taskContainer returns the engine client and the ID of a task's container.
-func (e *Executor) taskContainer(ctx context.Context, taskID string) (*client.Client, string, error) {
-	found, err := e.find(ctx, labelTaskID+"="+taskID)
+func (cn *Connection) taskContainer(ctx context.Context, taskID string) (*client.Client, string, error) {
+	found, err := cn.find(ctx, labelTaskID+"="+taskID)
 	if err != nil {
 		return nil, "", err
 	}
 	if len(found) == 0 {
 		return nil, "", &engineError{text: "task " + taskID + " has no container", kind: errdefs.ErrNotFound}
 	}
-	c, err := e.engine(ctx)
+	c, err := cn.engine(ctx)
 	return c, found[0].ID, err
 }
 
 // Exec starts a command in a task's container, after a pause of the container has ended. The caller must close the returned Exec.
-func (e *Executor) Exec(ctx context.Context, taskID string, o api.ExecOptions) (*Exec, error) {
-	c, id, err := e.taskContainer(ctx, taskID)
+func (cm *Commands) Exec(ctx context.Context, taskID string, o api.ExecOptions) (*Exec, error) {
+	c, id, err := cm.conn.taskContainer(ctx, taskID)
 	if err != nil {
 		return nil, err
 	}
@@ -71,8 +78,8 @@ func (e *Executor) Exec(ctx context.Context, taskID string, o api.ExecOptions) (
 	}
 	x.id = made.ID
 	start := &execStart{containerID: id, isPending: x.isStarting}
-	x.leaveGate = func() { e.execs.leave(start) }
-	if err := e.execs.enter(ctx, start); err != nil {
+	x.leaveGate = func() { cm.gate.leave(start) }
+	if err := cm.gate.enter(ctx, start); err != nil {
 		return nil, err
 	}
 	if o.Detach {

@@ -35,8 +35,8 @@ type execStart struct {
 
 // HoldExecs prepares containers for a pause. It waits for the commands that are starting in them, and makes new commands
 // wait until release is called.
-func (e *Executor) HoldExecs(ctx context.Context, containerIDs []string) (release func()) {
-	return e.execs.hold(ctx, containerIDs)
+func (cm *Commands) HoldExecs(ctx context.Context, containerIDs []string) (release func()) {
+	return cm.gate.hold(ctx, containerIDs)
 }
 
 func (g *execGate) hold(ctx context.Context, containerIDs []string) (release func()) {

@@ -16,8 +16,8 @@ import (
 
 // explainExit finds out whether a signal has ended a container that exited with 0 before the current stream of events
 // began, for example while the daemon was stopped. The engine keeps its last events until it exits.
-func (e *Executor) explainExit(ctx context.Context, c *client.Client, in *container.InspectResponse, out *task.Container) error {
-	watchedSince := e.watchedSince.Load()
+func (cn *Connection) explainExit(ctx context.Context, c *client.Client, in *container.InspectResponse, out *task.Container) error {
+	watchedSince := cn.watchedSince.Load()
 	succeeded := in.State != nil && in.State.Status == container.StateExited && in.State.ExitCode == 0
 	if !succeeded || out.Signalled || watchedSince == nil || !out.FinishedAt.Before(*watchedSince) {
 		return nil

@@ -23,8 +23,8 @@ type fileHost struct {
 const remappedIDCount = 65536
 
 // fileHost returns how the engine treats files mounted from the host.
-func (e *Executor) fileHost(ctx context.Context) (fileHost, error) {
-	info, err := e.cachedInfo(ctx)
+func (cn *Connection) fileHost(ctx context.Context) (fileHost, error) {
+	info, err := cn.cachedInfo(ctx)
 	if err != nil {
 		return fileHost{}, err
 	}

@@ -21,17 +21,17 @@ const forwardDialTimeout = 10 * time.Second
 
 // RunningTask is the running container of a task, for shoal port-forward, cp and debug.
 type RunningTask struct {
-	executor  *Executor
+	tools     *Tools
 	engine    *client.Client
 	container container.InspectResponse
 }
 
 // RunningTask finds the container of a task. The error is of the kind "unavailable" if the container is not running.
-func (e *Executor) RunningTask(ctx context.Context, taskID string) (*RunningTask, error) {
-	c, id, err := e.taskContainer(ctx, taskID)
-	t := &RunningTask{executor: e, engine: c}
+func (ts *Tools) RunningTask(ctx context.Context, taskID string) (*RunningTask, error) {
+	c, id, err := ts.conn.taskContainer(ctx, taskID)
+	t := &RunningTask{tools: ts, engine: c}
 	if err == nil {
-		t.container, err = e.inspectDuringCopy(ctx, c, id)
+		t.container, err = ts.copies.inspectDuringCopy(ctx, c, id)
 	}
 	if errdefs.IsNotFound(err) || err == nil && !t.container.State.Running {
 		return nil, errdefs.ErrUnavailable.WithMessage("the container is not running")
@@ -65,7 +65,7 @@ func (t *RunningTask) dial(ctx context.Context, port uint16) (conn net.Conn, err
 	networks := t.container.NetworkSettings.Networks
 	for _, name := range slices.Sorted(maps.Keys(networks)) {
 		if ip := networks[name].IPAddress; ip != "" {
-			return t.executor.cfg.ContainerNetwork.Dial(ctx, "tcp", net.JoinHostPort(ip, strconv.Itoa(int(port))))
+			return t.tools.network.Dial(ctx, "tcp", net.JoinHostPort(ip, strconv.Itoa(int(port))))
 		}
 	}
 	return nil, err

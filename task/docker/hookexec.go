@@ -16,9 +16,9 @@ import (
 
 // RunHook runs a post_start or pre_stop hook in a task's container, and waits for it. The engine cannot end such a
 // command, so after ctx is canceled, the hook runs until the container stops.
-func (e *Executor) RunHook(ctx context.Context, a *api.Assignment, hook api.LifecycleHook) error {
+func (cm *Commands) RunHook(ctx context.Context, a *api.Assignment, hook api.LifecycleHook) error {
 	variables, _ := api.FindSecretVariables(a.Revision.Spec.TaskTemplate.ContainerSpec, hook.Env)
-	read, err := e.mountedSecrets(ctx, a.Task.ID)
+	read, err := cm.files.mountedSecrets(ctx, a.Task.ID)
 	if err != nil {
 		return err
 	}
@@ -27,7 +27,7 @@ func (e *Executor) RunHook(ctx context.Context, a *api.Assignment, hook api.Life
 		return err
 	}
 	options := api.ExecOptions{Cmd: hook.Command, User: hook.User, Dir: hook.Dir, Env: env, Privileged: hook.Privileged}
-	x, err := e.Exec(ctx, a.Task.ID, options)
+	x, err := cm.Exec(ctx, a.Task.ID, options)
 	if err != nil {
 		return err
 	}
@@ -49,12 +49,12 @@ func (e *Executor) RunHook(ctx context.Context, a *api.Assignment, hook api.Life
 
 // mountedSecrets reads a task's secrets from the files that its container mounts. The node's state does not have them
 // after a restart without managers, or once the task is removed.
-func (e *Executor) mountedSecrets(ctx context.Context, taskID string) (secretReader, error) {
-	found, err := e.find(ctx, labelTaskID+"="+taskID)
+func (tf *TaskFiles) mountedSecrets(ctx context.Context, taskID string) (secretReader, error) {
+	found, err := tf.conn.find(ctx, labelTaskID+"="+taskID)
 	return func(r *swarm.SecretReference) ([]byte, error) {
 		for _, c := range found {
 			for _, m := range c.Mounts {
-				if m.Destination == api.SecretPath(r.File.Name) && e.files.holds(taskID, m.Source) {
+				if m.Destination == api.SecretPath(r.File.Name) && tf.secrets.holds(taskID, m.Source) {
 					return os.ReadFile(m.Source)
 				}
 			}

@@ -54,11 +54,11 @@ func hasIPv6OnIngressOnly(s *api.NodeState, a *api.Assignment) (only bool) {
 // ownHostsFile returns the /etc/hosts file that shoal generates for a task, without the container's own name
 // yet. It returns nil if the task uses the engine's hosts file or its service mounts a hosts file. files are
 // the task's secrets and configs.
-func (e *Executor) ownHostsFile(s *api.NodeState, a *api.Assignment, host *container.HostConfig, files []file) []file {
+func (tf *TaskFiles) ownHostsFile(s *api.NodeState, a *api.Assignment, host *container.HostConfig, files []file) []file {
 	replaced := func(target string) bool { return path.Clean(target) == hostsFilePath }
 	fromService := slices.ContainsFunc(host.Mounts, func(m mount.Mount) bool { return replaced(m.Target) }) ||
 		slices.ContainsFunc(files, func(f file) bool { return replaced(f.target) })
-	if e.resolvers.dir == "" || fromService || !hasIPv6OnIngressOnly(s, a) {
+	if tf.resolvers.dir == "" || fromService || !hasIPv6OnIngressOnly(s, a) {
 		return nil
 	}
 	text := []byte(standardHosts)
@@ -74,9 +74,9 @@ func (e *Executor) ownHostsFile(s *api.NodeState, a *api.Assignment, host *conta
 
 // addOwnName appends a container's own hostname to its generated /etc/hosts file. This happens after the
 // container is created, because the default hostname is derived from the container ID.
-func (e *Executor) addOwnName(a *api.Assignment, id string, config *container.Config, mounts []mount.Mount) error {
+func (tf *TaskFiles) addOwnName(a *api.Assignment, id string, config *container.Config, mounts []mount.Mount) error {
 	i := slices.IndexFunc(mounts, func(m mount.Mount) bool { return m.Target == hostsFilePath })
-	if i < 0 || !e.resolvers.holds(a.Task.ID, mounts[i].Source) {
+	if i < 0 || !tf.resolvers.holds(a.Task.ID, mounts[i].Source) {
 		return nil
 	}
 	f, err := os.OpenFile(mounts[i].Source, os.O_WRONLY|os.O_APPEND, 0)

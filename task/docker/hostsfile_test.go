@@ -13,7 +13,7 @@ import (
 )
 
 func TestOwnHostsFile(t *testing.T) {
-	e := &Executor{resolvers: newFileStore(t.TempDir(), onDisk)}
+	tf := &TaskFiles{resolvers: newFileStore(t.TempDir(), onDisk)}
 	pool := netip.MustParsePrefix("fd00:1::/96")
 	s := &api.NodeState{Networks: map[string]*api.Network{"ing": {IPv6: pool, Spec: swarm.NetworkSpec{Ingress: true}}, "app": {IPv6: pool}}}
 	a := &api.Assignment{Revision: &api.Revision{}, Task: &api.Task{Meta: api.Meta{ID: "t1"}, Networks: []api.Attachment{
@@ -22,14 +22,14 @@ func TestOwnHostsFile(t *testing.T) {
 	}}}
 	a.Revision.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{}
 
-	files := e.ownHostsFile(s, a, &container.HostConfig{ExtraHosts: []string{"db:2001:db8::1"}}, nil)
+	files := tf.ownHostsFile(s, a, &container.HostConfig{ExtraHosts: []string{"db:2001:db8::1"}}, nil)
 	if len(files) != 1 {
 		t.Fatalf("files: %v", files)
 	}
 	files[0].uid, files[0].gid = os.Getuid(), os.Getgid()
-	mounts, err := e.resolvers.put("t1", files)
+	mounts, err := tf.resolvers.put("t1", files)
 	if err == nil {
-		err = e.addOwnName(a, "0123456789abcdef", &container.Config{Domainname: "example.com"}, mounts)
+		err = tf.addOwnName(a, "0123456789abcdef", &container.Config{Domainname: "example.com"}, mounts)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -43,12 +43,12 @@ func TestOwnHostsFile(t *testing.T) {
 		"the service mounts one":           {Mounts: []mount.Mount{{Target: "/etc//hosts"}}},
 		"only the engine knows an address": {ExtraHosts: []string{"host:host-gateway"}},
 	} {
-		if e.ownHostsFile(s, a, host, nil) != nil {
+		if tf.ownHostsFile(s, a, host, nil) != nil {
 			t.Errorf("the task has its own file although %s", why)
 		}
 	}
 	a.Task.Networks[1].Dual = true
-	if e.ownHostsFile(s, a, &container.HostConfig{}, nil) != nil {
+	if tf.ownHostsFile(s, a, &container.HostConfig{}, nil) != nil {
 		t.Error("the task has its own file although its network asks for IPv6")
 	}
 }

@@ -21,31 +21,31 @@ import (
 func volumeDir(root, name string) string { return filepath.Join(root, "volumes", name, "_data") }
 
 // checkMounts returns a *mountcheck.HungError if the source of a mount hangs.
-func (e *Executor) checkMounts(ctx context.Context, mounts ...mount.Mount) error {
+func (lv *LocalVolumes) checkMounts(ctx context.Context, mounts ...mount.Mount) error {
 	var paths []string
 	for _, m := range mounts {
 		switch {
 		case m.Type == mount.TypeBind:
 			paths = append(paths, filepath.Clean(m.Source))
 		case m.Type == mount.TypeVolume && m.Source != "":
-			root, err := e.DataDir(ctx)
+			root, err := lv.conn.DataDir(ctx)
 			if err != nil {
 				return err
 			}
 			paths = append(paths, volumeDir(root, m.Source))
 		}
 	}
-	return e.Mounts.Check(paths...)
+	return lv.Mounts.Check(paths...)
 }
 
 // scanVolumes lists the directories of the local volumes without the engine. It sets only Name, Dir and Hung.
-func (e *Executor) scanVolumes(ctx context.Context) (all []task.Volume, err error) {
-	root, err := e.DataDir(ctx)
+func (lv *LocalVolumes) scanVolumes(ctx context.Context) (all []task.Volume, err error) {
+	root, err := lv.conn.DataDir(ctx)
 	if err != nil {
 		return nil, err
 	}
 	parent := filepath.Join(root, "volumes")
-	if err := e.Mounts.Check(parent); err != nil {
+	if err := lv.Mounts.Check(parent); err != nil {
 		return nil, err
 	}
 	entries, _ := os.ReadDir(parent) // The engine may be on another machine.
@@ -61,8 +61,8 @@ func (e *Executor) scanVolumes(ctx context.Context) (all []task.Volume, err erro
 			elsewhere = append(elsewhere, dir)
 		}
 	}
-	if e.Mounts.Check(elsewhere...) != nil {
-		hung := e.Mounts.Hung()
+	if lv.Mounts.Check(elsewhere...) != nil {
+		hung := lv.Mounts.Hung()
 		for i := range all {
 			all[i].Hung = slices.Contains(hung, all[i].Dir)
 		}
@@ -78,10 +78,10 @@ func isLink(path string) bool {
 func isHung(v task.Volume) bool { return v.Hung }
 
 // inspectEach completes the result of scanVolumes with one request for each volume that does not hang.
-func (e *Executor) inspectEach(ctx context.Context, scanned []task.Volume) (all []task.Volume, err error) {
+func (lv *LocalVolumes) inspectEach(ctx context.Context, scanned []task.Volume) (all []task.Volume, err error) {
 	for _, v := range scanned {
 		if !v.Hung {
-			if v, err = e.Volume(ctx, v.Name); errdefs.IsNotFound(err) {
+			if v, err = lv.Volume(ctx, v.Name); errdefs.IsNotFound(err) {
 				continue
 			} else if err != nil {
 				return nil, err
@@ -93,8 +93,8 @@ func (e *Executor) inspectEach(ctx context.Context, scanned []task.Volume) (all 
 }
 
 // pathsToCheck returns the sources of the mounts of running containers, and the paths that were found to hang before.
-func (e *Executor) pathsToCheck(containers []container.Summary) []string {
-	paths, root := e.Mounts.Hung(), e.lastDataDir.Load()
+func (lv *LocalVolumes) pathsToCheck(containers []container.Summary) []string {
+	paths, root := lv.Mounts.Hung(), lv.conn.lastDataDir.Load()
 	for _, c := range containers {
 		for _, m := range c.Mounts {
 			switch {
@@ -111,18 +111,18 @@ func (e *Executor) pathsToCheck(containers []container.Summary) []string {
 }
 
 // FindHungMounts reads the local volumes and the mounts of all tasks now, and returns the result of HungMounts.
-func (e *Executor) FindHungMounts(ctx context.Context) []string {
-	containers, _ := e.find(ctx, labelCluster) // Without the engine, the paths that are known to hang remain.
-	paths := e.pathsToCheck(containers)
-	e.Mounts.Start(paths...)
-	_, _ = e.scanVolumes(ctx)
-	_ = e.Mounts.Check(paths...)
-	return e.HungMounts()
+func (lv *LocalVolumes) FindHungMounts(ctx context.Context) []string {
+	containers, _ := lv.conn.find(ctx, labelCluster) // Without the engine, the paths that are known to hang remain.
+	paths := lv.pathsToCheck(containers)
+	lv.Mounts.Start(paths...)
+	_, _ = lv.scanVolumes(ctx)
+	_ = lv.Mounts.Check(paths...)
+	return lv.HungMounts()
 }
 
 // HungMounts returns the names of the volumes, and the host paths, that are known to hang.
-func (e *Executor) HungMounts() []string {
-	hung, root := e.Mounts.Hung(), e.lastDataDir.Load()
+func (lv *LocalVolumes) HungMounts() []string {
+	hung, root := lv.Mounts.Hung(), lv.conn.lastDataDir.Load()
 	for i, path := range hung {
 		if name := filepath.Base(filepath.Dir(path)); root != nil && path == volumeDir(*root, name) {
 			hung[i] = name

@@ -31,55 +31,65 @@ import (
 // take as long as it needs.
 const registryTimeout = 3 * time.Second
 
+// Images pulls, names, transfers and removes the engine's images.
+type Images struct {
+	conn     *Connection
+	onPulled func(before []api.LocalImage, name string, now api.LocalImage) // see Config.Pulled
+	log      *zap.Logger
+	pulls    *pulls
+	failures *failures // the images that could not be pulled
+	received *received
+}
+
 // Pull implements task.Executor.
 func (e *Executor) Pull(ctx context.Context, a *api.Assignment, _ func(string)) error {
 	cs := a.Revision.Spec.TaskTemplate.ContainerSpec
 	if cs == nil {
 		return refuse("the task is not a container")
 	}
-	c, err := e.engine(ctx)
+	c, err := e.conn.engine(ctx)
 	if err != nil {
 		return err
 	}
-	return e.pullOnce(ctx, c, wantedImage{
+	return e.images.pullOnce(ctx, c, wantedImage{
 		ref: cs.Image, ids: a.Revision.Images.IDs, fixed: pinned(cs.Image), auths: credentials(a), key: a.Revision.ID, limit: a.PullLimit,
 	})
 }
 
 // pullNow pulls an image, unless a pull of the image failed recently. This backoff does not apply if a local
 // copy of the image is available as a fallback.
-func (e *Executor) pullNow(ctx context.Context, c *client.Client, w wantedImage, local bool) (pulled bool, err error) {
+func (im *Images) pullNow(ctx context.Context, c *client.Client, w wantedImage, local bool) (pulled bool, err error) {
 	if err := outbound.CheckImage(ctx, w.limit, w.ref); err != nil {
 		if local {
-			e.log.Info("not allowed to pull the image; using the local image", zap.String("image", w.ref), zap.Error(err))
+			im.log.Info("not allowed to pull the image; using the local image", zap.String("image", w.ref), zap.Error(err))
 			return false, nil
 		}
 		// Return a not-found error, because other nodes may still have the image.
 		return false, noImage(w.ref, err.Error(), errdefs.ErrNotFound)
 	}
 	if local {
-		return e.pull(ctx, c, w, local)
+		return im.pull(ctx, c, w, local)
 	}
 	attempt := attemptOf(w.key, strings.Join(w.auths, " "))
-	if err := e.failures.check(w.ref, attempt); err != nil {
+	if err := im.failures.check(w.ref, attempt); err != nil {
 		return false, err
 	}
-	pulled, err = e.pull(ctx, c, w, local)
+	pulled, err = im.pull(ctx, c, w, local)
 	if err == nil || errdefs.IsNotFound(err) { // other errors do not show whether the image exists
-		e.failures.note(w.ref, attempt, err)
+		im.failures.note(w.ref, attempt, err)
 	}
 	return pulled, err
 }
 
 // pull pulls an image from its registry, and falls back to the local image if the pull fails.
-func (e *Executor) pull(ctx context.Context, c *client.Client, w wantedImage, local bool) (pulled bool, err error) {
+func (im *Images) pull(ctx context.Context, c *client.Client, w wantedImage, local bool) (pulled bool, err error) {
 	ref := w.ref
 	patience := time.Duration(0)
 	if local {
 		patience = registryTimeout
 	}
 	for _, auth := range w.auths {
-		if err = e.fetchNew(ctx, c, ref, auth, patience); err == nil || !refusedLogin(err) {
+		if err = im.fetchNew(ctx, c, ref, auth, patience); err == nil || !refusedLogin(err) {
 			break
 		}
 	}
@@ -89,7 +99,7 @@ func (e *Executor) pull(ctx context.Context, c *client.Client, w wantedImage, lo
 	case ctx.Err() != nil:
 		return false, ctx.Err()
 	case local:
-		e.log.Info("cannot pull the image; using the local one", zap.String("image", ref), zap.String("error", oneLine(err.Error())))
+		im.log.Info("cannot pull the image; using the local one", zap.String("image", ref), zap.String("error", oneLine(err.Error())))
 		return false, nil
 	case lostEngine(err):
 		return false, translateError(err)
@@ -98,7 +108,7 @@ func (e *Executor) pull(ctx context.Context, c *client.Client, w wantedImage, lo
 	if refusedLogin(err) {
 		kind = errors.Join(kind, errdefs.ErrUnauthenticated)
 	}
-	return false, noImage(ref, e.explainPull(w.limit, ref, err), kind)
+	return false, noImage(ref, im.explainPull(w.limit, ref, err), kind)
 }
 
 // noImage returns the error of a task whose image this node cannot get.
@@ -108,12 +118,12 @@ func noImage(ref, why string, kind error) error {
 
 // explainPull returns the reason why an image pull failed. For a caller with limited permissions, it omits
 // details that the caller is not allowed to see.
-func (e *Executor) explainPull(limit *api.OutboundLimit, ref string, err error) string {
+func (im *Images) explainPull(limit *api.OutboundLimit, ref string, err error) string {
 	why, isFixedText := whyNotPulled(err)
 	if limit == nil || isFixedText {
 		return why
 	}
-	e.log.Warn("cannot pull the image", zap.String("image", ref), zap.String("error", why))
+	im.log.Warn("cannot pull the image", zap.String("image", ref), zap.String("error", why))
 	return outbound.SafeReason(why) + "; the node's log has the engine's full message"
 }
 
@@ -172,9 +182,9 @@ func fetch(ctx context.Context, c *client.Client, ref string, options image.Pull
 }
 
 // Image returns the image that a name refers to on this engine, and which of the given image IDs exist on the engine.
-func (e *Executor) Image(ctx context.Context, name string, ids []string) (found api.NodeImage, err error) {
-	err = e.do(ctx, func(c *client.Client) error {
-		found, err = e.inspectImage(ctx, c, name, ids)
+func (im *Images) Image(ctx context.Context, name string, ids []string) (found api.NodeImage, err error) {
+	err = im.conn.do(ctx, func(c *client.Client) error {
+		found, err = im.inspectImage(ctx, c, name, ids)
 		return err
 	})
 	return found, err
@@ -202,21 +212,21 @@ func exposedPorts(in image.InspectResponse) (out []uint16) {
 	return out
 }
 
-func (e *Executor) inspectImage(ctx context.Context, c *client.Client, name string, ids []string) (found api.NodeImage, err error) {
+func (im *Images) inspectImage(ctx context.Context, c *client.Client, name string, ids []string) (found api.NodeImage, err error) {
 	var (
 		in   image.InspectResponse
 		from origin
 		held []string // local IDs
 	)
 	for _, ref := range append([]string{name}, ids...) {
-		local := e.localImageRef(ctx, ref)
+		local := im.localImageRef(ctx, ref)
 		// The name usually refers to the image with the first ID, which then needs no request of its own.
 		if isInspected := err == nil && in.ID != "" && in.ID == local; !isInspected {
-			in, from, err = e.inspectOrigin(ctx, c, local)
+			in, from, err = im.conn.inspectOrigin(ctx, c, local)
 		}
 		if errdefs.IsNotFound(err) && ref == name {
-			if id := e.received.pinned(name); id != "" {
-				in, from, err = e.inspectOrigin(ctx, c, id)
+			if id := im.received.pinned(name); id != "" {
+				in, from, err = im.conn.inspectOrigin(ctx, c, id)
 			}
 		}
 		switch {
@@ -229,7 +239,7 @@ func (e *Executor) inspectImage(ctx context.Context, c *client.Client, name stri
 			found.ID, found.Platform, found.Tagged = in.ID, platformOf(in), in.Metadata.LastTagTime
 			found.Created, _ = time.Parse(time.RFC3339Nano, in.Created) // the creation time is optional in images
 			found.Ports, found.Volumes = exposedPorts(in), declaredVolumes(in)
-			found.Registry, found.Unsure = e.fromRegistry(in, from)
+			found.Registry, found.Unsure = im.fromRegistry(in, from)
 		default:
 			found.Held = append(found.Held, ref)
 			held = append(held, local)
@@ -237,31 +247,31 @@ func (e *Executor) inspectImage(ctx context.Context, c *client.Client, name stri
 			// task there needs it. The copy is sent regardless of which image the service's image name refers
 			// to on this node, so the copy is not evidence of a later build. Once a task has used the copy,
 			// it counts like any other image that was received for the service.
-			found.Kept = found.Kept || isSpareCopy(in) && e.received.get(local).Name != familiar(name)
-			if registry, _ := e.fromRegistry(in, from); registry {
+			found.Kept = found.Kept || isSpareCopy(in) && im.received.get(local).Name != familiar(name)
+			if registry, _ := im.fromRegistry(in, from); registry {
 				found.Pulled = append(found.Pulled, ref)
 			}
 		}
 	}
-	e.received.explain(name, found.ID, held, &found)
-	found.ID = e.received.clusterID(found.ID, name, ids)
+	im.received.explain(name, found.ID, held, &found)
+	found.ID = im.received.clusterID(found.ID, name, ids)
 	return found, nil
 }
 
 // imageFor returns the image reference to create a task's container from. It returns the image name if the
 // name still refers to the revision's image, so that container lists show the name. Otherwise it returns the
 // image ID.
-func (e *Executor) imageFor(ctx context.Context, c *client.Client, r *api.Revision) (string, error) {
+func (im *Images) imageFor(ctx context.Context, c *client.Client, r *api.Revision) (string, error) {
 	name := r.Spec.TaskTemplate.ContainerSpec.Image
 	switch {
-	case e.received.pinned(name) != "":
-		return e.receivedName(ctx, c, name), nil
-	case pinned(name) || !r.Images.Built && e.pulls.pulled(r.ID):
-		return e.localImageRef(ctx, name), nil
+	case im.received.pinned(name) != "":
+		return im.receivedName(ctx, c, name), nil
+	case pinned(name) || !r.Images.Built && im.pulls.pulled(r.ID):
+		return im.localImageRef(ctx, name), nil
 	}
-	here, err := e.inspectImage(ctx, c, name, nil)
+	here, err := im.inspectImage(ctx, c, name, nil)
 	if err == nil && !slices.Contains(r.Images.IDs, here.ID) {
-		here, err = e.inspectImage(ctx, c, name, r.Images.IDs)
+		here, err = im.inspectImage(ctx, c, name, r.Images.IDs)
 	}
 	if err != nil {
 		return "", err
@@ -269,18 +279,18 @@ func (e *Executor) imageFor(ctx context.Context, c *client.Client, r *api.Revisi
 	id, fit := r.PickImage(here)
 	switch {
 	case fit != api.ImageFits:
-		return "", e.otherImage(ctx, familiar(name), r.Images.IDs, fit)
+		return "", im.otherImage(ctx, familiar(name), r.Images.IDs, fit)
 	case id == here.ID:
 		return name, nil
 	}
-	return e.localImageRef(ctx, id), nil
+	return im.localImageRef(ctx, id), nil
 }
 
 // receivedName returns a usable reference to an image that was received from another node. The engine may not
 // be able to find such an image by its digest. In that case, receivedName returns the name without the digest
 // if that name refers to the same image, and the image ID otherwise.
-func (e *Executor) receivedName(ctx context.Context, c *client.Client, name string) string {
-	id, tag := e.received.pinned(name), withoutDigest(name)
+func (im *Images) receivedName(ctx context.Context, c *client.Client, name string) string {
+	id, tag := im.received.pinned(name), withoutDigest(name)
 	if _, err := c.ImageInspect(ctx, name); err == nil {
 		return name
 	}
@@ -294,10 +304,10 @@ func (e *Executor) receivedName(ctx context.Context, c *client.Client, name stri
 
 // otherImage returns the error for a task that cannot run because this node has a different image under the
 // service's image name. The error also says how to fix the problem.
-func (e *Executor) otherImage(ctx context.Context, name string, ids []string, fit api.ImageFit) error {
+func (im *Images) otherImage(ctx context.Context, name string, ids []string, fit api.ImageFit) error {
 	text := fmt.Sprintf(
 		"%s has a different image %s than the service was deployed with, which has the ID %s: load that image on the node",
-		e.nodeNameForErrors(ctx),
+		im.conn.nodeNameForErrors(ctx),
 		name,
 		ids[0],
 	)

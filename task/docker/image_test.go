@@ -56,13 +56,13 @@ func TestImageFor(t *testing.T) {
 			t.Cleanup(engine.Close)
 			e := New(Config{Host: "tcp://" + engine.Listener.Addr().String()})
 			t.Cleanup(func() { _ = e.Close() })
-			c, err := e.engine(t.Context())
+			c, err := e.Conn.engine(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
 			r := &api.Revision{Meta: api.Meta{ID: "r", CreatedAt: made}, Images: api.ImageSet{IDs: []string{old.ID}}}
 			r.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: tt.image}
-			got, err := e.imageFor(t.Context(), c, r)
+			got, err := e.Images.imageFor(t.Context(), c, r)
 			if err != nil {
 				got = err.Error()
 			}
@@ -102,10 +102,10 @@ func TestOrigin(t *testing.T) {
 				}
 				_ = json.NewEncoder(w).Encode(answer)
 			})
-			if err := e.received.add("sha256:received", receivedImage{Name: "app:latest"}, map[string]bool{}); err != nil {
+			if err := e.Images.received.add("sha256:received", receivedImage{Name: "app:latest"}, map[string]bool{}); err != nil {
 				t.Fatal(err)
 			}
-			found, err := e.Image(t.Context(), "app", nil)
+			found, err := e.Images.Image(t.Context(), "app", nil)
 			if err != nil || found.Registry != tt.registry || found.Unsure != tt.unsure {
 				t.Errorf("from a registry: %v, unsure: %v, %v", found.Registry, found.Unsure, err)
 			}
@@ -113,8 +113,8 @@ func TestOrigin(t *testing.T) {
 	}
 }
 
-// fakeEngineAt returns an Executor that is connected to a fake engine with the given API version.
-func fakeEngineAt(t *testing.T, version string, answer http.HandlerFunc) *Executor {
+// fakeEngineAt returns an Engine that is connected to a fake engine with the given API version.
+func fakeEngineAt(t *testing.T, version string, answer http.HandlerFunc) *Engine {
 	t.Helper()
 	engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Api-Version", version)
@@ -126,7 +126,7 @@ func fakeEngineAt(t *testing.T, version string, answer http.HandlerFunc) *Execut
 	t.Cleanup(engine.Close)
 	e := New(Config{Host: "tcp://" + engine.Listener.Addr().String(), FilesDir: t.TempDir(), StateDir: t.TempDir()})
 	t.Cleanup(func() { _ = e.Close() })
-	if _, err := e.engine(t.Context()); err != nil {
+	if _, err := e.Conn.engine(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return e

@@ -17,19 +17,19 @@ import (
 	"shoal/task/imagegc"
 )
 
-var _ imagegc.Engine = (*Executor)(nil)
+var _ imagegc.Engine = (*Images)(nil)
 
 // fetchNew pulls an image from its registry, and reports the pulled image to the Config.Pulled callback, so
 // that image garbage collection knows that the image was pulled for a task.
-func (e *Executor) fetchNew(ctx context.Context, c *client.Client, ref, auth string, patience time.Duration) error {
-	return e.recordNew(ctx, c, ref, ref, func() error { return fetch(ctx, c, ref, image.PullOptions{RegistryAuth: auth}, patience) })
+func (im *Images) fetchNew(ctx context.Context, c *client.Client, ref, auth string, patience time.Duration) error {
+	return im.recordNew(ctx, c, ref, ref, func() error { return fetch(ctx, c, ref, image.PullOptions{RegistryAuth: auth}, patience) })
 }
 
 // recordNew calls get, which pulls or loads an image for a task, and reports the image to Config.Pulled. The
 // argument id is the image's name or ID. If the engine's images could not be listed beforehand, nothing is
 // reported, so garbage collection treats the image as belonging to the user.
-func (e *Executor) recordNew(ctx context.Context, c *client.Client, ref, id string, get func() error) error {
-	if e.cfg.Pulled == nil {
+func (im *Images) recordNew(ctx context.Context, c *client.Client, ref, id string, get func() error) error {
+	if im.onPulled == nil {
 		return get()
 	}
 	list, listed := c.ImageList(ctx, image.ListOptions{All: true})
@@ -38,14 +38,14 @@ func (e *Executor) recordNew(ctx context.Context, c *client.Client, ref, id stri
 	}
 	now, err := c.ImageInspect(ctx, id)
 	if err != nil {
-		e.log.Warn("cannot find the image that was just pulled; it will not be removed", zap.String("image", ref), zap.Error(err))
+		im.log.Warn("cannot find the image that was just pulled; it will not be removed", zap.String("image", ref), zap.Error(err))
 		return nil // If the image is really missing, the task that needs it reports the error.
 	}
 	before := make([]api.LocalImage, len(list))
 	for i := range list {
 		before[i] = localImage(list[i].ID, list[i].RepoTags, list[i].RepoDigests)
 	}
-	e.cfg.Pulled(before, ref, localImage(now.ID, now.RepoTags, now.RepoDigests))
+	im.onPulled(before, ref, localImage(now.ID, now.RepoTags, now.RepoDigests))
 	return nil
 }
 
@@ -59,8 +59,8 @@ func localImage(id string, tags, digests []string) api.LocalImage {
 }
 
 // Images implements imagegc.Engine.
-func (e *Executor) Images(ctx context.Context) (out []imagegc.Image, err error) {
-	err = e.do(ctx, func(c *client.Client) error {
+func (im *Images) Images(ctx context.Context) (out []imagegc.Image, err error) {
+	err = im.conn.do(ctx, func(c *client.Client) error {
 		list, err := c.ImageList(ctx, image.ListOptions{All: true})
 		if err != nil {
 			return err
@@ -79,11 +79,11 @@ func (e *Executor) Images(ctx context.Context) (out []imagegc.Image, err error) 
 			parents[i.ParentID] = true
 		}
 		for _, i := range list {
-			if refs := e.received.get(i.ID).refs(); len(refs) > 0 && len(i.RepoDigests) == 0 {
+			if refs := im.received.get(i.ID).refs(); len(refs) > 0 && len(i.RepoDigests) == 0 {
 				i.RepoDigests = refs // Services refer to the image by these digest references.
 			}
 			var clusterIDs []string
-			for _, conversion := range e.received.get(i.ID).Conversions {
+			for _, conversion := range im.received.get(i.ID).Conversions {
 				clusterIDs = append(clusterIDs, conversion.ID)
 			}
 			out = append(out, imagegc.Image{
@@ -98,8 +98,8 @@ func (e *Executor) Images(ctx context.Context) (out []imagegc.Image, err error) 
 
 // RemoveImage implements imagegc.Engine. It never forces the removal, so the engine refuses to remove an
 // image that a container or another image needs. Untagged parent images are removed as well.
-func (e *Executor) RemoveImage(ctx context.Context, i api.LocalImage) error {
-	return e.do(ctx, func(c *client.Client) error {
+func (im *Images) RemoveImage(ctx context.Context, i api.LocalImage) error {
+	return im.conn.do(ctx, func(c *client.Client) error {
 		refs := []string{i.ID}
 		if severalNames(i) {
 			// An image with several names can be removed by ID only with force, so remove each name instead.

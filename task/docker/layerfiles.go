@@ -28,8 +28,8 @@ import (
 const overlayDriver = "overlay2"
 
 // Blobs implements images.Engine.
-func (e *Executor) Blobs(ctx context.Context, id string, want []string) ([]images.Blob, error) {
-	info, err := e.cachedInfo(ctx)
+func (im *Images) Blobs(ctx context.Context, id string, want []string) ([]images.Blob, error) {
+	info, err := im.conn.cachedInfo(ctx)
 	if err != nil {
 		return nil, err
 	}

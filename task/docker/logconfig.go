@@ -16,7 +16,7 @@ type createFunc func(container.LogConfig) (container.CreateResponse, error)
 // createWithLogs creates a container with its service's log settings, or else with the cluster's default log driver.
 // If the engine rejects that default, the container gets the engine's driver and a warning: a wrong option or a missing
 // plugin must not keep all services from replacing their tasks.
-func (e *Executor) createWithLogs(
+func (lg *Logs) createWithLogs(
 	ctx context.Context,
 	own container.LogConfig,
 	clusterDefault *swarm.Driver,
@@ -32,7 +32,7 @@ func (e *Executor) createWithLogs(
 	}
 	made, err = create(own)
 	if err == nil {
-		e.log.Warn("the engine rejects the default log driver", zap.String("driver", clusterDefault.Name), zap.Error(rejection))
+		lg.log.Warn("the engine rejects the default log driver", zap.String("driver", clusterDefault.Name), zap.Error(rejection))
 		made.Warnings = append(made.Warnings, fmt.Sprintf("the swarm's default log driver %s is not used: %v", clusterDefault.Name, rejection))
 	}
 	return made, err

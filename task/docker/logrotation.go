@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"sync"
-	"sync/atomic"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -27,26 +25,19 @@ const (
 // labelLogProbe marks a container that exists only to show the engine's default log options.
 const labelLogProbe = "com.shoal.log-probe"
 
-// logDefaults caches the engine's default log settings until the next connection. The zero value is ready to use.
-type logDefaults struct {
-	known atomic.Pointer[container.LogConfig]
-	// probing is held while a probe container exists.
-	probing sync.Mutex
-}
-
 // rotated returns the log settings for a task's container, with rotation if its log would grow without a limit.
-func (e *Executor) rotated(ctx context.Context, c client.ContainerAPIClient, task *container.Config, logs container.LogConfig) (container.LogConfig, error) {
+func (lg *Logs) rotated(ctx context.Context, c client.ContainerAPIClient, task *container.Config, logs container.LogConfig) (container.LogConfig, error) {
 	if logs.Type != "" && logs.Type != jsonFile || logs.Config["max-size"] != "" {
 		return logs, nil
 	}
-	defaults, err := e.engineLogDefaults(ctx, c, task)
+	defaults, err := lg.engineLogDefaults(ctx, c, task)
 	switch {
 	case err == nil:
 		return withRotation(logs, defaults), nil
 	case errdefs.IsUnavailable(err) || ctx.Err() != nil:
 		return logs, err
 	}
-	e.log.Info("cannot read the engine's log options; a container gets no log rotation", zap.Error(err))
+	lg.log.Info("cannot read the engine's log options; a container gets no log rotation", zap.Error(err))
 	return logs, nil
 }
 
@@ -69,10 +60,10 @@ func withRotation(logs, defaults container.LogConfig) container.LogConfig {
 // engineLogDefaults returns the engine's default log driver and its options (log-opts in daemon.json). The API shows
 // these options only in a container that has inherited them. So this creates a container from a task's image, and
 // removes it without starting it.
-func (e *Executor) engineLogDefaults(ctx context.Context, c client.ContainerAPIClient, task *container.Config) (container.LogConfig, error) {
-	e.logDefaults.probing.Lock()
-	defer e.logDefaults.probing.Unlock()
-	if known := e.logDefaults.known.Load(); known != nil {
+func (lg *Logs) engineLogDefaults(ctx context.Context, c client.ContainerAPIClient, task *container.Config) (container.LogConfig, error) {
+	lg.probing.Lock()
+	defer lg.probing.Unlock()
+	if known := lg.conn.logDefaults.Load(); known != nil {
 		return *known, nil
 	}
 	probe := &container.Config{
@@ -89,7 +80,7 @@ func (e *Executor) engineLogDefaults(ctx context.Context, c client.ContainerAPIC
 	if err != nil || in.ContainerJSONBase == nil || in.HostConfig == nil {
 		return container.LogConfig{}, translateError(err)
 	}
-	e.logDefaults.known.Store(&in.HostConfig.LogConfig)
+	lg.conn.logDefaults.Store(&in.HostConfig.LogConfig)
 	return in.HostConfig.LogConfig, nil
 }
 
@@ -100,16 +91,16 @@ func removeLogProbe(ctx context.Context, c client.ContainerAPIClient, id string)
 }
 
 // sweepLogProbes removes the probe containers that a crash of the daemon or the engine has left.
-func (e *Executor) sweepLogProbes(ctx context.Context, listed []container.Summary) {
+func (lg *Logs) sweepLogProbes(ctx context.Context, listed []container.Summary) {
 	for _, found := range listed {
 		// A task's container could inherit the label from its image.
 		isProbe := found.Labels[labelLogProbe] != "" && found.Labels[labelTaskID] == ""
-		if !isProbe || !e.logDefaults.probing.TryLock() {
+		if !isProbe || !lg.probing.TryLock() {
 			continue
 		}
-		if c, err := e.engine(ctx); err == nil {
+		if c, err := lg.conn.engine(ctx); err == nil {
 			removeLogProbe(ctx, c, found.ID)
 		}
-		e.logDefaults.probing.Unlock()
+		lg.probing.Unlock()
 	}
 }

@@ -65,7 +65,7 @@ func TestDefaultLogDriver(t *testing.T) {
 			}
 			return made, err
 		}
-		made, err := New(Config{}).createWithLogs(context.Background(), logConfig(c.own), &swarm.Driver{Name: "gelf"}, create)
+		made, err := New(Config{}).Logs.createWithLogs(context.Background(), logConfig(c.own), &swarm.Driver{Name: "gelf"}, create)
 		if fmt.Sprintf("%q", tried) != c.tried || len(made.Warnings) != c.warnings || (err != nil) != c.fails {
 			t.Errorf("%s: tried %q, warnings %q, error %v", name, tried, made.Warnings, err)
 		}
@@ -76,25 +76,25 @@ func TestDefaultLogDriver(t *testing.T) {
 func testLogRotation(t *testing.T, b *bench) {
 	ctx := t.Context()
 	leftover := &container.Config{Image: b.image, Cmd: []string{"x"}, Labels: map[string]string{labelCluster: b.cluster, labelLogProbe: "true"}}
-	if _, err := b.client.ContainerCreate(ctx, leftover, nil, nil, nil, ""); err != nil {
+	if _, err := b.Conn.client.ContainerCreate(ctx, leftover, nil, nil, nil, ""); err != nil {
 		t.Fatal(err)
 	}
-	if tasks, err := b.List(ctx, b.cluster); err != nil || len(tasks) > 0 {
+	if tasks, err := b.Tasks.List(ctx, b.cluster); err != nil || len(tasks) > 0 {
 		t.Fatalf("listed %v, %v", tasks, err)
 	}
 	s, a := b.state("true", func(*swarm.ServiceSpec, *api.Task) {})
-	id, _, err := b.Create(ctx, s, a)
+	id, _, err := b.Tasks.Create(ctx, s, a)
 	if err != nil {
 		t.Fatal(err)
 	}
-	in, err := b.client.ContainerInspect(ctx, id)
+	in, err := b.Conn.client.ContainerInspect(ctx, id)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := in.HostConfig.LogConfig; got.Config["max-size"] != "20m" || got.Config["max-file"] != "3" {
 		t.Errorf("log settings: %v", got)
 	}
-	if all, err := b.find(ctx, labelCluster+"="+b.cluster); err != nil || len(all) != 1 {
+	if all, err := b.Conn.find(ctx, labelCluster+"="+b.cluster); err != nil || len(all) != 1 {
 		t.Errorf("containers: %v, %v", all, err)
 	}
 }

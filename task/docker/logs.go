@@ -8,18 +8,27 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
+	"go.uber.org/zap"
 
 	"shoal/cluster/api"
 	"shoal/task/logstore"
 )
 
+// Logs chooses the log settings of containers, and reads their logs.
+type Logs struct {
+	conn    *Connection
+	log     *zap.Logger
+	probing sync.Mutex // probing is held while the container of engineLogDefaults exists.
+}
+
 // DescribeLog implements logstore.Engine.
-func (e *Executor) DescribeLog(ctx context.Context, id string) (logstore.Container, error) {
-	c, err := e.engine(ctx)
+func (lg *Logs) DescribeLog(ctx context.Context, id string) (logstore.Container, error) {
+	c, err := lg.conn.engine(ctx)
 	if err != nil {
 		return logstore.Container{}, err
 	}
@@ -61,8 +70,8 @@ func (e *Executor) DescribeLog(ctx context.Context, id string) (logstore.Contain
 }
 
 // ContainerLog implements logstore.Engine.
-func (e *Executor) ContainerLog(ctx context.Context, id string, since time.Time, follow bool) (io.ReadCloser, error) {
-	c, err := e.engine(ctx)
+func (lg *Logs) ContainerLog(ctx context.Context, id string, since time.Time, follow bool) (io.ReadCloser, error) {
+	c, err := lg.conn.engine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -73,4 +82,32 @@ func (e *Executor) ContainerLog(ctx context.Context, id string, since time.Time,
 		return nil, err
 	}
 	return body, translateError(err)
+}
+
+// Logs returns the output of a task's container in Docker's log format: raw if the container has a TTY, and
+// otherwise with stdout and stderr multiplexed.
+func (lg *Logs) Logs(ctx context.Context, taskID string, o api.LogOptions) (logs io.ReadCloser, tty bool, err error) {
+	found, err := lg.conn.find(ctx, labelTaskID+"="+taskID)
+	if err != nil {
+		return nil, false, err
+	}
+	if len(found) == 0 {
+		return nil, false, &engineError{text: "task " + taskID + " has no container", kind: errdefs.ErrNotFound}
+	}
+	c, err := lg.conn.engine(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	in, err := c.ContainerInspect(ctx, found[0].ID)
+	if err != nil {
+		return nil, false, translateError(err)
+	}
+	logs, err = c.ContainerLogs(ctx, in.ID, container.LogsOptions{
+		ShowStdout: o.Stdout, ShowStderr: o.Stderr, Follow: o.Follow, Timestamps: o.Timestamps,
+		Details: o.Details, Since: o.Since, Until: o.Until, Tail: o.Tail,
+	})
+	if err != nil {
+		return nil, false, translateError(err)
+	}
+	return logs, in.Config != nil && in.Config.Tty, nil
 }

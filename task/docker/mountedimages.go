@@ -9,11 +9,11 @@ import (
 
 // WithMountedImages wraps an executor so that it also pulls the images that a container uses as mounts.
 // Docker Engine does not pull these images, and refuses to create the container if they are missing.
-func (e *Executor) WithMountedImages(x task.Executor) task.Executor { return mounting{x, e} }
+func (im *Images) WithMountedImages(x task.Executor) task.Executor { return mounting{x, im} }
 
 type mounting struct {
 	task.Executor
-	engine *Executor
+	images *Images
 }
 
 // Pull implements task.Executor.
@@ -21,19 +21,19 @@ func (m mounting) Pull(ctx context.Context, a *api.Assignment, note func(string)
 	if err := m.Executor.Pull(ctx, a, note); err != nil {
 		return err
 	}
-	return m.engine.pullMounted(ctx, a)
+	return m.images.pullMounted(ctx, a)
 }
 
 // pullMounted pulls the images of a task's mounts and hooks that the engine does not have. It never replaces an
 // existing image, because a user may have built that image locally while a registry has a different image
 // with the same name.
-func (e *Executor) pullMounted(ctx context.Context, a *api.Assignment) error {
+func (im *Images) pullMounted(ctx context.Context, a *api.Assignment) error {
 	cs := a.Revision.Spec.TaskTemplate.ContainerSpec
 	if cs == nil {
 		return nil
 	}
 	for _, ref := range api.ImagesOf(&a.Revision.Spec) {
-		if err := e.refuseLocalID(ctx, ref); err != nil {
+		if err := im.refuseLocalID(ctx, ref); err != nil {
 			return err
 		}
 	}
@@ -41,11 +41,11 @@ func (e *Executor) pullMounted(ctx context.Context, a *api.Assignment) error {
 		if api.ImageHost(ref) == "" {
 			continue // The image cannot come from a registry, so let the engine report any problem.
 		}
-		c, err := e.engine(ctx)
+		c, err := im.conn.engine(ctx)
 		if err != nil {
 			return err
 		}
-		err = e.pullOnce(ctx, c, wantedImage{
+		err = im.pullOnce(ctx, c, wantedImage{
 			ref: ref, fixed: true, auths: mountCredentials(a, ref), key: a.Revision.ID + " " + ref, limit: a.PullLimit,
 		})
 		if err != nil {

@@ -55,7 +55,7 @@ func TestMountedImagesArePulled(t *testing.T) {
 	t.Cleanup(engine.Close)
 	e := New(Config{Host: "tcp://" + engine.Listener.Addr().String()})
 	t.Cleanup(func() { _ = e.Close() })
-	x := e.WithMountedImages(present{})
+	x := e.Images.WithMountedImages(present{})
 	pull := func(images ...string) error {
 		a := &api.Assignment{
 			Revision: &api.Revision{Meta: api.Meta{ID: api.NewID()}}, ClusterAuth: secret.New("container"),

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -21,22 +22,30 @@ import (
 // has another network with that name.
 const suffixLen = 8
 
+// Networks keeps the cluster's networks on the engine.
+type Networks struct {
+	conn               *Connection
+	driver, ipamDriver string
+	// mu serializes changes, because looking up a network and creating it are two separate API calls.
+	mu sync.Mutex
+}
+
 // ensureNetworks makes sure that the engine has the networks of a task, and returns
 // their names on the engine by network ID.
-func (e *Executor) ensureNetworks(ctx context.Context, c *client.Client, s *api.NodeState, a *api.Assignment) (map[string]string, error) {
+func (nw *Networks) ensureNetworks(ctx context.Context, c *client.Client, s *api.NodeState, a *api.Assignment) (map[string]string, error) {
 	names := map[string]string{}
 	nodeLocal := api.NodeLocalNetworks(&a.Revision.Spec.TaskTemplate, s.Network)
 	if len(a.Task.Networks)+len(nodeLocal) == 0 {
 		return names, nil
 	}
-	e.networks.Lock()
-	defer e.networks.Unlock()
+	nw.mu.Lock()
+	defer nw.mu.Unlock()
 	have, err := c.NetworkList(ctx, network.ListOptions{})
 	if err != nil {
 		return nil, translateError(err)
 	}
 	ensure := func(n *api.Network, ipv6 bool, addrs ...netip.Addr) error {
-		name, err := e.ensureNetwork(ctx, c, s, n, have, ipv6, addrs...)
+		name, err := nw.ensureNetwork(ctx, c, s, n, have, ipv6, addrs...)
 		if err != nil {
 			return fmt.Errorf("network %s: %w", n.Spec.Name, translateError(err))
 		}
@@ -65,7 +74,7 @@ func (e *Executor) ensureNetworks(ctx context.Context, c *client.Client, s *api.
 // a unique name. A Docker network whose subnets do not contain the given IP addresses is recreated. A variant
 // with IPv6 and a variant without IPv6 may exist side by side, because a Docker network cannot be changed
 // while containers are attached.
-func (e *Executor) ensureNetwork(
+func (nw *Networks) ensureNetwork(
 	ctx context.Context,
 	c *client.Client,
 	s *api.NodeState,
@@ -98,10 +107,10 @@ func (e *Executor) ensureNetwork(
 			name += fmt.Sprint("-", i)
 		}
 	}
-	opts := e.overlayOptions(s, n, ipv6)
+	opts := nw.overlayOptions(s, n, ipv6)
 	if n.NodeLocal() {
 		var err error
-		if opts, err = e.nodeLocalOptions(ctx, c, n); err != nil {
+		if opts, err = nw.nodeLocalOptions(ctx, c, n); err != nil {
 			return "", err
 		}
 	}
@@ -126,11 +135,11 @@ func (e *Executor) ensureNetwork(
 }
 
 // overlayOptions returns the options for creating a cluster network in the Docker Engine with shoal's network driver.
-func (e *Executor) overlayOptions(s *api.NodeState, n *api.Network, ipv6 bool) network.CreateOptions {
+func (nw *Networks) overlayOptions(s *api.NodeState, n *api.Network, ipv6 bool) network.CreateOptions {
 	opts := network.CreateOptions{
-		Driver:  e.cfg.NetworkDriver,
+		Driver:  nw.driver,
 		Options: networkOptions(n),
-		IPAM:    &network.IPAM{Driver: e.cfg.IPAMDriver, Options: map[string]string{labelNetwork: n.ID}},
+		IPAM:    &network.IPAM{Driver: nw.ipamDriver, Options: map[string]string{labelNetwork: n.ID}},
 	}
 	opts.Options[optionAdvertisements] = "0"
 	for _, p := range ranges(s, n) {
@@ -212,8 +221,8 @@ func networkOptions(n *api.Network) map[string]string {
 // NamesAt returns the DNS names of the standalone container with the given IP address on a network: its name,
 // its aliases and its short ID. It returns no names for unused addresses, or for tasks, which are resolved
 // through their service.
-func (e *Executor) NamesAt(ctx context.Context, networkID string, addr netip.Addr) ([]string, error) {
-	c, err := e.engine(ctx)
+func (nw *Networks) NamesAt(ctx context.Context, networkID string, addr netip.Addr) ([]string, error) {
+	c, err := nw.conn.engine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -266,16 +275,20 @@ func namesOf(name, id string, at *network.EndpointSettings) []string {
 	return out
 }
 
-// SyncNetworks implements task.Executor. It removes networks first, so that a network
-// that was removed and created again gets its name back.
+// SyncNetworks implements task.Executor.
 func (e *Executor) SyncNetworks(ctx context.Context, state func() *api.NodeState) (inUse bool, err error) {
 	e.probes.sockets.useState(state)
-	c, err := e.engine(ctx)
+	return e.networks.sync(ctx, state)
+}
+
+// sync removes networks first, so that a network that was removed and created again gets its name back.
+func (nw *Networks) sync(ctx context.Context, state func() *api.NodeState) (inUse bool, err error) {
+	c, err := nw.conn.engine(ctx)
 	if err != nil {
 		return false, err
 	}
-	e.networks.Lock()
-	defer e.networks.Unlock()
+	nw.mu.Lock()
+	defer nw.mu.Unlock()
 	s := state()
 	have, err := c.NetworkList(ctx, network.ListOptions{})
 	if err != nil {
@@ -307,7 +320,7 @@ func (e *Executor) SyncNetworks(ctx context.Context, state func() *api.NodeState
 		for _, sub := range n.Subnets {
 			addrs = append(addrs, sub.Prefix.Addr())
 		}
-		if _, err := e.ensureNetwork(ctx, c, s, n, stays, n.Dual(s.Node), addrs...); errors.Is(err, errOutsideSubnets) {
+		if _, err := nw.ensureNetwork(ctx, c, s, n, stays, n.Dual(s.Node), addrs...); errors.Is(err, errOutsideSubnets) {
 			inUse = true
 		} else if err != nil {
 			errs = append(errs, fmt.Errorf("network %s: %w", n.Spec.Name, translateError(err)))
@@ -353,8 +366,8 @@ func clusterFilter(clusterID string) filters.Args {
 const bridgeOption = "com.docker.network.bridge.name"
 
 // Bridges returns the bridge interface names that are set explicitly in the options of the engine's bridge networks.
-func (e *Executor) Bridges(ctx context.Context) ([]string, error) {
-	c, err := e.engine(ctx)
+func (nw *Networks) Bridges(ctx context.Context) ([]string, error) {
+	c, err := nw.conn.engine(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -27,8 +27,8 @@ import (
 const nanoCPUs = 1_000_000_000
 
 // Ping returns an error if the engine does not answer.
-func (e *Executor) Ping(ctx context.Context) error {
-	return e.do(ctx, func(c *client.Client) error {
+func (cn *Connection) Ping(ctx context.Context) error {
+	return cn.do(ctx, func(c *client.Client) error {
 		_, err := c.Ping(ctx)
 		return err
 	})
@@ -36,8 +36,8 @@ func (e *Executor) Ping(ctx context.Context) error {
 
 // Describe returns the platform, resources and plugins of the engine's machine. It returns an error if the
 // engine is in swarm mode, because two orchestrators would conflict.
-func (e *Executor) Describe(ctx context.Context) (swarm.NodeDescription, error) {
-	c, err := e.engine(ctx)
+func (cn *Connection) Describe(ctx context.Context) (swarm.NodeDescription, error) {
+	c, err := cn.engine(ctx)
 	if err != nil {
 		return swarm.NodeDescription{}, err
 	}
@@ -45,9 +45,9 @@ func (e *Executor) Describe(ctx context.Context) (swarm.NodeDescription, error) 
 	if err != nil {
 		return swarm.NodeDescription{}, translateError(err)
 	}
-	e.addressPools.Store(poolRanges(&info))
-	e.lastInfo.Store(&info)
-	e.lastDataDir.Store(&info.DockerRootDir)
+	cn.addressPools.Store(poolRanges(&info))
+	cn.lastInfo.Store(&info)
+	cn.lastDataDir.Store(&info.DockerRootDir)
 	managed, err := c.PluginList(ctx, filters.NewArgs(filters.Arg("enabled", "true")))
 	if err := translateError(err); errdefs.IsUnavailable(err) || ctx.Err() != nil {
 		return swarm.NodeDescription{}, err
@@ -130,7 +130,7 @@ func architecture(name string) string {
 // RemoveAll removes every container and network of a cluster when this node leaves the cluster. An empty
 // clusterID means all clusters that this engine has been part of.
 func (e *Executor) RemoveAll(ctx context.Context, clusterID string) error {
-	c, err := e.engine(ctx)
+	c, err := e.conn.engine(ctx)
 	if err != nil {
 		return err
 	}
@@ -148,8 +148,14 @@ func (e *Executor) RemoveAll(ctx context.Context, clusterID string) error {
 			errs = append(errs, fmt.Errorf("remove container %s: %w", ct.ID, err))
 		}
 	}
-	e.networks.Lock()
-	defer e.networks.Unlock()
+	errs = append(errs, e.networks.removeAll(ctx, c, clusterID), e.files.secrets.clear(), e.files.resolvers.clear())
+	return errors.Join(errs...)
+}
+
+func (nw *Networks) removeAll(ctx context.Context, c *client.Client, clusterID string) error {
+	var errs []error
+	nw.mu.Lock()
+	defer nw.mu.Unlock()
 	ns, err := c.NetworkList(ctx, network.ListOptions{Filters: clusterFilter(clusterID)})
 	if err != nil {
 		errs = append(errs, translateError(err))
@@ -166,7 +172,6 @@ func (e *Executor) RemoveAll(ctx context.Context, clusterID string) error {
 			errs = append(errs, fmt.Errorf("remove network %s: %w", n.Name, err))
 		}
 	}
-	errs = append(errs, e.files.clear(), e.resolvers.clear())
 	return errors.Join(errs...)
 }
 
@@ -190,8 +195,8 @@ func awaitRemoval(ctx context.Context, c *client.Client, id string) error {
 }
 
 // Info returns the system information of the Docker Engine, as in "docker info".
-func (e *Executor) Info(ctx context.Context) (info system.Info, err error) {
-	err = e.do(ctx, func(c *client.Client) error {
+func (cn *Connection) Info(ctx context.Context) (info system.Info, err error) {
+	err = cn.do(ctx, func(c *client.Client) error {
 		info, err = c.Info(ctx)
 		return err
 	})
@@ -201,23 +206,23 @@ func (e *Executor) Info(ctx context.Context) (info system.Info, err error) {
 // cachedInfo returns the engine's system info, for the fields that change only when the engine restarts. The
 // caller must not modify the result. The engine runs several programs to collect its system info, which takes 30
 // to 120 ms. So cachedInfo asks at most once per connection, and not at all if Describe has already done so.
-func (e *Executor) cachedInfo(ctx context.Context) (*system.Info, error) {
-	if info := e.lastInfo.Load(); info != nil {
+func (cn *Connection) cachedInfo(ctx context.Context) (*system.Info, error) {
+	if info := cn.lastInfo.Load(); info != nil {
 		return info, nil
 	}
-	info, err := e.Info(ctx)
+	info, err := cn.Info(ctx)
 	if err != nil {
 		return nil, err
 	}
-	e.lastInfo.Store(&info)
-	e.lastDataDir.Store(&info.DockerRootDir)
+	cn.lastInfo.Store(&info)
+	cn.lastDataDir.Store(&info.DockerRootDir)
 	return &info, nil
 }
 
 // ImagesSize returns the disk space that the engine's images use, with each layer counted once. It fails for
 // API versions before 1.42, where the engine cannot measure only images and would also scan all containers.
-func (e *Executor) ImagesSize(ctx context.Context) (size uint64, err error) {
-	err = e.do(ctx, func(c *client.Client) error {
+func (im *Images) ImagesSize(ctx context.Context) (size uint64, err error) {
+	err = im.conn.do(ctx, func(c *client.Client) error {
 		if versions.LessThan(c.ClientVersion(), "1.42") {
 			return errdefs.ErrNotImplemented.WithMessage("this Docker engine cannot report the disk usage of images separately")
 		}
@@ -229,8 +234,8 @@ func (e *Executor) ImagesSize(ctx context.Context) (size uint64, err error) {
 }
 
 // DataDir returns the Docker Engine's data directory, such as /var/lib/docker.
-func (e *Executor) DataDir(ctx context.Context) (string, error) {
-	info, err := e.cachedInfo(ctx)
+func (cn *Connection) DataDir(ctx context.Context) (string, error) {
+	info, err := cn.cachedInfo(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -47,7 +47,7 @@ func TestManagedPlugins(t *testing.T) {
 			defer engine.Close()
 			e := New(Config{Host: "tcp://" + engine.Listener.Addr().String(), FilesDir: t.TempDir()})
 			defer func() { _ = e.Close() }()
-			d, err := e.Describe(t.Context())
+			d, err := e.Conn.Describe(t.Context())
 			if (err != nil) != (tt.want == nil) {
 				t.Fatalf("error %v", err)
 			}
@@ -80,7 +80,7 @@ func TestRemoveAllDuringRemoval(t *testing.T) {
 				_, _ = fmt.Fprint(w, `[]`)
 			}
 		})
-		if err := e.RemoveAll(t.Context(), "cluster"); fmt.Sprint(err) != want {
+		if err := e.Tasks.RemoveAll(t.Context(), "cluster"); fmt.Sprint(err) != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
@@ -99,16 +99,16 @@ func TestFirstTaskUsesDescription(t *testing.T) {
 			_, _ = fmt.Fprint(w, `[]`)
 		}
 	})
-	if _, err := e.Describe(t.Context()); err != nil {
+	if _, err := e.Conn.Describe(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	on, err := e.fileHost(t.Context())
+	on, err := e.Conn.fileHost(t.Context())
 	if err != nil || !on.selinux {
 		t.Errorf("%+v, %v; want SELinux", on, err)
 	}
 	wantPlatformAfter := func(requests int32) {
 		t.Helper()
-		platform, _, err := e.ImageHost(t.Context())
+		platform, _, err := e.Images.ImageHost(t.Context())
 		if err != nil || platform != "linux/arm64" || asked.Load() != requests {
 			t.Errorf("%q, %v after %d requests; want linux/arm64 after %d", platform, err, asked.Load(), requests)
 		}
@@ -116,7 +116,7 @@ func TestFirstTaskUsesDescription(t *testing.T) {
 	wantPlatformAfter(1)
 
 	// The engine may have been restarted with another configuration.
-	if _, err := e.connect(t.Context()); err != nil {
+	if _, err := e.Conn.connect(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	wantPlatformAfter(2)

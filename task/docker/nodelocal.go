@@ -17,7 +17,7 @@ import (
 // nodeLocalOptions returns the options for creating a node-local network in this node's engine. It copies the
 // settings of the config-only network instead of using --config-from. The engine rejects labels together with
 // --config-from, and shoal needs a label to identify the network.
-func (e *Executor) nodeLocalOptions(ctx context.Context, c *client.Client, n *api.Network) (network.CreateOptions, error) {
+func (nw *Networks) nodeLocalOptions(ctx context.Context, c *client.Client, n *api.Network) (network.CreateOptions, error) {
 	opts := network.CreateOptions{Driver: n.Driver(), Internal: n.Spec.Internal, Attachable: n.Spec.Attachable}
 	if n.Spec.ConfigFrom != nil {
 		from, err := c.NetworkInspect(ctx, n.Spec.ConfigFrom.Network, network.InspectOptions{})
@@ -29,7 +29,7 @@ func (e *Executor) nodeLocalOptions(ctx context.Context, c *client.Client, n *ap
 		case !from.ConfigOnly:
 			return opts, missingConfig(n, "network %s of this node is not a configuration network", n.Spec.ConfigFrom.Network)
 		}
-		if len(from.IPAM.Config) == 0 && e.supportsAPIVersion(hiddenSubnets) {
+		if len(from.IPAM.Config) == 0 && nw.conn.supportsAPIVersion(hiddenSubnets) {
 			if from, err = inspectConfigSubnets(ctx, c, n, from); err != nil {
 				return opts, err
 			}

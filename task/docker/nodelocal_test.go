@@ -44,14 +44,14 @@ func TestSubnetsOfConfigNetwork(t *testing.T) {
 				_ = json.NewEncoder(w).Encode(n)
 			}
 		})
-		c, err := e.engine(t.Context())
+		c, err := e.Conn.engine(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		n := &api.Network{Meta: api.Meta{ID: "n1"}}
 		n.Spec.Name, n.Spec.ConfigFrom = "lan", &network.ConfigReference{Network: "lan-config"}
 		n.Spec.DriverConfiguration = &swarm.Driver{Name: "macvlan"}
-		opts, err := e.nodeLocalOptions(t.Context(), c, n)
+		opts, err := e.Networks.nodeLocalOptions(t.Context(), c, n)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -19,11 +19,11 @@ const identityAPI = "1.53"
 
 // originClient returns a Docker client that uses API version identityAPI, or nil if the engine's API version
 // is older.
-func (e *Executor) originClient(engine string) (*client.Client, error) {
+func (cn *Connection) originClient(engine string) (*client.Client, error) {
 	if versions.LessThan(engine, identityAPI) {
 		return nil, nil
 	}
-	return e.newClient(identityAPI)
+	return cn.newClient(identityAPI)
 }
 
 // origin holds what the engine reports about where an image came from.
@@ -34,10 +34,10 @@ type origin struct {
 
 // inspectOrigin inspects an image and also returns where the image came from. It gets both with one request,
 // because each request is slow with the containerd image store.
-func (e *Executor) inspectOrigin(ctx context.Context, c *client.Client, ref string) (in image.InspectResponse, from origin, err error) {
-	e.mu.Lock()
-	newer := e.origins
-	e.mu.Unlock()
+func (cn *Connection) inspectOrigin(ctx context.Context, c *client.Client, ref string) (in image.InspectResponse, from origin, err error) {
+	cn.mu.Lock()
+	newer := cn.origins
+	cn.mu.Unlock()
 	if newer == nil {
 		in, err = c.ImageInspect(ctx, ref)
 		return in, from, err
@@ -57,11 +57,11 @@ func (e *Executor) inspectOrigin(ctx context.Context, c *client.Client, ref stri
 // identify images by their manifest digest list a repository digest for every image, even a locally built
 // image. If such an engine does not report which images it pulled, the result is unsure, except for images
 // that were received from other nodes.
-func (e *Executor) fromRegistry(in image.InspectResponse, from origin) (registry, unsure bool) {
+func (im *Images) fromRegistry(in image.InspectResponse, from origin) (registry, unsure bool) {
 	if slices.ContainsFunc(in.RepoDigests, func(d string) bool { return !strings.HasSuffix(d, "@"+in.ID) }) {
 		return true, false
 	}
-	if came := e.received.get(in.ID); came.Ref != "" || came.Name != "" || len(in.RepoDigests) == 0 {
+	if came := im.received.get(in.ID); came.Ref != "" || came.Name != "" || len(in.RepoDigests) == 0 {
 		return came.Ref != "", false
 	}
 	return from.pulled, !from.known

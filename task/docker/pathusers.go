@@ -14,8 +14,8 @@ import (
 
 // PathUsers returns the running or paused containers that mount a host path, a part of it, or a directory above it.
 // Containers that mount the host's root directory are left out, because they manage or monitor the host.
-func (e *Executor) PathUsers(ctx context.Context, hostPath string) ([]task.VolumeUser, error) {
-	volumes, err := e.Volumes(ctx)
+func (lv *LocalVolumes) PathUsers(ctx context.Context, hostPath string) ([]task.VolumeUser, error) {
+	volumes, err := lv.Volumes(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -23,13 +23,13 @@ func (e *Executor) PathUsers(ctx context.Context, hostPath string) ([]task.Volum
 	for _, v := range volumes {
 		boundTo[v.Name] = v.HostPath
 	}
-	hostPath = followLinks(e.Mounts, hostPath)
-	return e.mountUsers(ctx, container.ListOptions{}, func(m container.MountPoint) bool {
+	hostPath = followLinks(lv.Mounts, hostPath)
+	return lv.mountUsers(ctx, container.ListOptions{}, func(m container.MountPoint) bool {
 		source := boundTo[m.Name]
 		if m.Type == mount.TypeBind {
 			source = m.Source
 		}
-		return source != "" && source != "/" && api.PathsOverlap(followLinks(e.Mounts, source), hostPath)
+		return source != "" && source != "/" && api.PathsOverlap(followLinks(lv.Mounts, source), hostPath)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/client"
+	"go.uber.org/zap"
 
 	"shoal/cluster/api"
 	"shoal/task"
@@ -33,10 +34,20 @@ type writerSurvey struct {
 	mounts *mountcheck.Checker
 }
 
+// PlainWriters finds the containers that are not tasks, but write to the data of a task.
+type PlainWriters struct {
+	conn       *Connection
+	volumes    *LocalVolumes
+	copies     *copyLocks
+	stateDir   string
+	log        *zap.Logger
+	companions companions // the plain containers that have run beside tasks
+}
+
 // FindPlainWriter implements task.Config.FindPlainWriter.
-func (e *Executor) FindPlainWriter(ctx context.Context, id string, data []api.TaskVolume) (found task.PlainWriter, err error) {
-	err = e.do(ctx, func(c *client.Client) error {
-		s, err := e.surveyWriters(ctx, c, id)
+func (pw *PlainWriters) FindPlainWriter(ctx context.Context, id string, data []api.TaskVolume) (found task.PlainWriter, err error) {
+	err = pw.conn.do(ctx, func(c *client.Client) error {
+		s, err := pw.surveyWriters(ctx, c, id)
 		if err != nil {
 			return err
 		}
@@ -46,7 +57,7 @@ func (e *Executor) FindPlainWriter(ctx context.Context, id string, data []api.Ta
 				continue
 			}
 			found.Data = data[i]
-			if found.Container, err = e.plainWriterOf(ctx, c, s, m); found.Container != "" || err != nil {
+			if found.Container, err = pw.plainWriterOf(ctx, c, s, m); found.Container != "" || err != nil {
 				return err
 			}
 		}
@@ -56,12 +67,12 @@ func (e *Executor) FindPlainWriter(ctx context.Context, id string, data []api.Ta
 }
 
 // plainWriterOf returns the name of a plain container that the surveyed task must wait for because of a mount, or "".
-func (e *Executor) plainWriterOf(ctx context.Context, c *client.Client, s *writerSurvey, m container.MountPoint) (string, error) {
+func (pw *PlainWriters) plainWriterOf(ctx context.Context, c *client.Client, s *writerSurvey, m container.MountPoint) (string, error) {
 	for _, other := range s.writersOf(m, s.plain) {
 		if phase(other.State) != task.Running {
 			continue
 		}
-		isCompanion, err := e.isCompanion(ctx, c, s, other, m)
+		isCompanion, err := pw.isCompanion(ctx, c, s, other, m)
 		if err != nil {
 			return "", err
 		}
@@ -72,8 +83,8 @@ func (e *Executor) plainWriterOf(ctx context.Context, c *client.Client, s *write
 	return "", nil
 }
 
-func (e *Executor) surveyWriters(ctx context.Context, c *client.Client, id string) (*writerSurvey, error) {
-	s := &writerSurvey{bound: map[string]string{}, mounts: e.Mounts}
+func (pw *PlainWriters) surveyWriters(ctx context.Context, c *client.Client, id string) (*writerSurvey, error) {
+	s := &writerSurvey{bound: map[string]string{}, mounts: pw.volumes.Mounts}
 	all, err := c.ContainerList(ctx, container.ListOptions{All: true})
 	i := slices.IndexFunc(all, func(o container.Summary) bool { return o.ID == id })
 	if err != nil || i < 0 {
@@ -92,7 +103,7 @@ func (e *Executor) surveyWriters(ctx context.Context, c *client.Client, id strin
 	if len(s.plain) == 0 {
 		return s, nil
 	}
-	listed, err := e.Volumes(ctx)
+	listed, err := pw.volumes.Volumes(ctx)
 	for _, v := range listed {
 		s.bound[v.Name] = v.HostPath
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -16,6 +17,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/lazyregexp"
+	"shoal/cluster/lib/notify"
 )
 
 // A port in host mode is published by the Docker Engine if the task is on the engine's bridge network, and by
@@ -23,20 +25,33 @@ import (
 // The mesh would silently take such a port from its owner, so these ports are checked beforehand. The engine
 // also does not detect ports that the mesh forwards to standalone containers.
 
+// Ports finds out which ports of the host are taken, and chooses free ports.
+type Ports struct {
+	// Republished is notified when the result of Config.Published may have changed. Notifications are sent
+	// only while Executor.Watch is running.
+	Republished notify.Chan
+
+	conn      *Connection
+	hostOwner func(api.Port) (string, error) // see Config.PortOwner
+	meshPorts func(netip.Addr) []api.Port    // see Config.Published
+	// choosing is held from the time that a task's host ports are chosen until the task's container is created.
+	choosing sync.Mutex
+}
+
 // checkPorts returns an error if a host-mode port of a task is not available. A task that will start later
 // may be prepared while other tasks still use its ports, because the managers start it only after those tasks
 // have exited.
-func (e *Executor) checkPorts(ctx context.Context, s *api.NodeState, a *api.Assignment, cc *compiled) error {
+func (ps *Ports) checkPorts(ctx context.Context, s *api.NodeState, a *api.Assignment, cc *compiled) error {
 	ports := cc.host.PortBindings
 	switch {
 	case len(ports) == 0:
 		return nil
 	case startsLater(a.Task):
-		return e.portsFree(ctx, withoutPortsOfTasks(ports, s, a.Task))
+		return ps.portsFree(ctx, withoutPortsOfTasks(ports, s, a.Task))
 	case len(cc.networks) > 0:
-		return e.portsFree(ctx, ports)
+		return ps.portsFree(ctx, ports)
 	}
-	return e.meshPortsFree(ctx, ports)
+	return ps.meshPortsFree(ctx, ports)
 }
 
 // withoutPortsOfTasks removes from a port map the host ports that other tasks on this node may use until the
@@ -75,20 +90,20 @@ func heldByTask(s *api.NodeState, t *api.Task, protocol string, number uint16) b
 }
 
 // portsFree returns an error if a container or another process on this host already uses one of the ports.
-func (e *Executor) portsFree(ctx context.Context, ports nat.PortMap) error {
+func (ps *Ports) portsFree(ctx context.Context, ports nat.PortMap) error {
 	for _, p := range boundPorts(ports) {
-		if name, err := e.PublishedBy(ctx, p); err != nil {
+		if name, err := ps.PublishedBy(ctx, p); err != nil {
 			return err
 		} else if name != "" {
-			return e.portTaken(ctx, p, "container "+name)
+			return ps.portTaken(ctx, p, "container "+name)
 		}
-		if e.cfg.PortOwner == nil {
+		if ps.hostOwner == nil {
 			continue
 		}
-		if owner, err := e.cfg.PortOwner(p); err != nil {
+		if owner, err := ps.hostOwner(p); err != nil {
 			return fmt.Errorf("find out which program uses port %s: %w", p.Name(), err)
 		} else if owner != "" {
-			return e.portTaken(ctx, p, owner)
+			return ps.portTaken(ctx, p, owner)
 		}
 	}
 	return nil
@@ -97,19 +112,19 @@ func (e *Executor) portsFree(ctx context.Context, ports nat.PortMap) error {
 // meshPortsFree returns an error if the routing mesh already forwards one of the ports to a standalone
 // container. Other port conflicts are left for the engine to detect, because a previous task may still be
 // releasing the port.
-func (e *Executor) meshPortsFree(ctx context.Context, ports nat.PortMap) error {
+func (ps *Ports) meshPortsFree(ctx context.Context, ports nat.PortMap) error {
 	bound := boundPorts(ports)
 	if len(bound) == 0 {
 		return nil
 	}
-	all, err := e.published(ctx)
+	all, err := ps.published(ctx)
 	if err != nil {
 		return err
 	}
 	for _, p := range bound {
 		for _, o := range all {
 			if o.byMesh && o.Overlaps(p) {
-				return e.portTaken(ctx, p, "container "+o.container)
+				return ps.portTaken(ctx, p, "container "+o.container)
 			}
 		}
 	}
@@ -145,14 +160,14 @@ const maxPortAttempts = 32
 // numbers, as the Docker engine does for its bridge network. The chosen ports are stored in a container
 // label, because container lists would not show them otherwise. The caller must call the returned function
 // once the container exists. Until then, other tasks cannot choose ports.
-func (e *Executor) choosePorts(ctx context.Context, s *api.NodeState, cc *compiled) (made func(), err error) {
+func (ps *Ports) choosePorts(ctx context.Context, s *api.NodeState, cc *compiled) (made func(), err error) {
 	if !hasUnassignedPort(cc.host.PortBindings) {
 		return func() {}, nil
 	}
-	e.choosing.Lock()
+	ps.choosing.Lock()
 	defer func() {
 		if err != nil {
-			e.choosing.Unlock()
+			ps.choosing.Unlock()
 		}
 	}()
 	chosen := nat.PortMap{}
@@ -161,7 +176,7 @@ func (e *Executor) choosePorts(ctx context.Context, s *api.NodeState, cc *compil
 			if b.HostPort != "" {
 				continue
 			}
-			number, err := e.choosePort(ctx, s, port.Proto(), cc.host.PortBindings)
+			number, err := ps.choosePort(ctx, s, port.Proto(), cc.host.PortBindings)
 			if err != nil {
 				return nil, fmt.Errorf("choose a port of this node for %s: %w", port, err)
 			}
@@ -170,7 +185,7 @@ func (e *Executor) choosePorts(ctx context.Context, s *api.NodeState, cc *compil
 		}
 	}
 	cc.config.Labels[labelPorts] = portList(chosen)
-	return e.choosing.Unlock, nil
+	return ps.choosing.Unlock, nil
 }
 
 // hasUnassignedPort reports whether any port binding has no host port number yet.
@@ -184,7 +199,7 @@ func hasUnassignedPort(ports nat.PortMap) bool {
 }
 
 // choosePort finds a port that is not used by any process, container or published port.
-func (e *Executor) choosePort(ctx context.Context, s *api.NodeState, protocol string, own nat.PortMap) (number uint16, err error) {
+func (ps *Ports) choosePort(ctx context.Context, s *api.NodeState, protocol string, own nat.PortMap) (number uint16, err error) {
 	for range maxPortAttempts {
 		if number, err = unusedPort(protocol); err != nil {
 			return 0, err
@@ -192,7 +207,7 @@ func (e *Executor) choosePort(ctx context.Context, s *api.NodeState, protocol st
 		one := nat.PortMap{nat.Port("1/" + protocol): {{HostPort: strconv.Itoa(int(number))}}}
 		if published(own, protocol, number) || inMesh(s, protocol, number) {
 			err = fmt.Errorf("port %d/%s is published already", number, protocol)
-		} else if err = e.portsFree(ctx, one); err == nil {
+		} else if err = ps.portsFree(ctx, one); err == nil {
 			return number, nil
 		} else if !errdefs.IsConflict(err) {
 			return 0, err
@@ -247,14 +262,14 @@ func portList(ports nat.PortMap) string {
 
 // portTaken returns the error for a host port that is already in use. The text matches the error that the
 // managers return when they detect the conflict before scheduling.
-func (e *Executor) portTaken(ctx context.Context, p api.Port, owner string) error {
-	err := &engineError{text: fmt.Sprintf("port %s is already in use on %s by %s", p.Name(), e.nodeNameForErrors(ctx), owner), kind: errdefs.ErrConflict}
+func (ps *Ports) portTaken(ctx context.Context, p api.Port, owner string) error {
+	err := &engineError{text: fmt.Sprintf("port %s is already in use on %s by %s", p.Name(), ps.conn.nodeNameForErrors(ctx), owner), kind: errdefs.ErrConflict}
 	return api.WithReason(err, api.Reason{Code: api.ReasonPortInUse, Owner: owner})
 }
 
 // nodeNameForErrors returns the name of this node for messages.
-func (e *Executor) nodeNameForErrors(ctx context.Context) string {
-	if info, err := e.Info(ctx); err == nil && info.Name != "" {
+func (cn *Connection) nodeNameForErrors(ctx context.Context) string {
+	if info, err := cn.Info(ctx); err == nil && info.Name != "" {
 		return "node " + info.Name
 	}
 	return "this node"
@@ -270,12 +285,12 @@ var (
 // addPortOwner names the process or container that uses a port, if a container failed to start because of a
 // port conflict. The engine reports only the port number. Checking before the start would be too early,
 // because the previous task may still be releasing the port.
-func (e *Executor) addPortOwner(ctx context.Context, id string, refusal error) error {
+func (ps *Ports) addPortOwner(ctx context.Context, id string, refusal error) error {
 	text := refusal.Error()
 	if !portRefused().MatchString(text) {
 		return refusal
 	}
-	c, err := e.engine(ctx)
+	c, err := ps.conn.engine(ctx)
 	if err != nil {
 		return refusal
 	}
@@ -296,7 +311,7 @@ func (e *Executor) addPortOwner(ctx context.Context, id string, refusal error) e
 		}
 	}
 	// Keep the engine's original error if the port's owner cannot be found or the port is free again.
-	if err := e.portsFree(ctx, refused); errdefs.IsConflict(err) {
+	if err := ps.portsFree(ctx, refused); errdefs.IsConflict(err) {
 		return err
 	}
 	return refusal

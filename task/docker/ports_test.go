@@ -65,7 +65,7 @@ func TestTakenPort(t *testing.T) {
 				return "", nil
 			}})
 			defer func() { _ = e.Close() }()
-			if err := e.Start(t.Context(), "c1"); err == nil || err.Error() != c.want {
+			if err := e.Tasks.Start(t.Context(), "c1"); err == nil || err.Error() != c.want {
 				t.Errorf("got  %v\nwant %s", err, c.want)
 			}
 		})
@@ -124,7 +124,7 @@ func TestPortOfStandaloneContainer(t *testing.T) {
 			spec.Labels[api.HostIPLabel] = c.on
 		}
 		a := &api.Assignment{Task: &api.Task{Meta: api.Meta{ID: "t1"}}, Revision: &api.Revision{Spec: spec}}
-		id, _, err := e.Create(t.Context(), &api.NodeState{Node: &api.Node{}}, a)
+		id, _, err := e.Tasks.Create(t.Context(), &api.NodeState{Node: &api.Node{}}, a)
 		if c.want == "" && (err != nil || id != "c1") || c.want != "" && (err == nil || err.Error() != c.want) {
 			t.Errorf("%d/%s on %q: %q, %v; want %q", c.port, c.protocol, c.on, id, err, c.want)
 		}
@@ -160,7 +160,7 @@ func TestChosenPorts(t *testing.T) {
 	cc := &compiled{config: &container.Config{Labels: map[string]string{}}, host: &container.HostConfig{PortBindings: nat.PortMap{
 		"80/tcp": {{}, {HostPort: "8080"}, {}}, "80/udp": {{}},
 	}}}
-	made, err := e.choosePorts(t.Context(), &api.NodeState{}, cc)
+	made, err := e.Ports.choosePorts(t.Context(), &api.NodeState{}, cc)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +174,7 @@ func TestChosenPorts(t *testing.T) {
 	s := &api.NodeState{Endpoints: map[string]*api.Endpoint{"web": {Ports: []api.Port{{Protocol: "tcp", Published: 7000}}}}}
 	for _, p := range all {
 		mine := p.PublishedPort != 8080
-		if who, err := e.PublishedBy(t.Context(), api.Port{Protocol: string(p.Protocol), Published: uint16(p.PublishedPort)}); err != nil || (who == "web.1.t1") != mine {
+		if who, err := e.Ports.PublishedBy(t.Context(), api.Port{Protocol: string(p.Protocol), Published: uint16(p.PublishedPort)}); err != nil || (who == "web.1.t1") != mine {
 			t.Errorf("%d/%s is published by %q, %v", p.PublishedPort, p.Protocol, who, err)
 		}
 	}

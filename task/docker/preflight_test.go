@@ -113,7 +113,7 @@ func TestMayMountDevice(t *testing.T) {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	})
-	c, err := e.engine(t.Context())
+	c, err := e.Conn.engine(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

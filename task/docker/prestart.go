@@ -19,9 +19,11 @@ import (
 // are the only record of the progress, so a restart of the daemon neither repeats nor interrupts a hook. Only one of a
 // task's containers runs at a time, so they all have the task's IP addresses.
 
-// preStarts remembers which containers have pre_start hooks, so that all others need no additional requests. The
-// worker creates or lists a container before it does anything else with it.
+// preStarts runs pre_start hooks. It remembers which containers have hooks, so that all others need no additional
+// requests. The worker creates or lists a container before it does anything else with it.
 type preStarts struct {
+	conn        *Connection
+	signals     *signals
 	byContainer sync.Map // from the ID of a task's container to the names of the containers of its hooks
 }
 
@@ -37,15 +39,15 @@ func (p *preStarts) of(id string) []string {
 	return names
 }
 
-// createPreStart creates the containers of the hooks that run before the container id. It is idempotent.
-func (e *Executor) createPreStart(
+// create creates the containers of the hooks that run before the container id. It is idempotent.
+func (p *preStarts) create(
 	ctx context.Context, c *client.Client, s *api.NodeState, a *api.Assignment, cc *compiled, id string,
 ) error {
 	hooks := api.PreStart.Hooks(a.Revision.Spec.Labels)
 	if len(hooks) == 0 {
 		return nil
 	}
-	e.preStarts.note(id, cc.config.Labels)
+	p.note(id, cc.config.Labels)
 	created, err := c.ContainerInspect(ctx, id)
 	if err != nil {
 		return translateError(err)
@@ -61,12 +63,12 @@ func (e *Executor) createPreStart(
 		if err != nil && !errdefs.IsConflict(err) {
 			return translateError(err)
 		}
-		if err := e.attach(ctx, c, name, cc.networks); err != nil || !startsLater(a.Task) {
+		if err := connectNetworks(ctx, c, name, cc.networks); err != nil || !startsLater(a.Task) {
 			return err
 		}
 		return preflight(ctx, c, name, a.Revision.Spec.TaskTemplate.ContainerSpec.Mounts)
 	}
-	for i, name := range e.preStarts.of(id) {
+	for i, name := range p.of(id) {
 		if err := create(name, hooks[i]); err != nil {
 			return fmt.Errorf("%s: %w", api.PreStart.HookName(i), err)
 		}
@@ -82,7 +84,7 @@ type preStartProgress struct {
 }
 
 // progressOf looks for the last hook that was started, because "docker container prune" may have removed earlier ones.
-func (e *Executor) progressOf(ctx context.Context, c *client.Client, names []string) (preStartProgress, error) {
+func (p *preStarts) progressOf(ctx context.Context, c *client.Client, names []string) (preStartProgress, error) {
 	for i, name := range slices.Backward(names) {
 		failed := func(why string) (preStartProgress, error) {
 			return preStartProgress{index: i, failure: api.PreStart.HookName(i) + ": " + why}, nil
@@ -104,7 +106,7 @@ func (e *Executor) progressOf(ctx context.Context, c *client.Client, names []str
 			return failed("OOM killed")
 		case hook.ExitCode != 0:
 			return failed(hookExit(hook.ExitCode, lastOutput(ctx, c, in.ID)))
-		case e.signals.to(in.ID):
+		case p.signals.to(in.ID):
 			return failed("its container was stopped before it had finished")
 		default:
 			return preStartProgress{index: i + 1}, nil
@@ -124,24 +126,24 @@ func lastOutput(ctx context.Context, c *client.Client, id string) (output output
 	return output
 }
 
-// observePreStart adds the state of the hooks to a container that has not started yet.
-func (e *Executor) observePreStart(ctx context.Context, c *client.Client, out *task.Container) error {
+// observe adds the state of the hooks to a container that has not started yet.
+func (p *preStarts) observe(ctx context.Context, c *client.Client, out *task.Container) error {
 	if out.Phase != task.Created || out.Error != "" {
 		return nil
 	}
-	progress, err := e.progressOf(ctx, c, e.preStarts.of(out.ID))
+	progress, err := p.progressOf(ctx, c, p.of(out.ID))
 	out.HookRuns, out.Error = progress.running, progress.failure
 	return err
 }
 
 // startNextHook returns nil if the container id may start. Otherwise, it starts the next pre_start hook, and returns
 // task.ErrHookStarted.
-func (e *Executor) startNextHook(ctx context.Context, id string) error {
-	names := e.preStarts.of(id)
+func (p *preStarts) startNextHook(ctx context.Context, id string) error {
+	names := p.of(id)
 	if len(names) == 0 {
 		return nil
 	}
-	c, err := e.engine(ctx)
+	c, err := p.conn.engine(ctx)
 	if err != nil {
 		return err
 	}
@@ -149,7 +151,7 @@ func (e *Executor) startNextHook(ctx context.Context, id string) error {
 	if in, err := c.ContainerInspect(ctx, id); err != nil || observed(&in).Phase != task.Created {
 		return translateError(err)
 	}
-	progress, err := e.progressOf(ctx, c, names)
+	progress, err := p.progressOf(ctx, c, names)
 	switch {
 	case err != nil || progress.index == len(names):
 		return err
@@ -164,9 +166,9 @@ func (e *Executor) startNextHook(ctx context.Context, id string) error {
 	return task.ErrHookStarted
 }
 
-// stopPreStart stops the hook that runs before the container id, if there is one.
-func (e *Executor) stopPreStart(ctx context.Context, c *client.Client, id string) error {
-	for _, name := range e.preStarts.of(id) {
+// stop stops the hook that runs before the container id, if there is one.
+func (p *preStarts) stop(ctx context.Context, c *client.Client, id string) error {
+	for _, name := range p.of(id) {
 		if err := c.ContainerStop(ctx, name, container.StopOptions{}); err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
@@ -174,22 +176,22 @@ func (e *Executor) stopPreStart(ctx context.Context, c *client.Client, id string
 	return nil
 }
 
-// removePreStart removes the containers of the hooks of the container id. The volumes that they share with it stay.
-func (e *Executor) removePreStart(ctx context.Context, c *client.Client, id string) error {
-	for _, name := range e.preStarts.of(id) {
+// remove removes the containers of the hooks of the container id. The volumes that they share with it stay.
+func (p *preStarts) remove(ctx context.Context, c *client.Client, id string) error {
+	for _, name := range p.of(id) {
 		err := c.ContainerRemove(ctx, name, container.RemoveOptions{RemoveVolumes: true, Force: true})
 		if err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
 	}
-	e.preStarts.byContainer.Delete(id)
+	p.byContainer.Delete(id)
 	return nil
 }
 
-// listPreStart marks the tasks of which a hook runs, and removes the hooks of tasks that have no container.
-func (e *Executor) listPreStart(ctx context.Context, listed []container.Summary, tasks []task.Container) {
+// list marks the tasks of which a hook runs, and removes the hooks of tasks that have no container.
+func (p *preStarts) list(ctx context.Context, listed []container.Summary, tasks []task.Container) {
 	for _, found := range listed {
-		e.preStarts.note(found.ID, found.Labels)
+		p.note(found.ID, found.Labels)
 		owner := hookOwner(found.Labels)
 		if owner == "" {
 			continue
@@ -198,7 +200,7 @@ func (e *Executor) listPreStart(ctx context.Context, listed []container.Summary,
 			tasks[i].HookRuns = tasks[i].HookRuns || phase(found.State) == task.Running
 			continue
 		}
-		_ = e.do(ctx, func(c *client.Client) error { // After an error, the next list tries again.
+		_ = p.conn.do(ctx, func(c *client.Client) error { // After an error, the next list tries again.
 			return c.ContainerRemove(ctx, found.ID, container.RemoveOptions{RemoveVolumes: true, Force: true})
 		})
 	}

@@ -91,21 +91,21 @@ func TestProbeEnds(t *testing.T) {
 // TestProbeEndsWithContainer checks that a readiness probe stops when its container exits or is removed, for
 // whatever reason. An unresponsive engine is not evidence that the container has exited.
 func TestProbeEndsWithContainer(t *testing.T) {
-	inspect := func(e *Executor) error {
-		_, err := e.Inspect(t.Context(), "c")
+	inspect := func(e *Engine) error {
+		_, err := e.Tasks.Inspect(t.Context(), "c")
 		return err
 	}
 	died := events.Message{Action: events.ActionDie, Actor: events.Actor{ID: "c", Attributes: map[string]string{"exitCode": "0"}}}
 	for name, tt := range map[string]struct {
 		status int // the engine's HTTP status; 0 means that the engine closes the connection
 		state  container.ContainerState
-		do     func(*Executor) error
+		do     func(*Engine) error
 		goesOn bool
 	}{
 		"removed by others":     {http.StatusNotFound, "", inspect, false},
 		"being removed":         {http.StatusOK, container.StateRemoving, inspect, false},
-		"removed by this node":  {http.StatusOK, container.StateRunning, func(e *Executor) error { return e.Remove(t.Context(), "c") }, false},
-		"ended with the engine": {0, "", func(e *Executor) error { e.ends.note(&died); return inspect(e) }, false},
+		"removed by this node":  {http.StatusOK, container.StateRunning, func(e *Engine) error { return e.Tasks.Remove(t.Context(), "c") }, false},
+		"ended with the engine": {0, "", func(e *Engine) error { e.Tasks.ends.note(&died); return inspect(e) }, false},
 		"the engine is down":    {0, "", inspect, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestProbeEndsWithContainer(t *testing.T) {
 			})
 			var probe context.Context
 			begun := make(chan struct{})
-			e.probes.applyResult(&task.Container{ID: "c"}, &startIntervalCheck{until: time.Now().Add(time.Hour), passes: func(ctx context.Context) bool {
+			e.Tasks.probes.applyResult(&task.Container{ID: "c"}, &startIntervalCheck{until: time.Now().Add(time.Hour), passes: func(ctx context.Context) bool {
 				probe = ctx
 				close(begun)
 				<-ctx.Done()

@@ -23,6 +23,14 @@ import (
 	"shoal/task/projectfiles"
 )
 
+// projectMounts connects the store of project files to the containers that mount these files.
+type projectMounts struct {
+	conn  *Connection
+	dir   string
+	store *projectfiles.Store
+	log   *zap.Logger
+}
+
 // projectsDir returns the directory for the files of Compose projects, or "" if the daemon has no data directory.
 func projectsDir(stateDir string) string {
 	dir, err := filepath.Abs(filepath.Join(stateDir, "projects"))
@@ -40,9 +48,9 @@ func ProjectFileDirs(stateDir string) []string {
 // sharedLabel is the SELinux label that lets all containers use a file, as the mount option z does.
 const sharedLabel = "system_u:object_r:container_file_t:s0"
 
-// mountProjectFiles unpacks the task's project files, and adds them to the container's mounts. The caller must call
+// mount unpacks the task's project files, and adds them to the container's mounts. The caller must call
 // release, also after an error, once the container exists or its creation has failed.
-func (e *Executor) mountProjectFiles(
+func (pm *projectMounts) mount(
 	ctx context.Context, s *api.NodeState, a *api.Assignment, host *container.HostConfig,
 ) (warnings []api.Note, release func(), err error) {
 	var releases []func()
@@ -56,7 +64,7 @@ func (e *Executor) mountProjectFiles(
 	if len(mounts) == 0 {
 		return nil, release, nil
 	}
-	on, err := e.prepareProjectsDir(ctx)
+	on, err := pm.prepareDir(ctx)
 	if err != nil {
 		return nil, release, err
 	}
@@ -69,7 +77,7 @@ func (e *Executor) mountProjectFiles(
 		if request.Archive, err = projectArchive(s, spec.TaskTemplate.ContainerSpec, m); err != nil {
 			return nil, release, err
 		}
-		made, done, err := e.projects.Prepare(request)
+		made, done, err := pm.store.Prepare(request)
 		releases = append(releases, done)
 		if errors.Is(err, content.ErrDamaged) {
 			// The store has removed the blob, so the next attempt downloads it again.
@@ -112,15 +120,15 @@ func projectRequest(a *api.Assignment, m api.ProjectMount) projectfiles.Request 
 	return r
 }
 
-func (e *Executor) prepareProjectsDir(ctx context.Context) (fileHost, error) {
-	if projectsDir(e.cfg.StateDir) == "" {
+func (pm *projectMounts) prepareDir(ctx context.Context) (fileHost, error) {
+	if pm.dir == "" {
 		return fileHost{}, refuse("project files: this node has no data directory")
 	}
-	on, err := e.fileHost(ctx)
+	on, err := pm.conn.fileHost(ctx)
 	if err != nil {
 		return on, err
 	}
-	for _, dir := range e.projects.Dirs() {
+	for _, dir := range pm.store.Dirs() {
 		err = errors.Join(err, onDisk(dir))
 		if err == nil && on.selinux {
 			err = setLabel(dir, sharedLabel) // New files inherit the label of their directory.
@@ -165,27 +173,27 @@ func mountsInside(mounts []mount.Mount, dir string) (inside []projectfiles.Mount
 	return inside
 }
 
-// activateProjectFiles gives a container that is about to start the files that earlier containers wrote. The caller
+// activate gives a container that is about to start the files that earlier containers wrote. The caller
 // must call release, also after an error, once the container has started.
-func (e *Executor) activateProjectFiles(ctx context.Context, id string) (release func(), err error) {
+func (pm *projectMounts) activate(ctx context.Context, id string) (release func(), err error) {
 	var sources []string
-	if e.projects.InUse() {
-		err = e.do(ctx, func(c *client.Client) error {
+	if pm.store.InUse() {
+		err = pm.conn.do(ctx, func(c *client.Client) error {
 			in, err := c.ContainerInspect(ctx, id)
 			sources = mountSources(in.Mounts)
 			return err
 		})
 	}
-	release, failed := e.projects.Activate(sources)
+	release, failed := pm.store.Activate(sources)
 	if failed != nil {
 		return release, fmt.Errorf("project files: %w", failed)
 	}
 	return release, err
 }
 
-// collectProjectFiles removes the project files that none of the containers uses.
-func (e *Executor) collectProjectFiles(containers []container.Summary) {
-	if !e.projects.InUse() {
+// collect removes the project files that none of the containers uses.
+func (pm *projectMounts) collect(containers []container.Summary) {
+	if !pm.store.InUse() {
 		return
 	}
 	running := map[string]bool{}
@@ -194,8 +202,8 @@ func (e *Executor) collectProjectFiles(containers []container.Summary) {
 			running[m.Source] = running[m.Source] || phase(c.State) == task.Running
 		}
 	}
-	if err := e.projects.Collect(running); err != nil {
-		e.log.Warn("cannot remove unused project files", zap.Error(err))
+	if err := pm.store.Collect(running); err != nil {
+		pm.log.Warn("cannot remove unused project files", zap.Error(err))
 	}
 }
 

@@ -23,8 +23,8 @@ type publishedPort struct {
 
 // PublishedBy returns the name of the container that publishes a host port, or that will publish the port
 // when it starts. It returns "" if there is no such container.
-func (e *Executor) PublishedBy(ctx context.Context, p api.Port) (string, error) {
-	all, err := e.published(ctx)
+func (ps *Ports) PublishedBy(ctx context.Context, p api.Port) (string, error) {
+	all, err := ps.published(ctx)
 	for _, o := range all {
 		if o.Overlaps(p) {
 			return o.container, nil
@@ -35,8 +35,8 @@ func (e *Executor) PublishedBy(ctx context.Context, p api.Port) (string, error) 
 
 // Published maps host ports, such as "80/tcp", to the name of the container that publishes the port or will
 // publish it when it starts.
-func (e *Executor) Published(ctx context.Context) (map[string]string, error) {
-	all, err := e.published(ctx)
+func (ps *Ports) Published(ctx context.Context) (map[string]string, error) {
+	all, err := ps.published(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -51,8 +51,8 @@ func (e *Executor) Published(ctx context.Context) (map[string]string, error) {
 
 // publishedByMesh returns the host ports that the routing mesh forwards to a standalone container on cluster
 // networks. The Docker Engine does not know about these ports.
-func (e *Executor) publishedByMesh(ct container.Summary) (out []api.Port) {
-	if e.cfg.Published == nil || ct.NetworkSettings == nil {
+func (ps *Ports) publishedByMesh(ct container.Summary) (out []api.Port) {
+	if ps.meshPorts == nil || ct.NetworkSettings == nil {
 		return nil
 	}
 	for _, n := range ct.NetworkSettings.Networks {
@@ -60,14 +60,14 @@ func (e *Executor) publishedByMesh(ct container.Summary) (out []api.Port) {
 			continue
 		}
 		if at, err := netip.ParseAddr(n.IPAddress); err == nil {
-			out = append(out, e.cfg.Published(at)...)
+			out = append(out, ps.meshPorts(at)...)
 		}
 	}
 	return out
 }
 
-func (e *Executor) published(ctx context.Context) (out []publishedPort, err error) {
-	c, err := e.engine(ctx)
+func (ps *Ports) published(ctx context.Context) (out []publishedPort, err error) {
+	c, err := ps.conn.engine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (e *Executor) published(ctx context.Context) (out []publishedPort, err erro
 				out = append(out, publishedPort{api.Port{Protocol: p.Type, Target: p.PrivatePort, Published: p.PublicPort, HostIPs: hostIPs(p.IP)}, name, false, true})
 			}
 		}
-		for _, p := range e.publishedByMesh(ct) {
+		for _, p := range ps.publishedByMesh(ct) {
 			out = append(out, publishedPort{p, name, true, false})
 		}
 		if chosen := ct.Labels[labelPorts]; chosen != "" {

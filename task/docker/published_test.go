@@ -29,16 +29,16 @@ func TestWatchOfOtherContainers(t *testing.T) {
 	e := New(Config{Host: "tcp://" + engine.Listener.Addr().String(), FilesDir: t.TempDir()})
 	defer func() { _ = e.Close() }()
 	up, hints, ended := make(chan bool, 1), make(chan string, 10), make(chan error)
-	go func() { ended <- e.Watch(t.Context(), func() { up <- true }, func(id string) { hints <- id }) }()
+	go func() { ended <- e.Tasks.Watch(t.Context(), func() { up <- true }, func(id string) { hints <- id }) }()
 	<-up
-	<-e.Republished
+	<-e.Ports.Republished
 	send := func(action events.Action, labels map[string]string) {
 		next <- events.Message{Type: events.ContainerEventType, Action: action, Actor: events.Actor{ID: "c", Attributes: labels}}
 	}
 	send(events.ActionStart, nil)
-	<-e.Republished
+	<-e.Ports.Republished
 	send(events.ActionDie, map[string]string{labelTaskID: "of another orchestrator"})
-	<-e.Republished
+	<-e.Ports.Republished
 	send(events.ActionDie, map[string]string{labelTaskID: "t1", labelCluster: "c1"})
 	if id := <-hints; id != "t1" {
 		t.Errorf("a hint to task %q", id)

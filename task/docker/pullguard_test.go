@@ -40,7 +40,7 @@ func TestPullsAreGuarded(t *testing.T) {
 			})
 			a := &api.Assignment{Revision: &api.Revision{}, PullLimit: tt.limit}
 			a.Revision.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "127.0.0.1:5000/app:1"}
-			err := e.Pull(t.Context(), a, nil)
+			err := e.Tasks.Pull(t.Context(), a, nil)
 			if pulls.Load() != tt.pulls {
 				t.Errorf("%d pulls, want %d", pulls.Load(), tt.pulls)
 			}

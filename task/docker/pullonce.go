@@ -48,23 +48,23 @@ type wantedImage struct {
 }
 
 // pullOnce makes sure that the engine has an image. Concurrent calls with the same key share one pull.
-func (e *Executor) pullOnce(ctx context.Context, c *client.Client, w wantedImage) error {
+func (im *Images) pullOnce(ctx context.Context, c *client.Client, w wantedImage) error {
 	for {
-		here, err := e.inspectImage(ctx, c, w.ref, nil)
+		here, err := im.inspectImage(ctx, c, w.ref, nil)
 		if err == nil && here.ID == "" {
-			here, err = e.inspectImage(ctx, c, w.ref, w.ids)
+			here, err = im.inspectImage(ctx, c, w.ref, w.ids)
 		}
 		if err != nil {
 			return err
 		}
 		local := here.ID != "" || len(here.Held) > 0
-		f, first := e.pulls.join(w.key, local, w.fixed)
+		f, first := im.pulls.join(w.key, local, w.fixed)
 		if f == nil {
 			return nil
 		}
 		if first {
-			f.pulled, f.err = e.pullNow(ctx, c, w, local)
-			e.pulls.leave(w.key, f)
+			f.pulled, f.err = im.pullNow(ctx, c, w, local)
+			im.pulls.leave(w.key, f)
 			return f.err
 		}
 		select {

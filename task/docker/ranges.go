@@ -13,8 +13,8 @@ import (
 
 // Ranges returns the subnets of the engine's own networks, whether or not a container
 // is on them, and its configured address pools.
-func (e *Executor) Ranges(ctx context.Context) ([]api.Range, error) {
-	c, err := e.engine(ctx)
+func (nw *Networks) Ranges(ctx context.Context) ([]api.Range, error) {
+	c, err := nw.conn.engine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -23,10 +23,10 @@ func (e *Executor) Ranges(ctx context.Context) ([]api.Range, error) {
 		return nil, translateError(err)
 	}
 	var out []api.Range
-	if pools := e.addressPools.Load(); pools != nil {
+	if pools := nw.conn.addressPools.Load(); pools != nil {
 		out = append(out, *pools...)
 	}
-	return append(out, networkRanges(have, e.cfg.NetworkDriver)...), nil
+	return append(out, networkRanges(have, nw.driver)...), nil
 }
 
 // networkRanges returns the subnets of all Docker networks except those that use the given driver, which are

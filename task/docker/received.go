@@ -181,10 +181,10 @@ func (r *received) explain(name, named string, held []string, found *api.NodeIma
 }
 
 // NameFor implements images.Engine.
-func (e *Executor) NameFor(ctx context.Context, id, name string) (tag string, err error) {
+func (im *Images) NameFor(ctx context.Context, id, name string) (tag string, err error) {
 	ref := canonical(name)
 	name = withoutDigest(name)
-	err = e.do(ctx, func(c *client.Client) error {
+	err = im.conn.do(ctx, func(c *client.Client) error {
 		a := receivedImage{Name: name, Ref: ref}
 		var here image.InspectResponse
 		var err error
@@ -194,7 +194,7 @@ func (e *Executor) NameFor(ctx context.Context, id, name string) (tag string, er
 		if err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
-		if was := e.received.get(here.ID); err == nil && here.ID != id && (was.Name != name || was.Kept != "") {
+		if was := im.received.get(here.ID); err == nil && here.ID != id && (was.Name != name || was.Kept != "") {
 			a.Kept = here.ID
 		} else {
 			tag = name
@@ -207,7 +207,7 @@ func (e *Executor) NameFor(ctx context.Context, id, name string) (tag string, er
 		for _, i := range list {
 			exists[i.ID] = true
 		}
-		if err := e.received.add(id, a, exists); err != nil {
+		if err := im.received.add(id, a, exists); err != nil {
 			return fmt.Errorf("record the image's name: %w", err)
 		}
 		return nil

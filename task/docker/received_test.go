@@ -36,7 +36,7 @@ func TestNameOfReceivedImage(t *testing.T) {
 	}))
 	t.Cleanup(engine.Close)
 	dir := t.TempDir()
-	open := func() *Executor {
+	open := func() *Engine {
 		e := New(Config{Host: "tcp://" + engine.Listener.Addr().String(), StateDir: dir})
 		t.Cleanup(func() { _ = e.Close() })
 		return e
@@ -44,7 +44,7 @@ func TestNameOfReceivedImage(t *testing.T) {
 	e := open()
 	receive := func(id, tag string) {
 		t.Helper()
-		got, err := e.NameFor(t.Context(), id, "app")
+		got, err := e.Images.NameFor(t.Context(), id, "app")
 		if err != nil || got != tag {
 			t.Errorf("%s gets the name %q, not %q: %v", id, got, tag, err)
 		}
@@ -55,18 +55,18 @@ func TestNameOfReceivedImage(t *testing.T) {
 	receive("sha256:a", "app:latest")
 	e = open() // simulates a restart of the daemon
 	receive("sha256:b", "app:latest")
-	if found, err := e.Image(t.Context(), "app:latest", []string{"sha256:b"}); err != nil || found.ID != "sha256:b" || !found.Tagged.IsZero() || found.Kept {
+	if found, err := e.Images.Image(t.Context(), "app:latest", []string{"sha256:b"}); err != nil || found.ID != "sha256:b" || !found.Tagged.IsZero() || found.Kept {
 		t.Errorf("%+v, %v", found, err)
 	}
 
 	names["app:latest"] = "sha256:own"
 	receive("sha256:a", "")
-	found, err := e.Image(t.Context(), "app:latest", []string{"sha256:a"})
+	found, err := e.Images.Image(t.Context(), "app:latest", []string{"sha256:a"})
 	if err != nil || found.ID != "sha256:own" || found.Tagged.IsZero() || !found.Kept {
 		t.Errorf("%+v, %v", found, err)
 	}
 	names["app:latest"] = "sha256:built"
-	if found, err = e.Image(t.Context(), "app:latest", []string{"sha256:a"}); err != nil || found.Kept {
+	if found, err = e.Images.Image(t.Context(), "app:latest", []string{"sha256:a"}); err != nil || found.Kept {
 		t.Errorf("a new build is not noticed: %+v, %v", found, err)
 	}
 }

@@ -127,7 +127,7 @@ func parseResolvConf(text string) (rs resolverSettings, servers []string) {
 
 // resolvConfFile returns the resolv.conf for a task's container. Settings that cannot be read are omitted,
 // because most programs work without them and the engine has already reported the error.
-func (e *Executor) resolvConfFile(service *swarm.DNSConfig, readOnly bool) file {
+func (tf *TaskFiles) resolvConfFile(service *swarm.DNSConfig, readOnly bool) file {
 	var engine resolverSettings
 	if b, err := os.ReadFile(engineConfig); err == nil && json.Unmarshal(b, &engine) != nil {
 		engine = resolverSettings{}
@@ -138,7 +138,7 @@ func (e *Executor) resolvConfFile(service *swarm.DNSConfig, readOnly bool) file 
 		b, _ = os.ReadFile(systemdResolvConf)
 		host, _ = parseResolvConf(string(b))
 	}
-	return file{target: resolvConf, mode: 0o644, writable: !readOnly, data: resolvConfText(e.cfg.DNS, service, engine, host)}
+	return file{target: resolvConf, mode: 0o644, writable: !readOnly, data: resolvConfText(tf.dns, service, engine, host)}
 }
 
 // resolversDir returns the directory for the resolv.conf files of containers. It is in the state directory

@@ -13,11 +13,11 @@ import (
 
 // HeldImages returns which of the given image IDs the engine has. Any failure to inspect an image is returned
 // as an error, because the leader assumes that an image missing from the result is lost.
-func (e *Executor) HeldImages(ctx context.Context, ids []string) (map[string]api.HeldImage, error) {
+func (im *Images) HeldImages(ctx context.Context, ids []string) (map[string]api.HeldImage, error) {
 	held := map[string]api.HeldImage{}
-	err := e.do(ctx, func(c *client.Client) error {
+	err := im.conn.do(ctx, func(c *client.Client) error {
 		for _, id := range ids {
-			in, err := c.ImageInspect(ctx, e.localImageRef(ctx, id))
+			in, err := c.ImageInspect(ctx, im.localImageRef(ctx, id))
 			if errdefs.IsNotFound(err) {
 				continue
 			}
@@ -39,13 +39,13 @@ func isSpareCopy(in image.InspectResponse) bool {
 // it) with the service's image name. The image also keeps the tag that marks it as a spare copy, so that
 // "docker image prune" does not remove it after the service's tag has moved to a later build. NameSpareCopy
 // implements images.Engine.
-func (e *Executor) NameSpareCopy(ctx context.Context, id, name string) error {
-	id = e.localImageRef(ctx, id)
-	if e.received.get(id).Name == familiar(name) {
+func (im *Images) NameSpareCopy(ctx context.Context, id, name string) error {
+	id = im.localImageRef(ctx, id)
+	if im.received.get(id).Name == familiar(name) {
 		return nil // The image was already tagged for an earlier task.
 	}
 	spare := false
-	err := e.do(ctx, func(c *client.Client) error {
+	err := im.conn.do(ctx, func(c *client.Client) error {
 		in, err := c.ImageInspect(ctx, id)
 		spare = isSpareCopy(in)
 		return err
@@ -53,11 +53,11 @@ func (e *Executor) NameSpareCopy(ctx context.Context, id, name string) error {
 	if err != nil || !spare {
 		return err
 	}
-	tag, err := e.NameFor(ctx, id, name)
+	tag, err := im.NameFor(ctx, id, name)
 	if err != nil || tag == "" {
 		return err
 	}
-	return e.do(ctx, func(c *client.Client) error {
-		return e.recordNew(ctx, c, tag, id, func() error { return c.ImageTag(ctx, id, tag) })
+	return im.conn.do(ctx, func(c *client.Client) error {
+		return im.recordNew(ctx, c, tag, id, func() error { return c.ImageTag(ctx, id, tag) })
 	})
 }

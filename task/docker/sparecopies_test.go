@@ -11,8 +11,8 @@ import (
 	"shoal/cluster/api"
 )
 
-// engineWithNames returns an Executor whose fake engine has images under the given names and supports tagging images.
-func engineWithNames(t *testing.T, names map[string]string) *Executor {
+// engineWithNames returns an Engine whose fake engine has images under the given names and supports tagging images.
+func engineWithNames(t *testing.T, names map[string]string) *Engine {
 	return fakeEngineAt(t, "1.41", func(w http.ResponseWriter, r *http.Request) {
 		_, path, _ := strings.Cut(r.URL.Path, "/images/")
 		if id, ok := strings.CutSuffix(path, "/tag"); ok {
@@ -52,7 +52,7 @@ func TestNameOfSpareCopy(t *testing.T) {
 		"the name is the user's": {map[string]string{spare: id, "app:latest": "sha256:own"}, "sha256:own"},
 		"it is no spare copy":    {map[string]string{"mine:latest": id}, ""},
 	} {
-		err := engineWithNames(t, tt.names).NameSpareCopy(t.Context(), id, "app:latest")
+		err := engineWithNames(t, tt.names).Images.NameSpareCopy(t.Context(), id, "app:latest")
 		if got := tt.names["app:latest"]; err != nil || got != tt.want {
 			t.Errorf("%s: the name refers to %q, want %q: %v", name, got, tt.want, err)
 		}
@@ -65,7 +65,7 @@ func TestSpareCopyIsNoNewBuild(t *testing.T) {
 	r := &api.Revision{Images: api.ImageSet{IDs: []string{"sha256:a"}, Built: true}}
 	spare := api.ImageCopy{Name: "app:latest", IDs: r.Images.IDs}.LocalName()
 	e := engineWithNames(t, map[string]string{spare: "sha256:a", "app:latest": "sha256:own"})
-	found, err := e.Image(t.Context(), "app:latest", r.Images.IDs)
+	found, err := e.Images.Image(t.Context(), "app:latest", r.Images.IDs)
 	if next, rebuilt := r.NextImages([]api.NodeImage{found}); err != nil || rebuilt || len(found.Held) != 1 {
 		t.Errorf("%+v gives %+v: %v", found, next, err)
 	}
@@ -77,11 +77,11 @@ func TestBuildAfterSpareCopyWasUsed(t *testing.T) {
 	r := &api.Revision{Images: api.ImageSet{IDs: []string{"sha256:a"}, Built: true}}
 	names := map[string]string{api.ImageCopy{Name: "app:latest", IDs: r.Images.IDs}.LocalName(): "sha256:a"}
 	e := engineWithNames(t, names)
-	if err := e.NameSpareCopy(t.Context(), "sha256:a", "app:latest"); err != nil {
+	if err := e.Images.NameSpareCopy(t.Context(), "sha256:a", "app:latest"); err != nil {
 		t.Fatal(err)
 	}
 	names["app:latest"] = "sha256:new"
-	found, err := e.Image(t.Context(), "app:latest", r.Images.IDs)
+	found, err := e.Images.Image(t.Context(), "app:latest", r.Images.IDs)
 	if next, rebuilt := r.NextImages([]api.NodeImage{found}); err != nil || !rebuilt {
 		t.Errorf("%+v gives %+v: %v", found, next, err)
 	}
@@ -89,11 +89,11 @@ func TestBuildAfterSpareCopyWasUsed(t *testing.T) {
 
 func TestHeldImages(t *testing.T) {
 	e := engineWithNames(t, map[string]string{"app:latest": "sha256:a"})
-	held, err := e.HeldImages(t.Context(), []string{"sha256:a", "sha256:b"})
+	held, err := e.Images.HeldImages(t.Context(), []string{"sha256:a", "sha256:b"})
 	if _, ok := held["sha256:a"]; err != nil || !ok || len(held) != 1 {
 		t.Errorf("%v, %v", held, err)
 	}
-	if _, err := e.HeldImages(t.Context(), []string{"sha256:broken"}); err == nil {
+	if _, err := e.Images.HeldImages(t.Context(), []string{"sha256:broken"}); err == nil {
 		t.Error("an engine's failure looks like a lost image")
 	}
 }
@@ -101,11 +101,11 @@ func TestHeldImages(t *testing.T) {
 func TestImagesThatArriveTogetherAreRemembered(t *testing.T) {
 	e := engineWithNames(t, map[string]string{})
 	for _, name := range []string{"a", "b"} {
-		if _, err := e.NameFor(t.Context(), "sha256:"+name, name); err != nil {
+		if _, err := e.Images.NameFor(t.Context(), "sha256:"+name, name); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := e.received.get("sha256:a").Name; got != "a:latest" {
+	if got := e.Images.received.get("sha256:a").Name; got != "a:latest" {
 		t.Errorf("the first image came as %q", got)
 	}
 }

@@ -47,7 +47,7 @@ func TestFailedStarts(t *testing.T) {
 	defer engine.Close()
 	e := New(Config{Host: "tcp://" + engine.Listener.Addr().String(), FilesDir: t.TempDir(), NetworkDriver: "shoal"})
 	defer func() { _ = e.Close() }()
-	got, err := e.FailedStarts(t.Context())
+	got, err := e.Networks.FailedStarts(t.Context())
 	if want := map[string]string{"failed": "no address"}; err != nil || !maps.Equal(got, want) {
 		t.Errorf("%v, %v, want %v", got, err, want)
 	}

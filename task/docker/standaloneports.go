@@ -19,12 +19,12 @@ import (
 // free port number in the range from first to last, or with any free number if first and last are 0. If no
 // port is free, the error names the owner of the last port tried. The argument own lists the ports that were
 // already assigned to the container.
-func (e *Executor) ChoosePort(ctx context.Context, s *api.NodeState, p api.Port, first, last uint16, own []api.Port) (api.Port, error) {
+func (ps *Ports) ChoosePort(ctx context.Context, s *api.NodeState, p api.Port, first, last uint16, own []api.Port) (api.Port, error) {
 	var taken error
 	for i := range max(int(last)-int(first)+1, 1) {
 		p.Published = first + uint16(i)
 		if first != 0 {
-			if taken = e.portFree(ctx, s, p, own); !errdefs.IsConflict(taken) {
+			if taken = ps.portFree(ctx, s, p, own); !errdefs.IsConflict(taken) {
 				return p, taken
 			}
 			continue
@@ -35,7 +35,7 @@ func (e *Executor) ChoosePort(ctx context.Context, s *api.NodeState, p api.Port,
 				return p, err
 			}
 			p.Published = number
-			if taken = e.portFree(ctx, s, p, own); !errdefs.IsConflict(taken) {
+			if taken = ps.portFree(ctx, s, p, own); !errdefs.IsConflict(taken) {
 				return p, taken
 			}
 		}
@@ -45,20 +45,20 @@ func (e *Executor) ChoosePort(ctx context.Context, s *api.NodeState, p api.Port,
 
 // portFree returns an error if a host port is in use. The error names the service, container or process that
 // uses the port.
-func (e *Executor) portFree(ctx context.Context, s *api.NodeState, p api.Port, own []api.Port) error {
+func (ps *Ports) portFree(ctx context.Context, s *api.NodeState, p api.Port, own []api.Port) error {
 	if slices.ContainsFunc(own, p.Overlaps) {
-		return e.portTaken(ctx, p, "the container itself")
+		return ps.portTaken(ctx, p, "the container itself")
 	}
 	if owner := servicePort(s, p); owner != "" {
-		return e.portTaken(ctx, p, owner)
+		return ps.portTaken(ctx, p, owner)
 	}
-	all, err := e.published(ctx)
+	all, err := ps.published(ctx)
 	if err != nil {
 		return err
 	}
 	owner := ""
-	if e.cfg.PortOwner != nil {
-		if owner, err = e.cfg.PortOwner(p); err != nil {
+	if ps.hostOwner != nil {
+		if owner, err = ps.hostOwner(p); err != nil {
 			return fmt.Errorf("find out which program uses port %s: %w", p.Name(), err)
 		}
 	}
@@ -66,12 +66,12 @@ func (e *Executor) portFree(ctx context.Context, s *api.NodeState, p api.Port, o
 		// The engine holds a socket open for each port that it publishes. If no such socket exists, the
 		// engine has just closed the port because the container's default route moved to another network. The
 		// engine keeps listing the port for a short time, so ignore that entry.
-		if o.Overlaps(p) && (!o.byEngine || owner != "" || e.cfg.PortOwner == nil) {
-			return e.portTaken(ctx, p, "container "+o.container)
+		if o.Overlaps(p) && (!o.byEngine || owner != "" || ps.hostOwner == nil) {
+			return ps.portTaken(ctx, p, "container "+o.container)
 		}
 	}
 	if owner != "" {
-		return e.portTaken(ctx, p, owner)
+		return ps.portTaken(ctx, p, owner)
 	}
 	return nil
 }
@@ -107,12 +107,12 @@ func servicePort(s *api.NodeState, p api.Port) string {
 // FailedStarts returns the standalone containers on cluster networks that have a restart policy but that the
 // engine failed to start. The result maps each container name to the error. The engine tries to start such
 // containers only once, during its own startup.
-func (e *Executor) FailedStarts(ctx context.Context) (map[string]string, error) {
-	c, err := e.engine(ctx)
+func (nw *Networks) FailedStarts(ctx context.Context) (map[string]string, error) {
+	c, err := nw.conn.engine(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ours, err := c.NetworkList(ctx, network.ListOptions{Filters: filters.NewArgs(filters.Arg("driver", e.cfg.NetworkDriver))})
+	ours, err := c.NetworkList(ctx, network.ListOptions{Filters: filters.NewArgs(filters.Arg("driver", nw.driver))})
 	if err != nil || len(ours) == 0 {
 		return nil, translateError(err)
 	}

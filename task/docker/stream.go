@@ -9,12 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/filters"
-
-	"shoal/cluster/api"
 )
 
 // overlap is how far into the past a new Docker event stream starts. It covers events that occur while the
@@ -23,7 +19,7 @@ const overlap = 5 * time.Second
 
 // Watch implements task.Executor.
 func (e *Executor) Watch(ctx context.Context, up func(), hint func(taskID string)) error {
-	c, err := e.connect(ctx)
+	c, err := e.conn.connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -48,20 +44,15 @@ func (e *Executor) Watch(ctx context.Context, up func(), hint func(taskID string
 		for range errs { // The channel is closed when the Docker client's goroutine has exited.
 		}
 	}()
-	ended := make(chan struct{})
-	defer close(ended)
-	e.watches.Add(1)
-	e.watchedSince.Store(new(time.Now()))
-	e.watchEnded.Store(&ended)
-	defer e.watchEnded.Store(nil)
+	defer e.conn.beginWatch()()
 	up()
-	e.Republished.Notify()
+	e.ports.Republished.Notify()
 	for {
 		select {
 		case m := <-messages:
 			switch m.Action {
 			case events.ActionStart, events.ActionDie, events.ActionDestroy:
-				e.Republished.Notify()
+				e.ports.Republished.Notify()
 			}
 			if _, ours := m.Actor.Attributes[labelCluster]; !ours {
 				continue
@@ -89,45 +80,29 @@ func (e *Executor) Watch(ctx context.Context, up func(), hint func(taskID string
 	}
 }
 
+// beginWatch records that a stream of events is open, until end is called.
+func (cn *Connection) beginWatch() (end func()) {
+	ended := make(chan struct{})
+	cn.watches.Add(1)
+	cn.watchedSince.Store(new(time.Now()))
+	cn.watchEnded.Store(&ended)
+	return func() {
+		cn.watchEnded.Store(nil)
+		close(ended)
+	}
+}
+
 // Reconnects returns how often the stream of the engine's events was opened again, as it is after each restart of
 // the engine.
-func (e *Executor) Reconnects() uint64 { return max(e.watches.Load(), 1) - 1 }
+func (cn *Connection) Reconnects() uint64 { return max(cn.watches.Load(), 1) - 1 }
 
 // WatchEnded returns a channel that is closed when the stream of the engine's events ends, as it does when the
 // engine exits. It returns nil if no stream is open.
-func (e *Executor) WatchEnded() <-chan struct{} {
-	if ended := e.watchEnded.Load(); ended != nil {
+func (cn *Connection) WatchEnded() <-chan struct{} {
+	if ended := cn.watchEnded.Load(); ended != nil {
 		return *ended
 	}
 	return nil
-}
-
-// Logs returns the output of a task's container in Docker's log format: raw if the container has a TTY, and
-// otherwise with stdout and stderr multiplexed.
-func (e *Executor) Logs(ctx context.Context, taskID string, o api.LogOptions) (logs io.ReadCloser, tty bool, err error) {
-	found, err := e.find(ctx, labelTaskID+"="+taskID)
-	if err != nil {
-		return nil, false, err
-	}
-	if len(found) == 0 {
-		return nil, false, &engineError{text: "task " + taskID + " has no container", kind: errdefs.ErrNotFound}
-	}
-	c, err := e.engine(ctx)
-	if err != nil {
-		return nil, false, err
-	}
-	in, err := c.ContainerInspect(ctx, found[0].ID)
-	if err != nil {
-		return nil, false, translateError(err)
-	}
-	logs, err = c.ContainerLogs(ctx, in.ID, container.LogsOptions{
-		ShowStdout: o.Stdout, ShowStderr: o.Stderr, Follow: o.Follow, Timestamps: o.Timestamps,
-		Details: o.Details, Since: o.Since, Until: o.Until, Tail: o.Tail,
-	})
-	if err != nil {
-		return nil, false, translateError(err)
-	}
-	return logs, in.Config != nil && in.Config.Tty, nil
 }
 
 // signals remembers which containers were sent a signal that terminates most programs. An engine that is

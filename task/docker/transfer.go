@@ -20,11 +20,11 @@ import (
 	"shoal/task/images"
 )
 
-var _ images.Engine = (*Executor)(nil)
+var _ images.Engine = (*Images)(nil)
 
 // ImageHost implements images.Engine.
-func (e *Executor) ImageHost(ctx context.Context) (platform string, manifests bool, err error) {
-	info, err := e.cachedInfo(ctx)
+func (im *Images) ImageHost(ctx context.Context) (platform string, manifests bool, err error) {
+	info, err := im.conn.cachedInfo(ctx)
 	if err != nil {
 		return "", false, err
 	}
@@ -54,13 +54,13 @@ func goArch(kernel string) string {
 }
 
 // ImageInfo implements images.Engine.
-func (e *Executor) ImageInfo(ctx context.Context, id string) (out api.ImageInfo, err error) {
-	_, manifests, err := e.ImageHost(ctx)
+func (im *Images) ImageInfo(ctx context.Context, id string) (out api.ImageInfo, err error) {
+	_, manifests, err := im.ImageHost(ctx)
 	if err != nil {
 		return api.ImageInfo{}, err
 	}
-	localID, originals := e.ResolveImage(ctx, id)
-	err = e.do(ctx, func(c *client.Client) error {
+	localID, originals := im.ResolveImage(ctx, id)
+	err = im.conn.do(ctx, func(c *client.Client) error {
 		in, err := c.ImageInspect(ctx, localID)
 		if err != nil {
 			return err
@@ -85,8 +85,8 @@ const inspectsAtOnce = 4
 
 // LayersHeld implements images.Engine. It has to inspect every image, because the engine's image list does
 // not include layers.
-func (e *Executor) LayersHeld(ctx context.Context, layers []string) (held int, err error) {
-	err = e.do(ctx, func(c *client.Client) error {
+func (im *Images) LayersHeld(ctx context.Context, layers []string) (held int, err error) {
+	err = im.conn.do(ctx, func(c *client.Client) error {
 		list, err := c.ImageList(ctx, image.ListOptions{})
 		if err != nil {
 			return err
@@ -125,8 +125,8 @@ func commonPrefixLen(a, b []string) int {
 }
 
 // SaveImage implements images.Engine.
-func (e *Executor) SaveImage(ctx context.Context, id string) (archive io.ReadCloser, err error) {
-	err = e.do(ctx, func(c *client.Client) error {
+func (im *Images) SaveImage(ctx context.Context, id string) (archive io.ReadCloser, err error) {
+	err = im.conn.do(ctx, func(c *client.Client) error {
 		archive, err = c.ImageSave(ctx, []string{id})
 		return err
 	})
@@ -135,9 +135,9 @@ func (e *Executor) SaveImage(ctx context.Context, id string) (archive io.ReadClo
 
 // LoadImage implements images.Engine. Image garbage collection treats the loaded image like an image that was
 // pulled for a task.
-func (e *Executor) LoadImage(ctx context.Context, id, name string, archive io.Reader) error {
-	return e.do(ctx, func(c *client.Client) error {
-		return e.recordNew(ctx, c, cmp.Or(withoutDigest(name), name), id, func() error { return load(ctx, c, archive) })
+func (im *Images) LoadImage(ctx context.Context, id, name string, archive io.Reader) error {
+	return im.conn.do(ctx, func(c *client.Client) error {
+		return im.recordNew(ctx, c, cmp.Or(withoutDigest(name), name), id, func() error { return load(ctx, c, archive) })
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 // TryCreate creates a container without an image, and removes it without starting it. The container has the label of
 // log probes, so sweepLogProbes removes it after a timeout.
 func (e *Executor) TryCreate(ctx context.Context, clusterID string) api.Attempt {
-	c, err := e.engine(ctx)
+	c, err := e.conn.engine(ctx)
 	if err != nil {
 		return api.Attempt{} // The node's status reports an engine that is unavailable.
 	}

@@ -15,7 +15,7 @@ import (
 // testOtherVolumeOptions checks that a volume that already exists on the node with different options is used
 // unchanged, and that the task shows a warning.
 func testOtherVolumeOptions(t *testing.T, b *bench) {
-	c, err := b.engine(t.Context())
+	c, err := b.Conn.engine(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func testOtherVolumeOptions(t *testing.T, b *bench) {
 // testVolumesInScope checks that a service that is limited to its stack can mount only that stack's volumes,
 // even if the other stack has been removed and only its volume data remains.
 func testVolumesInScope(t *testing.T, b *bench) {
-	c, err := b.engine(t.Context())
+	c, err := b.Conn.engine(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func testListedVolumes(t *testing.T, b *bench) {
 	})
 	w.Set(s)
 	b.await(t, a.Task.ID, swarm.TaskStateRunning)
-	listed, err := b.List(t.Context(), b.cluster)
+	listed, err := b.Tasks.List(t.Context(), b.cluster)
 	if err != nil || len(listed) != 1 || !slices.Equal(listed[0].Writes, []string{written}) {
 		t.Errorf("listed %+v, %v; want one container that writes %s", listed, err, written)
 	}

@@ -18,7 +18,16 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/task"
+	"shoal/task/mountcheck"
 )
+
+// LocalVolumes manages the engine's volumes, and keeps requests away from file systems that hang.
+type LocalVolumes struct {
+	// Mounts knows the paths on this node whose file system does not respond.
+	Mounts *mountcheck.Checker
+	conn   *Connection
+	copies *copyLocks
+}
 
 func volumeOf(v *volume.Volume) task.Volume {
 	out := task.Volume{Name: v.Name, Dir: v.Mountpoint, Labels: v.Labels, Prunable: len(v.Options) == 0}
@@ -31,12 +40,12 @@ func volumeOf(v *volume.Volume) task.Volume {
 
 // Volume returns a named volume. The error is of kind errdefs.ErrNotFound if the volume does not exist, and a
 // *mountcheck.HungError if its file system does not respond.
-func (e *Executor) Volume(ctx context.Context, name string) (task.Volume, error) {
-	c, err := e.engine(ctx)
+func (lv *LocalVolumes) Volume(ctx context.Context, name string) (task.Volume, error) {
+	c, err := lv.conn.engine(ctx)
 	if err != nil {
 		return task.Volume{}, err
 	}
-	if err := e.checkMounts(ctx, mount.Mount{Type: mount.TypeVolume, Source: name}); err != nil {
+	if err := lv.checkMounts(ctx, mount.Mount{Type: mount.TypeVolume, Source: name}); err != nil {
 		return task.Volume{}, err
 	}
 	v, err := c.VolumeInspect(ctx, name)
@@ -44,17 +53,17 @@ func (e *Executor) Volume(ctx context.Context, name string) (task.Volume, error)
 }
 
 // Volumes returns all volumes of the engine's local driver.
-func (e *Executor) Volumes(ctx context.Context) ([]task.Volume, error) {
-	c, err := e.engine(ctx)
+func (lv *LocalVolumes) Volumes(ctx context.Context) ([]task.Volume, error) {
+	c, err := lv.conn.engine(ctx)
 	if err != nil {
 		return nil, err
 	}
-	scanned, err := e.scanVolumes(ctx)
+	scanned, err := lv.scanVolumes(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(scanned, isHung) {
-		return e.inspectEach(ctx, scanned)
+		return lv.inspectEach(ctx, scanned)
 	}
 	found, err := c.VolumeList(ctx, volume.ListOptions{Filters: filters.NewArgs(filters.Arg("driver", "local"))})
 	if err != nil {
@@ -68,8 +77,8 @@ func (e *Executor) Volumes(ctx context.Context) ([]task.Volume, error) {
 }
 
 // ContainerVolumes returns the names of the volumes that a container mounts.
-func (e *Executor) ContainerVolumes(ctx context.Context, containerID string) ([]string, error) {
-	c, err := e.engine(ctx)
+func (lv *LocalVolumes) ContainerVolumes(ctx context.Context, containerID string) ([]string, error) {
+	c, err := lv.conn.engine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -88,12 +97,12 @@ func (e *Executor) ContainerVolumes(ctx context.Context, containerID string) ([]
 
 // CreateVolume returns a named volume. If the volume does not exist, it is created with the given labels and
 // is protected from "docker volume prune".
-func (e *Executor) CreateVolume(ctx context.Context, name string, labels map[string]string) (task.Volume, error) {
-	c, err := e.engine(ctx)
+func (lv *LocalVolumes) CreateVolume(ctx context.Context, name string, labels map[string]string) (task.Volume, error) {
+	c, err := lv.conn.engine(ctx)
 	if err != nil {
 		return task.Volume{}, err
 	}
-	if err := e.checkMounts(ctx, mount.Mount{Type: mount.TypeVolume, Source: name}); err != nil {
+	if err := lv.checkMounts(ctx, mount.Mount{Type: mount.TypeVolume, Source: name}); err != nil {
 		return task.Volume{}, err
 	}
 	guard := map[string]string{api.PruneGuardOption: api.PruneGuardValue}
@@ -103,8 +112,8 @@ func (e *Executor) CreateVolume(ctx context.Context, name string, labels map[str
 
 // RemoveVolume removes a named volume and its data. It fails if any container uses the volume, even a stopped
 // container.
-func (e *Executor) RemoveVolume(ctx context.Context, name string) error {
-	c, err := e.engine(ctx)
+func (lv *LocalVolumes) RemoveVolume(ctx context.Context, name string) error {
+	c, err := lv.conn.engine(ctx)
 	if err != nil {
 		return err
 	}
@@ -115,16 +124,16 @@ func (e *Executor) RemoveVolume(ctx context.Context, name string) error {
 }
 
 // VolumeUsers returns the running or paused containers that mount a volume.
-func (e *Executor) VolumeUsers(ctx context.Context, name string) ([]task.VolumeUser, error) {
+func (lv *LocalVolumes) VolumeUsers(ctx context.Context, name string) ([]task.VolumeUser, error) {
 	among := container.ListOptions{Filters: filters.NewArgs(filters.Arg("volume", name))}
-	return e.mountUsers(ctx, among, func(m container.MountPoint) bool { return m.Name == name })
+	return lv.mountUsers(ctx, among, func(m container.MountPoint) bool { return m.Name == name })
 }
 
 // mountUsers returns the running or paused containers that have a matching mount.
-func (e *Executor) mountUsers(
+func (lv *LocalVolumes) mountUsers(
 	ctx context.Context, among container.ListOptions, matches func(container.MountPoint) bool,
 ) (users []task.VolumeUser, err error) {
-	c, err := e.engine(ctx)
+	c, err := lv.conn.engine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +142,7 @@ func (e *Executor) mountUsers(
 		return nil, translateError(err)
 	}
 	for _, s := range found {
-		in, err := e.inspectDuringCopy(ctx, c, s.ID)
+		in, err := lv.copies.inspectDuringCopy(ctx, c, s.ID)
 		if errdefs.IsNotFound(err) || err == nil && in.State.Pid == 0 {
 			continue
 		}
@@ -153,8 +162,8 @@ func (e *Executor) mountUsers(
 }
 
 // RootDir returns the Docker Engine's data directory, such as /var/lib/docker.
-func (e *Executor) RootDir(ctx context.Context) (string, error) {
-	c, err := e.engine(ctx)
+func (lv *LocalVolumes) RootDir(ctx context.Context) (string, error) {
+	c, err := lv.conn.engine(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -164,8 +173,8 @@ func (e *Executor) RootDir(ctx context.Context) (string, error) {
 
 // Shell runs a shell command line in a task's container. If the command fails, the error includes the end of
 // its output.
-func (e *Executor) Shell(ctx context.Context, taskID, line string) error {
-	x, err := e.Exec(ctx, taskID, api.ExecOptions{Cmd: []string{"/bin/sh", "-c", line}})
+func (cm *Commands) Shell(ctx context.Context, taskID, line string) error {
+	x, err := cm.Exec(ctx, taskID, api.ExecOptions{Cmd: []string{"/bin/sh", "-c", line}})
 	if err != nil {
 		return err
 	}

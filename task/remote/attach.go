@@ -20,7 +20,7 @@ const sizeRetry = 5 * time.Millisecond
 // signals the end of the output; the exit code is in the task's status. If the stream breaks before that,
 // attach stops the container, because the managers may be unable to tell the node to stop it.
 func (n *Node) attach(ctx context.Context, a execArgs, in io.ReadCloser, w io.Writer) error {
-	c, err := n.Engine.Attach(ctx, a.TaskID, a.Options)
+	c, err := n.Engine.Commands.Attach(ctx, a.TaskID, a.Options)
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func (n *Nodes) ContextUses(ctx context.Context, stack, context string, nodeIDs 
 // contextUse writes when this node last built from a build context. It fails if the node's engine is
 // unavailable, which the leader may not know yet, so that another node runs the build.
 func (n *Node) contextUse(ctx context.Context, a contextArgs) (time.Time, error) {
-	if err := n.Engine.CanBuild(ctx); err != nil {
+	if err := n.Engine.Builds.CanBuild(ctx); err != nil {
 		return time.Time{}, err
 	}
 	return n.Builder.LastUsed(a.Stack, a.Context), nil

@@ -30,7 +30,7 @@ const (
 func (n *Node) disk(ctx context.Context, _ session.None) (api.NodeDisk, error) {
 	ctx, cancel := context.WithTimeout(ctx, diskMeasureTimeout)
 	defer cancel()
-	out, err := n.Engine.DiskUsage(ctx)
+	out, err := n.Engine.Disk.DiskUsage(ctx)
 	if err != nil {
 		return api.NodeDisk{}, err
 	}

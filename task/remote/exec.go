@@ -28,7 +28,7 @@ func (n *Node) exec(ctx context.Context, a execArgs, in io.ReadCloser, w io.Writ
 	if a.Options.Attach {
 		return n.attach(ctx, a, in, w)
 	}
-	x, err := n.Engine.Exec(ctx, a.TaskID, a.Options)
+	x, err := n.Engine.Commands.Exec(ctx, a.TaskID, a.Options)
 	if err != nil {
 		return err
 	}

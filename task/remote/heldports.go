@@ -60,7 +60,7 @@ func (n *Node) WatchPorts(ctx context.Context, tell func(api.HeldPorts)) error {
 		began, next := time.Now(), poll.Next(portScanInterval)
 		if stale {
 			bounded, cancel := context.WithTimeout(ctx, portScanTimeout)
-			all, err := n.Engine.Published(bounded)
+			all, err := n.Engine.Ports.Published(bounded)
 			cancel()
 			if err == nil {
 				published, stale = all, false
@@ -80,7 +80,7 @@ func (n *Node) WatchPorts(ctx context.Context, tell func(api.HeldPorts)) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-next:
-		case <-n.Engine.Republished:
+		case <-n.Engine.Ports.Republished:
 			stale = true
 		}
 	}

@@ -42,7 +42,7 @@ type ImageStore interface {
 
 // imageInventory returns which of the requested images this node has, in its Docker engine or in its content store.
 func (n *Node) imageInventory(ctx context.Context, q api.ImageQuestion) (api.ImageInventory, error) {
-	held, err := n.Engine.HeldImages(ctx, q.IDs)
+	held, err := n.Engine.Images.HeldImages(ctx, q.IDs)
 	if err != nil {
 		return api.ImageInventory{}, err
 	}
@@ -53,7 +53,7 @@ func (n *Node) imageInventory(ctx context.Context, q api.ImageQuestion) (api.Ima
 		maps.Copy(held, n.StoredImages.Held(q.IDs))
 	}
 	if q.Store {
-		_, manifests, err := n.Engine.ImageHost(ctx)
+		_, manifests, err := n.Engine.Images.ImageHost(ctx)
 		if err != nil {
 			return api.ImageInventory{}, err
 		}

@@ -12,7 +12,7 @@ import (
 var imagePullCall = session.Output[api.Assignment]{Name: "image-pull"}
 
 func (n *Node) pullImage(ctx context.Context, a api.Assignment, w io.Writer) error {
-	return reportDownload(w, func() error { return n.Engine.Pull(ctx, &a, func(string) {}) })
+	return reportDownload(w, func() error { return n.Engine.Tasks.Pull(ctx, &a, func(string) {}) })
 }
 
 // PullImage implements volumes.Nodes. An image that is in no registry comes from other nodes.

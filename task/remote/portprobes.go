@@ -17,7 +17,7 @@ type probePortsArgs struct {
 }
 
 func (n *Node) probePorts(ctx context.Context, a probePortsArgs) (map[string]api.RouteProbe, error) {
-	return n.Engine.ProbePorts(ctx, a.Containers, a.Ports), nil
+	return n.Engine.Tasks.ProbePorts(ctx, a.Containers, a.Ports), nil
 }
 
 // ProbePorts implements control.PortProber. It logs no errors, because a node that does not answer is only missing from the result.

@@ -31,7 +31,7 @@ func (n *Node) portOwners(ctx context.Context, ports []api.Port) ([]api.PortOwne
 // nothing uses it. Containers are checked first, because a container's published port belongs to a helper
 // process of the engine, or to no process if the engine uses only firewall rules.
 func (n *Node) HeldBy(ctx context.Context, p api.Port) (string, error) {
-	name, err := n.Engine.PublishedBy(ctx, p)
+	name, err := n.Engine.Ports.PublishedBy(ctx, p)
 	if err != nil {
 		n.Log.Warn("cannot ask the engine which container publishes a port", zap.Error(err))
 	}

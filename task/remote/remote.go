@@ -45,7 +45,7 @@ const answerTimeout = time.Second
 
 // Node runs on each node and answers the leader's requests.
 type Node struct {
-	Engine *docker.Executor
+	Engine *docker.Engine
 	// State, if set, returns the last state that the leader has sent, or nil.
 	State func() *api.NodeState
 	// PortOwner returns the name of the process that listens on a port, or "" if there is none. The routing
@@ -134,7 +134,7 @@ func Logs(ctx context.Context, s *session.Server, nodeID, taskID string, opts ap
 
 // logs writes a task's logs in the format in which the engine returns them.
 func (n *Node) logs(ctx context.Context, a logsArgs, w io.Writer) error {
-	logs, tty, err := n.Engine.Logs(ctx, a.TaskID, a.Options)
+	logs, tty, err := n.Engine.Logs.Logs(ctx, a.TaskID, a.Options)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ type imageArgs struct {
 
 // image returns which image a name refers to on this node.
 func (n *Node) image(ctx context.Context, a imageArgs) (api.NodeImage, error) {
-	image, err := n.Engine.Image(ctx, a.Name, a.IDs)
+	image, err := n.Engine.Images.Image(ctx, a.Name, a.IDs)
 	if err != nil || n.StoredImages == nil {
 		return image, err
 	}

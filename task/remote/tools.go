@@ -33,7 +33,7 @@ func (n *Node) tool(ctx context.Context, r api.ToolRequest, in io.ReadCloser, w 
 	if r.Import != nil {
 		return n.importVolume(ctx, *r.Import, in, w)
 	}
-	task, err := n.Engine.RunningTask(ctx, r.TaskID)
+	task, err := n.Engine.Tools.RunningTask(ctx, r.TaskID)
 	if err != nil {
 		return err
 	}

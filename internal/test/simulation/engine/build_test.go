@@ -21,7 +21,7 @@ func (h *imageHost) build(request api.BuildRequest, files map[string]string) (id
 	request.BuildSubject = api.BuildSubject{Stack: "shop", Service: "shop_web"}
 	request.Tag = api.NewBuildTag()
 	request.Platform = "linux/" + runtime.GOARCH
-	return h.executor.Build(h.t.Context(), builder.Job{BuildRequest: &request, Files: builder.Texts(files, time.Now())}, io.Discard)
+	return h.executor.Builds.Build(h.t.Context(), builder.Job{BuildRequest: &request, Files: builder.Texts(files, time.Now())}, io.Discard)
 }
 
 func buildRequestFor(dockerfile string) api.BuildRequest {

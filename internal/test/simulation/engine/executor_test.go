@@ -40,10 +40,10 @@ func oneTask(app string) (*api.NodeState, *api.Assignment) {
 }
 
 // watchHints returns a channel with the tasks that the executor wants to be inspected.
-func watchHints(t *testing.T, x *docker.Executor) <-chan string {
+func watchHints(t *testing.T, x *docker.Engine) <-chan string {
 	ctx, cancel := context.WithCancel(t.Context())
 	hints, up, done := make(chan string, 100), make(chan struct{}), make(chan error, 1)
-	go func() { done <- x.Watch(ctx, func() { close(up) }, func(id string) { hints <- id }) }()
+	go func() { done <- x.Tasks.Watch(ctx, func() { close(up) }, func(id string) { hints <- id }) }()
 	select {
 	case <-up:
 	case err := <-done:
@@ -61,27 +61,27 @@ func TestExecutorRunsATask(t *testing.T) {
 	ctx := t.Context()
 	state, a := oneTask("ready=20ms,stop=5ms")
 	hints := watchHints(t, x)
-	description, err := x.Describe(ctx)
+	description, err := x.Conn.Describe(ctx)
 	h.must(err)
 	if description.Hostname != "node1" || description.Resources.MemoryBytes != HostMemory {
 		t.Errorf("the node is %+v", description)
 	}
 
-	id, _, err := x.Create(ctx, state, a)
+	id, _, err := x.Tasks.Create(ctx, state, a)
 	h.must(err)
-	if again, _, err := x.Create(ctx, state, a); err != nil || again != id {
+	if again, _, err := x.Tasks.Create(ctx, state, a); err != nil || again != id {
 		t.Fatalf("the second Create returned %q and %v, want the first container", again, err)
 	}
-	h.must(x.Start(ctx, id))
+	h.must(x.Tasks.Start(ctx, id))
 	// Like the worker, this inspects only after a hint, so a missing event or probe result ends in a timeout.
 	awaitTask := func(what string, holds func(*task.Container) bool) (c *task.Container) {
 		t.Helper()
-		c, err := x.Inspect(ctx, id)
+		c, err := x.Tasks.Inspect(ctx, id)
 		h.must(err)
 		for !holds(c) {
 			h.eventually(what, func() bool { return len(hints) > 0 })
 			<-hints
-			c, err = x.Inspect(ctx, id)
+			c, err = x.Tasks.Inspect(ctx, id)
 			h.must(err)
 		}
 		return c
@@ -93,22 +93,22 @@ func TestExecutorRunsATask(t *testing.T) {
 	if at, ok := h.At(netip.MustParseAddr("10.0.1.7")); !ok || at.ID != id || !at.Serving {
 		t.Errorf("the container at the task's IP address is %+v", at)
 	}
-	if users, err := x.VolumeUsers(ctx, "data"); err != nil || len(users) != 1 || users[0].TaskID != "t1" || !users[0].Writes {
+	if users, err := x.Volumes.VolumeUsers(ctx, "data"); err != nil || len(users) != 1 || users[0].TaskID != "t1" || !users[0].Writes {
 		t.Errorf("the volume's users are %+v, %v", users, err)
 	}
-	h.must(x.Shell(ctx, "t1", "echo fine"))
-	if err := x.Shell(ctx, "t1", "echo broken; exit 3"); err == nil || err.Error() != "exit code 3: broken" {
+	h.must(x.Commands.Shell(ctx, "t1", "echo fine"))
+	if err := x.Commands.Shell(ctx, "t1", "echo broken; exit 3"); err == nil || err.Error() != "exit code 3: broken" {
 		t.Errorf("a failing command returned %v", err)
 	}
 	withoutNetwork := func() *api.NodeState { return &api.NodeState{ClusterID: "c1"} }
-	if inUse, err := x.SyncNetworks(ctx, withoutNetwork); err != nil || !inUse {
+	if inUse, err := x.Tasks.SyncNetworks(ctx, withoutNetwork); err != nil || !inUse {
 		t.Errorf("SyncNetworks returned %v and %v while the container runs", inUse, err)
 	}
 
-	logs, _, err := x.Logs(ctx, "t1", api.LogOptions{Stdout: true, Follow: true})
+	logs, _, err := x.Logs.Logs(ctx, "t1", api.LogOptions{Stdout: true, Follow: true})
 	h.must(err)
 	defer logs.Close()
-	h.must(x.Stop(ctx, id))
+	h.must(x.Tasks.Stop(ctx, id))
 	if c := awaitTask("the exit is known", func(c *task.Container) bool { return c.Signalled }); c.Phase != task.Exited || c.ExitCode != 0 {
 		t.Errorf("the stopped container is %+v", c)
 	}
@@ -118,15 +118,15 @@ func TestExecutorRunsATask(t *testing.T) {
 		t.Errorf("the logs are %q, %v", output.String(), err)
 	}
 
-	h.wantError(x.RemoveVolume(ctx, "data"), errdefs.ErrConflict, "volume is in use")
-	h.must(x.Remove(ctx, id))
-	h.must(x.RemoveVolume(ctx, "data"))
-	_, err = x.Inspect(ctx, id)
+	h.wantError(x.Volumes.RemoveVolume(ctx, "data"), errdefs.ErrConflict, "volume is in use")
+	h.must(x.Tasks.Remove(ctx, id))
+	h.must(x.Volumes.RemoveVolume(ctx, "data"))
+	_, err = x.Tasks.Inspect(ctx, id)
 	h.wantError(err, errdefs.ErrNotFound, "No such container")
-	if inUse, err := x.SyncNetworks(ctx, withoutNetwork); err != nil || inUse {
+	if inUse, err := x.Tasks.SyncNetworks(ctx, withoutNetwork); err != nil || inUse {
 		t.Errorf("SyncNetworks returned %v and %v after the removal", inUse, err)
 	}
-	_, err = x.DiskUsage(ctx)
+	_, err = x.Disk.DiskUsage(ctx)
 	h.must(err)
 
 	// The first container only shows the default log options of the engine.
@@ -145,26 +145,26 @@ func TestExecutorChecksTheCommandAndTheUser(t *testing.T) {
 	state, a := oneTask("")
 	spec := a.Revision.Spec.TaskTemplate.ContainerSpec
 	spec.Command = []string{"missing"}
-	_, _, err := x.Create(t.Context(), state, a)
+	_, _, err := x.Tasks.Create(t.Context(), state, a)
 	h.wantError(err, errdefs.ErrInvalidArgument, "executable file not found")
 	spec.Command = nil
 	spec.User = "stranger"
-	_, _, err = x.Create(t.Context(), state, a)
+	_, _, err = x.Tasks.Create(t.Context(), state, a)
 	h.wantError(err, errdefs.ErrInvalidArgument, "unable to find user stranger")
 	spec.User = "postgres"
-	_, _, err = x.Create(t.Context(), state, a)
+	_, _, err = x.Tasks.Create(t.Context(), state, a)
 	h.must(err)
 }
 
 func TestExecutorAttachesToAJob(t *testing.T) {
 	h, x := newSocketHost(t, nil)
 	state, a := oneTask("kind=job,run=5ms,exit=4")
-	id, _, err := x.Create(t.Context(), state, a)
+	id, _, err := x.Tasks.Create(t.Context(), state, a)
 	h.must(err)
-	attached, err := x.Attach(t.Context(), "t1", api.ExecOptions{})
+	attached, err := x.Commands.Attach(t.Context(), "t1", api.ExecOptions{})
 	h.must(err)
 	defer attached.Close()
-	h.must(x.Start(t.Context(), id))
+	h.must(x.Tasks.Start(t.Context(), id))
 	var output strings.Builder
 	h.must(attached.Output(&output, io.Discard))
 	if code := h.state(id).ExitCode; output.String() != "job starts\n" || code != 4 {
@@ -176,17 +176,17 @@ func TestExecutorSeesARestartOfTheEngine(t *testing.T) {
 	h, x := newSocketHost(t, nil)
 	id := h.run("", withVolume("data"))
 	up, watched := make(chan struct{}), make(chan error)
-	go func() { watched <- x.Watch(t.Context(), func() { close(up) }, func(string) {}) }()
+	go func() { watched <- x.Tasks.Watch(t.Context(), func() { close(up) }, func(string) {}) }()
 	<-up
 	h.Stop()
 	h.wantError(<-watched, errdefs.ErrUnavailable, "")
-	h.wantError(x.Ping(t.Context()), errdefs.ErrUnavailable, "")
+	h.wantError(x.Conn.Ping(t.Context()), errdefs.ErrUnavailable, "")
 
 	h.must(h.Start())
 	if state := h.state(id); state.Status != container.StateExited || state.ExitCode != 255 {
 		t.Errorf("after the restart, the container is %+v", state)
 	}
-	_, err := x.Volume(t.Context(), "data")
+	_, err := x.Volumes.Volume(t.Context(), "data")
 	h.must(err)
-	h.must(x.Start(t.Context(), id))
+	h.must(x.Tasks.Start(t.Context(), id))
 }

@@ -28,11 +28,11 @@ func TestExecutorExplainsAnExitThatItMissed(t *testing.T) {
 				app = "stop=1ms"
 			}
 			state, a := oneTask(app)
-			id, _, err := x.Create(t.Context(), state, a)
+			id, _, err := x.Tasks.Create(t.Context(), state, a)
 			h.must(err)
-			h.must(x.Start(t.Context(), id))
+			h.must(x.Tasks.Start(t.Context(), id))
 			if c.stopped {
-				h.must(x.Stop(t.Context(), id))
+				h.must(x.Tasks.Stop(t.Context(), id))
 			}
 			h.eventually("the container exits", func() bool { return !h.Engine.Containers()[0].Running })
 			if c.restarted {
@@ -40,7 +40,7 @@ func TestExecutorExplainsAnExitThatItMissed(t *testing.T) {
 				h.must(h.Engine.Start())
 			}
 			watchHints(t, x)
-			got, err := x.Inspect(t.Context(), id)
+			got, err := x.Tasks.Inspect(t.Context(), id)
 			h.must(err)
 			if got.Phase != task.Exited || got.ExitCode != 0 || got.ExitForgotten != c.restarted || got.Signalled != (c.stopped && !c.restarted) {
 				t.Errorf("the container is %+v", got)
@@ -52,21 +52,21 @@ func TestExecutorExplainsAnExitThatItMissed(t *testing.T) {
 func TestExecutorAvoidsAHungVolume(t *testing.T) {
 	h, x := newSocketHost(t, nil)
 	ctx := t.Context()
-	hung, err := x.CreateVolume(ctx, "data", nil)
+	hung, err := x.Volumes.CreateVolume(ctx, "data", nil)
 	h.must(err)
-	_, err = x.CreateVolume(ctx, "healthy", nil)
+	_, err = x.Volumes.CreateVolume(ctx, "healthy", nil)
 	h.must(err)
 	h.must(os.Remove(hung.Dir))
 	h.must(os.Symlink(t.TempDir(), hung.Dir))
-	x.Mounts = mountcheck.New(func(path string) {
+	x.Volumes.Mounts = mountcheck.New(func(path string) {
 		if path == hung.Dir {
 			<-ctx.Done()
 		}
 	})
-	if found := x.FindHungMounts(ctx); !slices.Equal(found, []string{"data"}) {
+	if found := x.Volumes.FindHungMounts(ctx); !slices.Equal(found, []string{"data"}) {
 		t.Errorf("the hung mounts are %v", found)
 	}
-	agent := volume.New(volume.Config{Engine: x, Log: zap.NewNop()})
+	agent := volume.New(volume.Config{Engine: x.AllVolumes, Log: zap.NewNop()})
 	found, err := agent.Inspect(ctx, []string{"data", "healthy"}, true)
 	if err != nil || !found.Volumes["data"].Hung || found.Volumes["healthy"].Bytes == nil {
 		t.Errorf("the volumes are %+v, %v", found, err)
@@ -74,10 +74,10 @@ func TestExecutorAvoidsAHungVolume(t *testing.T) {
 	if found, err = agent.Inspect(ctx, nil, false); err != nil || !found.Volumes["data"].Hung {
 		t.Errorf("the inventory is %+v, %v", found, err)
 	}
-	if disk, err := x.DiskUsage(ctx); err != nil || disk.HungVolume != "data" || disk.Volumes != nil || disk.Images == nil {
+	if disk, err := x.Disk.DiskUsage(ctx); err != nil || disk.HungVolume != "data" || disk.Volumes != nil || disk.Images == nil {
 		t.Errorf("the disk usage is %+v, %v", disk, err)
 	}
 	state, a := oneTask("stop=1ms")
-	_, _, err = x.Create(ctx, state, a)
+	_, _, err = x.Tasks.Create(ctx, state, a)
 	h.wantError(err, errdefs.ErrUnavailable, "does not respond")
 }

@@ -49,7 +49,7 @@ func startTestHost(t *testing.T, cfg Config) *testHost {
 }
 
 // newSocketHost returns a host with short real delays, and the real executor on its socket.
-func newSocketHost(t *testing.T, kernel *Kernel) (*testHost, *docker.Executor) {
+func newSocketHost(t *testing.T, kernel *Kernel) (*testHost, *docker.Engine) {
 	dir, err := os.MkdirTemp("", "engine") // The path of t.TempDir can be too long for a socket.
 	if err != nil {
 		t.Fatal(err)

@@ -38,7 +38,7 @@ type imageHost struct {
 	store    *imageStore
 	used     sync.Map // The keys are the IDs of images that count as used by a container.
 	client   *client.Client
-	executor *docker.Executor
+	executor *docker.Engine
 }
 
 func newImageHost(t *testing.T, name string) *imageHost {
@@ -102,7 +102,7 @@ func (h *imageHost) pull(ref, login string) error {
 	revision := &api.Revision{}
 	revision.ID = api.NewID()
 	revision.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: ref}
-	return h.executor.Pull(h.t.Context(), &api.Assignment{Revision: revision, RegistryAuth: secret.New(login)}, func(string) {})
+	return h.executor.Tasks.Pull(h.t.Context(), &api.Assignment{Revision: revision, RegistryAuth: secret.New(login)}, func(string) {})
 }
 
 func newImageRegistry(t *testing.T) *outside.Registry {
@@ -130,7 +130,7 @@ func TestImagePull(t *testing.T) {
 	}
 
 	h.must(h.pull(name, ""))
-	found, err := h.executor.Image(t.Context(), name, nil)
+	found, err := h.executor.Images.Image(t.Context(), name, nil)
 	h.must(err)
 	if found.ID != first.ID || !found.Registry || !slices.Equal(found.Volumes, []string{"/data"}) || !slices.Equal(found.Ports, []uint16{80}) {
 		t.Errorf("the executor sees %+v", found)
@@ -170,7 +170,7 @@ func TestImagePullFails(t *testing.T) {
 func TestImageTransferBetweenNodes(t *testing.T) {
 	from, to, r := newImageHost(t, "h1"), newImageHost(t, "h2"), newImageRegistry(t)
 	source := images.NewSource(images.SourceConfig{
-		Engine: from.executor,
+		Engine: from.executor.Images,
 		Dir:    t.TempDir(),
 		Caller: func(*http.Request) (string, error) { return "h2", nil },
 		Permit: func(context.Context, images.Permission) error { return nil },
@@ -180,12 +180,12 @@ func TestImageTransferBetweenNodes(t *testing.T) {
 	server := httptest.NewServer(images.SendCall.Handle(source.Send).Handler)
 	defer server.Close()
 	fetcher := images.New(images.Config{
-		Engine: to.executor,
+		Engine: to.executor.Images,
 		Find: func(_ context.Context, w images.Wanted) ([]api.ImageSource, error) {
 			return []api.ImageSource{{NodeID: "h1", Name: "h1", IDs: w.IDs}}, nil
 		},
 		Describe: func(ctx context.Context, _ api.ImageSource, r images.Request) (api.ImageInfo, error) {
-			return from.executor.ImageInfo(ctx, r.ID)
+			return from.executor.Images.ImageInfo(ctx, r.ID)
 		},
 		Open: func(_ context.Context, _ api.ImageSource, r images.Request) (io.ReadCloser, error) {
 			requested = append(requested, len(r.Want))
@@ -224,7 +224,7 @@ func TestImageLoadRefusesIncompleteArchives(t *testing.T) {
 	} {
 		var archive bytes.Buffer
 		h.must(writeImageFiles(&archive, files))
-		h.wantError(h.executor.LoadImage(t.Context(), img.ID, "web", &archive), want)
+		h.wantError(h.executor.Images.LoadImage(t.Context(), img.ID, "web", &archive), want)
 	}
 	if list := h.store.list(); len(list) != 0 {
 		t.Errorf("the engine has %d images", len(list))
@@ -241,9 +241,9 @@ func TestImageRemoval(t *testing.T) {
 	h.wantError(err, "referenced in multiple repositories")
 
 	collect := func() error {
-		list, err := h.executor.Images(t.Context())
+		list, err := h.executor.Images.Images(t.Context())
 		h.must(err)
-		return h.executor.RemoveImage(t.Context(), list[0].LocalImage)
+		return h.executor.Images.RemoveImage(t.Context(), list[0].LocalImage)
 	}
 	h.used.Store(id, true)
 	h.wantError(collect(), "a container is using")

@@ -125,9 +125,9 @@ func replicateWithPause(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	newAgent := func(x *docker.Executor) *volume.Agent {
+	newAgent := func(x *docker.Engine) *volume.Agent {
 		return volume.New(volume.Config{
-			Engine: x,
+			Engine: x.AllVolumes,
 			State:  func() *api.NodeState { return &api.NodeState{} },
 			Caller: func(*http.Request) (string, error) { return "home", nil },
 			Permit: func(context.Context, api.CopyPermission) error { return nil },
