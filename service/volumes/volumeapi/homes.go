@@ -34,7 +34,7 @@ func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
 		if err := checkNewLabels(v, m, old, before); err != nil {
 			return nil, err
 		}
-		if err := checkHA(v, s, m, before); err != nil {
+		if err := checkHA(s, m, before); err != nil {
 			return nil, err
 		}
 		var err error
@@ -194,8 +194,8 @@ func downHomeNotes(v *store.View, s *api.Service) (out []string) {
 	}
 	survey := volumes.NewSurvey(v)
 	for _, u := range survey.Volumes {
-		if u.Home != "" && u.Operation == nil && !survey.Up(u.Home) && slices.Contains(u.Services, s.ID) {
-			out = append(out, fmt.Sprintf("volume %s: %s; %s", u.Name, survey.WhyUnavailable(u.Home), survey.Remedy(volumes.GroupOf(u))))
+		if u.Home != "" && u.Operation == nil && !survey.Nodes.Up(u.Home) && slices.Contains(u.Services, s.ID) {
+			out = append(out, fmt.Sprintf("volume %s: %s; %s", u.Name, survey.Nodes.WhyUnavailable(u.Home), survey.Failover.Remedy(volumes.GroupOf(u))))
 		}
 	}
 	return out

@@ -64,7 +64,7 @@ func (r *restoration) followGroup(ctx context.Context, found api.VolumeSnapshot)
 	own := r.members[0]
 	for _, name := range found.With {
 		o := r.survey.Volume(name)
-		if o == nil || !r.survey.Up(o.Home) {
+		if o == nil || !r.survey.Nodes.Up(o.Home) {
 			continue
 		}
 		if o.Home != r.nodeID {
@@ -173,8 +173,6 @@ func (r *restoration) whyApart(o *volumes.Use) string {
 		return "the two volumes are no longer used together"
 	case o.Home != u.Home && (cmp.Or(o.Home, r.nodeID) != r.nodeID || cmp.Or(u.Home, r.nodeID) != r.nodeID):
 		return "the two volumes have different home nodes"
-	case r.c.View().ClusterVersion() < api.Version05:
-		return "volumes are restored one at a time until all nodes are upgraded from the older version of shoal"
 	}
 	return ""
 }
