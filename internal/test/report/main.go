@@ -1,18 +1,19 @@
 // Command report formats the output of `go test -json` like the output of `go test`: one line per package,
-// and output only for failed tests. At the end, it lists the slowest tests and the messages of the failed
-// tests, without the logs of their testbed hosts. It exits with status 1 if its input has a line "FAIL",
+// and output only for failed tests. While there is no other output, it prints the progress. At the end, it lists the
+// slowest tests, the reasons for skipped tests, the messages of the failed tests without the logs of their testbed
+// hosts, and the numbers of tests. It exits with status 1 if a test has failed, or if its input has a line "FAIL",
 // which the Makefile adds when `go test` fails.
 package main
 
 import (
 	"bufio"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"math"
 	"os"
-	"slices"
 	"strings"
 	"time"
 )
@@ -20,16 +21,16 @@ import (
 // shown is the number of slowest tests to list.
 const shown = 10
 
+// progressInterval is the longest time without output.
+const progressInterval = 15 * time.Second
+
 func main() {
-	r := report{said: map[test][]string{}}
-	err := r.read(os.Stdin, os.Stdout)
-	if err == nil {
-		err = r.slowest(os.Stdout)
-	}
-	if err != nil {
+	r := newReport()
+	if err := r.read(os.Stdin, os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "report:", err)
+		os.Exit(1)
 	}
-	if err != nil || r.failed {
+	if r.failures() > 0 {
 		os.Exit(1)
 	}
 }
@@ -52,21 +53,48 @@ type report struct {
 	ended  []timed
 	causes string // the last messages of failed tests
 	failed bool
+
+	running map[test]bool
+	results map[string]counts   // by package
+	skipped map[string][]string // the names of tests by the reason
 }
 
+func newReport() *report {
+	return &report{
+		said:    map[test][]string{},
+		running: map[test]bool{},
+		results: map[string]counts{},
+		skipped: map[string][]string{},
+	}
+}
+
+// read prints the report while it reads the output of the tests.
 func (r *report) read(from io.Reader, to io.Writer) error {
-	in := bufio.NewReader(from)
-	for {
-		line, err := in.ReadString('\n')
-		if line != "" {
-			if _, err := io.WriteString(to, r.take(line)); err != nil {
-				return err
-			}
+	in := bufio.NewScanner(from)
+	in.Buffer(nil, math.MaxInt)
+	lines := make(chan string)
+	go func() {
+		defer close(lines)
+		for in.Scan() {
+			lines <- in.Text() + "\n"
 		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return err
+	}()
+	start := time.Now()
+	silence := time.NewTicker(progressInterval)
+	defer silence.Stop()
+	for {
+		select {
+		case <-silence.C:
+			fmt.Fprint(to, r.progress(time.Since(start)))
+		case line, open := <-lines:
+			if !open {
+				_, err := io.WriteString(to, r.summary())
+				return errors.Join(in.Err(), err)
+			}
+			if text := r.take(line); text != "" {
+				fmt.Fprint(to, text)
+				silence.Reset(progressInterval)
+			}
 		}
 	}
 }
@@ -82,22 +110,36 @@ func (r *report) take(line string) string {
 	switch e.Action {
 	case "build-output":
 		return e.Output
+	case "run", "cont":
+		r.running[t] = true
+	case "pause":
+		delete(r.running, t)
 	case "output":
 		switch {
 		case strings.HasPrefix(e.Output, "=== "), e.Test == "" && e.Output == "PASS\n":
 			return ""
 		case e.Test == "":
-			return e.Output
+			return packageLine(e.Output, r.results[e.Package])
 		}
 		r.said[t] = append(r.said[t], e.Output)
 	case "pass", "fail", "skip":
 		if e.Test == "" {
+			if e.Action == "fail" && r.results[e.Package]["fail"] == 0 {
+				r.count(e.Package, "fail") // The package did not compile, crashed or timed out.
+			}
+			maps.DeleteFunc(r.running, func(t test, _ bool) bool { return t.pkg == e.Package })
 			return r.unfinished(e.Package)
 		}
+		r.count(e.Package, e.Action)
+		delete(r.running, t)
 		said := r.said[t]
 		delete(r.said, t)
 		if !strings.Contains(e.Test, "/") {
 			r.ended = append(r.ended, timed{t, time.Duration(e.Elapsed * float64(time.Second))})
+		}
+		if e.Action == "skip" {
+			reason := skipReason(said)
+			r.skipped[reason] = append(r.skipped[reason], e.Test)
 		}
 		if e.Action == "fail" {
 			r.causes += causes(e.Test, said)
@@ -141,17 +183,4 @@ func (r *report) unfinished(pkg string) string {
 		}
 	}
 	return out.String()
-}
-
-func (r *report) slowest(to io.Writer) error {
-	slices.SortStableFunc(r.ended, func(a, b timed) int { return cmp.Compare(b.took, a.took) })
-	out := "\nThe slowest tests:\n"
-	for _, t := range r.ended[:min(shown, len(r.ended))] {
-		out += fmt.Sprintf("%7.1fs  %s %s\n", t.took.Seconds(), t.pkg, t.name)
-	}
-	if r.causes != "" {
-		out += "\nThe failed tests said:\n" + r.causes
-	}
-	_, err := io.WriteString(to, out)
-	return err
 }
