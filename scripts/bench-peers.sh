@@ -7,8 +7,14 @@ ROUNDS=${ROUNDS:-5}
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
-# compile NAME DIRECTORY PACKAGE
-compile() { (cd "$2" && go test -c -o "$tmp/$1" "$3"); }
+# compile NAME BENCHMARK PACKAGE compiles the tests of a package, which may be in another module.
+compile() {
+	go test -C "$3" -vet=off -c -o "$tmp/$1"
+	"$tmp/$1" -test.list "^$2\$" | grep -q "$2" || {
+		echo "bench-peers: $3 does not have $2" >&2
+		exit 1
+	}
+}
 
 # measure NAME BENCHMARK TIME prints Go's line of each result.
 measure() {
@@ -20,8 +26,8 @@ measure() {
 	grep '^Benchmark' "$tmp/out"
 }
 
-compile placement . ./service
-compile swarmkit internal/test/peers ./swarmkit
+compile placement BenchmarkPlacement ./service/rollout/orchestrator
+compile swarmkit BenchmarkPlacement ./internal/test/peers/swarmkit
 for who in placement swarmkit; do
 	measure "$who" Placement 1x | awk -v who="$who" '{
 		sub(/^Benchmark/, "", $1); sub(/-[0-9]+$/, "", $1)
@@ -32,8 +38,8 @@ for who in placement swarmkit; do
 done
 
 # The two take turns, and each figure is the median: the disk's speed changes within minutes.
-compile shoal . ./cluster
-compile etcd internal/test/peers ./etcd
+compile shoal BenchmarkWrites ./cluster
+compile etcd BenchmarkWrites ./internal/test/peers/etcd
 for writers in 1 16 128; do
 	for round in $(seq "$ROUNDS"); do
 		for who in shoal etcd; do
