@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"shoal/internal/test/testenv"
 )
 
 func TestCompletionKnowsEveryCommand(t *testing.T) {
@@ -34,10 +36,7 @@ func TestCompletionKnowsEveryCommand(t *testing.T) {
 }
 
 func TestBashCompletion(t *testing.T) {
-	bash, err := exec.LookPath("bash")
-	if err != nil {
-		t.Skip("no bash here")
-	}
+	testenv.Need(t, testenv.Programs("bash"))
 	var script bytes.Buffer
 	if code := (App{}).Run(context.Background(), []string{"shoal", "completion", "bash"}, nil, &script, &script); code != 0 {
 		t.Fatal(script.String())
@@ -55,7 +54,7 @@ func TestBashCompletion(t *testing.T) {
 		words := append([]string{"shoal"}, strings.Split(test.line, " ")...)
 		quoted := "'" + strings.Join(words, "' '") + "'"
 		program := script.String() + "\nshoal() { printf '%s\\n' web db host-1_a.test '$(touch " + ran + ")' '`touch " + ran + "`' 'a;b' 'a b' '*'; }\nCOMP_WORDS=(" + quoted + "); COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _shoal; echo ${COMPREPLY[*]}"
-		out, err := exec.Command(bash, "-c", program).CombinedOutput()
+		out, err := exec.Command("bash", "-c", program).CombinedOutput()
 		if err != nil || strings.TrimSpace(string(out)) != test.want {
 			t.Errorf("%q completes to %q, want %q (%v)", test.line, out, test.want, err)
 		}

@@ -4,24 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"shoal/internal/test/testenv"
 )
 
 // TestDiskFullStopsTheNode checks the behavior of raft on a full disk. The writer gets an error, the node
 // stops with a message that names the file, and all acknowledged entries are still there afterwards.
 func TestDiskFullStopsTheNode(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("mounting a small filesystem needs root")
-	}
+	testenv.Need(t, testenv.Root)
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"); err != nil {
-		t.Skipf("mount: %v", err)
+		t.Fatalf("mount: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {

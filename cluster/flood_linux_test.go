@@ -14,6 +14,7 @@ import (
 
 	"shoal/cluster/ca"
 	"shoal/internal/test/race"
+	"shoal/internal/test/testenv"
 )
 
 // floodKB bounds the memory that a flood of unauthenticated connections may take.
@@ -63,9 +64,7 @@ func TestIdleStrangersHurtNobody(t *testing.T) {
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
 	}
-	if limit.Cur < many+2*maxUnauth {
-		t.Skipf("%d open files are not enough", limit.Cur)
-	}
+	testenv.Need(t, testenv.Variant("a limit of more than 10,000 open files", limit.Cur >= many+2*maxUnauth))
 	home := newAuthority(t, "c1")
 	p := startPort(t, PortConfig{Credentials: home.issue("m1", ca.RoleManager, time.Now())})
 	echo(t, p.Listener(ProtocolGossip), "hello")

@@ -9,12 +9,11 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 )
 
 func TestAwaited(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("the kernel tells only on Linux")
-	}
+	testenv.Need(t, testenv.Variant("Linux", runtime.GOOS == "linux"))
 	if hasBacklog(0) {
 		t.Error("connections wait for nobody")
 	}

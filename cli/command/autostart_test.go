@@ -9,6 +9,7 @@ import (
 
 	"shoal/cli/login"
 	"shoal/cluster/lib/build"
+	"shoal/internal/test/testenv"
 )
 
 // TestNewLog simulates three daemon starts and checks that the log files of the last two are kept.
@@ -34,9 +35,7 @@ func TestNewLog(t *testing.T) {
 }
 
 func TestCommandsFollowTheLogin(t *testing.T) {
-	if HasLocalDaemon() {
-		t.Skip("this machine has a daemon, which takes precedence over the last login")
-	}
+	testenv.Need(t, testenv.Variant("a machine without a daemon, which would take precedence over the last login", !HasLocalDaemon()))
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("SHOAL_HOST", "")
 	t.Setenv("SHOAL_CONTEXT", "")

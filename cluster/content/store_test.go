@@ -16,6 +16,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/seal"
+	"shoal/internal/test/testenv"
 )
 
 func eachEncoding(t *testing.T, test func(t *testing.T, s *Store)) {
@@ -158,9 +159,8 @@ func TestCollectKeepsUsedAndRecentBlobs(t *testing.T) {
 
 func TestStoreLeavesTheReserveFree(t *testing.T) {
 	s := New(filepath.Join(t.TempDir(), "not", "yet"), Options{Reserve: func(diskSize uint64) uint64 { return diskSize }})
-	if _, _, ok := s.measure(); !ok {
-		t.Skip("this system cannot measure disks")
-	}
+	_, _, measured := s.measure()
+	testenv.Need(t, testenv.Variant("a system that can measure disks", measured))
 	if err := s.Put("shop", api.BlobOf([]byte("x")), strings.NewReader("x")); !errdefs.IsResourceExhausted(err) || !s.IsEmpty() {
 		t.Errorf("got %v", err)
 	}

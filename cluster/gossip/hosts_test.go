@@ -27,6 +27,7 @@ import (
 	"shoal/cluster/ca"
 	"shoal/cluster/lib/secret"
 	"shoal/internal/test/repeat"
+	"shoal/internal/test/testenv"
 )
 
 var trials = flag.Int("trials", 3, "how often a real host dies, and half the seconds it starves")
@@ -119,12 +120,7 @@ type host struct {
 
 func newHosts(t *testing.T, n int) *hosts {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("takes real time")
-	}
-	if _, err := exec.LookPath("ip"); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root and ip")
-	}
+	testenv.Need(t, testenv.Request, testenv.Root, testenv.Programs("ip"))
 	hs := &hosts{t: t, tag: fmt.Sprintf("gsp%d", os.Getpid()), dirs: t.TempDir()}
 	hs.ip("netns", "add", hs.tag)
 	t.Cleanup(func() { hs.ip("netns", "del", hs.tag) })
@@ -397,9 +393,7 @@ func TestOnRealHosts(t *testing.T) {
 		distribution(t, "from the cut of power to a node's verdict", each)
 	})
 	whole("loss", func(t *testing.T) {
-		if _, err := exec.LookPath("nft"); err != nil {
-			t.Skip("needs nft")
-		}
+		testenv.Need(t, testenv.Programs("nft"))
 		for _, h := range hs.all {
 			hs.ip("netns", "exec", h.ns, "nft", "add table inet loss; add chain inet loss in { type filter hook input priority 0; }; add rule inet loss in iifname eth0 numgen random mod 100 < 30 counter drop")
 		}

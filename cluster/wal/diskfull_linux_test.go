@@ -11,18 +11,18 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
+
+	"shoal/internal/test/testenv"
 )
 
 // TestDiskFull fills a real filesystem until the log file cannot grow any more.
 func TestDiskFull(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("mounting a small filesystem needs root")
-	}
+	testenv.Need(t, testenv.Root)
 	for _, size := range []string{"size=300k", "size=1m", "size=3m"} {
 		t.Run(size, func(t *testing.T) {
 			dir := t.TempDir()
 			if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, size); err != nil {
-				t.Skipf("mount: %v", err)
+				t.Fatalf("mount: %v", err)
 			}
 			t.Cleanup(func() {
 				if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
@@ -103,12 +103,10 @@ func TestDiskFull(t *testing.T) {
 // TestNoRoomToRepair opens a log with an unfinished write while the disk is full. The log is not corrupt, so
 // the error must not say that it is.
 func TestNoRoomToRepair(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("mounting a small filesystem needs root")
-	}
+	testenv.Need(t, testenv.Root)
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=2m"); err != nil {
-		t.Skipf("mount: %v", err)
+		t.Fatalf("mount: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {

@@ -1,17 +1,15 @@
 package daemon
 
 import (
-	"os"
 	"testing"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 )
 
 // A system container that starts after another one has stopped must not look like the same running machine.
 func TestContainersHaveTheirOwnBootIDs(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Need(t, testenv.Root)
 	own := thisMachine().Boot
 	seen := map[string]bool{own: true}
 	var last string

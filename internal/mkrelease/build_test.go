@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"shoal/cluster/lib/release"
+	"shoal/internal/test/testenv"
 )
 
 // fakeTools builds a release in an instant.
@@ -76,6 +77,7 @@ func read(t *testing.T, dir, name string) string {
 
 func output(t *testing.T, program string, args ...string) string {
 	t.Helper()
+	testenv.Need(t, testenv.Programs(program))
 	out, err := exec.Command(program, args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s %q: %v\n%s", program, args, err, out)

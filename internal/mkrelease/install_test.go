@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"shoal/internal/test/testenv"
 )
 
 // laptop runs install.sh with a prefix of its own. TestPackageInstaller (internal/test/e2e) installs nodes.
@@ -72,6 +74,7 @@ func TestInstallPicksThePlatform(t *testing.T) {
 }
 
 func TestInstallInOneLineTwice(t *testing.T) {
+	testenv.Need(t, testenv.Programs("curl"))
 	dir := t.TempDir()
 	server := httptest.NewServer(http.FileServer(http.Dir(dir)))
 	defer server.Close()

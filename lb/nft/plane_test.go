@@ -23,6 +23,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/internal/test/repeat"
+	"shoal/internal/test/testenv"
 	"shoal/lb"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
@@ -54,6 +55,7 @@ func newMeshOf(f netkit.Family, c Config) *mesh {
 
 // eachFamily runs a test for each IP version.
 func eachFamily(t *testing.T, test func(t *testing.T, f netkit.Family)) {
+	testenv.Need(t, nettest.Namespace)
 	for _, f := range []netkit.Family{netkit.IPv4, netkit.IPv6} {
 		t.Run(f.String(), func(t *testing.T) { test(t, f) })
 	}
@@ -175,6 +177,7 @@ func BenchmarkChangeOne(b *testing.B) {
 
 func list(t testing.TB) string {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	out, err := exec.Command("nft", "-n", "list", "ruleset").CombinedOutput()
 	if err != nil {
 		t.Fatalf("nft: %v\n%s", err, out)
@@ -184,6 +187,7 @@ func list(t testing.TB) string {
 
 func nft(t testing.TB, script string) {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	cmd := exec.Command("nft", "-f", "-")
 	cmd.Stdin = strings.NewReader(script)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -427,6 +431,7 @@ func TestPatch(t *testing.T) {
 // half a second. It tries fewer cases than rapid's default, unless SHOAL_SOAK or -rapid.checks asks for more.
 func checkInKernel(t *testing.T, property func(*rapid.T)) {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	const name, usual = "rapid.checks", 100
 	set := func(cases int) {
 		if err := flag.Set(name, fmt.Sprint(cases)); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/internal/test/repeat"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 )
 
@@ -22,9 +23,7 @@ import (
 func asleep(t *testing.T, f netkit.Family) (*mesh, *api.NodeState) {
 	t.Helper()
 	hold, err := netkit.HoldRule()
-	if err != nil {
-		t.Skip(err)
-	}
+	testenv.Need(t, testenv.Available("a kernel that can queue packets", err))
 	m := newMeshOf(f, Config{Hold: hold, Ask: func(string) {}, Log: zaptest.NewLogger(t)})
 	t.Cleanup(func() { _ = m.Clear(ctx) })
 	s := cluster(1, 0)

@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"go.uber.org/zap/zaptest"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
@@ -46,6 +47,7 @@ type bed struct {
 // start starts a DNS server for the test's zone. The containers' gateway IP address does not exist yet at that point.
 func start(t *testing.T, dir string) *Server {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	s := New(dir, zaptest.NewLogger(t))
 	s.upstream.host.path, s.upstream.engine.path = filepath.Join(dir, "resolv.conf"), filepath.Join(dir, "daemon.json")
 	ctx, stop := context.WithCancel(context.Background())
@@ -62,6 +64,7 @@ func start(t *testing.T, dir string) *Server {
 
 func newBed(t *testing.T) *bed {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	b := &bed{dir: t.TempDir(), container: nettest.NewNS(t), stranger: nettest.NewNS(t)}
 	b.resolv(t, "127.0.0.1")
 	b.Server = start(t, b.dir)
@@ -328,6 +331,7 @@ func TestServe(t *testing.T) {
 // TestPortTaken checks that the node keeps running without shoal's DNS server while another server uses the
 // DNS port, and that shoal's server starts answering as soon as the port is free.
 func TestPortTaken(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	c, err := net.ListenPacket("udp4", "0.0.0.0:53")
 	if err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit/nettest"
 )
 
@@ -101,6 +102,7 @@ type host struct {
 // and the others are numbered consecutively.
 func link(t *testing.T, n int) (hosts []*host) {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	nettest.Switch(t, "lan")
 	for i := 1; i <= n; i++ {
 		h := &host{t: t, ns: nettest.NewNS(t), taken: make(chan []api.TakenAddr, 1)}

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit/nettest"
 )
 
@@ -19,6 +20,7 @@ func TestMain(m *testing.M) { nettest.Main(m) }
 // TestHostRanges checks which IP ranges count as used by the host. Interfaces that are down, routes in other
 // routing tables and the engine's networks count. The cluster's own interfaces and routes do not.
 func TestHostRanges(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	ns := nettest.NewNS(t)
 	ns.Must(func() error {
 		for _, command := range []string{

@@ -13,7 +13,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // track adds a conntrack entry for a connection whose destination was rewritten (DNAT).
@@ -35,6 +37,7 @@ func track(t testing.TB, proto byte, from, to, answers string, port uint16) {
 // TestConntrack checks that the kernel lists the conntrack entries that a filter selects, and that matching
 // entries are deleted.
 func TestConntrack(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	for _, f := range []netkit.Family{netkit.IPv4, netkit.IPv6} {
 		t.Run(f.String(), func(t *testing.T) { testConntrack(t, f) })
 	}

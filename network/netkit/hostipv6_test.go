@@ -8,12 +8,15 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // TestForwardIPv6 checks that after enabling IPv6 forwarding, a host still accepts router advertisements
 // where it did before, including on new interfaces.
 func TestForwardIPv6(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	set := func(value, iface, key string) error {
 		return netkit.Sysctl(value, "net", "ipv6", "conf", iface, key)
 	}

@@ -9,12 +9,15 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/vishvananda/netlink"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // TestRemains checks that only the cluster's network interfaces are listed as leftovers, and none of the
 // host's own interfaces.
 func TestRemains(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	for _, name := range []string{"shl0123456789", netkit.Tunnel, netkit.EncryptedTunnel, netkit.WireGuard, "eth7", "mesh0"} {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name = name

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
@@ -50,6 +51,7 @@ func TestPortOwner(t *testing.T) {
 // 127.0.0.53, is not reported as in use, because the routing mesh does not use that address. This holds even
 // if the address is explicitly assigned to the host.
 func TestPortOwnerOnOtherLoopback(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	if out, err := exec.Command("ip", "addr", "add", "127.0.0.53/32", "dev", "lo").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -9,12 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // TestProbes sends probes to a UDP port that has no socket, which is how a tunnel's port appears, and to a
 // port that has a socket.
 func TestProbes(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	owner, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -47,6 +50,7 @@ func TestProbes(t *testing.T) {
 }
 
 func TestProbesIgnoreStrangers(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	p, err := netkit.OpenProbes(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -77,6 +81,7 @@ func TestProbesIgnoreStrangers(t *testing.T) {
 // TestLacking checks that probing for kernel features leaves no network interface behind. Like other tests,
 // it needs a kernel that supports all features.
 func TestLacking(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	before, err := net.Interfaces()
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,8 @@ import (
 	"net"
 	"slices"
 	"testing"
+
+	"shoal/internal/test/testenv"
 )
 
 // TestSocketsOfOldKernels checks that the fallback for old kernels, which reads the kernel's lists of all
@@ -32,9 +34,7 @@ func TestSocketsOfOldKernels(t *testing.T) {
 	byInode := func(a, b socket) int { return cmp.Compare(a.inode, b.inode) }
 	for protocol, kind := range socketKinds {
 		answered, err := dumpSockets(kind)
-		if err != nil {
-			t.Skipf("this kernel does not answer: %v", err)
-		}
+		testenv.Need(t, testenv.Variant("a kernel with socket diagnostics", err == nil))
 		read, err := readSockets(protocol, kind)
 		if err != nil {
 			t.Fatal(err)

@@ -6,9 +6,12 @@ import (
 
 	"github.com/google/nftables"
 	"go.uber.org/zap"
+
+	"shoal/internal/test/testenv"
 )
 
 func TestVerifyReadsOnlyAfterChanges(t *testing.T) {
+	testenv.Need(t, testenv.Root, testenv.Programs("nft"))
 	comparisons := 0
 	sets := func() []Set {
 		comparisons++ // A comparison needs the elements, which the table does not keep.

@@ -3,14 +3,14 @@ package netkit
 import (
 	"os"
 	"testing"
+
+	"shoal/internal/test/testenv"
 )
 
 // TestNamespaceStays checks that the network namespace of the process does not change. Some goroutines start
 // on the main thread, whose namespace counts as the namespace of the process.
 func TestNamespaceStays(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root")
-	}
+	testenv.Need(t, testenv.Root)
 	const own = "/proc/self/ns/net"
 	before, err := os.Readlink(own)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
@@ -20,6 +21,7 @@ import (
 // TestBetweenNodes checks that containers on two hosts can reach each other over both IPv4 and IPv6,
 // regardless of which IP version the tunnel uses.
 func TestBetweenNodes(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	for outer, hosts := range map[netkit.Family][2]string{netkit.IPv4: {"192.0.2.1", "192.0.2.2"}, netkit.IPv6: {"2001:db8::1", "2001:db8::2"}} {
 		t.Run("over "+outer.String(), func(t *testing.T) {
 			nettest.Switch(t, "lan")

@@ -10,11 +10,15 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"go.uber.org/zap/zaptest"
+
+	"shoal/internal/test/testenv"
+	"shoal/network/netkit/nettest"
 )
 
 // TestBridges checks that the Docker engine's bridges are recognized by their standard names, and that
 // bridges with custom names are recognized from the most recent list that the engine reported.
 func TestBridges(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	for _, name := range []string{"docker0", "br-0123456789ab", "mine", "uplink"} {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name = name

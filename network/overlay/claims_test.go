@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 
 	"github.com/vishvananda/netlink"
@@ -19,6 +20,7 @@ import (
 // subnets among the routes with link scope. A cluster subnet that lies inside one of the host's own networks
 // is not claimed as a whole.
 func TestSubnetsAreSeen(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	ns := nettest.NewNS(t)
 	ns.Must(func() error {
 		lo, err := netlink.LinkByName("lo")

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 	"shoal/network/wireguard"
@@ -265,6 +266,7 @@ func TestNoIPv6Firewall(t *testing.T) {
 // TestBar checks that packets from containers cannot leave the host until the node has received its first
 // network state.
 func TestBar(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	if testing.Short() {
 		t.Skip("waits for packets that must not arrive")
 	}
@@ -339,6 +341,7 @@ func speaks(t *testing.T, container *nettest.NS, heard net.PacketConn, to, word 
 // not leave the host. To a node that does not know the subnet yet, the subnet's IP addresses look like
 // external addresses.
 func TestUnheardOfSubnet(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	outside, container := nettest.NewNS(t), nettest.NewNS(t)
 	outside.Connect("out", netip.MustParsePrefix("192.0.2.1/24"), netip.MustParsePrefix("192.0.2.9/24"))
 	container.Connect(netkit.IfacePrefix+"grown", netip.MustParsePrefix("10.1.0.1/24"), netip.MustParsePrefix("10.1.0.9/24"))

@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"go.uber.org/zap"
+
+	"shoal/internal/test/testenv"
+	"shoal/network/netkit/nettest"
 )
 
 func TestIptablesRunsOnlyAfterChanges(t *testing.T) {
-	if usesLegacyIptables() {
-		t.Skip("legacy iptables is always run")
-	}
+	testenv.Need(t, nettest.Namespace, testenv.Variant("iptables with the nftables backend", !usesLegacyIptables()))
 	run(t, "nft flush ruleset")
 	t.Cleanup(func() { run(t, "nft flush ruleset") })
 	calls := countCalls(t, "iptables")

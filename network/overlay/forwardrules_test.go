@@ -8,10 +8,14 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"shoal/internal/test/testenv"
+	"shoal/network/netkit/nettest"
 )
 
 // TestForwardRules runs the planned commands with the real iptables, and checks the rules after each command.
 func TestForwardRules(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	if testing.Short() {
 		t.Skip("runs iptables hundreds of times")
 	}

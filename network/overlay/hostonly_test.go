@@ -14,6 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"go.uber.org/zap/zaptest"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
@@ -21,6 +22,7 @@ import (
 // TestHostOnly checks that a host on which shoal enabled IPv6 forwarding forwards only the traffic of
 // containers and Docker networks. A host that was already a router must keep forwarding all traffic.
 func TestHostOnly(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	if testing.Short() {
 		t.Skip("waits for duplicate address detection, and for connections that must fail")
 	}

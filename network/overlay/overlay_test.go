@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
@@ -62,6 +63,7 @@ func TestCompile(t *testing.T) {
 
 func run(t testing.TB, command string) string {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	out, err := exec.Command("sh", "-c", command).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", command, err, out)
@@ -182,6 +184,7 @@ func TestOwnSubnet(t *testing.T) {
 
 // TestRun checks that the firewall rules are restored soon after they were flushed.
 func TestRun(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	o := New(zaptest.NewLogger(t))
 	t.Cleanup(func() { _ = o.Clear(ctx) })
 	if err := o.Set(ctx, two); err != nil {

@@ -14,11 +14,14 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // TestProblem checks that a node whose tunnel cannot start logs the problem once, and recovers automatically.
 func TestProblem(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	other, err := net.ListenPacket("udp4", ":4789")
 	if err != nil {
 		t.Fatal(err)

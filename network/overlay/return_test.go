@@ -13,7 +13,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // routing simulates the kernel's ordered list of policy routing rules.
@@ -119,6 +121,7 @@ func TestReplyRules(t *testing.T) {
 // TestReplyRulesInKernel checks that the kernel stores the policy routing rules unchanged, and that the rules
 // select the peer's routing table for a marked packet.
 func TestReplyRulesInKernel(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	t.Cleanup(func() { _ = setRules(netkit.IPv4, nil) })
 	for _, n := range []int{300, 20, 60, 0} {
 		var addrs []string

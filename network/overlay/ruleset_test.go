@@ -11,11 +11,14 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
+	"shoal/network/netkit/nettest"
 )
 
 // TestGrowInPlace checks that when a network gains or loses a subnet, the nftables table is updated in place
 // instead of being rebuilt, and that the kernel accepts the update.
 func TestGrowInPlace(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	core, warnings := observer.New(zap.WarnLevel)
 	o := New(zap.New(core))
 	t.Cleanup(func() { _ = o.Clear(ctx) })
@@ -43,6 +46,7 @@ func TestGrowInPlace(t *testing.T) {
 // the node's IP address only for engine versions that would otherwise drop the replies. This must also hold
 // after the engine's version changes.
 func TestEngineClients(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	o := New(zaptest.NewLogger(t))
 	t.Cleanup(func() { _ = o.Clear(ctx) })
 	for _, c := range []struct {

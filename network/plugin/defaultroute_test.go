@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
@@ -19,6 +20,7 @@ import (
 // TestOverDefaultRoute checks that a task that is also attached to a local network of the Docker engine sends
 // replies through the cluster network, regardless of the default route that the engine adds.
 func TestOverDefaultRoute(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	lan := &api.Network{Meta: api.Meta{ID: "lan"}}
 	lan.Spec.DriverConfiguration = &swarm.Driver{Name: "macvlan"}
 	for name, c := range map[string]struct {

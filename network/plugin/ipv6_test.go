@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
@@ -103,6 +104,7 @@ func (c *container) dial(from, to string) (seen string, err error) {
 // TestBothFamilies checks that containers can immediately reach their host, and each other on each of their
 // networks, over both IPv4 and IPv6. A container must not be able to use another container's IP address.
 func TestBothFamilies(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	run(t, "echo 1 > /proc/sys/net/ipv6/conf/all/forwarding; echo 1 > /proc/sys/net/ipv4/ip_forward")
 	p := newPlugin(t, t.TempDir())
 	client, server := &container{t: t, p: p, ns: nettest.NewNS(t)}, &container{t: t, p: p, ns: nettest.NewNS(t)}

@@ -13,7 +13,9 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // first is a fake address provider that puts the default route on the network whose ID is the string value.
@@ -34,6 +36,7 @@ func (f first) IsStandalone(id string, _ netip.Addr) bool { return id != string(
 // in which networks are joined. If Addresses chooses no network, the default route is on the first network
 // that is not internal.
 func TestWayOut(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	for addrs, want := range map[first]string{"n2": "n2", "n3": "n3", "": "n1"} {
 		p := New(Config{Socket: filepath.Join(t.TempDir(), "s"), Spec: filepath.Join(t.TempDir(), "j"), StateDir: t.TempDir(), Addresses: addrs, Log: zaptest.NewLogger(t)})
 		for i := 1; i <= 3; i++ {
@@ -52,6 +55,7 @@ func TestWayOut(t *testing.T) {
 // TestSeveralNetworks checks that a container on three networks may send from any of its IP addresses through
 // any of its interfaces, as long as the container still has those addresses.
 func TestSeveralNetworks(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	p := newPlugin(t, t.TempDir())
 	id := func(i int) string { return fmt.Sprintf("%d%s", i, endpointID[1:]) }
 	addr := func(i int) string { return fmt.Sprintf("10.0.%d.7", i) }

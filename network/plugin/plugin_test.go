@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
@@ -91,6 +92,7 @@ func TestAnswers(t *testing.T) {
 // TestInterfaceName checks that the network driver returns the interface name that the user asked for,
 // because the Docker engine uses that name only if the driver returns it.
 func TestInterfaceName(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	p := newPlugin(t, t.TempDir())
 	const ids = `"NetworkID":"e1","EndpointID":"` + endpointID + `"`
 	call(t, p, "NetworkDriver.CreateNetwork", `{"NetworkID":"e1","Options":{"com.docker.network.generic":{"com.shoal.network.id":"n1"}}}`)
@@ -107,6 +109,7 @@ const ipv6 = "fd00::a00:7"
 
 func join(t *testing.T, p *Plugin) {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	if out := call(t, p, "NetworkDriver.Join", `{"NetworkID":"e1","EndpointID":"`+endpointID+`","SandboxKey":"/ns"}`); out["Err"] != nil {
 		t.Fatalf("join: %v", out)
 	}
@@ -114,6 +117,7 @@ func join(t *testing.T, p *Plugin) {
 
 func run(t *testing.T, command string) string {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	out, err := exec.Command("sh", "-c", command).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", command, err, out)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 )
@@ -29,6 +30,7 @@ func having(subnets ...string) *api.NodeState {
 // the network's other subnets through routes. This must also work for subnets that are added later, and after
 // a daemon restart before the managers have sent the node's state.
 func TestSubnetsOfANetwork(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	dir := t.TempDir()
 	p := newPlugin(t, dir)
 	set := func(s *api.NodeState) {
@@ -97,6 +99,7 @@ func TestSubnetsOfANetwork(t *testing.T) {
 // TestRepairWhileEngineAddsRoutes runs a repair after the engine has brought up a container's interface, but before it has
 // added the routes from Join. The engine fails if such a route exists.
 func TestRepairWhileEngineAddsRoutes(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	p, ns := newPlugin(t, t.TempDir()), nettest.NewNS(t)
 	if err := p.Set(having("10.0.0.0/29", "10.0.7.0/29")); err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.zx2c4.com/wireguard/device"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit/nettest"
 )
 
@@ -109,9 +110,7 @@ func carry(from, to *tunDevice) error {
 
 // TestTunCarries connects two network namespaces through TUN devices, with and without segmentation offload.
 func TestTunCarries(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("network namespaces need root")
-	}
+	testenv.Need(t, testenv.Root, testenv.Programs("ip"))
 	type ends struct {
 		layout   string
 		offloads [2]int

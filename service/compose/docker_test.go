@@ -18,15 +18,14 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
+
+	"shoal/internal/test/testenv"
 )
 
 // TestSameAsDocker uses the Docker CLI to deploy stack files to a mock manager, and compares the requests of
 // the Docker CLI with the specs that shoal generates. It only uses files that the Docker CLI supports.
 func TestSameAsDocker(t *testing.T) {
-	docker, err := exec.LookPath("docker")
-	if err != nil {
-		t.Skip("needs the docker client")
-	}
+	testenv.Need(t, testenv.Programs("docker"))
 	dir := testDir(t)
 	for _, name := range []string{"voting", "proxy", "monitoring", "database"} {
 		t.Run(name, func(t *testing.T) {
@@ -34,7 +33,7 @@ func TestSameAsDocker(t *testing.T) {
 			// global logger.
 			stack, _ := loadStack(t, Input{Name: "st", Files: []string{name + ".yml"}, Dir: dir, Env: testEnv})
 			t.Parallel()
-			if diff := cmp.Diff(deployedBy(t, docker, dir, testEnv, name+".yml"), asked(stack)); diff != "" {
+			if diff := cmp.Diff(deployedBy(t, dir, testEnv, name+".yml"), asked(stack)); diff != "" {
 				t.Errorf("not what docker stack deploy asks for (-docker +shoal):\n%s", diff)
 			}
 		})
@@ -42,10 +41,10 @@ func TestSameAsDocker(t *testing.T) {
 }
 
 // deployedBy runs "docker stack deploy" against a mock manager and returns the objects that the Docker CLI creates.
-func deployedBy(t *testing.T, docker, dir string, env map[string]string, files ...string) map[string]any {
+func deployedBy(t *testing.T, dir string, env map[string]string, files ...string) map[string]any {
 	t.Helper()
 	heard := listen(t)
-	cmd := exec.Command(docker, "-H", "unix://"+heard.socket, "stack", "deploy", "--detach", "--resolve-image", "never", "-c", strings.Join(files, ","), "st")
+	cmd := exec.Command("docker", "-H", "unix://"+heard.socket, "stack", "deploy", "--detach", "--resolve-image", "never", "-c", strings.Join(files, ","), "st")
 	cmd.Dir = dir
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "DOCKER_CONFIG=" + t.TempDir()}
 	for key, value := range env {

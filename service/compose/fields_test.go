@@ -103,6 +103,12 @@ func TestHonored(t *testing.T) {
 	if testing.Short() {
 		t.Skip("loads a large stack file once for each of its fields")
 	}
+	// The test writes next to the stack file, and the source may be read-only.
+	dir := t.TempDir()
+	if err := os.CopyFS(filepath.Join(dir, "testdata"), os.DirFS("testdata")); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(dir)
 	doc, found := fieldsFile(t, "every.yml", Honored)
 	stack, warnings, err := outcome(t, "every.yml")
 	if err != nil {
@@ -116,8 +122,7 @@ func TestHonored(t *testing.T) {
 	for _, list := range gpuRequests {
 		matters[list+".driver"] = true
 	}
-	temp := filepath.Join("testdata/fields", fmt.Sprintf("without-%d.yml", os.Getpid()))
-	defer os.Remove(temp)
+	temp := "testdata/fields/without.yml"
 	for _, o := range found {
 		if matters[o.field.Path] {
 			continue

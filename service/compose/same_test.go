@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -12,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"shoal/internal/test/testenv"
 )
 
 // snippets are fields of a Compose service as users write them. "docker stack deploy" accepts all of them.
@@ -140,10 +141,7 @@ func TestGeneratedSameAsDocker(t *testing.T) {
 	if testing.Short() {
 		t.Skip("converts hundreds of services with shoal and with the Docker CLI")
 	}
-	docker, err := exec.LookPath("docker")
-	if err != nil {
-		t.Skip("needs the docker client")
-	}
+	testenv.Need(t, testenv.Programs("docker"))
 	t.Setenv("HOME", sameEnv["HOME"]) // The Compose library reads HOME from the process environment.
 	random := seeded(t)
 	var alone, mixed, base, over [][]string
@@ -169,7 +167,7 @@ func TestGeneratedSameAsDocker(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			want := deployedBy(t, docker, dir, sameEnv, names...)
+			want := deployedBy(t, dir, sameEnv, names...)
 			stack, _ := loadStack(t, Input{Name: "st", Files: names, Dir: dir, Env: sameEnv})
 			got := asked(stack)
 			for object, spec := range want {
@@ -195,7 +193,7 @@ func TestGeneratedSameAsDocker(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(dir, "config.yml"), one, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff(got, deployedBy(t, docker, dir, sameEnv, "config.yml")); diff != "" {
+			if diff := cmp.Diff(got, deployedBy(t, dir, sameEnv, "config.yml")); diff != "" {
 				t.Errorf("the output of stack config (-files +config):\n%s", diff)
 			}
 			if len(got) != len(want) {
@@ -208,10 +206,7 @@ func TestGeneratedSameAsDocker(t *testing.T) {
 // TestConfigForDocker checks that "stack config" rewrites fields that only shoal supports into a form that
 // has the same meaning for the Docker CLI.
 func TestConfigForDocker(t *testing.T) {
-	docker, err := exec.LookPath("docker")
-	if err != nil {
-		t.Skip("needs the docker client")
-	}
+	testenv.Need(t, testenv.Programs("docker"))
 	dir := t.TempDir()
 	in := Input{Name: "st", Files: []string{"-"}, Dir: dir, Stdin: strings.NewReader(`
 version: 2
@@ -245,7 +240,7 @@ services:
 	if err := os.WriteFile(filepath.Join(dir, "config.yml"), text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(asked(stack), deployedBy(t, docker, dir, nil, "config.yml")); diff != "" {
+	if diff := cmp.Diff(asked(stack), deployedBy(t, dir, nil, "config.yml")); diff != "" {
 		t.Errorf("from the output of stack config (-files +config):\n%s", diff)
 	}
 }

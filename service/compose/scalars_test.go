@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
+
+	"shoal/internal/test/testenv"
 )
 
 // scalars generates random strings in all YAML scalar styles. Every line after the first is indented by eight spaces.
@@ -60,10 +61,7 @@ func (s scalars) flow(more ...string) string {
 // TestScalarsSameAsDocker checks that shoal and the Docker CLI read all YAML scalar styles identically: in
 // arguments, in environment variables, and in the output of "stack config".
 func TestScalarsSameAsDocker(t *testing.T) {
-	docker, err := exec.LookPath("docker")
-	if err != nil {
-		t.Skip("needs the docker client")
-	}
+	testenv.Need(t, testenv.Programs("docker"))
 	random := scalars{seeded(t)}
 	var written []string
 	text := "version: '3.8'\nservices:\n"
@@ -75,7 +73,7 @@ func TestScalarsSameAsDocker(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "a.yml"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	want := deployedBy(t, docker, dir, nil, "a.yml")
+	want := deployedBy(t, dir, nil, "a.yml")
 	stack, project := loadStack(t, Input{Name: "st", Files: []string{"a.yml"}, Dir: dir})
 	got := asked(stack)
 	for i, scalar := range written {
@@ -92,7 +90,7 @@ func TestScalarsSameAsDocker(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "config.yml"), one, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(got, deployedBy(t, docker, dir, nil, "config.yml")); diff != "" {
+	if diff := cmp.Diff(got, deployedBy(t, dir, nil, "config.yml")); diff != "" {
 		t.Errorf("the output of stack config (-files +config):\n%s", diff)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"shoal/internal/test/testenv"
 )
 
 func TestUnreadableDataNeedsAChoice(t *testing.T) {
@@ -33,9 +35,8 @@ func TestUnreadableDataNeedsAChoice(t *testing.T) {
 
 func TestFilesOfAContainerAreAQuestionOutsideGit(t *testing.T) {
 	dir := folder(t, map[string]string{"x/rows": ""})
-	if err := os.Chown(filepath.Join(dir, "x/rows"), os.Getuid()+1, -1); err != nil {
-		t.Skip("the test needs root:", err)
-	}
+	err := os.Chown(filepath.Join(dir, "x/rows"), os.Getuid()+1, -1)
+	testenv.Need(t, testenv.Available("the right to change the owner of a file", err))
 	for mount, choices := range map[string]string{"./x:/x": "yes copy", "./x:/x:ro": ""} {
 		user, offered := answering(Deployed{}, "")
 		if mustAttach(t, Input{Dir: dir}, mounting(mount), user); offered() != choices {

@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 )
 
 func TestCheckoutOf(t *testing.T) {
+	testenv.Need(t, testenv.Programs("git"))
 	dir := t.TempDir()
 	git := func(args ...string) string {
 		t.Helper()

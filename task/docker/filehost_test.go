@@ -10,6 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/system"
 	"golang.org/x/sys/unix"
+
+	"shoal/internal/test/testenv"
 )
 
 // TestFilesOfGuardedEngines checks that, on an engine with userns-remap, a task's secret and config files are
@@ -47,9 +49,7 @@ func TestFilesOfGuardedEngines(t *testing.T) {
 
 // TestLabelledFiles checks that all files mounted into a task's container get the container's SELinux label.
 func TestLabelledFiles(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root, to mount and to label files")
-	}
+	testenv.Need(t, testenv.Root)
 	const label = "system_u:object_r:container_file_t:s0:c1,c2"
 	dir := filepath.Join(t.TempDir(), "files")
 	fs := newFileStore(dir, onTmpfs)

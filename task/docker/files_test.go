@@ -12,6 +12,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
+	"shoal/internal/test/testenv"
 )
 
 // withFiles returns a state with one task that uses one templated secret and one
@@ -86,9 +87,7 @@ func TestFilesThatCanNotBeMade(t *testing.T) {
 }
 
 func TestFileStore(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root, to mount and to give files away")
-	}
+	testenv.Need(t, testenv.Root)
 	fs := newFileStore(filepath.Join(t.TempDir(), "files"), onTmpfs)
 	defer func() { _ = fs.clear() }()
 	one := []file{{target: "/run/secrets/k", uid: 7, gid: 8, mode: 0o400, data: []byte("x")}}

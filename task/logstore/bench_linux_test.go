@@ -12,14 +12,13 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/task/logstream"
 )
 
 // BenchmarkSearch compares the processor time for searching 1 GB of lines with that of "zstd -dc | grep".
 func BenchmarkSearch(b *testing.B) {
-	if _, err := exec.LookPath("zstd"); err != nil {
-		b.Skip(err)
-	}
+	testenv.Need(b, testenv.Programs("zstd"))
 	r := newRig(b)
 	archive := filepath.Join(r.dir, "lines.zst")
 	fill(r, archive, 1e9)

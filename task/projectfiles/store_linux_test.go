@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 )
 
 func check(t *testing.T, err error) {
@@ -265,6 +266,7 @@ func TestWrittenDirectoryIsNotCarriedThroughSymlink(t *testing.T) {
 }
 
 func TestLeakedMountIsLeftAlone(t *testing.T) {
+	testenv.Need(t, testenv.Root)
 	n, volume := newNode(t), t.TempDir()
 	v1 := n.start(n.prepare(Request{Parts: archive(t, dir("root"), dir("root/data"))}))
 	n.write(Copy{Path: volume}, "db", "rows")

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/task"
 	"shoal/task/volume/tree/treetest"
 )
@@ -153,11 +154,10 @@ func TestTaskDoesNotStartWithoutItsData(t *testing.T) {
 // TestDiskIsNotMounted covers a volume whose disk is not mounted while the directory under the mount point
 // also has files. A new daemon restarts the container, as after a reboot without managers.
 func TestDiskIsNotMounted(t *testing.T) {
+	testenv.Need(t, testenv.Root)
 	h := newHost(t)
 	h.put("data", "from before the disk was added")
-	if err := unix.Mount("tmpfs", h.data("data"), "tmpfs", 0, "size=1m"); err != nil {
-		t.Skipf("cannot mount a file system: %v", err)
-	}
+	must(t, unix.Mount("tmpfs", h.data("data"), "tmpfs", 0, "size=1m"))
 	t.Cleanup(func() { _ = unix.Unmount(h.data("data"), 0) })
 	h.run()
 	must(t, unix.Unmount(h.data("data"), 0))

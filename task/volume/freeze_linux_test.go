@@ -14,20 +14,20 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
+	"shoal/internal/test/testenv"
 	"shoal/task"
-	"shoal/task/volume/tree/treetest"
 )
 
 // contained runs a test with a process in its own cgroup, which can be frozen.
 func contained(t *testing.T, test func(*testing.T, task.VolumeUser, freezer)) {
-	treetest.NeedRoot(t)
+	testenv.Need(t, testenv.Root)
 	root := filepath.Join(cgroupRoot, "freezer")
 	if !exists(root) {
 		root = cgroupRoot
 	}
 	c := task.VolumeUser{ID: "shoal-test-" + api.NewID(), Name: "db", Writes: true}
 	dir := filepath.Join(root, c.ID)
-	must(t, os.Mkdir(dir, 0o755))
+	testenv.Need(t, testenv.Available("the right to create cgroups", os.Mkdir(dir, 0o755)))
 	process := exec.Command("sleep", "600")
 	must(t, process.Start())
 	c.PID = process.Process.Pid

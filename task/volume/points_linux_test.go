@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
-	"shoal/task/volume/tree/treetest"
+	"shoal/internal/test/testenv"
 )
 
 // pointNode has the volumes "data" and "log", which belong to one group.
@@ -86,7 +86,7 @@ func eventually(t *testing.T, what string, holds func() bool) {
 }
 
 func TestPointsKeepTheMomentOfTheirJob(t *testing.T) {
-	treetest.NeedRoot(t)
+	testenv.Need(t, testenv.Root)
 	n := newPointNode(t)
 	must(t, n.save("a", "one"), n.save("b", "lost attempt"), n.save("b", "two"))
 	n.has("a one", "b two")
@@ -103,7 +103,7 @@ func TestPointsKeepTheMomentOfTheirJob(t *testing.T) {
 }
 
 func TestPointNeedsRoom(t *testing.T) {
-	treetest.NeedRoot(t)
+	testenv.Need(t, testenv.Root)
 	n := newPointNode(t)
 	must(t, n.save("a", "one"))
 	n.setSpace(func() diskSpace { return diskSpace{size: 100_000, free: 10_999} })
@@ -117,7 +117,7 @@ func TestPointNeedsRoom(t *testing.T) {
 }
 
 func TestOldestPointGivesWay(t *testing.T) {
-	treetest.NeedRoot(t)
+	testenv.Need(t, testenv.Root)
 	n := newPointNode(t)
 	must(t, n.save("a", "one"), n.save("b", "two"), n.save("c", "three"))
 	snapshots := func() int {
@@ -136,7 +136,7 @@ func TestOldestPointGivesWay(t *testing.T) {
 }
 
 func TestDamagedRepositoryDoesNotPreventPoints(t *testing.T) {
-	treetest.NeedRoot(t)
+	testenv.Need(t, testenv.Root)
 	n := newPointNode(t)
 	must(t, n.save("a", "one"))
 	for _, volume := range []string{"data", "log"} {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster/lib/visible"
+	"shoal/internal/test/testenv"
 )
 
 const odd = "a\nb\x1b[2J\u009b\u202eü"
@@ -75,9 +76,7 @@ func TestContinued(t *testing.T) {
 func onScreen(t *testing.T, print func(io.Writer) error) string {
 	t.Helper()
 	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Skip("no terminals here: ", err)
-	}
+	testenv.Need(t, testenv.Available("a pseudo-terminal", err))
 	defer screen.Close()
 	if err := unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0); err != nil {
 		t.Fatal(err)
@@ -87,9 +86,7 @@ func onScreen(t *testing.T, print func(io.Writer) error) string {
 		t.Fatal(err)
 	}
 	program, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Skip("no terminals here: ", err)
-	}
+	testenv.Need(t, testenv.Available("a pseudo-terminal", err))
 	defer program.Close() // Closing the file a second time is harmless.
 	mode, err := unix.IoctlGetTermios(int(program.Fd()), unix.TCGETS)
 	if err != nil {

@@ -22,6 +22,7 @@ import (
 
 	"shoal/cluster/lib/secret"
 	"shoal/internal/test/testbed"
+	"shoal/internal/test/testenv"
 	"shoal/task/volume/target"
 )
 
@@ -36,6 +37,7 @@ type SSHServer struct {
 // SSH starts an SSH server at an address such as 127.0.0.1:0.
 func SSH(t testing.TB, address string) SSHServer {
 	t.Helper()
+	testenv.Need(t, testenv.Request)
 	me, err := user.Current()
 	check(t, err)
 	_, userKey, _ := ed25519.GenerateKey(nil)
@@ -75,16 +77,13 @@ ForceCommand internal-sftp
 // separate root file system that contains the sshd user and helper programs.
 func sshd(t testing.TB, dir string) []string {
 	t.Helper()
-	root := os.Geteuid() == 0
 	if testbed.HasSSHD() {
-		if root { // sshd needs the directory /run/sshd, which normally only the sshd system service creates
+		if os.Geteuid() == 0 { // sshd needs the directory /run/sshd, which normally only the sshd system service creates
 			check(t, os.MkdirAll("/run/sshd", 0o755))
 		}
 		return []string{testbed.SSHD}
 	}
-	if !root {
-		t.Fatalf("this machine has no %s: run the test as root, which needs none", testbed.SSHD)
-	}
+	testenv.Need(t, testenv.Root, testenv.Programs("apt-get"))
 	debian, err := testbed.MakeSSH(t.Context())
 	check(t, err)
 	return debian.CommandWith(dir, testbed.SSHD)

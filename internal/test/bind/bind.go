@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"shoal/internal/test/testbed"
+	"shoal/internal/test/testenv"
 )
 
 const (
@@ -38,9 +39,7 @@ var unpacking sync.Mutex
 
 func unpack(t testing.TB) testbed.Debian {
 	t.Helper()
-	if testing.Short() || os.Getuid() != 0 {
-		t.Skip("downloads BIND, and runs it as root in a chroot")
-	}
+	testenv.Need(t, testenv.Request, testenv.Root, testenv.Programs("apt-get")) // BIND is downloaded, and runs in a chroot.
 	unpacking.Lock()
 	defer unpacking.Unlock()
 	debian, err := testbed.MakeBIND(t.Context())

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"shoal/internal/test/testenv"
 )
 
 // TestAudit checks that the accessibility audit detects the problems that it is meant to find.
 func TestAudit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs chromium")
-	}
+	testenv.Need(t, testenv.Request, testenv.Programs("chromium"))
 	ctx, end, err := Start(t.Context())
 	if err != nil {
 		t.Fatal(err)

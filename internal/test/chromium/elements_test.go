@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+
+	"shoal/internal/test/testenv"
 )
 
 // restlessPage is a test page that constantly replaces its form, and reports each click together with the
@@ -34,9 +36,7 @@ if (location.search) setTimeout(() => location.reload(), 60);
 </script>`
 
 func TestActionsOnChangingPage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs chromium")
-	}
+	testenv.Need(t, testenv.Request, testenv.Programs("chromium"))
 	var mu sync.Mutex
 	var clicks []string
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

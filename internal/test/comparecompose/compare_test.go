@@ -35,7 +35,7 @@ func requireCompose(t *testing.T) {
 	}
 }
 
-// TestFixedRecordings checks that Docker Compose does what the recordings of "make test" say.
+// TestFixedRecordings checks that Docker Compose does what the recordings of "make test-all" say.
 func TestFixedRecordings(t *testing.T) {
 	requireCompose(t)
 	e := startCompose(t, *composeFlag)

@@ -14,12 +14,14 @@ import (
 	"testing"
 
 	"shoal/internal/test/testbed"
+	"shoal/internal/test/testenv"
 )
 
 // TestClients runs two unmodified clients of Docker's Swarm API, as packaged by Debian. Prometheus must
 // discover its scrape targets, including with the configuration in packaging/monitoring, and Ansible's
 // modules must converge.
 func TestClients(t *testing.T) {
+	testenv.Need(t, testenv.Request, testenv.Root, testenv.Programs("apt-get"))
 	t.Parallel()
 	debian, err := testbed.MakeClients(t.Context())
 	if err != nil {

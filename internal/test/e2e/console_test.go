@@ -13,6 +13,7 @@ import (
 
 	"shoal/internal/test/chromium"
 	"shoal/internal/test/testbed"
+	"shoal/internal/test/testenv"
 )
 
 // viewer simulates a user who views a cluster's web console in a browser, through "shoal ui".
@@ -25,6 +26,7 @@ type viewer struct {
 // newViewer starts a browser.
 func newViewer(t *testing.T) *viewer {
 	t.Helper()
+	testenv.Need(t, testenv.Programs("chromium"))
 	tab, end, err := chromium.Start(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"shoal/internal/test/testbed"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit/nettest"
 )
 
@@ -79,9 +80,8 @@ func TestEncryptedNetwork(t *testing.T) {
 		ask.unharmed(t)
 	})
 	t.Run("what encrypts is killed", func(t *testing.T) {
-		if out := testbed.Must(t, from.host.Run(t.Context(), "/bin/sh", "-c", "ip -d link show dev shoalwg")); strings.Contains(out, " wireguard ") {
-			t.Skip("this kernel serves WireGuard by itself")
-		}
+		link := testbed.Must(t, from.host.Run(t.Context(), "/bin/sh", "-c", "ip -d link show dev shoalwg"))
+		testenv.Need(t, testenv.Variant("a kernel without WireGuard", !strings.Contains(link, " wireguard ")))
 		pids := servesWireGuard(t, from.host)
 		if len(pids) != 1 {
 			t.Fatalf("%d processes serve WireGuard on %s: %v", len(pids), from.host.Name, pids)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"shoal/internal/test/testbed"
+	"shoal/internal/test/testenv"
 )
 
 // installation copies the files that `make install` needs to a temporary directory. It uses the binary under
@@ -112,9 +113,7 @@ func TestInstallSystemd(t *testing.T) {
 		t.Skip("boots a machine: make test-packages")
 	}
 	t.Parallel()
-	if _, err := os.Stat("/sbin/init"); err != nil {
-		t.Skipf("this machine has no systemd to try: %v", err)
-	}
+	testenv.Need(t, testenv.Programs("/sbin/init"))
 	tree := installation(t, testbed.Binary(t))
 	newMachine(t, testbed.ThisSystem(), tree).fromSource(t, "make GO=true -C "+tree)
 }

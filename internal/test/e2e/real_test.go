@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"shoal/internal/test/testbed"
+	"shoal/internal/test/testenv"
 )
 
 // TestRealSoftware deploys stacks of nginx, redis and postgres on two hosts,
@@ -24,6 +25,7 @@ import (
 // and from tasks on the other host. The Compose projects and the examples run on the same hosts,
 // because importing the images is expensive.
 func TestRealSoftware(t *testing.T) {
+	testenv.Need(t, testenv.Request, testenv.Root, testenv.Programs("apt-get"))
 	t.Parallel()
 	debian, err := testbed.MakeDebian(t.Context())
 	if err != nil {

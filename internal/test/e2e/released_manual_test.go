@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"shoal/internal/test/testbed"
+	"shoal/internal/test/testenv"
 )
 
 // The tests in this file check that scripts which follow the manual of the last release keep working.
@@ -53,9 +54,7 @@ func parseCommandReference(page string) map[string]*manualCommand {
 
 func releasedCommands(t *testing.T) map[string]*manualCommand {
 	page, err := exec.Command("git", "-C", checkout(t), "show", released+":"+commandReference).Output()
-	if err != nil {
-		t.Skipf("release %s is not in this copy of the source; clone the whole history", released)
-	}
+	testenv.Need(t, testenv.Available("git and a full clone with release "+released, err))
 	commands := parseCommandReference(string(page))
 	if ls := commands["service ls"]; ls == nil || !slices.Contains(ls.names, "-q") || len(ls.examples) == 0 {
 		t.Fatalf("the layout of %s has changed: service ls is %+v", commandReference, ls)
@@ -151,6 +150,7 @@ func exampleSteps(t *testing.T, command *manualCommand, verb, part string) (step
 // TestReleasedManual runs the examples in the last release's command reference on a cluster of that release and on
 // one of this version. Exit codes must be equal, columns must keep their places, and JSON fields their types.
 func TestReleasedManual(t *testing.T) {
+	testenv.Need(t, testenv.Request)
 	t.Parallel()
 	steps := replaySteps(t, releasedCommands(t))
 	var results [2][]testbed.Result

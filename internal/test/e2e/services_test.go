@@ -17,6 +17,7 @@ import (
 
 	"shoal/internal/test/comparecompose"
 	"shoal/internal/test/testbed"
+	"shoal/internal/test/testenv"
 )
 
 // TestServices tests the service commands of Docker, and those that shoal adds,
@@ -26,9 +27,7 @@ func TestServices(t *testing.T) {
 	bed := swarmOf(t, 1, 2)
 	h := bed.Host(0)
 	binary, err := exec.LookPath("docker")
-	if err != nil {
-		t.Skip("no docker client on this machine")
-	}
+	testenv.Need(t, testenv.Available("the docker client", err))
 	d := docker{host: h, binary: binary}
 	t.Run("global", func(t *testing.T) { globalService(t, bed, d) })
 	// The schedule mostly waits, so it runs next to the parts that drain no node.

@@ -25,6 +25,8 @@ import (
 	"testing"
 
 	"golang.org/x/crypto/ssh"
+
+	"shoal/internal/test/testenv"
 )
 
 // Token is the only access token that the test server accepts over HTTP.
@@ -53,6 +55,7 @@ func (r *Repository) Sibling(name string) *Repository {
 }
 
 func newIn(t testing.TB, dir string) *Repository {
+	testenv.Need(t, testenv.Programs("git"))
 	r := &Repository{t: t, Dir: dir}
 	r.check(os.MkdirAll(r.Dir, 0o755))
 	r.Git("init", "--initial-branch=main")

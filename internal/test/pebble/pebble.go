@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"shoal/internal/test/testenv"
 )
 
 const version = "v2.10.3"
@@ -16,10 +18,9 @@ const version = "v2.10.3"
 // not depend on Pebble.
 func Binary(t testing.TB) string {
 	t.Helper()
+	testenv.Need(t, testenv.Request)
 	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Skipf("no directory for the ACME test server: %v", err)
-	}
+	testenv.Need(t, testenv.Available("a cache directory for the ACME test server", err))
 	dir := filepath.Join(cache, "shoal-test", "pebble-"+version)
 	binary := filepath.Join(dir, "pebble")
 	if _, err := os.Stat(binary); err == nil {
@@ -31,8 +32,8 @@ func Binary(t testing.TB) string {
 	cmd.Dir = t.TempDir()
 	// With the Makefile's -trimpath, Go finds the standard library in its build cache.
 	cmd.Env = append(os.Environ(), "GOBIN="+dir, "GOFLAGS=-mod=mod -trimpath", "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Skipf("the ACME test server cannot be built, which needs the Go module proxy: %v\n%s", err, out)
-	}
+	out, err := cmd.CombinedOutput()
+	t.Logf("%s", out)
+	testenv.Need(t, testenv.Available("the Go module proxy, to build the ACME test server", err))
 	return binary
 }

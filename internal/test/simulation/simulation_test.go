@@ -36,16 +36,10 @@ var notReached = map[string]string{
 // TestStories plays the fixed stories. None may break a guarantee, and together they must reach every endpoint, label
 // and leader job, so that a new feature has to join the simulation.
 func TestStories(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the simulation, which compiles the whole program again")
-	}
+	player := runner.ForTest(t)
 	files, err := filepath.Glob("testdata/stories/*.story")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("found no stories: %v", err)
-	}
-	player := runner.Runner{Binary: filepath.Join(t.TempDir(), "simulated"), CPULimit: 3 * time.Minute}
-	if err := runner.Build(t.Context(), player.Binary, ""); err != nil {
-		t.Fatal(err)
 	}
 
 	var mu sync.Mutex

@@ -16,6 +16,8 @@ import (
 
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
+
+	"shoal/internal/test/testenv"
 )
 
 func TestHostsAreMachines(t *testing.T) {
@@ -241,9 +243,7 @@ func traces(t *testing.T, bed *Bed) []string {
 // TestSweepRemovesTheBedsOfTheDead checks that Sweep removes a testbed whose owner process was killed while
 // creating it. Such a testbed leaves processes and a directory behind, and may have no state file.
 func TestSweepRemovesTheBedsOfTheDead(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Fatal("this test needs root")
-	}
+	testenv.Need(t, testenv.Request, testenv.Root, hostPrograms)
 	owner := exec.Command("sleep", "1000")
 	if err := owner.Start(); err != nil {
 		t.Fatal(err)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"shoal/internal/test/testenv"
 )
 
 // resolverPorts matches the ports of Docker's embedded DNS resolver, which differ for each container.
@@ -14,9 +16,7 @@ var resolverPorts = regexp.MustCompile(`(127\.0\.0\.11|--sport )(:?)\d{4,}`)
 // TestReexec checks that containers are the same whether the engine re-executes itself to set them up, or the
 // testbed's command does these jobs.
 func TestReexec(t *testing.T) {
-	if runtime.GOARCH != "amd64" {
-		t.Skip("the testbed's library is for amd64: engines start themselves here")
-	}
+	testenv.Need(t, testenv.Variant("amd64, for the library of the testbed", runtime.GOARCH == "amd64"), testenv.Programs("cc"))
 	h := Start(t, 1, WithoutShoal()).Host(0)
 	Must(t, h.EngineDocker("network", "create", "n"))
 	look := func(container string) string {

@@ -16,6 +16,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 	"golang.org/x/sync/errgroup"
+
+	"shoal/internal/test/testenv"
 )
 
 // LogsEnv is the environment variable that sets the directory for the logs of failed tests.
@@ -23,6 +25,12 @@ const LogsEnv = "SHOAL_TESTBED_LOGS"
 
 // ShoalEnv is the environment variable that sets the shoal binary to test. If it is unset, the tests build a binary.
 const ShoalEnv = "SHOAL_BIN"
+
+// These are the programs that all test hosts need, and those that hosts with an engine need too.
+var (
+	hostPrograms   = testenv.Programs("ip", "nft")
+	enginePrograms = testenv.Programs("dockerd", "docker", "iptables", "/usr/bin/busybox")
+)
 
 // beds counts the testbeds of this process to give them unique names, because a test may start several.
 var beds atomic.Int32
@@ -84,15 +92,16 @@ func WithoutEngines() Option { return func(o *options) { *o = options{bare: true
 
 // Start creates n hosts for a test. Each host has an engine with the test images, and a shoal daemon that has
 // not joined a swarm yet. The hosts are removed when the test ends. If the test failed, the end of every log
-// is printed, and the full logs are saved.
+// is printed, and the full logs are saved. The test runs only on request, and as root: see testenv.Request.
 func Start(t testing.TB, n int, opts ...Option) *Bed {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Fatal("this test needs root: it makes network namespaces and runs Docker engines; try `make test` as root")
-	}
+	testenv.Need(t, testenv.Request, testenv.Root, hostPrograms)
 	o := options{shoal: true, images: true}
 	for _, opt := range opts {
 		opt(&o)
+	}
+	if !o.bare {
+		testenv.Need(t, enginePrograms)
 	}
 	ctx := t.Context()
 	log := zaptest.NewLogger(t)
@@ -189,9 +198,6 @@ func AddImages(t testing.TB, h *Host) {
 // that need an engine and must never use the machine's own.
 func StartEngine(t testing.TB) *Host {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs an engine of its own, which takes seconds to start")
-	}
 	return Start(t, 1, WithoutShoal(), WithoutImages()).Host(0)
 }
 
@@ -239,6 +245,7 @@ func logsDir() string {
 // for this test. Repeated builds are cheap thanks to Go's build cache.
 func Binary(t testing.TB) string {
 	t.Helper()
+	testenv.Need(t, testenv.Request)
 	if path := os.Getenv(ShoalEnv); path != "" {
 		abs, err := filepath.Abs(path)
 		if err != nil {

@@ -27,6 +27,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
+	"shoal/internal/test/testenv"
 	"shoal/lb"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
@@ -168,6 +169,7 @@ func newBed(t testing.TB, n int) *bed {
 // newBedOf starts a simulated cluster whose clients use the given IP version.
 func newBedOf(t testing.TB, v version, n int) *bed {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	if testing.Short() {
 		t.Skip("starts a process for each node, which takes seconds")
 	}

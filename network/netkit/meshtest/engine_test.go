@@ -23,6 +23,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 	"shoal/network/overlay"
@@ -172,9 +173,7 @@ func (e *engine) post(path string, body any) {
 func (e *engine) importBusybox() {
 	e.t.Helper()
 	bin, err := os.ReadFile("/usr/bin/busybox")
-	if err != nil {
-		e.t.Skip("no static busybox to make an image of")
-	}
+	testenv.Need(e.t, testenv.Available("a static busybox", err))
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for name, link := range map[string]string{"bin/busybox": "", "bin/sh": "busybox"} {
@@ -203,15 +202,12 @@ func (e *engine) importBusybox() {
 
 // TestEngine attaches real containers to cluster networks through a real Docker engine, restarts the network
 // driver and the engine while the containers run, and removes everything.
-func TestEngine(t *testing.T) { nettest.Parallel(t, testEngine) }
+func TestEngine(t *testing.T) {
+	testenv.Need(t, testenv.Request, testenv.Programs("dockerd", "docker"))
+	nettest.Parallel(t, testEngine)
+}
 
 func testEngine(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a Docker engine")
-	}
-	if _, err := exec.LookPath("dockerd"); err != nil {
-		t.Skip("no Docker engine installed")
-	}
 	dir, err := os.MkdirTemp("/var/lib", "shoal-engine-test-")
 	if err != nil {
 		t.Fatal(err)

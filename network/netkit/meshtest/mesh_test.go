@@ -27,6 +27,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
+	"shoal/internal/test/testenv"
 	"shoal/lb"
 	"shoal/lb/nft"
 	"shoal/network/netkit"
@@ -100,6 +101,7 @@ func newHostOf(t testing.TB, v version) *host {
 // newHostWith returns a host with the sysctl defaults of a distribution.
 func newHostWith(t testing.TB, v version, sysctls profile) *host {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	nettest.Here(t).Must(sysctls.apply)
 	log := zaptest.NewLogger(t)
 	asked := notify.NewSet()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 )
 
@@ -17,9 +18,8 @@ import (
 func TestSleepingService(t *testing.T) { eachVersion(t, sleepingService) }
 
 func sleepingService(t *testing.T, v version) {
-	if _, err := netkit.HoldRule(); err != nil {
-		t.Skip(err)
-	}
+	_, err := netkit.HoldRule()
+	testenv.Need(t, testenv.Available("a kernel that can queue packets", err))
 	h := newHostOf(t, v)
 	h.network("ing", "10.0.0.0/24", ingress)
 	web, other := h.run("ing", "10.0.0.7/24"), h.run("ing", "10.0.0.9/24")
@@ -78,9 +78,8 @@ func sleepingService(t *testing.T, v version) {
 func TestRestartingService(t *testing.T) { eachVersion(t, restartingService) }
 
 func restartingService(t *testing.T, v version) {
-	if _, err := netkit.HoldRule(); err != nil {
-		t.Skip(err)
-	}
+	_, err := netkit.HoldRule()
+	testenv.Need(t, testenv.Available("a kernel that can queue packets", err))
 	h := newHostOf(t, v)
 	h.network("ing", "10.0.0.0/24", ingress)
 	web, other := h.run("ing", "10.0.0.7/24"), h.run("ing", "10.0.0.9/24")

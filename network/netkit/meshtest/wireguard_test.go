@@ -25,6 +25,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
 	"shoal/network/overlay"
@@ -396,9 +397,8 @@ const serving = "for p in $(pgrep -x -f '.*exe " + wireguardCommand + " " + netk
 // the kernel implements WireGuard.
 func (n *node) served(t *testing.T) (pid string) {
 	t.Helper()
-	if strings.Contains(n.sh("ip -d link show dev "+netkit.WireGuard), " wireguard ") {
-		t.Skip("this kernel serves WireGuard by itself")
-	}
+	link := n.sh("ip -d link show dev " + netkit.WireGuard)
+	testenv.Need(t, testenv.Variant("a kernel without WireGuard", !strings.Contains(link, " wireguard ")))
 	pids := strings.Fields(n.sh(serving))
 	if len(pids) != 1 {
 		t.Fatalf("%d processes serve %s: %v", len(pids), netkit.WireGuard, pids)

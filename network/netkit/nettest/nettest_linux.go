@@ -3,6 +3,7 @@
 package nettest
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -15,6 +16,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
 )
 
@@ -22,16 +24,29 @@ import (
 const inside = "SHOAL_NETTEST"
 
 // Main runs a package's tests in a new network namespace, with the loopback interface up. Main does not
-// return, so TestMain must call it last.
+// return, so TestMain must call it last. Without root, the tests run in the machine's namespace, so each test that
+// uses the kernel must need Namespace.
 func Main(m *testing.M) {
-	enterNamespace()
+	IsolatePorts()
 	os.Exit(m.Run())
+}
+
+// Namespace is the requirement of tests that change the network namespace of their process. It includes the programs
+// with which tests inspect and damage the kernel's state.
+func Namespace() error {
+	if err := testenv.Root(); err != nil {
+		return err
+	}
+	if os.Getenv(inside) == "" {
+		return errors.New("a TestMain that calls nettest.Main")
+	}
+	return testenv.Programs("ip", "nft", "iptables", "ip6tables", "conntrack")()
 }
 
 // IsolatePorts is for a TestMain whose tests choose a free port and listen on it later. It moves the tests to a new
 // network namespace, where no other process can take the port meanwhile. Without root, it does nothing.
 func IsolatePorts() {
-	if os.Getuid() == 0 {
+	if os.Getenv(inside) != "" || testenv.Root() == nil {
 		enterNamespace()
 	}
 }
@@ -52,10 +67,6 @@ func enterNamespace() {
 }
 
 func rerun() int {
-	if os.Getuid() != 0 {
-		fmt.Fprintln(os.Stderr, "skipped: network namespaces need root")
-		return 0
-	}
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Env = append(os.Environ(), inside+"=1")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
@@ -79,6 +90,7 @@ type NS struct {
 // NewNS creates a network namespace that is removed after the test.
 func NewNS(t testing.TB) *NS {
 	t.Helper()
+	testenv.Need(t, testenv.Root)
 	ns := &NS{t: t}
 	if err := netkit.OnOwnThread(func() (err error) {
 		if ns.fd, err = netns.New(); err != nil {
@@ -99,6 +111,7 @@ func NewNS(t testing.TB) *NS {
 // Here returns the test's own network namespace, for helpers that accept any namespace.
 func Here(t testing.TB) *NS {
 	t.Helper()
+	testenv.Need(t, Namespace)
 	fd, err := netns.Get()
 	if err != nil {
 		t.Fatalf("own network namespace: %v", err)
@@ -213,6 +226,7 @@ func (ns *NS) Connect(iface string, here, there netip.Prefix) {
 // Switch creates a Linux bridge in the test's own network namespace.
 func Switch(t testing.TB, name string) {
 	t.Helper()
+	testenv.Need(t, Namespace)
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name
 	br := &netlink.Bridge{LinkAttrs: attrs}

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"shoal/internal/test/testenv"
 )
 
 // child is the environment variable that marks a process that Parallel has started for a single test.
@@ -21,6 +23,7 @@ const child = "SHOAL_NETTEST_CHILD"
 // spent waiting for the kernel or for packets that must not arrive. The package's TestMain must call Main.
 func Parallel(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
+	testenv.Need(t, Namespace)
 	if os.Getenv(child) != "" {
 		test(t)
 		return

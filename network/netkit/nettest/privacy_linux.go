@@ -3,7 +3,6 @@ package nettest
 import (
 	"errors"
 	"net/netip"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -18,9 +17,6 @@ import (
 // advertisement, and the temporary privacy address that the kernel derives from it.
 func WithPrivacyAddress(t testing.TB, stable netip.Prefix) *NS {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("network namespaces need root")
-	}
 	ns := NewNS(t)
 	ns.Must(func() error {
 		link := &netlink.Veth{LinkAttrs: netlink.NewLinkAttrs(), PeerName: "router"}

@@ -5,9 +5,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"shoal/internal/test/testenv"
 )
 
 func TestWindowsModes(t *testing.T) {
+	testenv.Need(t, testenv.Programs("git"))
 	setup := exec.Command("sh", "-ec", `git init -q; mkdir app; cd app; echo text >plain; echo text >marked; echo '#!/bin/sh' >script
 		echo true >setup.sh; git add .; git update-index --chmod=+x marked; echo text >untracked`)
 	setup.Dir = t.TempDir()

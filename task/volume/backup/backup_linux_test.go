@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"shoal/internal/test/backupservers"
+	"shoal/internal/test/testenv"
 	"shoal/task/volume/target"
 	"shoal/task/volume/tree/treetest"
 )
@@ -102,9 +103,8 @@ func TestOnlyChangesAreSent(t *testing.T) {
 func TestUnchangedFilesAreNotRead(t *testing.T) {
 	r, dir := open(t, newMemory(), testOptions), t.TempDir()
 	var st unix.Statfs_t
-	if must(t, unix.Statfs(dir, &st)); st.Type != unix.EXT4_SUPER_MAGIC {
-		t.Skip("stamps may not be trusted on this file system")
-	}
+	must(t, unix.Statfs(dir, &st))
+	testenv.Need(t, testenv.Variant("a temporary directory on ext4", st.Type == unix.EXT4_SUPER_MAGIC))
 	write(t, dir, "a", []byte("data"))
 	events, err := unix.InotifyInit1(unix.IN_NONBLOCK)
 	must(t, err)

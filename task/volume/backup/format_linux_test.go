@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"shoal/internal/test/testenv"
 	"shoal/task/volume/target"
 	"shoal/task/volume/tree/treetest"
 )
@@ -20,7 +21,7 @@ var recordFormat = flag.Bool("record-format", false, "add a repository of the cu
 // TestEarlierFormats restores the repositories in testdata, which must never change. Each is restored once as
 // it is, and once without its index, so that the tables in the packs are read.
 func TestEarlierFormats(t *testing.T) {
-	treetest.NeedRoot(t)
+	testenv.Need(t, testenv.Root)
 	if *recordFormat {
 		writeGolden(t, fmt.Sprint("testdata/format", format))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"shoal/internal/test/testenv"
 	"shoal/task/volume/tree"
 	"shoal/task/volume/tree/treetest"
 )
@@ -106,9 +107,8 @@ func TestUnsupportedEntries(t *testing.T) {
 
 func TestReceiverWithoutRoomForXattrs(t *testing.T) {
 	src, dir := treetest.Tmpfs(t, "1m"), treetest.Tmpfs(t, "1m")
-	if err := unix.Setxattr(src, "user.test", nil, 0); err != nil {
-		t.Skip("needs Linux 6.6, whose tmpfs limits extended attributes")
-	}
+	hasXattrs := unix.Setxattr(src, "user.test", nil, 0) == nil
+	testenv.Need(t, testenv.Variant("Linux 6.6, whose tmpfs limits extended attributes", hasXattrs))
 	// tmpfs has 1 KiB for each inode, which extended attributes share.
 	must(t, unix.Mount("", dir, "", unix.MS_REMOUNT, "nr_inodes=30"))
 	p := newPair(t, src, dir)

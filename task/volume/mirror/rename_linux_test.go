@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"shoal/internal/test/testenv"
 	"shoal/task/volume/tree"
 	"shoal/task/volume/tree/treetest"
 )
@@ -30,9 +31,8 @@ func renaming(t *testing.T, dir string) (p *pair, trees map[string][]string, tra
 		p.sync("old")
 		if !slices.ContainsFunc(p.index.files, func(f tree.File) bool { return f.Kind == tree.Regular && f.Stamp.Inode == 0 }) {
 			break
-		} else if time.Since(begin) > 5*time.Second {
-			t.Skip("the stamps of this file system do not count")
 		}
+		testenv.Need(t, testenv.Variant("a file system with reliable timestamps", time.Since(begin) <= 5*time.Second))
 	}
 	trees = map[string][]string{"old": treetest.Describe(t, p.src)}
 

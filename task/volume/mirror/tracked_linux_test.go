@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"shoal/internal/test/testenv"
 	"shoal/task/volume/tree"
 	"shoal/task/volume/tree/treetest"
 	"shoal/task/volume/writes"
@@ -203,9 +204,7 @@ func trackedRound(p *pair, app *application, history *History, version, fault st
 
 func bytesRead(t *testing.T) (n int) {
 	counters, err := os.ReadFile("/proc/self/io")
-	if err != nil {
-		t.Skip("needs I/O accounting")
-	}
+	testenv.Need(t, testenv.Variant("a kernel with I/O accounting", err == nil))
 	_, err = fmt.Sscanf(string(counters), "rchar: %d", &n)
 	must(t, err)
 	return n

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"shoal/internal/test/testenv"
 	"shoal/task/volume/tree/treetest"
 )
 
@@ -137,7 +138,7 @@ func TestStoreLaterStoresEachChangeOnceAfterTheCapture(t *testing.T) {
 }
 
 func TestCaptureIsTheTreeDuringThePause(t *testing.T) {
-	treetest.NeedRoot(t)
+	testenv.Need(t, testenv.Root)
 	base := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
 		src, dst, m := base+"/src", base+"/dst", newMemory()

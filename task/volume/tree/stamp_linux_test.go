@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"shoal/internal/test/testenv"
 )
 
 // awaitTick waits until modifying the file dir/name would give it a different timestamp. It skips the test on
@@ -15,9 +17,7 @@ func awaitTick(t *testing.T, dir, name string) Stamp {
 	d, err := Open(dir)
 	must(t, err)
 	defer d.Close()
-	if !hasReliableStamps(d.fds[0]) {
-		t.Skipf("%s is not on ext4, XFS or btrfs", dir)
-	}
+	testenv.Need(t, testenv.Variant("a temporary directory on ext4, XFS or btrfs", hasReliableStamps(d.fds[0])))
 	stamp, err := d.Stamp(name)
 	for must(t, err); age(stamp, fileTime()) <= 0; {
 		runtime.Gosched()

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -21,6 +20,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/task/docker"
 	"shoal/task/usage"
 	"shoal/task/volume"
@@ -81,13 +81,11 @@ func inNamespaces(t *testing.T, test func(t *testing.T, dir string)) {
 		test(t, dir)
 		return
 	}
+	testenv.Need(t, testenv.Root)
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
 	child.Env = append(os.Environ(), dirVariable+"="+t.TempDir())
 	child.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID, Unshareflags: syscall.CLONE_NEWNS}
 	output, err := child.CombinedOutput()
-	if errors.Is(err, syscall.EPERM) {
-		t.Skip("creating namespaces requires root")
-	}
 	if err != nil {
 		t.Fatalf("%v\n%s", err, output)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
+	"shoal/internal/test/testenv"
 	"shoal/service/stacks/git"
 )
 
@@ -52,6 +53,7 @@ func TestFetchFromGit(t *testing.T) {
 
 // The server encodes objects itself, so an independent implementation must check them.
 func TestGitAcceptsTheObjects(t *testing.T) {
+	testenv.Need(t, testenv.Programs("git"))
 	g := start(t, NewGit)
 	files := map[string]string{"web/page": "one", "web.txt": "", "web0": strings.Repeat("long ", 1000)}
 	first := g.Commit("shop", "main", files)

@@ -7,10 +7,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"shoal/internal/test/testenv"
 )
 
 func fakeRunner(t *testing.T) Runner {
 	t.Helper()
+	testenv.Need(t, Namespaces)
 	binary, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -18,6 +18,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
+
+	"shoal/internal/test/testenv"
 )
 
 // T is the set of methods that testing.T and rapid.T have in common.
@@ -36,16 +38,9 @@ func Must(t T, errs ...error) {
 	}
 }
 
-// NeedRoot skips the test unless it runs as root.
-func NeedRoot(t testing.TB) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
-}
-
 // Tmpfs mounts a new tmpfs with a size such as "8m" for the duration of the test, and returns its path.
 func Tmpfs(t testing.TB, size string) string {
-	NeedRoot(t)
+	testenv.Need(t, testenv.Root)
 	dir := t.TempDir()
 	Must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size))
 	t.Cleanup(func() { Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
@@ -54,59 +49,48 @@ func Tmpfs(t testing.TB, size string) string {
 
 // XFS mounts a new XFS file system that supports reflinks, and returns its path.
 func XFS(t *testing.T) string {
-	if _, err := exec.LookPath("mkfs.xfs"); err != nil {
-		t.Skip("needs xfsprogs")
-	}
-	NeedRoot(t)
+	testenv.Need(t, testenv.Root, testenv.Programs("mkfs.xfs", "mount"))
 	image, dir := Tmpfs(t, "300m")+"/image", t.TempDir()
 	if out, err := exec.Command("mkfs.xfs", "-d", "file,size=300m,name="+image).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if out, err := exec.Command("mount", "-o", "loop", image, dir).CombinedOutput(); err != nil {
-		t.Skipf("needs loop devices and XFS: %s", out)
-	}
+	out, err := exec.Command("mount", "-o", "loop", image, dir).CombinedOutput()
+	t.Logf("%s", out)
+	testenv.Need(t, testenv.Available("loop devices and XFS", err))
 	t.Cleanup(func() { Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
 	return dir
 }
 
 // Ext4 mounts a new ext4 file system with the given mount options, and returns its path. No other process writes to it.
 func Ext4(t *testing.T, options ...string) string {
-	if _, err := exec.LookPath("mkfs.ext4"); err != nil {
-		t.Skip("needs e2fsprogs")
-	}
+	testenv.Need(t, testenv.Root, testenv.Programs("mkfs.ext4", "mount"))
 	image, dir := Tmpfs(t, "256m")+"/image", t.TempDir()
 	if out, err := exec.Command("mkfs.ext4", "-b", "4096", "-I", "256", image, "256m").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if out, err := exec.Command("mount", "-o", strings.Join(append(options, "loop"), ","), image, dir).CombinedOutput(); err != nil {
-		t.Skipf("needs loop devices and ext4: %s", out)
-	}
+	out, err := exec.Command("mount", "-o", strings.Join(append(options, "loop"), ","), image, dir).CombinedOutput()
+	t.Logf("%s", out)
+	testenv.Need(t, testenv.Available("loop devices and ext4", err))
 	t.Cleanup(func() { Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
 	return dir
 }
 
 // NeedTracepoints skips the test unless the kernel has tracepoints, and this process may use them.
 func NeedTracepoints(t testing.TB) {
-	NeedRoot(t)
-	if _, err := os.Stat("/sys/bus/event_source/devices/tracepoint"); err != nil {
-		t.Skip("needs a kernel with tracepoints")
-	}
+	testenv.Need(t, testenv.Root)
+	_, err := os.Stat("/sys/bus/event_source/devices/tracepoint")
+	testenv.Need(t, testenv.Variant("a kernel with tracepoints", err == nil))
 	dir := t.TempDir()
-	if err := unix.Mount("tracefs", dir, "tracefs", 0, ""); err != nil {
-		t.Skipf("needs tracefs: %v", err)
-	}
+	err = unix.Mount("tracefs", dir, "tracefs", 0, "")
+	testenv.Need(t, testenv.Variant("a kernel with tracefs", err == nil))
 	defer func() { Must(t, unix.Unmount(dir, unix.MNT_DETACH)) }()
 	text, err := os.ReadFile(filepath.Join(dir, "events/ext4/ext4_write_end/id"))
-	if err != nil {
-		t.Skipf("needs the tracepoints of ext4: %v", err)
-	}
+	testenv.Need(t, testenv.Variant("a kernel with the tracepoints of ext4", err == nil))
 	id, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
 	Must(t, err)
 	attr := unix.PerfEventAttr{Type: unix.PERF_TYPE_TRACEPOINT, Config: id, Sample_type: unix.PERF_SAMPLE_RAW, Bits: unix.PerfBitDisabled}
 	fd, err := unix.PerfEventOpen(&attr, -1, 0, -1, unix.PERF_FLAG_FD_CLOEXEC)
-	if err != nil {
-		t.Skipf("needs perf_event_open: %v", err)
-	}
+	testenv.Need(t, testenv.Variant("a kernel that allows perf_event_open", err == nil))
 	Must(t, unix.Close(fd))
 }
 
