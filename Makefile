@@ -63,17 +63,55 @@ tools: ## compile bin/testbed, which creates and removes test hosts
 	@scripts/check-go.sh $(GO)
 	$(GO) build -buildvcs=false -trimpath -o bin/testbed ./internal/test/testbed/cmd/testbed
 
+# The packages of `make test`: the central ones, as many as compile and run within its six minutes on two cores.
+CENTRAL := ./cli ./internal/httpapi ./service/rollout/orchestrator ./internal/membership ./cluster/session \
+	./service/compose ./cluster ./lb/router ./task ./service/control ./service/rollout/serviceapi \
+	./cluster/api ./cluster/access ./cluster/ca ./cluster/client ./cluster/rpc ./cluster/store ./cluster/wal \
+	./network/dns ./network/ipam ./lb ./lb/route ./service/deploy ./service/secrets ./service/rollout/scheduler \
+	./task/docker ./cli/service ./cli/stack ./internal/test/docs
+
+# All other packages except the end-to-end tests.
+REST := $$($(GO) list $(PACKAGES) | grep -v /internal/test/e2e | grep -vxF "$$($(GO) list $(CENTRAL))")
+
 # -count=1 disables Go's test cache, which ignores the machine's kernel and engine.
 # -vet=off leaves out what `make lint` checks: vet would read every module again.
 # The end-to-end tests run separately, as clusters that share two cores with
 # compilers are slow and log it. They run even if other tests fail. What they need
 # of Debian's software is downloaded meanwhile; a test that misses it tries again.
-test: setup browser reflinks build ## run all tests except soak tests and those of make compare (as root)
-	@export SHOAL_BIN=$(CURDIR)/bin/shoal; { \
-	$(GO) run ./internal/test/testbed/cmd/testbed fetch >&2 & \
-	$(GOTEST) -json -count=1 -timeout 20m -p $(JOBS) -parallel $(JOBS) $$($(GO) list $(PACKAGES) | grep -v /internal/test/e2e) || echo FAIL; \
-	wait; $(GOTEST) -json -count=1 $(STORIES) ./internal/test/e2e || echo FAIL; \
-	} | $(GO) run ./internal/test/report
+TEST_JSON   := SHOAL_BIN=$(CURDIR)/bin/shoal $(GOTEST) -json -count=1
+RUN_CENTRAL := $(TEST_JSON) -timeout 20m -p $(JOBS) -parallel $(JOBS) $(CENTRAL) || echo FAIL; \
+	$(TEST_JSON) -run '^TestMainJob$$' ./internal/test/e2e || echo FAIL
+RUN_REST    := $(GO) run ./internal/test/testbed/cmd/testbed fetch >&2 & \
+	$(TEST_JSON) -timeout 20m -p $(JOBS) -parallel $(JOBS) $(REST) || echo FAIL; \
+	wait; $(TEST_JSON) $(STORIES) -skip '^TestMainJob$$' ./internal/test/e2e || echo FAIL
+REPORT      := $(GO) run ./internal/test/report
+
+.PHONY: test-all test-rest test-unprivileged test-released
+
+# In these targets, a test fails if the machine does not have what the test needs. See internal/test/testenv.
+test-all test-rest e2e test-engine test-projects test-packages test-vm compare compare-compose \
+	race-packages race-e2e soak bench: export SHOAL_FULL_RUN = 1
+
+test: build ## test the central packages and, as root, a cluster of three real engines
+	@[ "$$(id -u)" != 0 ] || scripts/setup.sh || echo 'The tests that need the missing programs cannot run.'
+	@echo 'Testing the central packages, then a cluster of three hosts. "make test-all" runs the other tests too.'
+	@{ $(RUN_CENTRAL); } | $(REPORT)
+
+test-all: setup browser reflinks build ## test all packages, with the end-to-end tests and the simulation's stories (as root)
+	@{ $(RUN_CENTRAL); $(RUN_REST); } | $(REPORT)
+
+test-rest: setup browser reflinks build ## run the tests of test-all that make test leaves out (as root)
+	@{ $(RUN_REST); } | $(REPORT)
+
+# The packages whose tests use the kernel, engines or other programs most.
+UNPRIVILEGED ?= ./network/... ./lb/nft ./task/docker ./task/projectfiles ./task/volume/tree ./service/deploy \
+	./internal/test/testbed ./internal/test/simulation ./internal/test/e2e
+
+test-unprivileged: setup ## check that tests pass for an ordinary user who has only Go (UNPRIVILEGED=./... for all packages; as root)
+	@{ $(GOTEST) -json -count=1 -p $(JOBS) -parallel $(JOBS) -exec $(CURDIR)/.ci/unprivileged $(UNPRIVILEGED) || echo FAIL; } | $(REPORT)
+
+test-released: setup browser build ## run the last release's end-to-end tests against this build (TESTS=regexp chooses some; as root)
+	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) run ./internal/test/released -run '$(TESTS)'
 
 unit: ## run the fast tests that need no engine
 	@scripts/check-go.sh $(GO)
@@ -101,7 +139,7 @@ $(COMPOSE):
 	cd $(COMPOSE_TOOL) && $(GO) build -buildvcs=false -o $(CURDIR)/$@ \
 		-ldflags '-s -w -X github.com/docker/compose/v5/internal.Version=$(@:bin/docker-compose-%=%)' github.com/docker/compose/v5/cmd
 
-test-projects: setup build $(COMPOSE) ## run ten Compose projects, and a week with three real applications (as root)
+test-projects: setup browser build $(COMPOSE) ## run ten Compose projects, and a week with three real applications (as root)
 	@scripts/setup.sh mmdebstrap
 	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 30m -run 'TestRealSoftware$$/(Projects|Stores)' ./internal/test/e2e
 	SHOAL_COMPOSE_BIN=$(CURDIR)/$(COMPOSE) SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestWeek$$' ./internal/test/e2e
@@ -115,7 +153,7 @@ compare-compose: setup build $(COMPOSE) ## compare shoal compose with Docker Com
 # The go test commands measure single components: raft, the store, the scheduler,
 # the mesh's table, and the network between nodes.
 bench: build ## measure against Docker and Docker Swarm (as root)
-	@scripts/setup.sh wrk h2load=nghttp2-client haproxy openssl docker-compose restic mmdebstrap
+	@scripts/setup.sh wrk h2load=nghttp2-client haproxy openssl docker-compose restic mmdebstrap zstd
 	-@command -v nginx >/dev/null || $(MAKE) -s bin/nginx/usr/sbin/nginx
 	PATH="$$PATH:$(CURDIR)/bin/nginx/usr/sbin" $(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(ROUNDS) -volume-gb $(GB)
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime 1s ./cluster ./cluster/store ./service/rollout/scheduler ./lb/nft
@@ -217,14 +255,18 @@ SEEDS   ?=
 THEME   ?=
 MUTANTS ?=
 CRASHES ?=
+CELLS   ?=
 
 SIMULATE    := $(GO) run ./internal/test/simulation/cmd/simulate
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
-.PHONY: simulate crash-points mutants vulncheck
+.PHONY: simulate matrix crash-points mutants vulncheck
 
 simulate: ## play new random stories in a simulated cluster (FOR=10m or SEEDS=1000, THEME=name)
 	$(SIMULATE) -for $(FOR) $(if $(SEEDS),-seeds $(SEEDS)) $(if $(THEME),-theme $(THEME))
+
+matrix: ## play every operation with every setting
+	$(SIMULATE) matrix $(CELLS)
 
 crash-points: ## kill the leader after each commit of updates, moves and other operations (CRASHES="name ..." for some of them)
 	$(SIMULATE) crashes $(CRASHES)
@@ -310,4 +352,4 @@ clean: ## remove build results
 	rm -rf bin dist
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
