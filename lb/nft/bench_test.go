@@ -12,12 +12,15 @@ import (
 	"go.uber.org/zap/zaptest"
 	"golang.org/x/sys/unix"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // BenchmarkConnect opens connections through a published port, with an increasing number of services in the
 // table. The Straight case connects directly to the task.
 func BenchmarkConnect(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
 		b.Fatal(err)
@@ -79,6 +82,7 @@ func BenchmarkConnect(b *testing.B) {
 
 // BenchmarkForget deletes the conntrack entries of a stopped task, with an increasing number of tracked connections.
 func BenchmarkForget(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	p := newMesh(zaptest.NewLogger(b))
 	h, err := netlink.NewHandle(unix.NETLINK_NETFILTER)
 	if err != nil {

@@ -20,6 +20,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/internal/test/repeat"
+	"shoal/internal/test/testenv"
+	"shoal/network/netkit/nettest"
 )
 
 // TestPacketsDuringChanges constantly changes the number of a service's backends while datagrams arrive as
@@ -27,6 +29,7 @@ import (
 // Otherwise it reaches the host itself, which refuses it. If a change is a single transaction, that happens
 // to about one packet in 10,000.
 func TestPacketsDuringChanges(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
 		t.Fatal(err)

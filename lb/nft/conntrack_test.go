@@ -18,7 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // TestClientThatNeverPauses covers a UDP client that keeps its socket, and therefore its conntrack entry,
@@ -334,6 +336,7 @@ func vanish(t *testing.T, c *net.TCPConn) {
 
 // TestForgottenLater checks that conntrack entries that one change failed to delete are deleted with the next change.
 func TestForgottenLater(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	p := newMesh(zaptest.NewLogger(t))
 	t.Cleanup(func() { _ = p.Clear(ctx) })
 	var asked []stale

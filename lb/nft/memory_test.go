@@ -8,13 +8,16 @@ import (
 
 	"go.uber.org/zap"
 
+	"shoal/internal/test/testenv"
 	"shoal/lb"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // BenchmarkMemory measures the daemon's memory use for 10,000 services with three backends each, with IPv4
 // only and with both IP versions.
 func BenchmarkMemory(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	s := cluster(10_000, 3)
 	kernel := func(f netkit.Family) lb.Plane {
 		return New(Config{Family: f, Takes: func(lb.Port) bool { return true }, Log: zap.NewNop()})
@@ -42,6 +45,7 @@ func BenchmarkMemory(b *testing.B) {
 // memory would take 1,700 bytes for each of these services, and as much again after they were read back from
 // the kernel.
 func TestKeepsNoElements(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	const services = 1000
 	s := cluster(services, 3)
 	p, before := newMesh(zap.NewNop()), heap()

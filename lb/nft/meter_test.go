@@ -11,8 +11,10 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/lb"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // TestMeterRestores checks that another program's change to the meter's table is undone, that nft can list
@@ -50,6 +52,7 @@ func TestMeterRestores(t *testing.T) {
 
 // TestTrafficNeedsNoLock checks that reading the traffic counters and changing the table do not block each other.
 func TestTrafficNeedsNoLock(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	m := NewMeter(netkit.IPv4, zaptest.NewLogger(t), func(lb.Port) bool { return true })
 	mesh := lb.New(lb.Compile, m)
 	if err := mesh.Set(ctx, cluster(20, 3)); err != nil {
@@ -78,6 +81,7 @@ func TestTrafficNeedsNoLock(t *testing.T) {
 
 // BenchmarkChangeWhileRead changes one of 10,000 published ports while all counters are being read continuously.
 func BenchmarkChangeWhileRead(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	m := NewMeter(netkit.IPv4, zaptest.NewLogger(b), func(lb.Port) bool { return true })
 	mesh := lb.New(lb.Compile, m)
 	all := cluster(10_000, 1)

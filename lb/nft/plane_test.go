@@ -123,6 +123,7 @@ func with(s *api.NodeState, i, backends int) *api.NodeState {
 }
 
 func BenchmarkColdLoad(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	s := cluster(10_000, 3)
 	for b.Loop() {
 		p := newMesh(zap.NewNop())
@@ -138,6 +139,7 @@ func BenchmarkColdLoad(b *testing.B) {
 }
 
 func BenchmarkAdopt(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	s := cluster(10_000, 3)
 	first := newMesh(zap.NewNop())
 	if err := first.Set(ctx, s); err != nil {
@@ -153,6 +155,7 @@ func BenchmarkAdopt(b *testing.B) {
 
 // BenchmarkChangeOne adds and removes a backend of one service among 10,000.
 func BenchmarkChangeOne(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	p := newMesh(zap.NewNop())
 	s := cluster(10_000, 3)
 	if err := p.Set(ctx, s); err != nil {
@@ -290,6 +293,7 @@ func normal(listing string) string {
 
 // TestRun checks that a flushed table is restored well before the next periodic check.
 func TestRun(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	p := newMesh(zaptest.NewLogger(t))
 	t.Cleanup(func() { _ = p.Clear(ctx) })
 	if err := p.Set(ctx, cluster(20, 3)); err != nil {

@@ -18,7 +18,9 @@ import (
 	"pgregory.net/rapid"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // cluster is a random set of services, each with tasks on two networks, a and b.
@@ -246,6 +248,7 @@ func TestKeeper(t *testing.T) {
 // BenchmarkRestricted loads the access rules of 1,000 services, each with a task on this node and a client on
 // another node, and then changes one client.
 func BenchmarkRestricted(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	s := state(network("a", false, "10.1.0.0/16"))
 	s.Tasks, s.Remotes = map[string]*api.Assignment{}, map[string]*api.Remote{}
 	on := func(third, fourth int) []api.Attachment {

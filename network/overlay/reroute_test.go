@@ -12,6 +12,8 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
+	"shoal/network/netkit/nettest"
 )
 
 // TestReroute changes tasks on other nodes, one at a time and many at once, including while a tunnel device
@@ -61,6 +63,7 @@ func TestReroute(t *testing.T) {
 // BenchmarkRemoteTask measures replacing one task on another node, and the periodic check, in a cluster with
 // 2,000 nodes and 20,000 tasks.
 func BenchmarkRemoteTask(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	run(b, "ip link add lan type veth peer name lanp; ip link set lan up; ip link set lanp up; ip addr add 192.10.0.0/16 dev lan")
 	b.Cleanup(func() { run(b, "ip link del lan") })
 	var addrs []string

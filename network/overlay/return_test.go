@@ -153,6 +153,7 @@ func TestReplyRulesInKernel(t *testing.T) {
 // reply to a client, and for an unmarked packet. Every route is a blackhole route, so that little else is
 // measured.
 func BenchmarkReply(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	nowhere := func(table int) {
 		way := netlink.Route{Type: unix.RTN_BLACKHOLE, Table: table, Dst: netkit.IPNet(everything)}
 		if err := netlink.RouteReplace(&way); err != nil {
