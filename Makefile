@@ -48,6 +48,9 @@ PACKAGES := ./network/netkit/meshtest ./cluster/gossip ./internal/test/testbed .
 
 export CGO_ENABLED = 0
 
+# Tests look for nft and dockerd in PATH, which does not have these directories after a plain "su".
+export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
+
 # The same flags as for the build: with others, tests and linters would compile
 # every module again.
 export GOFLAGS := $(GOFLAGS) -trimpath
