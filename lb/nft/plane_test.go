@@ -23,6 +23,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/internal/test/repeat"
+	"shoal/internal/test/testenv"
 	"shoal/lb"
 	"shoal/network/netkit"
 	"shoal/network/netkit/nettest"
@@ -54,6 +55,7 @@ func newMeshOf(f netkit.Family, c Config) *mesh {
 
 // eachFamily runs a test for each IP version.
 func eachFamily(t *testing.T, test func(t *testing.T, f netkit.Family)) {
+	testenv.Need(t, nettest.Namespace)
 	for _, f := range []netkit.Family{netkit.IPv4, netkit.IPv6} {
 		t.Run(f.String(), func(t *testing.T) { test(t, f) })
 	}
@@ -121,6 +123,7 @@ func with(s *api.NodeState, i, backends int) *api.NodeState {
 }
 
 func BenchmarkColdLoad(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	s := cluster(10_000, 3)
 	for b.Loop() {
 		p := newMesh(zap.NewNop())
@@ -136,6 +139,7 @@ func BenchmarkColdLoad(b *testing.B) {
 }
 
 func BenchmarkAdopt(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	s := cluster(10_000, 3)
 	first := newMesh(zap.NewNop())
 	if err := first.Set(ctx, s); err != nil {
@@ -151,6 +155,7 @@ func BenchmarkAdopt(b *testing.B) {
 
 // BenchmarkChangeOne adds and removes a backend of one service among 10,000.
 func BenchmarkChangeOne(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	p := newMesh(zap.NewNop())
 	s := cluster(10_000, 3)
 	if err := p.Set(ctx, s); err != nil {
@@ -175,6 +180,7 @@ func BenchmarkChangeOne(b *testing.B) {
 
 func list(t testing.TB) string {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	out, err := exec.Command("nft", "-n", "list", "ruleset").CombinedOutput()
 	if err != nil {
 		t.Fatalf("nft: %v\n%s", err, out)
@@ -184,6 +190,7 @@ func list(t testing.TB) string {
 
 func nft(t testing.TB, script string) {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	cmd := exec.Command("nft", "-f", "-")
 	cmd.Stdin = strings.NewReader(script)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -286,6 +293,7 @@ func normal(listing string) string {
 
 // TestRun checks that a flushed table is restored well before the next periodic check.
 func TestRun(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	p := newMesh(zaptest.NewLogger(t))
 	t.Cleanup(func() { _ = p.Clear(ctx) })
 	if err := p.Set(ctx, cluster(20, 3)); err != nil {
@@ -427,6 +435,7 @@ func TestPatch(t *testing.T) {
 // half a second. It tries fewer cases than rapid's default, unless SHOAL_SOAK or -rapid.checks asks for more.
 func checkInKernel(t *testing.T, property func(*rapid.T)) {
 	t.Helper()
+	testenv.Need(t, nettest.Namespace)
 	const name, usual = "rapid.checks", 100
 	set := func(cases int) {
 		if err := flag.Set(name, fmt.Sprint(cases)); err != nil {

@@ -13,7 +13,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"shoal/internal/test/testenv"
 	"shoal/network/netkit"
+	"shoal/network/netkit/nettest"
 )
 
 // routing simulates the kernel's ordered list of policy routing rules.
@@ -119,6 +121,7 @@ func TestReplyRules(t *testing.T) {
 // TestReplyRulesInKernel checks that the kernel stores the policy routing rules unchanged, and that the rules
 // select the peer's routing table for a marked packet.
 func TestReplyRulesInKernel(t *testing.T) {
+	testenv.Need(t, nettest.Namespace)
 	t.Cleanup(func() { _ = setRules(netkit.IPv4, nil) })
 	for _, n := range []int{300, 20, 60, 0} {
 		var addrs []string
@@ -150,6 +153,7 @@ func TestReplyRulesInKernel(t *testing.T) {
 // reply to a client, and for an unmarked packet. Every route is a blackhole route, so that little else is
 // measured.
 func BenchmarkReply(b *testing.B) {
+	testenv.Need(b, nettest.Namespace)
 	nowhere := func(table int) {
 		way := netlink.Route{Type: unix.RTN_BLACKHOLE, Table: table, Dst: netkit.IPNet(everything)}
 		if err := netlink.RouteReplace(&way); err != nil {
