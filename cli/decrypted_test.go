@@ -56,7 +56,7 @@ func newEncryptedStack(t *testing.T, files map[string]string) *encryptedStack {
 	if err != nil {
 		t.Fatal(err)
 	}
-	daemon := &httptest.Server{Listener: l, Config: &http.Server{Handler: s}}
+	daemon := &httptest.Server{Listener: l, Config: &http.Server{Handler: withDeployments(s, "api.sock")}}
 	daemon.Start()
 	t.Cleanup(daemon.Close)
 	return s
@@ -71,10 +71,6 @@ func (s *encryptedStack) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch path := r.URL.Path; {
 	case strings.HasSuffix(path, "/info"):
 		answer = map[string]any{"Swarm": map[string]any{"ControlAvailable": true}}
-	case strings.HasSuffix(path, "/deployments"):
-		// The mock stores no deployments, so the client sends the specs itself.
-		w.WriteHeader(http.StatusNotFound)
-		answer = map[string]string{"message": "page not found"}
 	case strings.Contains(path, "/shoal/stacks/"):
 		s.mu.Lock()
 		defer s.mu.Unlock()

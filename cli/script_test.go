@@ -101,7 +101,7 @@ func serveFiles(socket, dir string) (stop func(), err error) {
 		return nil, err
 	}
 	api := &fileAPI{dir: dir, asked: map[string]int{}}
-	server := &http.Server{Handler: api}
+	server := &http.Server{Handler: withDeployments(api, socket)}
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(listener) }()
 	return func() {
@@ -151,6 +151,11 @@ func (a *fileAPI) answer(method, path string) (int, []byte) {
 	for _, name := range []string{file, filepath.Join(file, "list")} {
 		if data, err := os.ReadFile(name); err == nil {
 			return withStatus(data)
+		}
+	}
+	for pattern, body := range defaultAnswers {
+		if matches, _ := filepath.Match(pattern, method+" "+path); matches {
+			return http.StatusOK, []byte(body)
 		}
 	}
 	parts := strings.Split(strings.Trim(path, "/"), "/")
