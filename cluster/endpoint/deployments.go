@@ -14,7 +14,7 @@ var (
 		Summary:    "stores a deployment or rollback of a stack, which the leader then runs with the caller's rights",
 		Method:     http.MethodPost,
 		Path:       "/shoal/stacks/{name}/deployments",
-		Rights:     May(access.Update, access.Services),
+		Rights:     Rights{Rule: SomeObjects, Verb: access.Update, OrVerb: access.Create, Kind: access.Services},
 		RunsOn:     Leader,
 		Repeatable: true,
 	})

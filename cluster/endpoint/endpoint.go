@@ -92,6 +92,8 @@ type Rights struct {
 	// only for the access rules SomeObjects and AllObjects.
 	Verb access.Verb
 	Kind access.Kind
+	// OrVerb, if set, is another action that satisfies the rule SomeObjects.
+	OrVerb access.Verb
 }
 
 // Rule is a kind of access rule.

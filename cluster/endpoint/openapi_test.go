@@ -119,6 +119,9 @@ var placements = map[Placement]string{
 }
 
 func describeRights(r Rights) string {
+	if r.OrVerb != "" {
+		return fmt.Sprintf(`Requires the right "%s %s" or "%s %[2]s".`, r.Verb, r.Kind, r.OrVerb)
+	}
 	return map[Rule]string{
 		SomeObjects:   fmt.Sprintf("Requires the right \"%s %s\".", r.Verb, r.Kind),
 		AllObjects:    fmt.Sprintf("Requires the right \"%s %s\" in all stacks.", r.Verb, r.Kind),

@@ -39,6 +39,9 @@ var shortPlacements = map[Placement]string{
 }
 
 func shortRights(r Rights) string {
+	if r.OrVerb != "" {
+		return fmt.Sprintf("`%s %s` or `%s %[2]s`", r.Verb, r.Kind, r.OrVerb)
+	}
 	return map[Rule]string{
 		SomeObjects:   fmt.Sprintf("`%s %s`", r.Verb, r.Kind),
 		AllObjects:    fmt.Sprintf("`%s %s` in all stacks", r.Verb, r.Kind),

@@ -137,7 +137,11 @@ func permits(rights endpoint.Rights) control.AccessCheck {
 	return func(c *control.Control) error {
 		switch rights.Rule {
 		case endpoint.SomeObjects:
-			return c.MayAnywhere(rights.Verb, rights.Kind)
+			err := c.MayAnywhere(rights.Verb, rights.Kind)
+			if err != nil && rights.OrVerb != "" && c.MayAnywhere(rights.OrVerb, rights.Kind) == nil {
+				return nil
+			}
+			return err
 		case endpoint.AllObjects:
 			return c.MayEverywhere(rights.Verb, rights.Kind)
 		case endpoint.Admin:
