@@ -111,6 +111,10 @@ func (c *Control) checkSidecarAuthor(v *store.View, sidecar, before, member *api
 	if !sharesNamespace(v, sidecar) {
 		return nil
 	}
+	// The services of a copy from a backup have no requester. Both members were already attached in the original stack.
+	if sidecar.Requester == nil && sidecar.AwaitsRestore && member.Requester == nil && member.AwaitsRestore {
+		return nil
+	}
 	by, err := c.AsRequester(sidecar)
 	if err != nil { // The token was removed, so it has no privileges left.
 		unknown := api.Clone(sidecar)
