@@ -95,7 +95,7 @@ func (b *surveyBuilder) needsOwnFiles(u *Use, svc *api.Service) bool {
 	switch {
 	case slices.Contains(u.Services, svc.ID):
 		return false // A later change of the service's spec must not separate the service from its data.
-	case s.needsSeveralNodes(svc), runsElsewhere && svc.Spec.Labels[api.SidecarOfLabel] != "":
+	case b.needsSeveralNodes(svc), runsElsewhere && svc.Spec.Labels[api.SidecarOfLabel] != "":
 		return true
 	case runsAtHome || b.mayRunOn(svc, home):
 		return false
@@ -124,13 +124,13 @@ func (b *surveyBuilder) mayRunOn(svc *api.Service, n *api.Node) bool {
 
 // needsSeveralNodes reports whether one node cannot run all replicas of a service, or each replica has its own home node.
 // Replicas that share a volume are on one node anyway, together with their own volumes.
-func (s *Survey) needsSeveralNodes(svc *api.Service) bool {
+func (b *surveyBuilder) needsSeveralNodes(svc *api.Service) bool {
 	if orchestrator.NeedsSeveralNodes(&svc.Spec) {
 		return true
 	}
 	isPerSlot := func(m api.VolumeMount) bool { return m.PerSlot && m.RunsOnHomeNode() }
 	pinsAllReplicas := func(m api.VolumeMount) bool {
-		other := s.byName[m.Name]
+		other := b.byName[m.Name]
 		return m.Type == api.DataVolume && !m.PerSlot && m.RunsOnHomeNode() && other != nil && other.Home != ""
 	}
 	mounts := api.VolumeMounts("", &svc.Spec, 1)
