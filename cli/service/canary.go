@@ -15,7 +15,6 @@ import (
 	"shoal/cli/registry"
 	"shoal/cluster/api"
 	"shoal/service/compose"
-	"shoal/service/deploy"
 	"shoal/service/rollout/manage"
 	"shoal/service/rules/specs"
 )
@@ -75,9 +74,6 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 		cli.Warn(repinImage(ctx, cli, &next.TaskTemplate, current, auth))
 	}
 	made := manage.Change{Service: present.ID}
-	if err := deploy.CheckSecretVariables(ctx, cli.Cluster(), present.ID, next); err != nil {
-		return err
-	}
 	if exists {
 		present.Spec = next
 		options := swarm.ServiceUpdateOptions{EncodedRegistryAuth: auth, RegistryAuthFrom: swarm.RegistryAuthFromSpec}

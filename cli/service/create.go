@@ -47,9 +47,6 @@ func runCreate(ctx context.Context, cli *command.CLI, api command.API, in comman
 	if !in.Bool("no-resolve-image") {
 		unpinned = PinImage(ctx, cli, task, options.EncodedRegistryAuth)
 	}
-	if err := deploy.CheckSecretVariables(ctx, cli.Cluster(), "", service); err != nil {
-		return err
-	}
 	response, err := api.ServiceCreate(ctx, service, options)
 	if err != nil {
 		return err
@@ -92,11 +89,6 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 			}
 			if err := confirmUpdate(ctx, cli, in, now); err != nil {
 				return "", err
-			}
-			if in.AnyChanged("env-add", "secret-add") {
-				if err := deploy.CheckSecretVariables(ctx, cli.Cluster(), now.ID, now.Spec); err != nil {
-					return "", err
-				}
 			}
 		}
 		task := &now.Spec.TaskTemplate

@@ -15,7 +15,6 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/format"
 	"shoal/service/compose"
-	"shoal/service/deploy"
 )
 
 // EnvCommands returns the subcommands of "shoal env".
@@ -112,7 +111,7 @@ func runEnvList(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	found, err := list(ctx, stack)
 	if err != nil {
-		return cmp.Or(deploy.Deployer{Cluster: cli.Cluster()}.RequireVariables(ctx, stack), err)
+		return err
 	}
 	for _, name := range in.Args {
 		if !slices.ContainsFunc(found, func(v api.VariableStatus) bool { return v.Name == name }) {

@@ -59,11 +59,6 @@ func (d Deployment) check(order *api.DeploymentOrder) error {
 	return deployments.Superseded(d.Stack)
 }
 
-// RunsDeployments reports whether deployments can be submitted to the leader.
-func (c *Control) RunsDeployments() bool {
-	return c.Deployments != nil
-}
-
 // SubmitDeployment stores a deployment of a stack, which the leader then runs with the caller's rights.
 func (c *Control) SubmitDeployment(ctx context.Context, stack string, request api.DeploymentRequest) (api.DeploymentStatus, error) {
 	submission := deployments.Submission{Stack: stack, Request: request, Submitter: c.Submitter(), Who: c.CallerName(), Now: c.Now()}

@@ -10,9 +10,6 @@ import (
 	"shoal/service/rules/scheduler"
 )
 
-// LocatesHostPaths reports whether host paths get a home node, which needs a report from every node.
-func LocatesHostPaths(v *store.View) bool { return v.ClusterVersion() >= api.Version05 }
-
 // RequestsHomes reports whether a service may have data that needs a home node.
 func RequestsHomes(s *api.Service) bool { return len(s.Homes) > 0 || api.KeepsHostPaths(&s.Spec) }
 

@@ -22,7 +22,7 @@ import (
 // needsDeployment reports whether an automatic image update of a service is submitted as a deployment.
 func needsDeployment(c *control.Control, s *api.Service) bool {
 	v, stack := c.View(), s.Spec.Labels[api.StackLabel]
-	if stack == "" || !c.RunsDeployments() || releases.Last(v, stack) == nil {
+	if stack == "" || releases.Last(v, stack) == nil {
 		return false
 	}
 	// A client of release 0.4.0 that was killed leaves its release open for an hour.

@@ -59,7 +59,7 @@ func planRedeployment(
 	}
 	result.Warnings = append(result.Warnings, unusedWarnings(stack, sources, result.Changed, next)...)
 	if len(differing) == 0 {
-		if len(result.Changed) == 0 && c.RunsDeployments() && wasChangedWithoutVariables(v, stack) {
+		if len(result.Changed) == 0 && wasChangedWithoutVariables(v, stack) {
 			result.Warnings = append(result.Warnings, "stack "+stack+" was last changed by hand, by Docker or by an older version of shoal, "+
 				"which do not read its variables: if a service has lost a value, deploy the project from its folder")
 		}
