@@ -11,6 +11,7 @@ import (
 
 	shoalrelease "shoal/cluster/lib/release"
 	"shoal/internal/test/releasetest"
+	"shoal/internal/test/testenv"
 )
 
 const (
@@ -37,6 +38,7 @@ var building sync.Mutex
 // binary stays in bin/releases for other tests and later runs.
 func buildCommit(t *testing.T, commit string) string {
 	t.Helper()
+	testenv.Need(t, testenv.Request, testenv.Root)
 	building.Lock()
 	defer building.Unlock()
 	root := checkout(t)
@@ -44,9 +46,8 @@ func buildCommit(t *testing.T, commit string) string {
 	if _, err := os.Stat(binary); err == nil {
 		return binary
 	}
-	if err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
-		t.Skipf("release %s is not in this copy of the source; clone the whole history", commit)
-	}
+	err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run()
+	testenv.Need(t, testenv.Available("git and a full clone with release "+commit, err))
 	source, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
 	run(t, root, "git", "archive", "-o", archive, commit)
 	run(t, source, "tar", "-xf", archive)

@@ -3,7 +3,6 @@ package simulation
 import (
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -27,9 +26,7 @@ var regressionCells = []string{
 
 // TestMatrix plays a sample of the matrix. RAPID_SEED chooses the sample, which is random otherwise.
 func TestMatrix(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the simulation, which compiles the whole program again")
-	}
+	player := runner.ForTest(t)
 	failures, err := known.Load()
 	if err != nil {
 		t.Fatal(err)
@@ -37,10 +34,6 @@ func TestMatrix(t *testing.T) {
 	all := matrix.Cells(failures)
 	cells, err := matrix.Select(all, append(matrix.Sample(all, sampleSeed(t)), regressionCells...))
 	if err != nil {
-		t.Fatal(err)
-	}
-	player := runner.Runner{Binary: filepath.Join(t.TempDir(), "simulated")}
-	if err := runner.Build(t.Context(), player.Binary, ""); err != nil {
 		t.Fatal(err)
 	}
 	for _, cell := range cells {

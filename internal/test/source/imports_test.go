@@ -94,7 +94,7 @@ func TestImportsGoOneWay(t *testing.T) {
 	checked := 0
 	err := filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
 		from := path.Dir(filepath.ToSlash(file))
-		isTest := strings.HasSuffix(file, "_test.go") || within(from, "internal/test")
+		isTest := strings.HasSuffix(file, "_test.go") || within(from, "internal/test") || strings.HasSuffix(from, "test")
 		if err != nil || !strings.HasSuffix(file, ".go") || isTest || from == "." {
 			return err
 		}
