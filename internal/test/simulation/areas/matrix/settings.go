@@ -11,10 +11,10 @@ type setting struct {
 // settings are applied in this order. The mounts come first, because later settings refer to them.
 var settings = []setting{
 	{"volume", (*project).mountVolume},
-	{"anonymous-volume", func(p *project) { p.mount("", privateDir + "anonymous") }},
+	{"anonymous-volume", func(p *project) { p.mount("", privateDir+"anonymous") }},
 	{"image-volume", func(p *project) {
 		p.imageVolumes = []string{privateDir + "image"}
-		p.data = append(p.data, privateDir + "image")
+		p.data = append(p.data, privateDir+"image")
 	}},
 	{"directory", func(p *project) { p.mount("./uploads", "/uploads") }},
 	{"written-files", func(p *project) {
@@ -37,7 +37,7 @@ var settings = []setting{
 	}},
 	{"nfs", func(p *project) {
 		p.compose.at("volumes", "nfs")["driver_opts"] = object{"type": "nfs", "o": "addr=files.test", "device": ":" + exportPlaceholder}
-		p.mount("nfs", externalDir + "nfs")
+		p.mount("nfs", externalDir+"nfs")
 		p.privileges = append(p.privileges, "volume-options")
 		p.mountVolume()
 	}},
