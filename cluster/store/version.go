@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -63,9 +64,9 @@ func (tx *Tx) keepDataReadable() error {
 	if tx.DataVersion() == before && !tx.addsOlderManager() {
 		return nil
 	}
-	for n := range tx.Nodes.All() {
-		if since := tx.DataVersion(); since > before && isManagerBefore(n, since) {
-			return tx.RequireVersion(since, "data in a newer format")
+	if since := tx.DataVersion(); since > before {
+		if err := tx.checkManagersCanRead(since); err != nil {
+			return err
 		}
 	}
 	c := tx.Cluster()
@@ -73,6 +74,23 @@ func (tx *Tx) keepDataReadable() error {
 		return nil
 	}
 	return tx.Put(c.CloneForSystemUpdate())
+}
+
+// checkManagersCanRead returns an error if a manager would receive data of a version that it does not support.
+func (tx *Tx) checkManagersCanRead(since api.ClusterVersion) error {
+	managers := slices.DeleteFunc(slices.Collect(tx.Nodes.All()), func(n *api.Node) bool { return !isManager(n) })
+	i := slices.IndexFunc(managers, func(n *api.Node) bool { return isManagerBefore(n, since) })
+	switch {
+	case i < 0:
+		return nil
+	case since > api.OldestVersion:
+		return tx.RequireVersion(since, "data in a newer format")
+	case len(managers) == 1:
+		return nil // The only manager is this one, whose record is still from before its upgrade.
+	}
+	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+		"manager %s cannot read data of cluster version %s: upgrade it first, or remove it if it no longer exists",
+		cmp.Or(managers[i].Spec.Name, managers[i].Description.Hostname, managers[i].ID), since))
 }
 
 // raiseDataVersion adds the new data version to a transaction that stores the first object of a newer kind.

@@ -108,3 +108,19 @@ func TestOlderManagerRacesWithNewerData(t *testing.T) {
 		}
 	}
 }
+
+func TestTooOldManagerGetsNoConvertedData(t *testing.T) {
+	for _, managers := range [][]string{{"self"}, {"self", "other"}} {
+		s := New()
+		for _, id := range managers {
+			n := &api.Node{Meta: api.Meta{ID: id}, Role: swarm.NodeRoleManager, Features: api.FeaturesOf(api.Version04)}
+			if err := s.Update(t.Context(), func(tx *Tx) error { return tx.Put(n) }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		err := s.Update(t.Context(), func(tx *Tx) error { return tx.Put(&api.StoredRelease{Meta: api.Meta{ID: "release"}}) })
+		if isRefused := errdefs.IsFailedPrecondition(err); isRefused != (len(managers) > 1) {
+			t.Errorf("with the managers %v: %v", managers, err)
+		}
+	}
+}
