@@ -78,17 +78,25 @@ func isSharedWithOthers(s *volumes.Survey, u *volumes.Use, stack string) bool {
 
 // chooseForPreview returns those of the named volumes that a stack mounts, and that have data.
 func chooseForPreview(s *volumes.Survey, stack string, names []string) (c choice) {
-	isOwn := func(svc *api.Service) bool { return svc.Spec.Labels[api.StackLabel] == stack }
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		switch u := s.Volume(name); {
 		case u == nil && api.IsProjectFilesName(name): // No container has written to the files.
-		case u == nil || !slices.ContainsFunc(u.Users, isOwn) || u.State == api.VolumeShared:
+		case u == nil || !isVolumeOf(u, stack) || u.State == api.VolumeShared:
 			c.leaveOut("volume " + name + " (it has no home node)")
 		case u.Created:
 			c.volumes = append(c.volumes, u)
 		}
 	}
 	return c
+}
+
+// isVolumeOf reports whether a stack mounts some data as a volume. A host path counts only if a named volume is bound to
+// it, because a service is also a user of the paths above its bind mounts.
+func isVolumeOf(u *volumes.Use, stack string) bool {
+	return slices.ContainsFunc(u.Users, func(svc *api.Service) bool {
+		isNamed := slices.ContainsFunc(api.VolumeMounts(svc.ID, &svc.Spec, 1), func(m api.VolumeMount) bool { return m.Name == u.Name })
+		return svc.Spec.Labels[api.StackLabel] == stack && (!u.IsHostPath() || isNamed)
+	})
 }
 
 // chooseForUndo returns the data that restoring a point replaces.
