@@ -103,8 +103,7 @@ func (d *submission) submit(ctx context.Context, plan *Plan) error {
 	if err != nil {
 		return err
 	}
-	limited, cancel := d.withTimeout(ctx)
-	defer cancel()
+	began := time.Now()
 	for isFirst := true; ; isFirst = false {
 		err := d.send(ctx, request)
 		// A deployment with a number never waits: its conflict means that it was superseded.
@@ -114,7 +113,9 @@ func (d *submission) submit(ctx context.Context, plan *Plan) error {
 		if isFirst {
 			d.emit(Notice{Text: fmt.Sprintf("Waiting until the current deployment of stack %s has finished: see 'shoal stack deployments %[1]s'", d.stack.Name)})
 		}
-		if !notify.Sleep(limited, busyInterval) {
+		// The watch for crashes after a success ends within minutes, so it does not count against the timeout.
+		isTimedOut := d.Timeout > 0 && time.Since(began) >= d.Timeout && d.isDeploying(ctx, d.stack.Name)
+		if isTimedOut || !notify.Sleep(ctx, busyInterval) {
 			return err
 		}
 	}

@@ -270,6 +270,9 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 	}
 	now.Spec = next
 	response, rollout, err := u.cluster.UpdateService(ctx, dockerAPIVersion, now.Service, options)
+	if !differs && u.op.auth.Reveal() == "" && errdefs.IsPermissionDenied(err) {
+		return nil // A caller who may only create services leaves the old build receipt.
+	}
 	if differs {
 		u.result.rollout = rollout
 	}

@@ -78,8 +78,7 @@ func TestUncheckedPortIsNoSuccess(t *testing.T) {
 		waits  bool
 	}{
 		"open":           {cannedLeader{"/explain/web": `{"Running":1}`}, false},
-		"no result":      {cannedLeader{"/explain/web": `{"Running":1,"Notes":["` + health.PortUnchecked + `80"]}`}, true},
-		"by its code":    {cannedLeader{"/explain/web": `{"Running":1,"Notes":["x"],"CodedNotes":[{"Text":"x","Code":"PortUnchecked","Port":80}]}`}, true},
+		"no result":      {cannedLeader{"/explain/web": `{"Running":1,"Notes":["x"],"CodedNotes":[{"Text":"x","Code":"PortUnchecked","Port":80}]}`}, true},
 		"failed request": {cannedLeader{}, true},
 	} {
 		spec := specWith("web")

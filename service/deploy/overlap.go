@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -53,4 +54,10 @@ func (d *submission) repeatAnnouncement(ctx context.Context) error {
 	}
 	d.Number = answer.Number
 	return err
+}
+
+// isDeploying reports whether a deployment of a stack is in progress.
+func (d Deployer) isDeploying(ctx context.Context, stack string) bool {
+	all, _ := d.Cluster.Deployments(ctx, stack) // The caller's next request reports an error that lasts.
+	return slices.ContainsFunc(all, func(s api.DeploymentStatus) bool { return !s.HasEnded() })
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -100,14 +99,10 @@ func (d Deployer) planAfterDeployment(ctx context.Context, stack string, change 
 	if !errdefs.IsConflict(err) {
 		return planned, err
 	}
-	isInProgress := func() bool {
-		all, _ := d.Cluster.Deployments(ctx, stack) // The second plan reports an error that lasts.
-		return slices.ContainsFunc(all, func(s api.DeploymentStatus) bool { return !s.HasEnded() })
-	}
-	if isInProgress() {
+	if d.isDeploying(ctx, stack) {
 		d.emit(Notice{Text: fmt.Sprintf("Waiting for the deployment of stack %s that is in progress; 'shoal stack cancel %[1]s' stops it", stack)})
 	}
-	for began := time.Now(); isInProgress() && (timeout == 0 || time.Since(began) < timeout); {
+	for began := time.Now(); d.isDeploying(ctx, stack) && (timeout == 0 || time.Since(began) < timeout); {
 		if !notify.Sleep(ctx, retryInterval) {
 			return planned, ctx.Err()
 		}
