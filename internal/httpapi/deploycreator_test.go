@@ -14,7 +14,7 @@ const deployFile = "stack deploy --resolve-image never shop -c "
 // newCreator returns a user with stack files, and the flag for a token that may create services but not update them.
 func newCreator(t *testing.T) (u projectUser, creator string) {
 	u = newProjectUser(t, map[string]string{
-		"role.yaml":    `rules: [{verbs: [read], kinds: ["*"]}, {verbs: [create], kinds: [service, network]}]`,
+		"role.yaml":    `rules: [{verbs: [read], kinds: ["*"]}, {verbs: [create], kinds: [service]}, {verbs: ["*"], kinds: [network]}]`,
 		"web.yaml":     "services: {web: {image: 'app:1', " + idle + "}}",
 		"changed.yaml": "services: {web: {image: 'app:2', " + idle + "}}",
 		"worker.yaml":  "services: {worker: {image: 'app:1', " + idle + "}}",
@@ -36,7 +36,7 @@ func TestLeaderDeploysForARoleThatMayOnlyCreate(t *testing.T) {
 		t.Errorf("the deployments have taken number %d, which stops one that is still building", order.Winner)
 	}
 	u.run(".", creator+deployFile+"changed.yaml", 1, "may not update")
-	u.run(".", u.token("--role creator --stack blog other")+deployFile+"endless.yaml", 1, "may not")
+	u.run(".", u.token("--role creator --stack blog other")+"stack deploy --resolve-image never -c web.yaml news", 1, "may not")
 }
 
 func TestRoleThatMayOnlyCreateSupersedesNoOtherCaller(t *testing.T) {

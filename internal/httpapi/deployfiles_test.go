@@ -28,6 +28,7 @@ type filesProject struct {
 
 func newFilesProject(t *testing.T) *filesProject {
 	p := &filesProject{world: newWorld(t), dir: t.TempDir(), options: deploy.Options{ResolveImage: deploy.ResolveNever, Detach: true}}
+	runDeployments(t, p.node, p.handler, &writeRecorder{})
 	token := p.token(api.TokenRequest{Name: "ci", Role: access.Deploy, Stacks: []string{"site"}})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Set("Authorization", "Bearer "+token)

@@ -48,6 +48,7 @@ func deployLargeStack(t testing.TB, n, images int) *largeStack {
 	t.Cleanup(engine.Close)
 	w := newWorld(t)
 	handler := w.on(w.node, "tcp://"+engine.Listener.Addr().String())
+	runDeployments(t, w.node, handler, &writeRecorder{})
 	socket := filepath.Join(t.TempDir(), "s")
 	listener, err := net.Listen("unix", socket)
 	if err != nil {

@@ -52,7 +52,7 @@ func newMovingTag(t *testing.T) *movingTag {
 	})
 	m.harness = newHarness(t, engine.host)
 	m.found()
-	runDeployments(m.harness, &writeRecorder{})
+	runDeployments(t, m.node, m.handler, &writeRecorder{})
 	m.pushed.Store(1)
 	if _, err := m.deploy("image: app", deploy.Options{}); err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"testing"
 
 	"shoal/cluster/access"
 	"shoal/service/records/deployments"
@@ -14,7 +15,9 @@ import (
 
 // deploymentRunner is the leader's job that runs the submitted deployments.
 type deploymentRunner struct {
-	harness  *harness
+	node     *fakeNode
+	handler  http.Handler
+	t        testing.TB
 	recorder *writeRecorder
 	stop     func()
 	// hook, if set, is called before each request of a deployment is served.
@@ -22,18 +25,18 @@ type deploymentRunner struct {
 }
 
 // runDeployments starts a deploymentRunner, which stops when the test ends.
-func runDeployments(h *harness, recorder *writeRecorder) *deploymentRunner {
-	h.node.control.Deployments = &deployments.Logs{}
-	r := &deploymentRunner{harness: h, recorder: recorder}
+func runDeployments(t testing.TB, node *fakeNode, handler http.Handler, recorder *writeRecorder) *deploymentRunner {
+	node.control.Deployments = &deployments.Logs{}
+	r := &deploymentRunner{node: node, handler: handler, t: t, recorder: recorder}
 	r.start()
-	h.t.Cleanup(func() { r.stop() })
+	t.Cleanup(func() { r.stop() })
 	return r
 }
 
 func (r *deploymentRunner) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { _ = deployapi.Run(ctx, r.harness.node.Control(), r.handlerFor) })
+	running.Go(func() { _ = deployapi.Run(ctx, r.node.Control(), r.handlerFor) })
 	r.stop = func() {
 		cancel()
 		running.Wait()
@@ -49,7 +52,7 @@ func (r *deploymentRunner) handlerFor(caller access.Caller) http.Handler {
 			return
 		}
 		r.recorder.record(request)
-		OnBehalf(r.harness.handler, caller).ServeHTTP(w, request)
+		OnBehalf(r.handler, caller).ServeHTTP(w, request)
 	})
 }
 
@@ -73,7 +76,7 @@ func (r *deploymentRunner) interruptAt(matches func(*http.Request) bool, do func
 	}))
 	return func() {
 		if !hasMatched.Load() {
-			r.harness.t.Fatal("the deployment has not made the expected request")
+			r.t.Fatal("the deployment has not made the expected request")
 		}
 		<-done
 	}

@@ -56,7 +56,7 @@ func recordWrites(t *testing.T) (*harness, *writeRecorder) {
 	h := newHarness(t, "tcp://"+engine.Listener.Addr().String())
 	h.found()
 	recorder := &writeRecorder{socket: h.socket + "2"}
-	h.runner = runDeployments(h, recorder)
+	h.runner = runDeployments(t, h.node, h.handler, recorder)
 	listener, err := net.Listen("unix", recorder.socket)
 	if err != nil {
 		t.Fatal(err)

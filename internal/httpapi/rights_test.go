@@ -27,6 +27,7 @@ import (
 	"shoal/internal/events"
 	"shoal/service/control"
 	"shoal/service/nodes/clusterapi"
+	"shoal/service/records/deployments"
 )
 
 // world is a test cluster with two stacks, shop and blog. Each stack has a service, a secret, a config, a
@@ -274,6 +275,13 @@ func TestRights(t *testing.T) {
 	for i, r := range roles {
 		tokens[i] = w.token(r.TokenRequest)
 	}
+	for _, stack := range []string{"shop", "blog"} {
+		status := api.DeploymentStatus{ID: stack, Stack: stack, Phase: api.DeploymentFinished, Result: api.ReleaseSucceeded}
+		finished := &api.StoredDeployment{Meta: api.Meta{ID: stack}, Status: status}
+		if err := fresh.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(finished) }); err != nil {
+			t.Fatal(err)
+		}
+	}
 	var snapshot strings.Builder
 	if _, err := fresh.View().WriteTo(&snapshot); err != nil {
 		t.Fatal(err)
@@ -295,7 +303,7 @@ func TestRights(t *testing.T) {
 				if err := fresh.Restore(strings.NewReader(snapshot.String())); err != nil {
 					t.Fatal(err)
 				}
-				w.node.set(NodeStatus{NodeID: "n", State: swarm.LocalNodeStateActive, ControlAvailable: true}, control.New(control.Config{Store: fresh, Repositories: anyRepository{}, Log: zap.NewNop()}))
+				w.node.set(NodeStatus{NodeID: "n", State: swarm.LocalNodeStateActive, ControlAvailable: true}, control.New(control.Config{Store: fresh, Deployments: &deployments.Logs{}, Repositories: anyRepository{}, Log: zap.NewNop()}))
 				method := r.Method
 				if method == "" {
 					method = "POST"
