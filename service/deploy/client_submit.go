@@ -111,7 +111,8 @@ func (d *submission) submit(ctx context.Context, plan *Plan) error {
 			return err
 		}
 		if isFirst {
-			d.emit(Notice{Text: fmt.Sprintf("Waiting until the current deployment of stack %s has finished: see 'shoal stack deployments %[1]s'", d.stack.Name)})
+			d.emit(Notice{Text: fmt.Sprintf("Waiting until the current deployment of stack %s has finished, up to five minutes "+
+				"after its success, because your role may not update services: see 'shoal stack deployments %[1]s'", d.stack.Name)})
 		}
 		// The watch for crashes after a success ends within minutes, so it does not count against the timeout.
 		isTimedOut := d.Timeout > 0 && time.Since(began) >= d.Timeout && d.isDeploying(ctx, d.stack.Name)
