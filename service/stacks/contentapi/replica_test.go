@@ -190,6 +190,7 @@ func TestFilesOf04MoveAfterTheUpgrade(t *testing.T) {
 		t.Fatalf("without a content store, the secret is %+v", old)
 	}
 
+	m.Upgraded("node3", true)
 	m.Control.Content = contentStore
 	move := func(ctx context.Context) error { return secrets.MoveProjectFiles(ctx, m.Control) }
 	runUntil(t, move, func() bool { return m.View().Chunks.Len() == 0 })
