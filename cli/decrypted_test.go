@@ -16,6 +16,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
+	"shoal/internal/test/mockleader"
 )
 
 const encryptedStackHost = "unix://api.sock"
@@ -56,7 +57,7 @@ func newEncryptedStack(t *testing.T, files map[string]string) *encryptedStack {
 	if err != nil {
 		t.Fatal(err)
 	}
-	daemon := &httptest.Server{Listener: l, Config: &http.Server{Handler: withDeployments(s, "api.sock")}}
+	daemon := &httptest.Server{Listener: l, Config: &http.Server{Handler: mockleader.WithDeployments(s)}}
 	daemon.Start()
 	t.Cleanup(daemon.Close)
 	return s

@@ -22,6 +22,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"shoal/cluster/lib/build"
+	"shoal/internal/test/mockleader"
 )
 
 // The scripts in testdata/*.txt run the real CLI as a separate process against a mock daemon, which reads its
@@ -101,7 +102,7 @@ func serveFiles(socket, dir string) (stop func(), err error) {
 		return nil, err
 	}
 	api := &fileAPI{dir: dir, asked: map[string]int{}}
-	server := &http.Server{Handler: withDeployments(api, socket)}
+	server := &http.Server{Handler: mockleader.WithDeployments(api)}
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(listener) }()
 	return func() {
@@ -223,4 +224,15 @@ func miniDaemon(ctx context.Context, c DaemonConfig) error {
 	}
 	<-ctx.Done()
 	return nil
+}
+
+// defaultAnswers has the responses to the requests of every deployment, for scripts that have no file for them. The keys
+// are patterns for filepath.Match.
+var defaultAnswers = map[string]string{
+	"POST /shoal/objects/preview":     "[]",
+	"POST /shoal/stacks/*/releases":   "{}",
+	"GET /shoal/stacks/*/deployments": "[]",
+	"GET /shoal/stacks/*/inputs":      "{}",
+	"GET /shoal/content":              "{}",
+	"GET /shoal/volumes":              "[]",
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"io"
 	"mime/multipart"
@@ -13,6 +14,9 @@ import (
 	"testing"
 	"time"
 	"unicode/utf16"
+
+	"shoal/cluster/lib/notify"
+	"shoal/internal/test/mockleader"
 
 	"go.uber.org/zap"
 )
@@ -41,9 +45,7 @@ func (m *manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case strings.HasSuffix(path, "/info"):
 		answer = `{"Swarm": {"ControlAvailable": true}}`
 	case strings.HasSuffix(path, "/deployments"):
-		// The mock stores no deployments, so the console sends the specs itself.
-		w.WriteHeader(http.StatusNotFound)
-		answer = `{"message": "page not found"}`
+		// The mock lists no deployments.
 	case strings.HasPrefix(path, "/shoal/stacks/"):
 		answer = `{"Index": ` + m.index + `}`
 		if is := r.Header.Get("Shoal-If-Index"); is != "" && !strings.HasSuffix(is, "="+m.index) {
@@ -69,7 +71,7 @@ type browser struct {
 }
 
 func newBrowser(t *testing.T, m *manager) browser {
-	h, err := New(Config{API: m, Log: zap.NewNop()})
+	h, err := New(Config{API: mockleader.WithDeployments(m), Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,15 +214,19 @@ func TestDeploymentOfNamesake(t *testing.T) {
 	if w := b.send(fields, nil, ""); w.Code != http.StatusSeeOther {
 		t.Fatalf("%d\n%s", w.Code, w.Body)
 	}
-	for id, want := range map[string]bool{"token 1": true, "token 2": false} {
+	seesOutput := func(id string) bool {
 		m.mu.Lock()
 		m.id = id
 		m.mu.Unlock()
 		w := httptest.NewRecorder()
 		b.console.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, Prefix+"deploy/shop", nil))
-		if got := strings.Contains(w.Body.String(), "Creating"); got != want {
-			t.Errorf("%s sees the output: %v\n%s", id, got, w.Body)
-		}
+		return strings.Contains(w.Body.String(), "Creating")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	notify.Until(ctx, 50*time.Millisecond, func() bool { return seesOutput("token 1") })
+	if own, other := seesOutput("token 1"), seesOutput("token 2"); !own || other {
+		t.Errorf("the user sees the output: %v, and the other user: %v", own, other)
 	}
 }
 

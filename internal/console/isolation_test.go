@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 
+	"shoal/internal/test/mockleader"
+
 	"go.uber.org/zap"
 )
 
@@ -58,7 +60,7 @@ func TestStackFileGetsNothingOfTheMachine(t *testing.T) {
 
 	// submit plans and deploys a file. It deploys the file even if it has no plan.
 	submit := func(text, image string) (planned bool, sent string) {
-		cluster := &recorder{next: &manager{rights: everything, index: "7"}}
+		cluster := &recorder{next: mockleader.WithDeployments(&manager{rights: everything, index: "7"})}
 		h, err := New(Config{API: cluster, Log: zap.NewNop()})
 		if err != nil {
 			t.Fatal(err)

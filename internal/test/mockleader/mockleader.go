@@ -1,4 +1,5 @@
-package cli
+// Package mockleader lets a mock of the API run deployments.
+package mockleader
 
 import (
 	"context"
@@ -8,19 +9,20 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/client"
+	"shoal/cluster/lib/inprocess"
 	"shoal/service/deploy"
 )
 
-// scriptLeader runs submitted deployments against a mock API, as the leader does against its own API.
-type scriptLeader struct {
+// runner runs submitted deployments against a mock API, as the leader does against its own API.
+type runner struct {
 	cluster *client.Client
 	// results has an api.DeploymentUpdate for the ID of each deployment.
 	results sync.Map
 }
 
-// withDeployments adds the endpoints for deployments to the mock API that is served on a socket.
-func withDeployments(mock http.Handler, socket string) http.Handler {
-	leader := &scriptLeader{cluster: client.NewUnix(socket)}
+// WithDeployments adds the endpoints for deployments to a mock API.
+func WithDeployments(mock http.Handler) http.Handler {
+	leader := &runner{cluster: client.New("http://shoal", inprocess.Transport{Handler: mock})}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /shoal/stacks/{name}/deployments", leader.submit)
 	mux.HandleFunc("GET /shoal/deployments/{id}", func(w http.ResponseWriter, r *http.Request) {
@@ -35,7 +37,7 @@ func withDeployments(mock http.Handler, socket string) http.Handler {
 }
 
 // submit answers when the deployment has ended.
-func (l *scriptLeader) submit(w http.ResponseWriter, r *http.Request) {
+func (l *runner) submit(w http.ResponseWriter, r *http.Request) {
 	var log eventList
 	job := deploy.Job{Stack: r.PathValue("name"), Journal: &log, IsLastAttempt: true}
 	if err := json.NewDecoder(r.Body).Decode(&job.Request); err != nil {
@@ -58,14 +60,3 @@ type eventList []api.DeploymentEvent
 func (l *eventList) Log(event api.DeploymentEvent) { *l = append(*l, event) }
 
 func (*eventList) Save(context.Context, api.DeploymentPhase, []byte) error { return nil }
-
-// defaultAnswers has the responses to the requests of every deployment, for scripts that have no file for them. The keys
-// are patterns for filepath.Match.
-var defaultAnswers = map[string]string{
-	"POST /shoal/objects/preview":     "[]",
-	"POST /shoal/stacks/*/releases":   "{}",
-	"GET /shoal/stacks/*/deployments": "[]",
-	"GET /shoal/stacks/*/inputs":      "{}",
-	"GET /shoal/content":              "{}",
-	"GET /shoal/volumes":              "[]",
-}
