@@ -16,7 +16,7 @@ import (
 )
 
 // A service that has left the files must not run beside a service that begins to write its data, as after a rename. This
-// file plans such takeovers, and takeoverapply.go carries them out.
+// file plans such takeovers, and leader_takeover.go carries them out.
 
 // takeover is the planned stop of a service whose data other services take over.
 type takeover struct {
