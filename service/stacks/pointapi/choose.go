@@ -1,6 +1,7 @@
 package pointapi
 
 import (
+	"path"
 	"slices"
 
 	"shoal/cluster/api"
@@ -94,8 +95,10 @@ func chooseForPreview(s *volumes.Survey, stack string, names []string) (c choice
 // it, because a service is also a user of the paths above its bind mounts.
 func isVolumeOf(u *volumes.Use, stack string) bool {
 	return slices.ContainsFunc(u.Users, func(svc *api.Service) bool {
-		isNamed := slices.ContainsFunc(api.VolumeMounts(svc.ID, &svc.Spec, 1), func(m api.VolumeMount) bool { return m.Name == u.Name })
-		return svc.Spec.Labels[api.StackLabel] == stack && (!u.IsHostPath() || isNamed)
+		isBound := slices.ContainsFunc(api.VolumeMounts(svc.ID, &svc.Spec, 1), func(m api.VolumeMount) bool {
+			return m.Name == u.Name && path.Clean(m.HostPath) == u.HostPath
+		})
+		return svc.Spec.Labels[api.StackLabel] == stack && (!u.IsHostPath() || isBound)
 	})
 }
 
