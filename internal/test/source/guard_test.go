@@ -125,6 +125,7 @@ var unguardedWriters = map[string]string{
 // caller's permissions. Handlers get the state only as a Control, so the test reads all packages that know that type.
 // Other packages can write for a request only if one of these packages passes the store to them.
 func TestRequestsAreGuarded(t *testing.T) {
+	t.Chdir(repositoryTop)
 	found := map[string]bool{}
 	for dir, files := range packagesWithControl(t) {
 		for _, file := range files {
@@ -148,6 +149,7 @@ func TestRequestsAreGuarded(t *testing.T) {
 }
 
 func TestUnguardedUsesAreFound(t *testing.T) {
+	t.Chdir(repositoryTop)
 	for statement, want := range map[string]bool{
 		"c.Store.Update(ctx, change)":          true,
 		"c.Store.UpdateEach(ctx, ids, change)": true,

@@ -91,6 +91,7 @@ const module = "shoal/"
 
 // TestImportsGoOneWay checks the imports of every file except tests and the packages that support them.
 func TestImportsGoOneWay(t *testing.T) {
+	t.Chdir(repositoryTop)
 	checked := 0
 	err := filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
 		from := path.Dir(filepath.ToSlash(file))
@@ -128,6 +129,7 @@ func TestImportsGoOneWay(t *testing.T) {
 
 // TestLimitsNameExistingFolders fails after a move, because a rule for a missing folder would check nothing.
 func TestLimitsNameExistingFolders(t *testing.T) {
+	t.Chdir(repositoryTop)
 	folders := slices.Concat(layers, ground)
 	for _, limit := range limits {
 		folders = slices.Concat(folders, limit.folders, limit.may)
@@ -187,6 +189,7 @@ func serviceLayerOf(folder string) int {
 }
 
 func TestEveryServiceFolderHasALayer(t *testing.T) {
+	t.Chdir(repositoryTop)
 	entries, err := os.ReadDir("service")
 	if err != nil {
 		t.Fatal(err)

@@ -112,6 +112,7 @@ var commentLine = regexp.MustCompile(`(?m)^\s*//.*$`)
 // connectingFiles. This forces the author of a new client or dialer to state who controls its destination
 // address.
 func TestConnectionsAreListed(t *testing.T) {
+	t.Chdir(repositoryTop)
 	found := map[string]bool{}
 	err := filepath.WalkDir(".", func(file string, _ fs.DirEntry, err error) error {
 		file = filepath.ToSlash(file)

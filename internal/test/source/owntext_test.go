@@ -58,6 +58,7 @@ const legacyAdapter = "cluster/api/legacy*.go"
 // TestNoCodeSearchesOwnText keeps errors, warnings and notes free to change: code reads their api.ReasonCode. It finds the
 // searches for a phrase that shoal writes somewhere else, so the messages of other software need no exception.
 func TestNoCodeSearchesOwnText(t *testing.T) {
+	t.Chdir(repositoryTop)
 	fset, files := parseProduct(t)
 	used := map[string]bool{}
 	for _, s := range ownTextSearches(files) {
@@ -291,6 +292,7 @@ func patternPhrases(pattern string) (phrases []string) {
 }
 
 func TestOwnTextSearches(t *testing.T) {
+	t.Chdir(repositoryTop)
 	const writer = `package p
 const prefix = "no task listens on port "
 const foreign = "device or resource busy"

@@ -25,6 +25,7 @@ var machineInput = map[string]string{
 
 // TestUserInputHasOneParser keeps durations, sizes and booleans from having a different syntax in each place.
 func TestUserInputHasOneParser(t *testing.T) {
+	t.Chdir(repositoryTop)
 	found := map[string]bool{}
 	err := filepath.WalkDir(".", func(file string, _ fs.DirEntry, err error) error {
 		file = filepath.ToSlash(file)

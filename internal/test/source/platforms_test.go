@@ -20,6 +20,7 @@ import (
 // TestPlatforms type-checks and vets shoal's own code for other platforms, because nodes may be 32-bit and the client
 // runs on every operating system. "go vet" would take minutes, because it compiles and analyzes all libraries.
 func TestPlatforms(t *testing.T) {
+	t.Chdir(repositoryTop)
 	if os.Getenv("SHOAL_CROSS") == "" {
 		t.Skip(`reads the source of all libraries; "make cross" runs it`)
 	}

@@ -30,6 +30,7 @@ var (
 
 // TestNoCodeMatchesStatusText keeps the messages of tasks, updates and nodes free to change: code reads api.Reason.
 func TestNoCodeMatchesStatusText(t *testing.T) {
+	t.Chdir(repositoryTop)
 	fset, files := parseProduct(t)
 	constants := map[string]bool{}
 	for _, f := range files {
@@ -126,6 +127,7 @@ func statusTextMatches(pkg string, fn *ast.FuncDecl, constants map[string]bool) 
 }
 
 func TestStatusTextMatches(t *testing.T) {
+	t.Chdir(repositoryTop)
 	for body, want := range map[string]int{
 		`strings.Contains(t.Status.Err, "no suitable node")`:             1,
 		`strings.Contains(t.Status.Err+t.Status.Message, "x")`:           1,
