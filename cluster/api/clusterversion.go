@@ -20,11 +20,12 @@ const minorsPerMajor = 1000
 const (
 	Version04 ClusterVersion = 4
 	Version05 ClusterVersion = 5
+	Version06 ClusterVersion = 6
 
 	// OldestVersion is the version of the oldest nodes that can share a cluster with this release.
 	OldestVersion = Version05
 	// CurrentVersion is the version of this release.
-	CurrentVersion = Version05
+	CurrentVersion = Version06
 )
 
 // NewClusterVersion returns the version of the releases with this major and minor number.
