@@ -25,6 +25,9 @@ type Listening struct {
 	// while the task listens on no port at all. Nodes report both only for services with ComposeLabel.
 	Overdue bool `json:",omitempty"`
 	NoPorts bool `json:",omitempty"`
+	// Awaited is set while a task with sidecars still has time to open a port that was served before. Closed does not list
+	// that port yet. The task is RUNNING meanwhile, because the program behind the port may be a sidecar that waits for it.
+	Awaited bool `json:",omitempty"`
 }
 
 // SocketPort is a port inside a container.
@@ -42,7 +45,7 @@ func (l *Listening) Equal(o *Listening) bool {
 		return l == o
 	}
 	ports := slices.Equal(l.Open, o.Open) && slices.Equal(l.Closed, o.Closed) && slices.Equal(l.IPv4Only, o.IPv4Only)
-	return ports && l.Route.Equal(o.Route) && l.Overdue == o.Overdue && l.NoPorts == o.NoPorts
+	return ports && l.Route.Equal(o.Route) && l.Overdue == o.Overdue && l.NoPorts == o.NoPorts && l.Awaited == o.Awaited
 }
 
 // MissingPorts returns the ports on which a task must accept connections and does not.

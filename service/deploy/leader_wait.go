@@ -30,8 +30,6 @@ type waiter struct {
 	decide.Progress
 	// operations has the operation of each step, by the service's name.
 	operations map[string]Operation
-	// servers has the checks of the services that are checked as servers.
-	servers map[*decide.Follower]*serverCheck
 	// ended is the set of tasks that had already exited before the deployment started.
 	ended     map[string]bool
 	announced map[Waiting]bool
@@ -54,7 +52,6 @@ func (a *applier) newWaiter(services []Operation, ended map[string]bool) *waiter
 		applier:    a,
 		Progress:   decide.NewProgress(a.stack.Name, steps(services)),
 		operations: map[string]Operation{},
-		servers:    map[*decide.Follower]*serverCheck{},
 		ended:      ended,
 		announced:  map[Waiting]bool{},
 	}
@@ -122,15 +119,12 @@ func (w *waiter) applyReady(ctx context.Context) error {
 		if err := w.stopReplaced(ctx, op); err != nil {
 			return err
 		}
-		server := w.beginServerCheck(ctx, op)
 		done, err := w.applyService(ctx, op)
 		if err != nil {
 			return err
 		}
 		change := health.Change{Changed: done.changed, Rollout: done.rollout, Before: done.before, FailedBefore: w.ended}
-		f := decide.NewFollower(step.Service, done.id, change)
-		w.servers[f] = server
-		w.Followers = append(w.Followers, f)
+		w.Followers = append(w.Followers, decide.NewFollower(step.Service, done.id, change))
 	}
 	for _, step := range w.Pending {
 		for _, d := range step.Service.After {
@@ -174,7 +168,6 @@ func (w *waiter) look(ctx context.Context) error {
 		w.answered = time.Now()
 		seen.Down = w.down
 		f.Observe(seen, w.answered)
-		w.checkServer(ctx, f, seen, w.answered)
 		w.warn(f.CheckNewData(w.stack, seen, w.ended)...)
 		w.stalls.Check(f, seen, w.answered)
 		w.logMigrations(ctx, f, seen)

@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"slices"
 
 	"shoal/cluster/api"
 	"shoal/cluster/client"
@@ -14,13 +13,6 @@ type Ports struct {
 	Running int // Running is the number of running tasks.
 	// Closed maps each TCP port on which no task listens to a message for the user.
 	Closed map[uint32]string
-
-	unchecked []uint32 // unchecked lists the ports for which the nodes gave no result.
-}
-
-// isOpen reports whether a task is known to listen on the target of a published TCP port.
-func (p Ports) isOpen(target uint32) bool {
-	return p.Running > 0 && p.Closed[target] == "" && !slices.Contains(p.unchecked, target)
 }
 
 // CheckPorts asks the cluster whether the tasks of a service listen on their ports.
@@ -28,11 +20,8 @@ func CheckPorts(ctx context.Context, cluster *client.Client, id string) (Ports, 
 	e, err := cluster.Explain(ctx, id, endpoint.ExplainParams{})
 	ports := Ports{Running: e.Running, Closed: map[uint32]string{}}
 	for _, note := range e.AllNotes() {
-		switch note.Code {
-		case api.ReasonNotListening:
+		if note.Code == api.ReasonNotListening {
 			ports.Closed[note.Port] = note.Text
-		case api.ReasonPortUnchecked:
-			ports.unchecked = append(ports.unchecked, note.Port)
 		}
 	}
 	return ports, err

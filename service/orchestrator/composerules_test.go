@@ -221,3 +221,24 @@ func TestBrokenVersionLeavesAWorkerRunning(t *testing.T) {
 		}
 	})
 }
+
+func TestUpdateWaitsForThePortOfASidecar(t *testing.T) {
+	for state, last := range map[swarm.UpdateState]api.Listening{
+		swarm.UpdateStateCompleted:         {Open: []uint16{80}},
+		swarm.UpdateStateRollbackCompleted: {Closed: []uint16{80}, Overdue: true},
+	} {
+		inWorld(t, 1, func(w *world) {
+			w.create(1, "v1", fromCompose, published)
+			w.wait(time.Minute)
+			w.reportOf("web-1", func(t *api.Task) { t.Listening = &api.Listening{Open: []uint16{80}} })
+			w.change("v2", fromCompose, published)
+			w.wait(2 * time.Second)
+			w.reportOf("web-2", func(t *api.Task) { t.Listening = &api.Listening{Awaited: true} })
+			w.wait(time.Minute)
+			w.expectUpdate(swarm.UpdateStateUpdating, "")
+			w.reportOf("web-2", func(t *api.Task) { t.Listening = &last })
+			w.wait(time.Minute)
+			w.expectUpdate(state, "")
+		})
+	}
+}

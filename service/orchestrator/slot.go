@@ -83,9 +83,10 @@ func (t *task) wanted() bool { return !t.gone && !t.outgoing && scheduler.Wanted
 
 func (t *task) over() bool { return api.Terminal(t.Status.State) }
 
-// running reports whether the task is running, and its sidecars are ready.
+// running reports whether the task is running, its sidecars are ready, and its node waits for none of their ports.
 func (t *task) running() bool {
-	return t.Status.State == swarm.TaskStateRunning && !t.WaitsForSidecar()
+	awaitsPort := t.Listening != nil && t.Listening.Awaited
+	return t.Status.State == swarm.TaskStateRunning && !t.WaitsForSidecar() && !awaitsPort
 }
 
 // serves reports whether the task is running and healthy, so that clients would notice if it were stopped now.

@@ -26,6 +26,8 @@ type portChecks struct {
 	must                 []uint16
 	// anyPort is set for a task that has neither published ports nor routes.
 	anyPort bool
+	// hasSidecars is set if the program behind a port may be a sidecar, which starts only when the task is ready.
+	hasSidecars bool
 	// monitor is the monitor period of the service's updates, and startTimeout is its shoal.start-timeout.
 	monitor, startTimeout time.Duration
 }
@@ -33,7 +35,7 @@ type portChecks struct {
 func portChecksOf(state *api.NodeState, a *api.Assignment) portChecks {
 	spec := &a.Revision.Spec
 	settings, _ := api.ReadSettings(spec.Labels) // The managers have validated the labels.
-	checks := portChecks{must: a.Task.MustListen, startTimeout: settings.StartTimeout}
+	checks := portChecks{must: a.Task.MustListen, startTimeout: settings.StartTimeout, hasSidecars: a.Task.Group != nil}
 	if spec.UpdateConfig != nil {
 		checks.monitor = spec.UpdateConfig.Monitor
 	}
@@ -46,8 +48,7 @@ func portChecksOf(state *api.NodeState, a *api.Assignment) portChecks {
 	}
 	// The sockets of a runtime with its own network stack cannot be read.
 	checks.anyPort = len(published) == 0 && len(e.HTTP) == 0 && len(api.ClientPorts(spec)) == 0 && settings.Runtime == ""
-	// The program behind an owner's port may be a sidecar, which starts only when the owner is ready.
-	if settings.SkipPortCheck || a.Task.Group != nil {
+	if settings.SkipPortCheck {
 		return checks
 	}
 	for _, p := range published {
@@ -80,10 +81,11 @@ func (c portChecks) evaluate(opened, refused []uint16, healthy bool, since, now 
 	// Some health checks pass long before the program listens, for example while a database upgrades its files. But if
 	// the task has started and the port's target is new, the target is probably the mistake.
 	timeout := listenWithin
-	if hasMoved && (healthy || len(among(c.former, opened)) > 0) {
+	if hasMoved && (healthy && !c.hasSidecars || len(among(c.former, opened)) > 0) {
 		timeout = startedWithin
 	}
 	f.due = since.Add(cmp.Or(c.startTimeout, max(timeout, c.monitor)))
 	f.overdue = !now.Before(f.due)
+	f.awaited = c.hasSidecars && len(f.missing) > 0 && !f.overdue
 	return f
 }

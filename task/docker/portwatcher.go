@@ -58,6 +58,7 @@ type portFindings struct {
 	due              time.Time
 	overdue, noPorts bool
 	others           []uint16
+	awaited          bool // awaited is api.Listening.Awaited.
 }
 
 func newPortWatchers(p *probes) *portWatchers {
@@ -94,11 +95,13 @@ func (f portFindings) addTo(c *task.Container, byPorts bool) {
 	l := *cmp.Or(c.Listening, &api.Listening{})
 	isKnown := func(port uint16) bool { return slices.Contains(l.Open, port) || slices.Contains(l.Closed, port) }
 	l.Open = slices.Concat(l.Open, slices.DeleteFunc(slices.Clone(f.open), isKnown))
-	l.Closed = slices.Concat(l.Closed, slices.DeleteFunc(slices.Clone(f.closed), isKnown))
-	l.Overdue, l.NoPorts = f.overdue, f.noPorts
+	if !f.awaited {
+		l.Closed = slices.Concat(l.Closed, slices.DeleteFunc(slices.Clone(f.closed), isKnown))
+	}
+	l.Overdue, l.NoPorts, l.Awaited = f.overdue, f.noPorts, f.awaited
 	c.Listening = &l
 	switch {
-	case len(f.missing) == 0:
+	case len(f.missing) == 0, f.awaited:
 	case !f.overdue:
 		c.Health, c.PortError = task.Starting, notAccepted(f.missing)+" yet"+waitsUntil(f.due)
 	default:

@@ -1,0 +1,29 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/deploy/decide"
+	"shoal/service/health"
+)
+
+func TestSkippedServicesKeepTheResultOfTheirDependency(t *testing.T) {
+	for result, want := range map[health.Result]api.ReleaseResult{
+		health.Unplaceable: api.ReleaseUnplaceable,
+		health.RolledBack:  api.ReleaseRolledBack,
+		health.Failed:      api.ReleaseFailed,
+		health.Succeeded:   api.ReleaseFailed,
+	} {
+		f := decide.NewFollower(&compose.Service{}, "", health.Change{})
+		f.Result = result
+		w := &waiter{applier: &applier{execution: &execution{deployment: cannedLeader{}.planner(t).deployment}}}
+		w.Progress = decide.Progress{Followers: []*decide.Follower{f}, Pending: []decide.Step{{Service: &compose.Service{}}}}
+		if report, _ := errors.AsType[*RolloutError](w.report(context.Background(), false)); report == nil || report.Result != want {
+			t.Errorf("got %+v, want the result %q", report, want)
+		}
+	}
+}
