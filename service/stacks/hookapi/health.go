@@ -26,7 +26,7 @@ func (w *waiter) ofHealth(c *control.Control, v *store.View, result api.HookResu
 	var failures []string
 	// A recheck sets the newest version in a range directly. Such an update has no status until the orchestrator begins it.
 	changing := slices.ContainsFunc(services, func(s *api.Service) bool {
-		return !s.Rollout().Begun() && updatedTo(v, s.ID) != "" && w.hasChanged(s, s.UpdatedAt) && outdated(v, s)
+		return !s.Rollout().Begun() && updatedTo(v, s.ID) != "" && w.hasChanged(s) && outdated(v, s)
 	})
 	for _, p := range serviceapi.Problems(c, v, services) {
 		switch {
@@ -46,7 +46,7 @@ func (w *waiter) ofHealth(c *control.Control, v *store.View, result api.HookResu
 		return result, false
 	}
 	for _, s := range services {
-		if u := health.StoredUpdate(s); u.RolledBackAutomatically() && u.StartedAt != nil && w.hasChanged(s, *u.StartedAt) {
+		if u := health.StoredUpdate(s); u.RolledBackAutomatically() && w.hasChanged(s) {
 			failures = append(failures, fmt.Sprintf("service %s: %s", s.Spec.Name, u.Message))
 		}
 	}

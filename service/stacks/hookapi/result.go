@@ -116,7 +116,7 @@ func (w *waiter) result(c *control.Control) (result api.HookResult, ended bool) 
 		const text = "the image of %s is not available on any node or from a registry: see \"shoal explain %s\""
 		return finalResult(result, fmt.Sprintf(text, strings.Join(missing, ", "), missing[0]))
 	}
-	if drift := gitapi.Drift(v, g); len(drift) > 0 && w.hadEnded(g.Last) {
+	if drift := gitapi.Drift(v, g); len(drift) > 0 && g.Last.AskedAtEnd < w.asked {
 		return finalResult(result, fmt.Sprintf("there is no new commit, and %s changed since the last commit was deployed: "+
 			"push a new commit, or run \"shoal stack deploy --git\" again", strings.Join(drift, ", ")))
 	}
@@ -126,21 +126,9 @@ func (w *waiter) result(c *control.Control) (result api.HookResult, ended bool) 
 	return w.ofHealth(c, v, result)
 }
 
-// hadEnded reports whether the deployment of a commit had ended before the webhook was called.
-func (w *waiter) hadEnded(d *api.GitDeployment) bool {
-	if d.AskedAtEnd == 0 { // A leader of release 0.4.0 has ended it.
-		return d.EndedAt.Before(w.hook.CalledAt)
-	}
-	return d.AskedAtEnd < w.asked
-}
-
-// hasChanged reports whether a service has had a new rollout since the webhook was called. at is when that would have
-// happened, which decides only for a round that a leader of release 0.4.0 has begun.
-func (w *waiter) hasChanged(s *api.Service, at time.Time) bool {
-	if w.hook.Before == nil {
-		return at.After(w.hook.CalledAt)
-	}
-	return s.Rollout().ID != w.hook.Before.Rollouts[s.ID]
+// hasChanged reports whether a service has had a new rollout since the webhook was called.
+func (w *waiter) hasChanged(s *api.Service) bool {
+	return w.hook.Before != nil && s.Rollout().ID != w.hook.Before.Rollouts[s.ID]
 }
 
 // imageDeployment returns the last deployment since the call that gives new images to the webhook's services, or nil.
@@ -184,7 +172,7 @@ func (w *waiter) ofServices(c *control.Control, v *store.View, h *api.Hook) (res
 			continue
 		case !s.Rollout().Begun() && outdated(v, s), u.InProgress():
 			return result, false
-		case given != image && !w.hasChanged(s, s.UpdatedAt):
+		case given != image && !w.hasChanged(s):
 			continue
 		case u.CompletedWithFailures():
 			if ended, failed = w.checkTasks(c, v, s); !ended {
