@@ -40,19 +40,6 @@ func ExtractBinary(packed, target string, platform Platform) error {
 	})
 }
 
-// CheckBinary returns an error unless the file is a Linux program for the platform.
-func CheckBinary(path string, platform Platform) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	if err := checkHeader(bufio.NewReader(file), platform); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	return nil
-}
-
 // checkHeader checks the field e_machine of an ELF header, and consumes nothing.
 func checkHeader(program *bufio.Reader, want Platform) error {
 	const machineOffset = 18

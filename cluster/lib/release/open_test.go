@@ -67,7 +67,6 @@ func TestOpen(t *testing.T) {
 		binary := filepath.Join(t.TempDir(), "shoal")
 		check(t, release.ExtractBinary(packed, binary, amd64))
 		wantError(t, release.ExtractBinary(packed, binary, arm64), "is for linux/amd64, not for linux/arm64")
-		check(t, release.CheckBinary(binary, amd64))
 		if content, _ := os.ReadFile(binary); !strings.HasSuffix(string(content), "1.2.3") {
 			t.Errorf("%s: extracted %q", location, content)
 		}
