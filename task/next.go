@@ -93,7 +93,8 @@ type situation struct {
 
 	// healthyWithin is how long the task may run before its health check passes for the first time. If it is 0, the
 	// check's own retries decide.
-	healthyWithin time.Duration
+	healthyWithin  time.Duration
+	mayConvertData bool // see api.Task.MayConvertData
 
 	hooks        hookState
 	postStartDue bool // the post_start hooks have yet to run
@@ -185,7 +186,9 @@ func (s situation) observe(now time.Time) step {
 		switch {
 		case s.status.Unhealthy:
 			return step{do: stop}
-		case c.Health == Unhealthy && !s.mayBecomeHealthy(now), s.hooks.postStartError != "":
+		case s.worksOnData() && !s.postStartDue && s.hooks.postStartError == "":
+			return s.observeDataWork(now)
+		case c.Health == Unhealthy && !s.mayBecomeHealthy(now) && !s.worksOnData(), s.hooks.postStartError != "":
 			// Keep the task's state until the container has stopped, because a replacement that started
 			// earlier would find the ports and volumes still in use. Until then, the managers only stop
 			// routing traffic to the task.

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -51,4 +52,23 @@ func (s situation) observeStart(now time.Time) step {
 		return s.become(swarm.TaskStateStarting, "starting", c.PortError, since)
 	}
 	return s.observePorts()
+}
+
+// IsOverdue reports whether a running container has used up the retries of its health check, or its time to open a port.
+func (c *Container) IsOverdue() bool {
+	return c.Phase == Running && (c.Health == Unhealthy || c.Health != Starting && c.PortError != "")
+}
+
+// worksOnData reports whether a task that is not ready in time must go on starting, because it may be converting its data.
+func (s situation) worksOnData() bool {
+	return s.mayConvertData && s.container.IsOverdue() && s.container.HasWritten && api.Before(s.status.State, swarm.TaskStateRunning)
+}
+
+// observeDataWork reports once that a task works on its data. The managers end that wait.
+func (s situation) observeDataWork(now time.Time) step {
+	if was := s.status.Reason; was != nil && was.Code == api.ReasonWorksOnData {
+		return step{}
+	}
+	text := cmp.Or(s.container.PortError, "its health check has not passed yet") + "; it may be converting its data"
+	return s.become(swarm.TaskStateStarting, "starting", text, s.startingSince(now)).withCode(api.ReasonWorksOnData)
 }

@@ -46,3 +46,31 @@ func TestFirstHealthCheckGetsTime(t *testing.T) {
 		t.Errorf("unhealthy after it was healthy: %+v", st)
 	}
 }
+
+func TestWorkOnDataGetsTime(t *testing.T) {
+	started := time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
+	now := started.Add(api.FirstHealthWithin + time.Minute)
+	for name, c := range map[string]Container{"unhealthy": {Health: Unhealthy}, "a closed port": {PortError: "port 80 is closed"}} {
+		c.Phase = Running
+		s := situation{
+			desired: swarm.TaskStateRunning, healthyWithin: api.FirstHealthWithin, mayConvertData: true, container: &c,
+			status: status{TaskStatus: swarm.TaskStatus{State: swarm.TaskStateStarting, Timestamp: started}},
+		}
+		fails := func() bool {
+			st := next(s, now).status
+			return st != nil && (st.Unhealthy || st.State == swarm.TaskStateRunning && st.Err != "")
+		}
+		if !fails() {
+			t.Errorf("%s: a task that has not written gets more time", name)
+		}
+		c.HasWritten = true
+		s.status = *next(s, now).status
+		if s.status.Reason == nil || s.status.Reason.Code != api.ReasonWorksOnData || next(s, now) != (step{}) {
+			t.Errorf("%s: a task that has written has the status %+v", name, s.status)
+		}
+		s.mayConvertData = false
+		if !fails() {
+			t.Errorf("%s: the task goes on after its time", name)
+		}
+	}
+}

@@ -107,6 +107,7 @@ type Container struct {
 	HealthOutput string
 	// HasHealthCheck is true if Health comes from a health check, and not from probes of the ports.
 	HasHealthCheck bool
+	StartedAt      time.Time
 	FinishedAt     time.Time
 	// Ports are the host ports that are published directly for this container.
 	Ports []swarm.PortConfig
@@ -121,6 +122,8 @@ type Container struct {
 	ImageVolumes []api.ImageVolume
 	// NewData lists the volumes and host paths that were empty before an exited container, and have files now.
 	NewData []string
+	// HasWritten is set if a container that IsOverdue has changed its volumes or host paths since it started.
+	HasWritten bool
 	// Warnings are the warnings that Create returned. There are none if the container was discovered in another way.
 	Warnings []api.Note
 }

@@ -23,6 +23,7 @@ const (
 	ReasonVolumeMissing  ReasonCode = "VolumeMissing"  // The volume's home node has lost the data.
 	ReasonStartFailed    ReasonCode = "StartFailed"    // The engine could not start the container.
 	ReasonNotHealthyYet  ReasonCode = "NotHealthyYet"  // The health check fails, but the task has never been healthy and still has time to start.
+	ReasonWorksOnData    ReasonCode = "WorksOnData"    // The task is not ready in time, but gets more time because its new image has written to its data.
 	ReasonOOMKilled      ReasonCode = "OOMKilled"      // The kernel has killed the task for lack of memory.
 	ReasonStoppedOutside ReasonCode = "StoppedOutside" // Something other than shoal has stopped the container.
 	ReasonInterrupted    ReasonCode = "Interrupted"    // The container has ended with its engine or host, or was killed or removed outside of shoal.

@@ -58,6 +58,9 @@ type Task struct {
 	// Confirmed applies to a task that was marked for shutdown only because its node was down (see
 	// Resumable). It is set when the node is ready again and has reported the task's status.
 	Confirmed bool `json:",omitempty"`
+	// MayConvertData is set while a task with a new image has taken over the data of its predecessor, and still has time to
+	// start. If the task has written to that data, its node ignores failed health checks and closed ports meanwhile.
+	MayConvertData bool `json:",omitempty"`
 	// Exposed is the only TCP port that the image exposes. It is set if the service has routes in the
 	// built-in reverse proxy or can scale to zero. It is 0 if the image exposes no TCP port or several.
 	Exposed uint16 `json:",omitempty"`

@@ -79,6 +79,11 @@ type execution struct {
 
 func (d *execution) changesOnlyImages() bool { return d.request != nil && len(d.request.Images) > 0 }
 
+// hasDefaultTimeout reports whether the timeout is the default for deployments from git. It does not interrupt work on data.
+func (d *execution) hasDefaultTimeout() bool {
+	return d.Unattended && d.Timeout == api.DefaultGitTimeout
+}
+
 // errRepeat marks an error after which the leader must run the deployment again.
 var errRepeat = errors.New("the deployment was interrupted")
 

@@ -64,12 +64,7 @@ func (a *applier) newWaiter(services []Operation, ended map[string]bool) *waiter
 
 func (w *waiter) run(ctx context.Context) error {
 	w.answered = time.Now()
-	var deadline <-chan time.Time
-	if w.Timeout > 0 {
-		timer := time.NewTimer(w.Timeout)
-		defer timer.Stop()
-		deadline = timer.C
-	}
+	began, extension := time.Now(), time.Duration(0)
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
 	for {
@@ -98,11 +93,15 @@ func (w *waiter) run(ctx context.Context) error {
 			w.awaitOldTasks(ctx)
 			return w.report(ctx, false)
 		}
+		if w.hasDefaultTimeout() && w.ChangesData() {
+			extension = min(time.Since(began), decide.MaxDataWait)
+		}
+		if w.Timeout > 0 && time.Since(began) >= w.Timeout+extension {
+			return w.report(ctx, true)
+		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-deadline:
-			return w.report(ctx, true)
 		case <-poll.C:
 		}
 	}
@@ -169,6 +168,7 @@ func (w *waiter) look(ctx context.Context) error {
 		seen.Down = w.down
 		f.Observe(seen, w.answered)
 		w.warn(f.CheckNewData(w.stack, seen, w.ended)...)
+		w.warn(f.CheckDataWork(seen)...)
 		w.stalls.Check(f, seen, w.answered)
 		w.logMigrations(ctx, f, seen)
 	}

@@ -67,7 +67,7 @@ func OfTask(t Task) Verdict {
 		return Verdict{api.Waiting, s.Err}
 	case t.Failures > 0:
 		return Verdict{api.Failing, cmp.Or(s.Err, "it is restarted after a failure")}
-	case t.Unschedulable(), t.Reason.Code == api.ReasonBackoff, t.Reason.Code == api.ReasonNotHealthyYet:
+	case t.Unschedulable(), t.Reason.Code == api.ReasonBackoff, t.Reason.Code == api.ReasonNotHealthyYet, t.WorksOnData():
 		return Verdict{api.Waiting, s.Err}
 	case s.Err != "" && t.Reason.Code != api.ReasonPulling:
 		return Verdict{api.Failing, s.Err}

@@ -307,9 +307,10 @@ func (p *settleView) settledTask(s *slot) *task {
 }
 
 // keepsSlotOpen reports whether the next plan must see a task again: this plan's change to it may still fail to
-// commit, or failuresByNode must count its recent failure.
+// commit, its time to convert data may end, or failuresByNode must count its recent failure.
 func (p *settleView) keepsSlotOpen(t *task) bool {
-	return t.gone || t.Task != t.before || failedAttempt(t) && p.now.Sub(t.Status.Timestamp) < nodeFailureWindow
+	hasDeadline := t.MayConvertData && t.wanted()
+	return hasDeadline || t.gone || t.Task != t.before || failedAttempt(t) && p.now.Sub(t.Status.Timestamp) < nodeFailureWindow
 }
 
 // watched reports whether an update has finished monitoring a slot whose new task is running.

@@ -22,6 +22,7 @@ func (p *startPlanner) promote() {
 				t.edit().DesiredState = swarm.TaskStateReady
 			}
 			showTurnWait(t)
+			p.limitDataWork(t)
 			if t.over() || p.heldByVolumes(t) || t.DesiredState != swarm.TaskStateReady {
 				continue
 			}
@@ -56,6 +57,7 @@ func (p *startPlanner) promote() {
 			if limit > 0 {
 				n.StartBy = new(p.now.Add(limit))
 			}
+			n.MayConvertData = p.mayConvertData(s, t)
 			if inBackoff(n) {
 				n.ClearError()
 			}

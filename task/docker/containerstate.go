@@ -24,6 +24,9 @@ func observed(in *container.InspectResponse) *task.Container {
 	}
 	c.Phase = phase(st.Status)
 	c.PID, c.ExitCode, c.OOMKilled, c.Error = st.Pid, st.ExitCode, st.OOMKilled, oneLine(st.Error)
+	if at, err := time.Parse(time.RFC3339Nano, st.StartedAt); err == nil && at.Year() > 1 {
+		c.StartedAt = at
+	}
 	if at, err := time.Parse(time.RFC3339Nano, st.FinishedAt); err == nil && at.Year() > 1 {
 		c.FinishedAt = at
 	}

@@ -30,6 +30,7 @@ type Executor struct {
 // NewExecutor returns an Executor that checks volumes and delegates all container operations to inner.
 func NewExecutor(inner task.Executor, engine Engine) *Executor {
 	node, _ := os.Hostname() // the hostname is only used in messages, so an error can be ignored
+	inner = watchWrites(inner, engine)
 	return &Executor{Executor: watchNewData(inner, engine), engine: engine, node: node, containers: map[string][]api.TaskVolume{}}
 }
 

@@ -29,6 +29,8 @@ type Follower struct {
 	// firstTask is set if a task has failed on new data. nextStep then says how to start over.
 	firstTask *failedFirstTask
 	nextStep  string
+	// changesData is set while a task migrates or converts data, and hasWorkedOnData once a conversion was seen.
+	changesData, hasWorkedOnData bool
 }
 
 // NewFollower returns the follower of a service that a deployment has just written, or has found unchanged.

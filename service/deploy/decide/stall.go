@@ -78,13 +78,12 @@ func finishedTasks(o health.Observation) (n int) {
 	return n
 }
 
-// isWorking reports whether a pull or a migration of the service is running. Neither has a known duration.
+// isWorking reports whether a pull, a migration or a conversion of data is running. None of them has a known duration.
 func isWorking(o health.Observation) bool {
 	for _, t := range o.Tasks {
-		isMigration := api.Job(o.Service.Spec.Mode) || t.Labels[api.OneOffLabel] == string(api.OneOffBefore)
 		isPulling := t.Status.State == swarm.TaskStatePreparing && o.Task(t).Reason.Code == api.ReasonPulling
 		// A task on a node that is down keeps its last status.
-		if !o.Down[t.NodeID] && (isPulling || isMigration && t.Status.State == swarm.TaskStateRunning) {
+		if !o.Down[t.NodeID] && (isPulling || mayChangeData(o, t)) {
 			return true
 		}
 	}

@@ -85,6 +85,7 @@ func conditions(f facts) (all []condition) {
 		if !s.Settings().Stopped {
 			all = append(all, f.taskConditions(s)...)
 			all = append(all, updateConditions(s)...)
+			all = append(all, f.slowStartConditions(s)...)
 			all = append(all, f.routeConditions(s)...)
 		}
 		if name := s.Spec.Name; s.Followed != nil && s.Followed.Problem != "" {

@@ -1,0 +1,46 @@
+package orchestrator
+
+import (
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/health"
+	"shoal/service/rules/specs"
+)
+
+// Many programs convert their data when a new version starts. Stopping one half way, and starting the old version on the
+// result, does more harm than waiting. The leader says which tasks may be doing that, and for how long. Their nodes
+// observe whether they have written anything.
+
+// mayConvertData reports whether a task that is about to run brings a new image to data that its predecessor has left.
+func (p *startPlanner) mayConvertData(s *slot, t *task) bool {
+	spec := &p.revision(t).Spec
+	isUpdate := p.updating() && p.rollout.Kind == api.RolloutUpdate && t.Revision == p.service.Revision && t.Attempts == 0
+	hasData := api.WritesMounts(spec) || len(api.ProjectFileMounts(spec)) > 0
+	if !isUpdate || !hasData || !api.HasComposeRules(spec.Labels) || p.service.Settings().StartTimeout > 0 || len(s.wanted()) > 1 {
+		return false
+	}
+	previous, ok := p.revisions[p.service.PreviousRevision]
+	wasInterrupted := func(o *task) bool { return o.MayConvertData && o.Revision == p.service.PreviousRevision }
+	return ok && specs.ImageOf(&previous.Spec) != specs.ImageOf(spec) || slices.ContainsFunc(s.tasks, wasInterrupted)
+}
+
+// limitDataWork ends the additional time of a task when the task is ready or the time is over. It reads the service's
+// present start timeout, so that a user can allow more time without a restart.
+func (p *startPlanner) limitDataWork(t *task) {
+	if !t.MayConvertData {
+		return
+	}
+	switch t.Status.State {
+	case swarm.TaskStateRunning:
+		t.edit().MayConvertData = false
+	case swarm.TaskStateStarting:
+		if end, waits := p.periodEnd(t.Status.Timestamp, health.DataWorkLimit(&p.service.Spec)); waits {
+			p.replanAt(end)
+		} else {
+			t.edit().MayConvertData = false
+		}
+	}
+}
