@@ -63,6 +63,7 @@ type execution struct {
 	request       *api.DeploymentRequest
 	journal       Journal
 	isLastAttempt bool
+	submittedAt   time.Time
 	submitter     submitterWait
 	// confirmedRelease is Job.Confirmed.
 	confirmedRelease string
@@ -147,6 +148,11 @@ func (d *execution) isInterrupted(ctx context.Context, err error) bool {
 }
 
 func (d *execution) planAndApply(ctx context.Context) (err error) {
+	if d.rollbackTo == 0 && !d.start.Recorded && !d.checkpoint.Data.IsPrepared {
+		if err := d.awaitMigrations(ctx); err != nil {
+			return err
+		}
+	}
 	if d.IfIndex != nil && !d.start.Recorded && !d.checkpoint.Data.IsPrepared {
 		if err := d.begin(ctx); err != nil {
 			return err
@@ -204,12 +210,13 @@ func (d Deployer) executionOf(job Job) (*execution, error) {
 		request:          request,
 		journal:          job.Journal,
 		isLastAttempt:    job.IsLastAttempt,
+		submittedAt:      time.Now().Add(-job.Elapsed),
 		confirmedRelease: job.Confirmed,
 		checkpoint:       &decide.Checkpoint{},
 	}
 	run.start = &run.checkpoint.Deployment
 	if run.outlastsSubmitter(run.policy) {
-		run.submitter = submitterWait{detach: run.Detach, timeout: run.Timeout, began: time.Now().Add(-job.Elapsed)}
+		run.submitter = submitterWait{detach: run.Detach, timeout: run.Timeout}
 		run.Detach, run.Timeout = false, 0
 	}
 	if len(job.Checkpoint) > 0 {
@@ -264,7 +271,6 @@ func optionsOf(request *api.DeploymentRequest) Options {
 type submitterWait struct {
 	detach  bool
 	timeout time.Duration
-	began   time.Time
 	ended   bool
 }
 
@@ -276,7 +282,7 @@ func (w *waiter) releaseSubmitter(ctx context.Context, isWritten bool) {
 	case s.ended:
 		return
 	case s.detach && isWritten:
-	case s.timeout > 0 && time.Since(s.began) >= s.timeout:
+	case s.timeout > 0 && time.Since(w.submittedAt) >= s.timeout:
 		report, ok := errors.AsType[*RolloutError](w.report(ctx, true))
 		if !ok {
 			return

@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/service/compose"
 	"shoal/service/health"
 )
 
@@ -33,4 +34,37 @@ func (f *Follower) CheckDataWork(o health.Observation) (warnings []string) {
 // ChangesData reports whether a revert would now interrupt a migration or a conversion of data.
 func (p *Progress) ChangesData() bool {
 	return slices.ContainsFunc(p.Followers, func(f *Follower) bool { return f.changesData && !f.Done() })
+}
+
+// RunningMigration returns the name of a service whose migration is running, or "". A migration is a pre-update command,
+// or a job for which the stack that is to be deployed waits. Other jobs may run for hours, and delay nothing.
+func RunningMigration(stack *compose.Stack, services []swarm.Service, tasks []swarm.Task, down map[string]bool) string {
+	specs := map[string]*swarm.ServiceSpec{}
+	for i, s := range services {
+		specs[s.ID] = &services[i].Spec
+	}
+	for _, t := range tasks {
+		spec := specs[t.ServiceID]
+		runs := t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting
+		if spec == nil || !runs || down[t.NodeID] || !health.ListedTask(t, nil).Wanted {
+			continue
+		}
+		if kind := t.Labels[api.OneOffLabel]; kind == string(api.OneOffBefore) || kind == "" && isMigrationJob(stack, spec) {
+			return spec.Name
+		}
+	}
+	return ""
+}
+
+func isMigrationJob(stack *compose.Stack, spec *swarm.ServiceSpec) bool {
+	if !api.Job(spec.Mode) || spec.Labels[api.ScheduleLabel] != "" {
+		return false
+	}
+	waitsForJob := func(d compose.Dependency) bool {
+		return d.Condition == compose.Completed && stack.Name+"_"+d.Key == spec.Name
+	}
+	isAwaited := slices.ContainsFunc(stack.Services, func(s compose.Service) bool { return slices.ContainsFunc(s.After, waitsForJob) })
+	// A Compose service becomes a job when another service waits for it. The new stack may no longer say so.
+	staysJob := slices.ContainsFunc(stack.Services, func(s compose.Service) bool { return s.Spec.Name == spec.Name && api.Job(s.Spec.Mode) })
+	return isAwaited || api.HasComposeRules(spec.Labels) && !staysJob
 }
