@@ -79,6 +79,9 @@ func (w *waiter) run(ctx context.Context) error {
 		if err := w.look(ctx); err != nil && ctx.Err() == nil {
 			return err
 		}
+		if err := w.retryEarlyFailures(ctx); err != nil {
+			return err
+		}
 		w.FailSidecars()
 		if err := w.removePostponed(ctx); err != nil {
 			return err

@@ -36,6 +36,8 @@ type Change struct {
 	Before *swarm.UpdateStatus
 	// FailedBefore has the IDs of the tasks that had failed before the deployment.
 	FailedBefore map[string]bool
+	// IsRetry is set if the cause of those failures is gone, so that only a new failure shows a crash loop.
+	IsRetry bool
 }
 
 // Rollout follows one service of a deployment until its result is known. Unlike a Watch, it gives up on tasks that
@@ -94,7 +96,7 @@ func (r *Rollout) Observe(o Observation, now time.Time) {
 	counts := r.tally(o, now)
 	u := o.Update()
 	stuck := r.LacksNode() && now.Sub(r.stuck) >= UnplaceableFor
-	crashLoop := counts.most >= CrashLoopFailures
+	crashLoop := counts.most >= CrashLoopFailures && (counts.any || !r.change.IsRetry)
 	switch {
 	case err != nil && u.BeforeFailed() && r.RollingBack():
 		r.end(RolledBack, err.Error())

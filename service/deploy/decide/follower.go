@@ -27,8 +27,10 @@ type Follower struct {
 	// pausedSince is the time since which an unchanged service has been seen with a paused update that it has not finished.
 	pausedSince time.Time
 	// firstTask is set if a task has failed on new data. nextStep then says how to start over.
-	firstTask *failedFirstTask
-	nextStep  string
+	firstTask    *failedFirstTask
+	nextStep     string
+	hasReadyTask bool
+	early        earlyFailure
 	// changesData is set while a task migrates or converts data, and hasWorkedOnData once a conversion was seen.
 	changesData, hasWorkedOnData bool
 }
@@ -48,6 +50,7 @@ func (f *Follower) Observe(o health.Observation, now time.Time) {
 	o = f.Own(o)
 	f.Rollout.Observe(o, now)
 	f.spec = o.Service.Spec
+	f.hasReadyTask = slices.ContainsFunc(o.Tasks, func(t swarm.Task) bool { return o.Task(t).Serves() })
 	u := o.Update()
 	f.Update = u
 	commandFailed := u.BeforeStuck() || u.BeforeFailed() && f.RollingBack()
@@ -89,7 +92,7 @@ func (f *Follower) meets(d compose.Dependency) bool {
 	switch {
 	case d.Condition == compose.Applied:
 		return true
-	case !f.prepared:
+	case !f.prepared, f.awaitsRetry():
 		return false
 	case d.Condition == Prepared, d.Optional && f.Done():
 		return true

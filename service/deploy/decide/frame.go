@@ -41,6 +41,8 @@ func Frame(followers []*Follower) health.Frame {
 // state returns the progress of the service in one line.
 func (f *Follower) state() string {
 	switch {
+	case f.awaitsRetry():
+		return "waiting for its dependencies"
 	case f.Result == health.RolledBack:
 		return "rolled back"
 	case f.Result == health.Succeeded:

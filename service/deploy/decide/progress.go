@@ -63,6 +63,11 @@ func (p *Progress) Recheck() (again bool) {
 		if !f.Changed() && f.Result == health.Succeeded && !api.Job(f.Service.Spec.Mode) {
 			f.Result, again = health.Pending, true
 			p.rechecked[f] = true
+			// The service was not observed while its dependencies were restarting.
+			wasRestarted := func(d *Follower) bool { return d.Changed() && !api.Job(d.Service.Spec.Mode) }
+			if f.early == noEarlyFailure && slices.ContainsFunc(p.dependenciesOf(f), wasRestarted) {
+				f.early = failedEarly
+			}
 		}
 	}
 	return again
@@ -89,7 +94,7 @@ func (p *Progress) FailSidecars() {
 			continue
 		}
 		for _, first := range p.Followers {
-			if name := first.Service.Spec.Name; first.Result == health.Failed && startsAfter(f.Service, name) {
+			if name := first.Service.Spec.Name; first.Result == health.Failed && !first.awaitsRetry() && startsAfter(f.Service, name) {
 				f.Result, f.Why = health.Failed, "its tasks start after those of "+name+", which has failed"
 			}
 		}
