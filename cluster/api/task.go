@@ -61,6 +61,8 @@ type Task struct {
 	// MayConvertData is set while a task with a new image has taken over the data of its predecessor, and still has time to
 	// start. If the task has written to that data, its node ignores failed health checks and closed ports meanwhile.
 	MayConvertData bool `json:",omitempty"`
+	// HadNoNode is set if the task replaces a task that no node had accepted. An update does not wait for it to get a node.
+	HadNoNode bool `json:",omitempty"`
 	// Exposed is the only TCP port that the image exposes. It is set if the service has routes in the
 	// built-in reverse proxy or can scale to zero. It is 0 if the image exposes no TCP port or several.
 	Exposed uint16 `json:",omitempty"`

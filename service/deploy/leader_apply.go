@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/service/compose"
+	"shoal/service/deploy/decide"
 	"shoal/service/health"
 	"shoal/service/rules/autoscale"
 )
@@ -80,12 +81,15 @@ func (d *execution) apply(ctx context.Context, plan *Plan) error {
 }
 
 // endedTasks returns the IDs of the tasks that had already stopped before the deployment began. Failures of
-// these tasks are not counted as failures of the deployment.
+// these tasks are not counted as failures of the deployment. In the first run, it also notes the tasks in the checkpoint.
 func (d *execution) endedTasks(ctx context.Context, services []Operation) (map[string]bool, error) {
 	if !slices.ContainsFunc(services, func(op Operation) bool { return op.ID != "" }) {
 		return nil, nil
 	}
 	tasks, err := d.docker.TaskList(ctx, swarm.TaskListOptions{Filters: StackFilter(d.stack.Name)})
+	if !d.start.Recorded {
+		d.start.Unplaced = decide.UnplacedReplicas(tasks)
+	}
 	ended := map[string]bool{}
 	for _, t := range tasks {
 		if !d.start.Recorded {

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -88,11 +89,7 @@ func (w *waiter) run(ctx context.Context) error {
 		}
 		w.emit(Progress{Frame: decide.Frame(w.Followers)})
 		if w.Finished() && !w.Recheck() {
-			for _, f := range w.Followers {
-				if f.Result == health.Succeeded && f.Changed() {
-					w.warn(TaskWarnings(ctx, w.cluster, swarm.Service{ID: f.ID, Spec: f.Service.Spec})...)
-				}
-			}
+			w.warnOfTasks(ctx)
 			w.awaitOldTasks(ctx)
 			return w.report(ctx, false)
 		}
@@ -106,6 +103,20 @@ func (w *waiter) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-poll.C:
+		}
+	}
+}
+
+// warnOfTasks reports the problems of the changed services that have succeeded.
+func (w *waiter) warnOfTasks(ctx context.Context) {
+	for _, f := range w.Followers {
+		if f.Result != health.Succeeded || !f.Changed() {
+			continue
+		}
+		w.warn(TaskWarnings(ctx, w.cluster, swarm.Service{ID: f.ID, Spec: f.Service.Spec})...)
+		if f.StillUnplaced > 0 {
+			const text = "service %s still has no node for %d of its replicas: see 'shoal service explain %[1]s'"
+			w.warn(fmt.Sprintf(text, f.Service.Spec.Name, f.StillUnplaced))
 		}
 	}
 }
@@ -126,7 +137,9 @@ func (w *waiter) applyReady(ctx context.Context) error {
 			return err
 		}
 		change := health.Change{Changed: done.changed, Rollout: done.rollout, Before: done.before, FailedBefore: w.ended}
-		w.Followers = append(w.Followers, decide.NewFollower(step.Service, done.id, change))
+		f := decide.NewFollower(step.Service, done.id, change)
+		f.UnplacedBefore = w.start.Unplaced[done.id]
+		w.Followers = append(w.Followers, f)
 	}
 	for _, step := range w.Pending {
 		for _, d := range step.Service.After {

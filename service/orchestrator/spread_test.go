@@ -111,3 +111,19 @@ func TestRollbackKeepsTasksSpread(t *testing.T) {
 		}
 	}
 }
+
+func TestReplicaWithoutANodeBlocksNoUpdate(t *testing.T) {
+	for fate, state := range map[string]swarm.UpdateState{"": swarm.UpdateStateCompleted, "crash 1s": swarm.UpdateStateRollbackCompleted} {
+		inWorld(t, 2, func(w *world) {
+			w.onlyV2(fate)
+			w.create(3, "v1", fromCompose, atMostPerNode(1))
+			w.wait(time.Minute)
+			w.change("v2")
+			w.wait(2 * time.Minute)
+			w.expectUpdate(state, "")
+			if len(w.tasks(func(t *api.Task) bool { return isRunning(t) && t.Revision == w.service().Revision })) != 2 {
+				t.Errorf("want two tasks of the service's revision%s", w.dump())
+			}
+		})
+	}
+}

@@ -53,7 +53,7 @@ func (p *rolloutPlanner) adopt() {
 // where the previous leader stopped.
 func (p *rolloutPlanner) update() {
 	defer p.cancelUnprepared()
-	filled := slices.DeleteFunc(p.filled(), p.hasTaskOnDownNode)
+	filled := p.withoutUnplaced(slices.DeleteFunc(p.filled(), p.hasTaskOnDownNode))
 	outdated := p.settled.hasOutdated() || slices.ContainsFunc(filled, func(s *slot) bool {
 		_, old := s.split(p.service.Revision)
 		return old != nil
@@ -218,7 +218,7 @@ func (p *rolloutPlanner) replaceNext(filled []*slot, c swarm.UpdateConfig) {
 		if !p.progress.worthKeeping(old) {
 			old.stop()
 		}
-		p.create(s, p.service.Revision)
+		p.create(s, p.service.Revision).HadNoNode = p.unschedulable(old)
 	}
 }
 

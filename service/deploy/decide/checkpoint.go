@@ -28,6 +28,8 @@ type Start struct {
 	Takeovers []SavedTakeover `json:",omitempty"`
 	// Staying names the existing services that the deployment does not remove.
 	Staying []string `json:",omitempty"`
+	// Unplaced has the number of replicas that no node had accepted, by the service's ID.
+	Unplaced map[string]int `json:",omitempty"`
 }
 
 // DataProgress is the part of a checkpoint that is about replacing a stack's data.

@@ -18,6 +18,8 @@ type Follower struct {
 	*health.Rollout
 	Service *compose.Service
 	ID      string
+	// UnplacedBefore is the number of replicas that had no node before the deployment. StillUnplaced of them are not awaited.
+	UnplacedBefore, StillUnplaced int
 	// prepared is set if the service has no pre-update command that is still running or has failed.
 	prepared bool
 	// spec is the service's spec at the last observation.
@@ -48,9 +50,9 @@ const pausedFor = 5 * time.Second
 // Observe evaluates one observation of the service.
 func (f *Follower) Observe(o health.Observation, now time.Time) {
 	o = f.Own(o)
-	f.Rollout.Observe(o, now)
 	f.spec = o.Service.Spec
 	f.hasReadyTask = slices.ContainsFunc(o.Tasks, func(t swarm.Task) bool { return o.Task(t).Serves() })
+	f.Rollout.Observe(f.withoutUnplaced(o), now)
 	u := o.Update()
 	f.Update = u
 	commandFailed := u.BeforeStuck() || u.BeforeFailed() && f.RollingBack()
