@@ -15,7 +15,6 @@ import (
 	"shoal/cluster/lib/secret/redact"
 	"shoal/service/compose"
 	"shoal/service/deploy/decide"
-	"shoal/service/health"
 )
 
 // A deployment ends whole: after a failure, it reverts its changes with a rollback to the previous release.
@@ -183,6 +182,8 @@ func (d *execution) scopeOfRevert(ctx context.Context, failed *execution) (decid
 		DeploymentID: failed.id,
 		Checkpoint:   d.checkpoint,
 		After:        dependencies(failed.stack),
+		Deployed:     failed.stack.Services,
+		HadSucceeded: failed.hadSucceeded,
 		Whole:        whole,
 		Services:     services,
 		Observed:     map[string]health.Observation{},

@@ -67,6 +67,8 @@ type execution struct {
 	submitter     submitterWait
 	// confirmedRelease is Job.Confirmed.
 	confirmedRelease string
+	// hadSucceeded is set if tasks have crashed after the deployment's success.
+	hadSucceeded bool
 
 	checkpoint *decide.Checkpoint
 	// start is the part of the checkpoint that belongs to this deployment, which may be the revert of another one.
@@ -212,6 +214,7 @@ func (d Deployer) executionOf(job Job) (*execution, error) {
 		isLastAttempt:    job.IsLastAttempt,
 		submittedAt:      time.Now().Add(-job.Elapsed),
 		confirmedRelease: job.Confirmed,
+		hadSucceeded:     job.Abort != nil && len(job.Abort.Services) > 0,
 		checkpoint:       &decide.Checkpoint{},
 	}
 	run.start = &run.checkpoint.Deployment

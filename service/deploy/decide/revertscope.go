@@ -4,11 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"shoal/cluster/api"
+	"shoal/service/compose"
 	"shoal/service/health"
-	"shoal/service/rules/writers"
 )
 
 // Revert has the facts that decide what the revert of a failed deployment covers.
@@ -18,6 +16,9 @@ type Revert struct {
 	DeploymentID string
 	Checkpoint   *Checkpoint
 	After        map[string][]api.Dependency
+	// Deployed has the services of the failed deployment, with their builds. HadSucceeded is set if it has failed only later.
+	Deployed     []compose.Service
+	HadSucceeded bool
 	// Whole is the rollback of the whole stack to the target release.
 	Whole api.Rollback
 	// Services are those that the stack has now. Observed has those that the deployment has changed, by name.
@@ -74,18 +75,12 @@ func (r Revert) isReverted(service string, kept []string) bool {
 
 // wasRestored reports whether an earlier run of the revert has restored a service.
 func (r Revert) wasRestored(s api.ServiceWithReason) bool {
-	return s.RecentRollouts().FromRelease(r.DeploymentID+api.RevertSuffix) != nil
+	return r.Observed[s.Spec.Name].Rollouts.FromRelease(r.DeploymentID+api.RevertSuffix) != nil
 }
 
 // keptServices names the changed services that the revert leaves as they are, and says why.
 func (r Revert) keptServices() (kept, notes []string) {
 	kept = slices.Clone(r.Checkpoint.Target.Keep)
-	var fellBack []swarm.ServiceSpec // the services that their own failure action has returned to the earlier release
-	for _, s := range r.Services {
-		if hasFallenBack(s.RecentRollouts(), r.DeploymentID) {
-			fellBack = append(fellBack, s.Spec)
-		}
-	}
 	for _, s := range r.Services {
 		name := s.Spec.Name
 		seen, isChanged := r.Observed[name]
@@ -97,9 +92,7 @@ func (r Revert) keptServices() (kept, notes []string) {
 			kept = append(kept, name)
 			notes = append(notes, fmt.Sprintf("job %s was not rolled back, because it has already completed", name))
 		}
-		older := earlierWriters(&s.Spec, r.Whole)
-		hasRun := slices.ContainsFunc(seen.Tasks, func(t swarm.Task) bool { return mayHaveRun(t, s.Spec.TaskTemplate.ContainerSpec.Image) })
-		if len(older) > 0 && hasRun && !sharesAllData(&s.Spec, fellBack) {
+		if older := earlierWriters(&s.Spec, r.Whole); len(older) > 0 && r.staysOnItsData(&s.Spec) {
 			kept = append(append(kept, name), older...)
 			notes = append(notes, fmt.Sprintf("service %s was not rolled back, because its new image has already run on its data: "+
 				"if the earlier image can read that data, run 'shoal stack rollback --to %d %s'", name, r.Whole.To.Number, r.Stack))
@@ -131,54 +124,4 @@ func revertsJob(rollback api.Rollback, name string) bool {
 		}
 	}
 	return slices.Contains(rollback.Remove, name)
-}
-
-// earlierWriters names the services of a rollback that would run another image on the data of a current service: the
-// service's own earlier version, or a service that it has replaced. A job is restored without a run, so it is never one.
-func earlierWriters(current *swarm.ServiceSpec, rollback api.Rollback) (names []string) {
-	if api.Job(current.Mode) || !writers.IsActive(current) {
-		return nil
-	}
-	isNew := slices.Contains(rollback.Remove, current.Name)
-	for _, s := range rollback.Services {
-		isOtherImage := s.Spec.TaskTemplate.ContainerSpec.Image != current.TaskTemplate.ContainerSpec.Image
-		takesItsPlace := s.Changes && !api.Job(s.Spec.Mode) && (isNew || s.Spec.Name == current.Name)
-		if takesItsPlace && isOtherImage && len(writers.SharedData(&s.Spec, current)) > 0 {
-			names = append(names, s.Spec.Name)
-		}
-	}
-	return names
-}
-
-// hasFallenBack reports whether a service has rolled back the update that a deployment requested.
-func hasFallenBack(rollouts api.Rollouts, deployment string) bool {
-	return slices.ContainsFunc(rollouts, func(r api.Rollout) bool { return r.Release == deployment && r.Result == api.RolloutRolledBack })
-}
-
-// sharesAllData reports whether other services write all the data of a service, too. If those services already run the
-// earlier release again, holding back the service would protect nothing, and leave the application with two versions.
-func sharesAllData(spec *swarm.ServiceSpec, others []swarm.ServiceSpec) bool {
-	var shared []string
-	for _, other := range others {
-		if other.Name != spec.Name {
-			shared = append(shared, writers.SharedData(spec, &other)...)
-		}
-	}
-	return !slices.ContainsFunc(writers.SharedData(spec, spec), func(name string) bool { return !slices.Contains(shared, name) })
-}
-
-// mayHaveRun reports whether a task has started an image, or is just starting it.
-func mayHaveRun(t swarm.Task, image string) bool {
-	if t.Spec.ContainerSpec == nil || t.Spec.ContainerSpec.Image != image {
-		return false
-	}
-	switch t.Status.State {
-	case swarm.TaskStateStarting, swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateOrphaned:
-		return true
-	case swarm.TaskStateReady:
-		return t.DesiredState == swarm.TaskStateRunning
-	case swarm.TaskStateShutdown:
-		return t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
-	}
-	return false
 }

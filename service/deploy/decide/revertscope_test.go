@@ -11,30 +11,6 @@ import (
 	"shoal/service/health"
 )
 
-func TestRollbackOfAnEarlierDeploymentDoesNotCount(t *testing.T) {
-	rollouts := api.Rollouts{{Release: "yesterday", Result: api.RolloutRolledBack}, {Kind: api.RolloutRollback, Result: api.RolloutSucceeded}}
-	if !hasFallenBack(rollouts, "yesterday") || hasFallenBack(rollouts, "today") {
-		t.Error("the rollback must count only for the deployment whose update has failed")
-	}
-}
-
-func TestServiceFollowsTheRollbackOfTheWritersOfAllItsData(t *testing.T) {
-	writer := func(name string, volumes ...string) swarm.ServiceSpec {
-		container := &swarm.ContainerSpec{Image: "app:1"}
-		for _, v := range volumes {
-			container.Mounts = append(container.Mounts, mount.Mount{Type: mount.TypeVolume, Source: v, Target: "/" + v})
-		}
-		return swarm.ServiceSpec{Annotations: swarm.Annotations{Name: name}, TaskTemplate: swarm.TaskSpec{ContainerSpec: container}}
-	}
-	rolledBack := []swarm.ServiceSpec{writer("web", "media")}
-	if !sharesAllData(new(writer("worker", "media")), rolledBack) {
-		t.Error("the worker is held back, although the earlier release already runs on its data")
-	}
-	if sharesAllData(new(writer("indexer", "media", "index")), rolledBack) {
-		t.Error("a service with data of its own would be downgraded")
-	}
-}
-
 func TestScopeOfRevert(t *testing.T) {
 	spec := func(name, image string) swarm.ServiceSpec {
 		s := specWith(image)
@@ -46,7 +22,8 @@ func TestScopeOfRevert(t *testing.T) {
 	}
 	for newTasks, want := range map[swarm.TaskState]string{
 		swarm.TaskStateRejected: "restored [db web], removed [added], untouched [other]",
-		swarm.TaskStateFailed:   "restored [web], removed [], untouched [added db other]",
+		swarm.TaskStateFailed:   "restored [db web], removed [added], untouched [other]",
+		swarm.TaskStateRunning:  "restored [web], removed [], untouched [added db other]",
 	} {
 		revert := Revert{
 			DeploymentID: "d1",

@@ -1,0 +1,143 @@
+package decide
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+	"shoal/service/rules/specs"
+	"shoal/service/rules/writers"
+)
+
+// A revert should leave one version of an app. But an old image often cannot read data that a new image has upgraded, so
+// this file decides which services keep their new images.
+
+// staysOnItsData reports whether a service keeps a new image that has taken over the data of an earlier image.
+func (r Revert) staysOnItsData(spec *swarm.ServiceSpec) bool {
+	if !r.hasSucceeded(spec) {
+		return false
+	}
+	peers := r.sameCode(spec)
+	if r.isDatabase(spec, peers) {
+		return true
+	}
+	failed := r.servicesWith(func(other *swarm.ServiceSpec) bool { return r.hasFailed(other.Name) })
+	for _, peer := range peers {
+		if !r.hasSucceeded(peer) || !hasOwnData(peer, failed) {
+			return false
+		}
+	}
+	return true
+}
+
+// isDatabase reports whether a service stores data for other programs. Such a service stays even if a helper has failed
+// that runs its image or mounts its data, as a backup tool does. peers is the result of sameCode.
+func (r Revert) isDatabase(spec *swarm.ServiceSpec, peers []*swarm.ServiceSpec) bool {
+	clients := r.servicesWith(func(other *swarm.ServiceSpec) bool {
+		return r.dependsOn(other, spec) && !SameCode(r.deployed(other), r.deployed(spec))
+	})
+	needed := r.servicesWith(func(other *swarm.ServiceSpec) bool { return r.dependsOn(spec, other) && !api.Job(other.Mode) })
+	if len(clients) > 0 && len(needed) == 0 {
+		return true
+	}
+	// Many files have no depends_on. So a pulled image without routes counts, too, if the service is the only one that runs
+	// the image on its data.
+	isApp := func(s *swarm.ServiceSpec) bool {
+		return s.Labels[api.BuildInputsLabel] != "" || api.RoutesHTTP(s.Labels) || api.TraefikRoutes(s.Labels)
+	}
+	others := slices.DeleteFunc(slices.Clone(peers), func(s *swarm.ServiceSpec) bool { return s.Name == spec.Name })
+	return !slices.ContainsFunc(peers, isApp) && hasOwnData(spec, others)
+}
+
+// hasOwnData reports whether a service writes data that none of some services writes.
+func hasOwnData(spec *swarm.ServiceSpec, others []*swarm.ServiceSpec) bool {
+	var shared []string
+	for _, other := range others {
+		shared = append(shared, writers.SharedData(spec, other)...)
+	}
+	return slices.ContainsFunc(writers.SharedData(spec, spec), func(name string) bool { return !slices.Contains(shared, name) })
+}
+
+// hasSucceeded reports whether a service has another image than in the target release, and that image has become ready.
+func (r Revert) hasSucceeded(spec *swarm.ServiceSpec) bool {
+	image := specs.ImageOf(spec)
+	if earlier := r.released(spec.Name); earlier != nil && specs.ImageOf(&earlier.Spec) == image {
+		return false
+	}
+	o := r.Observed[spec.Name]
+	// The image may be from a superseded deployment, and only a later change of its settings may have failed.
+	rollouts := o.Rollouts[max(0, len(o.Rollouts)-1):]
+	if previous := o.Service.PreviousSpec; previous != nil && specs.ImageOf(previous) == image {
+		rollouts = o.Rollouts[max(0, len(o.Rollouts)-2):]
+	}
+	isComplete := func(rollout api.Rollout) bool {
+		return rollout.Result == api.RolloutSucceeded && rollout.Reason.Failures == 0
+	}
+	isReady := func(t swarm.Task) bool { return o.Task(t).Serves() && t.Labels[api.OneOffLabel] == "" }
+	return r.HadSucceeded || slices.ContainsFunc(rollouts, isComplete) || !r.hasFailed(spec.Name) && slices.ContainsFunc(o.Tasks, isReady)
+}
+
+func (r Revert) hasFailed(service string) bool {
+	failure := cmp.Or(r.Checkpoint.Failure, &api.DeploymentError{})
+	return slices.ContainsFunc(failure.Services, func(s api.FailedService) bool { return s.Name == service })
+}
+
+// sameCode returns a service, and the changed services of the target release that run its image or build. Jobs do not
+// count, because a revert does not run them.
+func (r Revert) sameCode(spec *swarm.ServiceSpec) []*swarm.ServiceSpec {
+	return r.servicesWith(func(other *swarm.ServiceSpec) bool {
+		isRestored := r.released(other.Name) != nil && r.Checkpoint.IsChanged(api.KindService, other.Name)
+		runs := !api.Job(other.Mode) && writers.IsActive(other)
+		return other.Name == spec.Name || isRestored && runs && SameCode(r.deployed(spec), r.deployed(other))
+	})
+}
+
+// deployed returns a service as the failed deployment has wanted it.
+func (r Revert) deployed(spec *swarm.ServiceSpec) *compose.Service {
+	if i := slices.IndexFunc(r.Deployed, func(s compose.Service) bool { return s.Spec.Name == spec.Name }); i >= 0 {
+		return &r.Deployed[i]
+	}
+	return &compose.Service{Spec: *spec}
+}
+
+// released returns a service as the target release has it, or nil.
+func (r Revert) released(name string) *api.RollbackService {
+	if i := slices.IndexFunc(r.Whole.Services, func(s api.RollbackService) bool { return s.Spec.Name == name }); i >= 0 {
+		return &r.Whole.Services[i]
+	}
+	return nil
+}
+
+func (r Revert) dependsOn(spec, dependency *swarm.ServiceSpec) bool {
+	after := slices.Concat(r.After[spec.Name], cmp.Or(r.released(spec.Name), &api.RollbackService{}).After)
+	return slices.ContainsFunc(after, func(d api.Dependency) bool { return d.Service == dependency.Name })
+}
+
+func (r Revert) servicesWith(isSelected func(*swarm.ServiceSpec) bool) (found []*swarm.ServiceSpec) {
+	for i := range r.Services {
+		if spec := &r.Services[i].Spec; isSelected(spec) {
+			found = append(found, spec)
+		}
+	}
+	return found
+}
+
+// earlierWriters names the services of a rollback that would run another image on the data of a current service: the
+// service's own earlier version, or a service that it has replaced. A job is restored without a run, so it is never one.
+func earlierWriters(current *swarm.ServiceSpec, rollback api.Rollback) (names []string) {
+	if api.Job(current.Mode) || !writers.IsActive(current) {
+		return nil
+	}
+	isNew := slices.Contains(rollback.Remove, current.Name)
+	for _, s := range rollback.Services {
+		isOtherImage := s.Spec.TaskTemplate.ContainerSpec.Image != current.TaskTemplate.ContainerSpec.Image
+		takesItsPlace := s.Changes && !api.Job(s.Spec.Mode) && (isNew || s.Spec.Name == current.Name)
+		if takesItsPlace && isOtherImage && len(writers.SharedData(&s.Spec, current)) > 0 {
+			names = append(names, s.Spec.Name)
+		}
+	}
+	return names
+}
