@@ -26,6 +26,9 @@ func (w *waiter) report(ctx context.Context, timedOut bool) error {
 		if failure.Task != nil {
 			failure.Details, failure.outcome = Diagnose(ctx, w.docker, failure.Name, *failure.Task, f.Update, failure.Reason)
 		}
+		if f.FailedUpdate != nil {
+			failure.Details = append(w.describeFailedUpdate(ctx, f), failure.Details...)
+		}
 		report.Services = append(report.Services, failure)
 		results = append(results, failure.Result)
 	}
@@ -46,6 +49,22 @@ func (w *waiter) report(ctx context.Context, timedOut bool) error {
 	return nil
 }
 
+// describeFailedUpdate returns the original failure of a service whose rollback has failed, too.
+func (w *waiter) describeFailedUpdate(ctx context.Context, f *decide.Follower) []string {
+	name, update := f.Service.Spec.Name, *f.FailedUpdate
+	lines := []string{"service " + name + ": " + update.Message}
+	if task, _, err := w.docker.TaskInspectWithRaw(ctx, update.Reason.Task); err == nil {
+		lines, _ = Diagnose(ctx, w.docker, name, task, update, update.Message)
+	}
+	return append(lines, "the previous version does not start either:")
+}
+
+// hasRestorePoint reports whether "stack rollback --with-data" has data to return to.
+func (d *execution) hasRestorePoint(ctx context.Context) bool {
+	points, _ := d.cluster.RestorePoints(ctx, d.stack.Name) // Without the list, the command is not recommended.
+	return len(points) > 0
+}
+
 // culprit returns the task that shows why a service has not converged, or nil.
 func (w *waiter) culprit(ctx context.Context, f *decide.Follower) *swarm.Task {
 	if f.Culprit != "" {
@@ -62,6 +81,7 @@ func (w *waiter) culprit(ctx context.Context, f *decide.Follower) *swarm.Task {
 func (w *waiter) advise(ctx context.Context, report *RolloutError) {
 	releases, _ := w.cluster.Releases(ctx, w.stack.Name) // Without the history, no rollback is recommended.
 	after := w.Aftermath(w.stack.Name, slices.ContainsFunc(releases, func(r api.Release) bool { return r.Worked() }))
+	after.HasRestorePoint = after.MayHaveChangedData && w.hasRestorePoint(ctx)
 	after.FromGit = w.Unattended
 	after.IsRollback = w.release != 0
 	after.FromFolder = slices.ContainsFunc(w.Followers, func(f *decide.Follower) bool { return f.Service.Spec.Labels[FolderLabel] != "" })

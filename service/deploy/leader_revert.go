@@ -15,6 +15,7 @@ import (
 	"shoal/cluster/lib/secret/redact"
 	"shoal/service/compose"
 	"shoal/service/deploy/decide"
+	"shoal/service/health"
 )
 
 // A deployment ends whole: after a failure, it reverts its changes with a rollback to the previous release.
@@ -39,6 +40,9 @@ func (d *execution) conclude(ctx context.Context, release *openRelease, err erro
 		return outcome, fmt.Errorf("%w: %w", errRepeat, revertErr)
 	case revertErr != nil:
 		outcome.Result = api.ReleaseRollbackFailed
+		if report, ok := errors.AsType[*RolloutError](revertErr); ok {
+			report.Next = decide.WaysOut(d.stack.Name, d.hasRestorePoint(ctx))
+		}
 		return outcome, withFailedRevert(err, fmt.Sprintf("the rollback of stack %s to release %d has failed, too:\n%v", d.stack.Name, target.Release, revertErr))
 	case done.isChanged:
 		outcome.ReturnedTo = target.Release

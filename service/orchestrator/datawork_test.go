@@ -51,3 +51,19 @@ func TestOnlyANewImageOnItsDataGetsMoreTime(t *testing.T) {
 		})
 	}
 }
+
+func TestFailedRollbackKeepsTheCauseOfTheUpdate(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.create(1, "v1", updating(swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionRollback}))
+		w.wait(time.Minute)
+		w.fate = func(*api.Task, string) string { return "crash 1s" }
+		w.change("v2")
+		w.wait(10 * time.Second)
+		w.expectUpdate(swarm.UpdateStateRollbackPaused, "")
+		rollouts := w.service().RecentRollouts()
+		cause := rollouts[len(rollouts)-2].Reason.Task
+		if len(w.tasks(func(t *api.Task) bool { return t.ID == cause && t.Revision == "web-2" })) != 1 {
+			t.Errorf("the update names the task %q%s", cause, w.dump())
+		}
+	})
+}

@@ -49,6 +49,9 @@ func (p *rolloutPlanner) rollBack(message string, why api.Reason) error {
 		n.Endpoint.Spec = *e
 	}
 	MarkPortChange(n, s)
+	if p.rollout.InProgress() {
+		p.describeRollout(message, why) // The failed update keeps its cause, in case the rollback fails, too.
+	}
 	p.beginRollout(api.RolloutRollback, message, why)
 	return nil
 }

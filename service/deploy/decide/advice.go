@@ -35,6 +35,9 @@ type Aftermath struct {
 	FromGit, FromFolder, IsRollback bool
 	// CanRollBack is set if changes have remained in the stack, and an earlier release has worked.
 	CanRollBack bool
+	// MayHaveChangedData is set if the old version no longer starts, or if the new version was stopped while it worked on its data.
+	MayHaveChangedData bool
+	HasRestorePoint    bool
 	// paused is an unchanged service whose earlier update is paused. Deploying the same files again does not resume it.
 	paused string
 	// startOver has a step for each service whose first task has left new data half-initialized.
@@ -54,6 +57,9 @@ func (p *Progress) Aftermath(stack string, hasWorked bool) Aftermath {
 	changed := false
 	for _, f := range p.Followers {
 		changed = changed || f.Changed() && f.Result != health.RolledBack
+		if hasWorked && (f.FailedUpdate != nil || f.hasWorkedOnData && f.hasFailed()) {
+			a.MayHaveChangedData = true
+		}
 		if f.nextStep != "" {
 			a.startOver = append(a.startOver, f.nextStep)
 		}
@@ -69,7 +75,11 @@ func (p *Progress) Aftermath(stack string, hasWorked bool) Aftermath {
 func (a Aftermath) NextStep(result api.ReleaseResult, failed []FailedService) string {
 	for _, s := range failed {
 		if step := MemoryStep(s.Name, s.Task, !a.FromFolder); step != "" {
-			return strings.Join(append([]string{step}, a.startOver...), "\n")
+			steps := append([]string{step}, a.startOver...)
+			if a.HasRestorePoint {
+				steps = append(steps, WaysOut(a.Stack, true))
+			}
+			return strings.Join(steps, "\n")
 		}
 	}
 	unplaceable := slices.IndexFunc(failed, func(s FailedService) bool { return s.Result == api.ReleaseUnplaceable })
@@ -82,6 +92,8 @@ func (a Aftermath) NextStep(result api.ReleaseResult, failed []FailedService) st
 		return fmt.Sprintf("check the progress with 'shoal ps %s'", a.Stack)
 	case a.IsRollback:
 		return fmt.Sprintf("choose another release from 'shoal stack history %s', and roll back to it with --to", a.Stack)
+	case a.MayHaveChangedData:
+		return WaysOut(a.Stack, a.HasRestorePoint)
 	case a.paused != "" && (a.FromGit || !a.CanRollBack):
 		return fmt.Sprintf("fix the cause, and resume with 'shoal service update %s'", a.paused)
 	case a.FromGit:
@@ -90,4 +102,13 @@ func (a Aftermath) NextStep(result api.ReleaseResult, failed []FailedService) st
 		return fmt.Sprintf("return to the last working release with 'shoal stack rollback %s'", a.Stack)
 	}
 	return "fix the cause, and deploy again"
+}
+
+// WaysOut returns the next step if the old version may not be able to use what the new version has left.
+func WaysOut(stack string, hasRestorePoint bool) string {
+	const forward = "the new version may have changed the data: fix the cause and deploy again"
+	if !hasRestorePoint {
+		return forward
+	}
+	return forward + ", or return to the earlier data with 'shoal stack rollback --with-data " + stack + "'"
 }

@@ -26,6 +26,8 @@ type Follower struct {
 	spec swarm.ServiceSpec
 	// Update is the service's update at the last observation.
 	Update health.Update
+	// FailedUpdate is the update whose automatic rollback has failed, too, or nil. Update is then that rollback.
+	FailedUpdate *health.Update
 	// pausedSince is the time since which an unchanged service has been seen with a paused update that it has not finished.
 	pausedSince time.Time
 	// firstTask is set if a task has failed on new data. nextStep then says how to start over.
@@ -58,6 +60,7 @@ func (f *Follower) Observe(o health.Observation, now time.Time) {
 	commandFailed := u.BeforeStuck() || u.BeforeFailed() && f.RollingBack()
 	f.prepared = !u.BeforeRuns() && !commandFailed
 	if f.Changed() {
+		f.FailedUpdate = updateBeforeFailedRollback(o)
 		return
 	}
 	// A service that keeps crashing also runs for a moment, which must not count as success.
@@ -70,6 +73,18 @@ func (f *Follower) Observe(o health.Observation, now time.Time) {
 		f.Result, f.Culprit = health.Failed, u.Reason.Task
 		f.Why = "not all tasks run its spec, because an earlier update is paused: " + u.Message
 	}
+}
+
+// updateBeforeFailedRollback returns the value of Follower.FailedUpdate.
+func updateBeforeFailedRollback(o health.Observation) *health.Update {
+	if o.Update().State != swarm.UpdateStateRollbackPaused || len(o.Rollouts) < 2 {
+		return nil
+	}
+	r := o.Rollouts[len(o.Rollouts)-2]
+	if r.Result != api.RolloutRolledBack || r.Reason.Task == "" || r.Reason.Task == o.Update().Reason.Task {
+		return nil
+	}
+	return &health.Update{UpdateStatus: swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, Message: r.Message}, Reason: r.Reason}
 }
 
 // stableAfter is how long a task that has replaced a failed task must run before its service counts as running.
