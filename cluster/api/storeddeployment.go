@@ -37,6 +37,8 @@ type StoredDeployment struct {
 	CanceledBy *Submitter `json:",omitempty"`
 	// Watched has the revision that the deployment has given to each service, by the service's ID. It is set after a success.
 	Watched map[string]string `json:",omitempty"`
+	// CrashedBefore has the IDs of the services that had crashed in the last good release. Their crashes revert nothing.
+	CrashedBefore []string `json:",omitempty"`
 	// Earlier lists the watches of earlier deployments that had not ended when this deployment was submitted.
 	Earlier []EarlierWatch `json:",omitempty"`
 	// Crash is set if a watched service has kept crashing.
@@ -77,4 +79,6 @@ type EarlierWatch struct {
 	Services map[string]string
 	Version  uint64
 	EndedAt  time.Time
+	// CrashedBefore is as in StoredDeployment.
+	CrashedBefore []string `json:",omitempty"`
 }

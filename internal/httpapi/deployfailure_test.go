@@ -74,3 +74,21 @@ func TestNextDeploymentWaitsForAMigration(t *testing.T) {
 		})
 	}
 }
+
+func TestRevertAfterASuccessNeedsEvidence(t *testing.T) {
+	for name, slots := range map[string]struct{ before, after []int }{
+		"two replicas crash once":        {nil, []int{1, 2}},
+		"the service has crashed before": {[]int{1}, []int{1, 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newShop(t)
+			s.succeed(1, wholeStack)
+			s.crash("api", slots.before...)
+			s.succeed(2, wholeStack)
+			s.crash("api", slots.after...)
+			// The deployment fails only once, so this shows that the earlier crashes have not counted.
+			wantRollout(t, s.crashLater("web"), api.ReleaseFailed, "service shop_web: its new tasks have crashed twice")
+		})
+	}
+}

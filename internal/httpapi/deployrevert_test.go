@@ -108,11 +108,20 @@ func (s shop) awaitImage(key, image string) {
 // crashLater lets a service of a watched deployment crash twice, and returns the deployment's error.
 func (s shop) crashLater(key string) error {
 	s.t.Helper()
+	s.crash(key, 1, 1)
+	eventually(s.t, func() bool { return s.last().Status.FailedLater })
+	_, err := s.log()
+	return err
+}
+
+// crash adds a crashed task to a service for each slot in the list.
+func (s shop) crash(key string, slots ...int) {
+	s.t.Helper()
 	crashing := s.service(key)
-	for range 2 {
+	for _, slot := range slots {
 		s.must(s.node.store.Update(s.t.Context(), func(tx *store.Tx) error {
 			return tx.Put(&api.Task{
-				Meta: api.Meta{ID: api.NewID()}, ServiceID: crashing.ID, Revision: crashing.Revision, Slot: 1,
+				Meta: api.Meta{ID: api.NewID()}, ServiceID: crashing.ID, Revision: crashing.Revision, Slot: slot,
 				NodeID: s.node.status.NodeID, DesiredState: swarm.TaskStateShutdown,
 				Status: swarm.TaskStatus{
 					State: swarm.TaskStateFailed, Err: "task: non-zero exit (1)", Timestamp: time.Now(),
@@ -121,9 +130,6 @@ func (s shop) crashLater(key string) error {
 			})
 		}))
 	}
-	eventually(s.t, func() bool { return s.last().Status.FailedLater })
-	_, err := s.log()
-	return err
 }
 
 func TestCrashesAfterARepeatedDeployment(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// crashLimit is how many crashes show that a revision is broken. A single crash may be an accident.
+	// crashLimit is how many crashes of one replica show that a revision is broken. One event can crash each replica once.
 	crashLimit = 2
 	// dependencyLead is how long before a crash an outage of a dependency still explains the crash, because programs
 	// retry for a while before they exit.
@@ -25,7 +25,7 @@ type StoredService struct {
 	Tasks   []*api.Task
 }
 
-// CrashQuery selects the tasks that RepeatedCrash evaluates.
+// CrashQuery selects the tasks that FindCrashes evaluates.
 type CrashQuery struct {
 	StoredService
 	// Revision and Since select the tasks of one revision that were created at or after a time.
@@ -37,16 +37,28 @@ type CrashQuery struct {
 	NodeDown func(id string) bool
 }
 
-// RepeatedCrash returns the task that crashed last if the selected tasks have crashed at least twice through their own
-// fault, and nil otherwise. A task that ended with its host or engine does not count, and neither does a task that
-// crashed while a dependency was down. If recheck is not zero, the result may change at that time although no task changes.
+// Crashes is the result of FindCrashes.
+type Crashes struct {
+	// Last is the task that crashed last, or nil. IsRepeated is set if one replica has crashed at least twice.
+	Last       *api.Task
+	IsRepeated bool
+	// Recheck, if set, is a time at which the result may change although no task changes.
+	Recheck time.Time
+}
+
+// FindCrashes finds the selected tasks that have crashed through their own fault. A task that ended with its host or engine
+// does not count, and neither does a task that crashed while a dependency was down.
 //
 // It sees only the crashes that the task history still has.
-func RepeatedCrash(q CrashQuery, now time.Time) (last *api.Task, recheck time.Time) {
+func FindCrashes(q CrashQuery, now time.Time) (found Crashes) {
 	if api.Job(q.Service.Spec.Mode) {
-		return nil, time.Time{}
+		return found
 	}
-	crashes := 0
+	type replica struct {
+		slot int
+		node string
+	}
+	crashes := map[replica]int{}
 	for _, t := range q.Tasks {
 		selected := t.Revision == q.Revision && t.OneOff == nil && !t.CreatedAt.Before(q.Since)
 		if !selected || !hasCrashed(t, q.Service.Spec) || q.excuses(t) {
@@ -54,20 +66,19 @@ func RepeatedCrash(q CrashQuery, now time.Time) (last *api.Task, recheck time.Ti
 		}
 		// The leader's clock has set UpdatedAt, so the wait does not depend on the clock of the task's node.
 		if known := t.UpdatedAt.Add(dependencyLag); len(q.Dependencies) > 0 && now.Before(known) {
-			if recheck.IsZero() || known.Before(recheck) {
-				recheck = known
+			if found.Recheck.IsZero() || known.Before(found.Recheck) {
+				found.Recheck = known
 			}
 			continue
 		}
-		crashes++
-		if last == nil || t.Status.Timestamp.After(last.Status.Timestamp) {
-			last = t
+		at := replica{t.Slot, t.Home}
+		crashes[at]++
+		found.IsRepeated = found.IsRepeated || crashes[at] >= crashLimit
+		if found.Last == nil || t.Status.Timestamp.After(found.Last.Status.Timestamp) {
+			found.Last = t
 		}
 	}
-	if crashes < crashLimit {
-		return nil, recheck
-	}
-	return last, time.Time{}
+	return found
 }
 
 // hasCrashed reports whether the program of a task has exited or become unhealthy, although it was meant to keep running.

@@ -33,6 +33,7 @@ func TestRepeatedCrash(t *testing.T) {
 	}{
 		"two crashes":      {change: func(*CrashQuery) {}, now: 41, broken: true},
 		"one crash":        {change: func(q *CrashQuery) { q.Tasks = q.Tasks[:1] }, now: 60},
+		"two replicas":     {change: func(q *CrashQuery) { second(q).Slot = 2 }, now: 60},
 		"another revision": {change: func(q *CrashQuery) { second(q).Revision = "v1" }, now: 60},
 		"earlier tasks":    {change: func(q *CrashQuery) { q.Since = at(1) }, now: 60},
 		"a lost host":      {change: func(q *CrashQuery) { second(q).Resumable = true }, now: 60},
@@ -56,9 +57,9 @@ func TestRepeatedCrash(t *testing.T) {
 		q.Service = &api.Service{}
 		q.Tasks = []*api.Task{task("a", swarm.TaskStateFailed, 0, 20), task("b", swarm.TaskStateFailed, 20, 40)}
 		c.change(&q)
-		last, recheck := RepeatedCrash(q, at(c.now))
-		if (last != nil) != c.broken || last != nil && last.ID != "b" || !recheck.Equal(c.recheck) {
-			t.Errorf("%s: task %+v, recheck at %v", name, last, recheck)
+		found := FindCrashes(q, at(c.now))
+		if found.IsRepeated != c.broken || c.broken && found.Last.ID != "b" || !found.Recheck.Equal(c.recheck) {
+			t.Errorf("%s: got %+v", name, found)
 		}
 	}
 }

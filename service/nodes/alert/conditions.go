@@ -100,6 +100,7 @@ func conditions(f facts) (all []condition) {
 	}
 	for stack := range f.view.Deployments.Keys(store.ByStack) {
 		all = append(all, deploymentConditions(deployments.Last(f.view, stack))...)
+		all = append(all, f.watchConditions(deployments.Last(f.view, stack))...)
 	}
 	for g := range f.view.GitStacks.All() {
 		all = append(all, repositoryConditions(g)...)

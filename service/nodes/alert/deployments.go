@@ -6,6 +6,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/health"
+	"shoal/service/records/deployments"
 )
 
 const kindSlowStart = "slow-start"
@@ -22,6 +23,26 @@ func (f facts) slowStartConditions(s *api.Service) []condition {
 		if t.MayConvertData && health.StoredTask(t).WorksOnData() {
 			why, choices := health.DescribeDataWork(&s.Spec)
 			return []condition{{Alert: alert(kindSlowStart, s.Spec.Name, why, choices, "service logs "+s.Spec.Name), grace: slowStartGrace}}
+		}
+	}
+	return nil
+}
+
+// watchConditions returns a condition if a new task has crashed after a deployment, but that does not prove a broken release.
+func (f facts) watchConditions(d *api.StoredDeployment) []condition {
+	if d.Status.Phase != api.DeploymentWatching {
+		return nil
+	}
+	for _, w := range deployments.Watches(f.view, d, f.now) {
+		for _, s := range deployments.Watched(f.view, d.Status.Stack, w, f.now) {
+			if s.Last == nil || s.IsBroken {
+				continue
+			}
+			name := s.Service.Spec.Name
+			summary := "service " + name + " has crashed after the deployment of stack " + d.Status.Stack
+			c := condition{Alert: alert(kindDeployment, d.Status.Stack, summary, s.Last.Status.Err, "service logs "+name)}
+			c.Occasion = w.Release + " crash" // A later revert of the release is another alert.
+			return []condition{c}
 		}
 	}
 	return nil

@@ -77,6 +77,7 @@ func Finish(tx *store.Tx, d *api.StoredDeployment, now time.Time) error {
 	err := deleteRequest(tx, d)
 	kept := api.StoredDeployment{
 		Meta: d.Meta, Status: d.Status, Sequence: d.Sequence, Number: d.Number, Rollback: d.Rollback, Images: d.Images,
+		CrashedBefore: d.CrashedBefore,
 	}
 	kept.Status.Phase = api.DeploymentFinished
 	return errors.Join(err, tx.Put(&kept))

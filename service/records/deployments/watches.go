@@ -45,6 +45,7 @@ func Watches(v *store.View, d *api.StoredDeployment, now time.Time) []api.Earlie
 	watches := slices.Clone(d.Earlier)
 	if d.Status.Phase == api.DeploymentWatching && len(d.Watched) > 0 {
 		own := api.EarlierWatch{Release: d.Status.ID, Services: d.Watched, Version: d.Version, EndedAt: d.Status.EndedAt}
+		own.CrashedBefore = d.CrashedBefore
 		if confirmed := ConfirmedBy(v, d); confirmed != nil {
 			own.Release = confirmed.Release.ID
 		}

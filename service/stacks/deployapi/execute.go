@@ -51,6 +51,9 @@ type execution struct {
 func execute(ctx context.Context, c *control.Control, handler API, d *api.StoredDeployment) error {
 	e := &execution{c: c, began: d, logged: notify.NewChan()}
 	if err := e.update(ctx, func(tx *store.Tx, d *api.StoredDeployment) error {
+		if d.Runs == 0 {
+			d.CrashedBefore = deployments.CrashedBefore(&tx.View, d, c.Now())
+		}
 		d.Runs++
 		return tx.Put(d)
 	}); err != nil {

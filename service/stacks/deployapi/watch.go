@@ -4,17 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
-
-	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/deploy"
-	"shoal/service/health"
 	"shoal/service/records/deployments"
 	"shoal/service/records/releases"
 )
@@ -86,36 +82,15 @@ func watch(ctx context.Context, c *control.Control, d *api.StoredDeployment) err
 // findCrash returns the error for a watched service that keeps crashing, or nil. If again is not zero, the result may
 // change at that time although no task changes.
 func findCrash(v *store.View, stack string, w api.EarlierWatch, now time.Time) (crash *api.DeploymentError, again time.Time) {
-	after := releases.Dependencies(v, stack)
-	for _, id := range slices.Sorted(maps.Keys(w.Services)) {
-		s, ok := v.Services.Get(id)
-		if !ok || s.Revision != w.Services[id] {
-			continue // A user or a later deployment has changed the service since.
+	for _, s := range deployments.Watched(v, stack, w, now) {
+		if s.IsBroken {
+			return crashError(s.Service, s.Last), time.Time{}
 		}
-		query := health.CrashQuery{StoredService: withTasks(v, s), Revision: s.Revision, NodeDown: func(id string) bool {
-			n, ok := v.Nodes.Get(id)
-			return !ok || n.Status.State != swarm.NodeStateReady
-		}}
-		// The deployment has succeeded in spite of the crashes that it has seen.
-		query.Tasks = slices.DeleteFunc(query.Tasks, func(t *api.Task) bool { return t.Version <= w.Version })
-		for _, name := range releases.Needs(after, s.Spec.Name) {
-			if other, ok := v.Services.One(store.ByName, name); ok {
-				query.Dependencies = append(query.Dependencies, withTasks(v, other))
-			}
-		}
-		last, recheck := health.RepeatedCrash(query, now)
-		if last != nil {
-			return crashError(s, last), time.Time{}
-		}
-		if !recheck.IsZero() && (again.IsZero() || recheck.Before(again)) {
-			again = recheck
+		if !s.Recheck.IsZero() && (again.IsZero() || s.Recheck.Before(again)) {
+			again = s.Recheck
 		}
 	}
 	return nil, again
-}
-
-func withTasks(v *store.View, s *api.Service) health.StoredService {
-	return health.StoredService{Service: s, Tasks: slices.Collect(v.Tasks.By(store.ByService, s.ID))}
 }
 
 func crashError(s *api.Service, last *api.Task) *api.DeploymentError {
