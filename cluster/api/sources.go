@@ -14,6 +14,10 @@ type StackSources struct {
 	Meta
 	Stack   string
 	Sources ComposeSources
+	// Changed names the variables of the last change that needed a deployment, and ChangedFor is the Sequence of that
+	// deployment. Its revert undoes the change.
+	Changed    []string `json:",omitempty"`
+	ChangedFor uint64   `json:",omitempty"`
 }
 
 // Kind implements Object.

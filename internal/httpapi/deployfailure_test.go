@@ -6,12 +6,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/deploy"
+	"shoal/service/records/deployments"
 )
 
 // setTaskStates changes the state of a service's tasks that have another state, as a report of their node would.
@@ -91,4 +93,30 @@ func TestRevertAfterASuccessNeedsEvidence(t *testing.T) {
 			wantRollout(t, s.crashLater("web"), api.ReleaseFailed, "service shop_web: its new tasks have crashed twice")
 		})
 	}
+}
+
+func TestRevertUndoesOnlyTheVariablesOfItsCommand(t *testing.T) {
+	u := newEnvUser(t)
+	u.write("shop/compose.yaml", strings.Replace(envProject, "depends_on: [db]", "", 1)) // A dependency without tasks excuses crashes.
+	crashWeb := func() {
+		web, _ := u.store.View().Services.One(store.ByName, "shop_web")
+		status := swarm.TaskStatus{State: swarm.TaskStateFailed, Timestamp: time.Now(), ContainerStatus: &swarm.ContainerStatus{}}
+		for range 2 {
+			task := &api.Task{Meta: api.Meta{ID: api.NewID()}, ServiceID: web.ID, Revision: web.Revision, Slot: 1, Status: status}
+			task.DesiredState = swarm.TaskStateShutdown
+			if err := u.store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(task) }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		eventually(t, func() bool { return deployments.Last(u.store.View(), "shop").Status.ReturnedTo != 0 })
+		u.hasEnv("shop_web", "MODE=slow", "URL=db://first-host/shop")
+	}
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "env set --no-deploy URL=db://second-host", 0)
+	u.run("shop", "env set MODE=broken", 0)
+	crashWeb()
+	u.run("shop", "env ls --reveal", 0, "second-host", "pending", "!broken")
+	u.run("shop", "up --pull never", 0)
+	crashWeb()
+	u.run("shop", "env ls --reveal", 0, "second-host", "pending")
 }

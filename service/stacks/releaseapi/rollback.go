@@ -184,8 +184,12 @@ func RollBack(ctx context.Context, c *control.Control, stack string, step api.Ro
 		return done, err
 	}
 	// Every step does this, because most rollbacks change the sources without changing a variable.
-	if err := variableapi.RollBack(ctx, c, stack, was.Sources, was.Files); err != nil || step.Kind == api.KindStackVariables {
+	if err := variableapi.RollBack(ctx, c, stack, was.Sources, was.Files); err != nil {
 		return done, err
+	}
+	if step.Kind == api.KindStackVariables {
+		done.Warnings = variableapi.RevertWarnings(c.View(), stack)
+		return done, nil
 	}
 	if s := was.Service(step.Name); s != nil && step.Kind == api.KindService {
 		// The state of a release may have been saved before its jobs completed, for example after --detach.

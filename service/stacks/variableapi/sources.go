@@ -166,6 +166,7 @@ func RollBack(ctx context.Context, c *control.Control, stack string, to *api.Com
 	return c.Update(ctx, func(tx *store.Tx) error {
 		stored := tx.VariablesOf(stack)
 		next := rolledBack(stored, SourcesOf(&tx.View, stack), to, hadLocally(&tx.View, to, files))
+		next = limitToOwnCommand(&tx.View, stack, next)
 		if len(api.ChangedVariables(stored, next)) > 0 {
 			if err := put(tx, stack, next); err != nil {
 				return err
