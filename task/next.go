@@ -94,7 +94,7 @@ type situation struct {
 	// healthyWithin is how long the task may run before its health check passes for the first time. If it is 0, the
 	// check's own retries decide.
 	healthyWithin  time.Duration
-	mayConvertData bool // see api.Task.MayConvertData
+	mayConvertData bool // see api.TaskData.MayConvert
 
 	hooks        hookState
 	postStartDue bool // the post_start hooks have yet to run

@@ -156,7 +156,7 @@ func (l *loop) situation(e *entry) situation {
 	s.stale = l.stale
 	if e.assignment != nil {
 		s.job = e.assignment.Task.RunsOnce()
-		s.mayConvertData = e.assignment.Task.MayConvertData
+		s.mayConvertData = e.assignment.Task.Data().MayConvert
 		s.first = e.container != nil && e.container.FinishedAt.Before(e.stopAt)
 		s.attempts, s.restarts = int(e.assignment.Task.Attempts), e.assignment.Task.RestartTimes()
 		if e.assignment.Draining {

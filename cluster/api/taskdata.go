@@ -12,6 +12,9 @@ type TaskData struct {
 	Hostname string `json:",omitempty"`
 	// Files is set if the task follows what containers write to its project files.
 	Files *TaskFiles `json:",omitempty"`
+	// MayConvert is set while a task with a new image has taken over the data of its predecessor, and still has time to
+	// start. If the task has written to that data, its node ignores failed health checks and closed ports meanwhile.
+	MayConvert bool `json:",omitempty"`
 }
 
 // TaskHostPath is a host path with a home node that a task mounts.
@@ -39,7 +42,7 @@ func (t *Task) Data() TaskData {
 // SetData replaces the task's TaskData.
 func (t *Task) SetData(data TaskData) {
 	t.Volumes = t.HomeVolumes()
-	if len(data.HostPaths) > 0 || data.Hostname != "" || data.Files != nil {
+	if len(data.HostPaths) > 0 || data.Hostname != "" || data.Files != nil || data.MayConvert {
 		t.Volumes = append(slices.Clip(t.Volumes), TaskVolume{Other: &data})
 	}
 }

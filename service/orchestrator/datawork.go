@@ -23,24 +23,31 @@ func (p *startPlanner) mayConvertData(s *slot, t *task) bool {
 		return false
 	}
 	previous, ok := p.revisions[p.service.PreviousRevision]
-	wasInterrupted := func(o *task) bool { return o.MayConvertData && o.Revision == p.service.PreviousRevision }
+	wasInterrupted := func(o *task) bool { return o.Data().MayConvert && o.Revision == p.service.PreviousRevision }
 	return ok && specs.ImageOf(&previous.Spec) != specs.ImageOf(spec) || slices.ContainsFunc(s.tasks, wasInterrupted)
 }
 
 // limitDataWork ends the additional time of a task when the task is ready or the time is over. It reads the service's
 // present start timeout, so that a user can allow more time without a restart.
 func (p *startPlanner) limitDataWork(t *task) {
-	if !t.MayConvertData {
+	if !t.Data().MayConvert {
 		return
 	}
 	switch t.Status.State {
 	case swarm.TaskStateRunning:
-		t.edit().MayConvertData = false
+		t.setMayConvert(false)
 	case swarm.TaskStateStarting:
 		if end, waits := p.periodEnd(t.Status.Timestamp, health.DataWorkLimit(&p.service.Spec)); waits {
 			p.replanAt(end)
 		} else {
-			t.edit().MayConvertData = false
+			t.setMayConvert(false)
 		}
+	}
+}
+
+func (t *task) setMayConvert(may bool) {
+	if data := t.Data(); data.MayConvert != may {
+		data.MayConvert = may
+		t.edit().SetData(data)
 	}
 }

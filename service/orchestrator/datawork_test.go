@@ -10,7 +10,7 @@ import (
 	"shoal/service/health"
 )
 
-func mayConvert(t *api.Task) bool { return t.MayConvertData }
+func mayConvert(t *api.Task) bool { return t.Data().MayConvert }
 
 func TestOnlyANewImageOnItsDataGetsMoreTime(t *testing.T) {
 	data := writes("data", nil)
@@ -39,7 +39,7 @@ func TestOnlyANewImageOnItsDataGetsMoreTime(t *testing.T) {
 					t.SetStatus(status, &api.Reason{Code: api.ReasonWorksOnData})
 				})
 				w.wait(health.DataWorkWithin - time.Second)
-				w.expectUpdate(swarm.UpdateStateUpdating, "")
+				w.expectRollouts("update running")
 				if got := len(w.tasks(mayConvert)); got != test.marked {
 					t.Errorf("%d tasks get more time, want %d%s", got, test.marked, w.dump())
 				}

@@ -309,7 +309,7 @@ func (p *settleView) settledTask(s *slot) *task {
 // keepsSlotOpen reports whether the next plan must see a task again: this plan's change to it may still fail to
 // commit, its time to convert data may end, or failuresByNode must count its recent failure.
 func (p *settleView) keepsSlotOpen(t *task) bool {
-	hasDeadline := t.MayConvertData && t.wanted()
+	hasDeadline := t.Data().MayConvert && t.wanted()
 	return hasDeadline || t.gone || t.Task != t.before || failedAttempt(t) && p.now.Sub(t.Status.Timestamp) < nodeFailureWindow
 }
 

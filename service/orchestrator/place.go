@@ -182,9 +182,11 @@ func (pl *placer) place(p *planner, t *task) error {
 	if !inBackoff(n) {
 		n.ClearError()
 	}
+	mayConvert := t.Data().MayConvert
 	pl.claim(t, pin)
 	v := pl.term.leases.view
 	n.SetData(api.TaskData{HostPaths: pin.taskHostPaths(), Hostname: p.placing.stableHostname(v, t, pin), Files: taskFiles(v, &p.revision(t).Spec)})
+	t.setMayConvert(mayConvert)
 	t.markOneWriter(pin)
 	t.reserve(spot.forSidecars)
 	return nil

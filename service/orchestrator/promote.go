@@ -57,7 +57,7 @@ func (p *startPlanner) promote() {
 			if limit > 0 {
 				n.StartBy = new(p.now.Add(limit))
 			}
-			n.MayConvertData = p.mayConvertData(s, t)
+			t.setMayConvert(p.mayConvertData(s, t))
 			if inBackoff(n) {
 				n.ClearError()
 			}

@@ -20,7 +20,7 @@ func (f facts) slowStartConditions(s *api.Service) []condition {
 		return nil
 	}
 	for t := range f.view.Tasks.By(store.ByService, s.ID) {
-		if t.MayConvertData && health.StoredTask(t).WorksOnData() {
+		if t.Data().MayConvert && health.StoredTask(t).WorksOnData() {
 			why, choices := health.DescribeDataWork(&s.Spec)
 			return []condition{{Alert: alert(kindSlowStart, s.Spec.Name, why, choices, "service logs "+s.Spec.Name), grace: slowStartGrace}}
 		}
