@@ -33,6 +33,8 @@ type Rollout struct {
 	Reason  Reason `json:",omitzero"`
 	// Remark is the end of Message, if that describes something that will pass, such as the wait for a node.
 	Remark string `json:",omitempty"`
+	// Unplaced is the number of replicas that had no node before the rollout. It does not wait for that many.
+	Unplaced int `json:",omitempty"`
 	// OldTasks is set if an update of a service with ComposeLabel has found running tasks.
 	OldTasks *OldTasks `json:",omitempty"`
 }

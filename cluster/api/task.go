@@ -58,8 +58,6 @@ type Task struct {
 	// Confirmed applies to a task that was marked for shutdown only because its node was down (see
 	// Resumable). It is set when the node is ready again and has reported the task's status.
 	Confirmed bool `json:",omitempty"`
-	// HadNoNode is set if the task replaces a task that no node had accepted. An update does not wait for it to get a node.
-	HadNoNode bool `json:",omitempty"`
 	// Exposed is the only TCP port that the image exposes. It is set if the service has routes in the
 	// built-in reverse proxy or can scale to zero. It is 0 if the image exposes no TCP port or several.
 	Exposed uint16 `json:",omitempty"`

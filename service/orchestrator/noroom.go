@@ -48,19 +48,6 @@ func (p *rolloutPlanner) reportUnschedulable(filled []*slot) {
 	p.setRollout(r)
 }
 
-// withoutUnplaced removes the slots that had no node before the update, and still have none. If no other slot is left to
-// show that the new revision works, they all stay.
-func (p *serviceView) withoutUnplaced(filled []*slot) []*slot {
-	isUnplaced := func(s *slot) bool {
-		t, old := s.split(p.service.Revision)
-		return t != nil && old == nil && t.HadNoNode && p.unschedulable(t)
-	}
-	if p.settled.count() == 0 && !slices.ContainsFunc(filled, func(s *slot) bool { return !isUnplaced(s) }) {
-		return filled
-	}
-	return slices.DeleteFunc(filled, isUnplaced)
-}
-
 // noNodeMessage returns the end of the message of an update that waits for a node; "" if it does not wait.
 func noNodeMessage(why string) string {
 	if why == "" {

@@ -167,7 +167,7 @@ func (p *restartPlanner) startTimedOut(t *task) bool {
 	switch {
 	case t.StartBy == nil || t.Status.State == swarm.TaskStateRunning:
 		return false
-	case t.NodeID == "" && (!p.updating() || p.starting() || t.HadNoNode && len(p.slots)+p.settled.count() > 1):
+	case t.NodeID == "" && (!p.updating() || p.starting() || p.rollout.Unplaced > 0 && p.isUnplaced(t.slot)):
 		return false
 	case t.StartBy.After(p.now):
 		p.replanAt(*t.StartBy)

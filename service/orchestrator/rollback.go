@@ -53,6 +53,7 @@ func (p *rolloutPlanner) rollBack(message string, why api.Reason) error {
 		p.describeRollout(message, why) // The failed update keeps its cause, in case the rollback fails, too.
 	}
 	p.beginRollout(api.RolloutRollback, message, why)
+	p.allowUnplaced(s.Rollout().Unplaced)
 	return nil
 }
 

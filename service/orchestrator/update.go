@@ -53,7 +53,7 @@ func (p *rolloutPlanner) adopt() {
 // where the previous leader stopped.
 func (p *rolloutPlanner) update() {
 	defer p.cancelUnprepared()
-	filled := p.withoutUnplaced(slices.DeleteFunc(p.filled(), p.hasTaskOnDownNode))
+	filled := slices.DeleteFunc(p.filled(), p.hasTaskOnDownNode)
 	outdated := p.settled.hasOutdated() || slices.ContainsFunc(filled, func(s *slot) bool {
 		_, old := s.split(p.service.Revision)
 		return old != nil
@@ -74,6 +74,8 @@ func (p *rolloutPlanner) update() {
 	if !underWay {
 		p.recordOldTasks(filled)
 	}
+	p.recordUnplaced(filled)
+	filled = p.withoutUnplaced(filled)
 	c := p.config()
 	if culprit := p.progress.tooManyFailures(filled, c); culprit != nil && !p.starting() {
 		p.fail(c.FailureAction, culprit, p.progress.onlyPreparationFailed())
@@ -218,7 +220,7 @@ func (p *rolloutPlanner) replaceNext(filled []*slot, c swarm.UpdateConfig) {
 		if !p.progress.worthKeeping(old) {
 			old.stop()
 		}
-		p.create(s, p.service.Revision).HadNoNode = p.unschedulable(old)
+		p.create(s, p.service.Revision)
 	}
 }
 
