@@ -51,3 +51,12 @@ func (t *task) setMayConvert(may bool) {
 		t.edit().SetData(data)
 	}
 }
+
+// continuesDataWork reports whether a rollout that replaces no task must run anyway, because it has superseded an update
+// whose task may still fail. That happens when a user allows more time.
+func (p *serviceView) continuesDataWork(filled []*slot) bool {
+	return p.rollout.Phase == api.RolloutPending && slices.ContainsFunc(filled, func(s *slot) bool {
+		t, _ := s.split(p.service.Revision)
+		return t != nil && t.Data().MayConvert && !t.over()
+	})
+}

@@ -61,6 +61,7 @@ func (p *rolloutPlanner) update() {
 	// If the only outdated tasks are those that remain on DOWN nodes, run an update that replaces nothing, so
 	// that the update status reports these tasks.
 	outdated = outdated || !p.rollout.Begun() && p.progress.postponed() > 0 || p.progress.portsAreNew()
+	outdated = outdated || p.continuesDataWork(filled)
 	underWay := p.updating() && !p.starting()
 	if !p.begin(outdated) {
 		return
