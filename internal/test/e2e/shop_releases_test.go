@@ -77,11 +77,6 @@ func (o *shopOwner) releaseCrashing(t *testing.T, script string) error {
 	return o.expect(t, 2, "shoal up")
 }
 
-// rollBack completes a revert that has left out a service.
-func (o *shopOwner) rollBack(t *testing.T) error {
-	return o.expect(t, 0, "shoal stack rollback shop")
-}
-
 // rotatePassword changes the password in the database first. Orders fail until the app has the new password.
 func (o *shopOwner) rotatePassword(t *testing.T) error {
 	o.must(t, `shoal exec shop_web.1 -- psql -c "ALTER USER postgres PASSWORD 'rotated-password'"`)

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -52,10 +51,6 @@ func (p *weekProject) deployUpdate(t *testing.T) {
 	p.hasVersion(t, p.update.version)
 }
 
-// rollbackAdvice matches what shoal tells the user to do about a service that it has not reverted, because the service's new
-// image has run on its data.
-var rollbackAdvice = regexp.MustCompile(`shoal stack rollback --to \d+ \w+`)
-
 // deployBrokenRelease requires that shoal reverts a release that crashes. The user rolls back a release that keeps running,
 // because shoal cannot see its errors on a site without visitors or a health check.
 func (p *weekProject) deployBrokenRelease(t *testing.T) {
@@ -70,9 +65,6 @@ func (p *weekProject) deployBrokenRelease(t *testing.T) {
 		p.run(t, "shoal stack rollback "+p.name)
 	} else if result.Code != 1 {
 		t.Fatalf("the deployment of a release that crashes has the exit code %d, want 1", result.Code)
-	}
-	if advice := rollbackAdvice.FindString(result.Stderr); advice != "" {
-		p.run(t, advice)
 	}
 	p.hasVersion(t, p.update.version)
 	for _, edit := range p.broken.edits {
