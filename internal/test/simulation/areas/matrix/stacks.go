@@ -4,9 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os/signal"
-	"regexp"
 	"slices"
-	"strings"
 	"syscall"
 
 	"shoal/internal/test/simulation/engine"
@@ -25,10 +23,6 @@ func deployBadRelease(t *trial) {
 	t.expectServing(production, t.deployed)
 }
 
-// rollbackAdvice finds the command that completes a cancellation. Only the user knows whether the earlier release can
-// read what the new release has written, so shoal leaves that step to the user.
-var rollbackAdvice = regexp.MustCompile(`if the earlier image can read that data, run 'shoal (stack rollback [^']+)'`)
-
 // cancelDeployment cancels the deployment of a release that has started, but does not become ready.
 func cancelDeployment(t *trial) {
 	stuck := t.newRelease()
@@ -43,10 +37,7 @@ func cancelDeployment(t *trial) {
 		}
 		return nil
 	})
-	canceled := t.develop("stack", "cancel", production.name)
-	if advice := rollbackAdvice.FindStringSubmatch(canceled.Stdout + canceled.Stderr); advice != nil {
-		t.develop(strings.Fields(advice[1])...)
-	}
+	t.develop("stack", "cancel", production.name)
 	t.expectServing(production, t.deployed)
 	t.expectExit("the canceled deployment", <-ended, 1)
 }
