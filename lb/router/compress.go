@@ -73,7 +73,12 @@ func compress(c route.Compress) step {
 		c.MinBytes = defaultMinBytes
 	}
 	return func(x *exchange) bool {
+		cached := x.r.Header["If-None-Match"]
+		restoreETags(x.r.Header)
 		x.hooks = append(x.hooks, func(status int, h http.Header) {
+			if status == http.StatusNotModified {
+				confirmCachedETag(h, cached)
+			}
 			if !compressible(c, status, h) {
 				return
 			}
@@ -90,8 +95,8 @@ func compress(c route.Compress) step {
 			h.Set("Content-Encoding", format.name)
 			h.Del("Content-Length")
 			h.Del("Accept-Ranges")
-			if tag := h.Get("Etag"); tag != "" && !strings.HasPrefix(tag, "W/") {
-				h.Set("Etag", "W/"+tag) // The compressed bytes differ from the original, so the ETag must be weak.
+			if tag := h.Get("Etag"); tag != "" {
+				h.Set("Etag", format.etag(tag))
 			}
 			x.compression = compression{encoding: format, to: format.encoders.Get().(encoder)}
 			x.compression.to.Reset(raw{x})

@@ -91,7 +91,7 @@ func (s *handler) forward(x *exchange) {
 			continue // The task was just removed, so read the updated pool.
 		}
 		x.backend, x.members, x.otherVersion = b, now, nil
-		if !wasMissing && x.isSafeToRepeat() {
+		if !wasMissing && (now.isMixed || now.formerTask() != nil) && x.isForAsset() {
 			x.otherVersion = now.otherVersion(b)
 		}
 		x.toCanary = now.canary != nil && slices.Contains(now.fresh.all, b)
@@ -132,7 +132,7 @@ func (m *members) pick(x *exchange, sticky string, tried []*backend) *backend {
 	if b := m.choose(tried); b != nil {
 		return b // A task of the other version (stable or canary) is better than a failure.
 	}
-	if b := m.formerTask(); b != nil && x.isForAsset() && !slices.Contains(tried, b) {
+	if b := m.formerTask(); b != nil && x.isForOpenPage() && !slices.Contains(tried, b) {
 		return b
 	}
 	return nil

@@ -207,7 +207,7 @@ func TestCompress(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if b, err := io.ReadAll(r); string(b) != text || err != nil || resp.Header.Get("Etag") != `W/"1"` {
+				if b, err := io.ReadAll(r); string(b) != text || err != nil || resp.Header.Get("Etag") != `"1-shoal-gzip"` {
 					t.Errorf("%d bytes, %v, %v", len(b), err, resp.Header)
 				}
 			}

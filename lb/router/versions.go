@@ -3,6 +3,7 @@ package router
 import (
 	"errors"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -23,8 +24,31 @@ func (x *exchange) isSafeToRepeat() bool {
 	return (x.r.Method == http.MethodGet || x.r.Method == http.MethodHead) && x.r.ContentLength == 0 && x.upgrade == ""
 }
 
-// isForAsset reports whether a browser loads something for a page that it shows, as opposed to a new page.
+// isForAsset reports whether a request is for a static file. For a page or an API call, status 404 is a final answer.
 func (x *exchange) isForAsset() bool {
+	if !x.isSafeToRepeat() {
+		return false
+	}
+	// Browsers send this header only over HTTPS. Its value is "empty" for everything that a script fetches.
+	if destination := first(x.r.Header["Sec-Fetch-Dest"]); destination != "" && destination != "empty" {
+		return slices.Contains(assetDestinations, destination)
+	}
+	return slices.Contains(assetExtensions, strings.ToLower(path.Ext(x.r.URL.Path)))
+}
+
+var (
+	assetDestinations = []string{
+		"script", "style", "image", "font", "json", "manifest", "worker", "sharedworker", "audioworklet", "paintworklet",
+		"audio", "video", "track",
+	}
+	assetExtensions = []string{
+		".js", ".mjs", ".css", ".map", ".wasm", ".webmanifest", ".woff", ".woff2", ".ttf", ".otf", ".eot",
+		".png", ".jpg", ".jpeg", ".gif", ".svg", ".webp", ".avif", ".ico", ".mp3", ".mp4", ".ogg", ".webm", ".vtt",
+	}
+)
+
+// isForOpenPage reports whether a browser loads something for a page that it shows, as opposed to a new page.
+func (x *exchange) isForOpenPage() bool {
 	isFromPage := x.referer != "" || len(x.r.Header["Sec-Fetch-Dest"]) > 0
 	return x.isSafeToRepeat() && isFromPage && !acceptsHTML(x.r)
 }
@@ -58,8 +82,8 @@ func (x *exchange) triesOtherVersion(resp *http.Response) bool {
 func (m *members) otherVersion(b *backend) *backend {
 	if m.isMixed {
 		candidates := m.all
-		if c := m.canary; c != nil && (c.Header != "" || c.Cookie != "") {
-			candidates = m.stable.all // Only the chosen clients may see such a canary.
+		if c := m.canary; c != nil && (c.Header != "" || c.Cookie != "" || c.Share == 0) {
+			candidates = m.stable.all // Such a canary is not public.
 		}
 		others := slices.DeleteFunc(slices.Clone(candidates), func(other *backend) bool { return other.version == b.version })
 		if best, _ := leastBusy(others, nil); best != nil {

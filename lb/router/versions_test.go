@@ -67,6 +67,30 @@ func TestAssetsOfBothVersions(t *testing.T) {
 	}
 }
 
+func TestOnlyAssetsReachTheOtherVersion(t *testing.T) {
+	var missed atomic.Int64
+	e := newEdge(t, route.Route{})
+	e.change(updating(t, task(t, site("old", &missed)), task(t, site("new", &missed))))
+	for _, test := range []struct {
+		path, header string
+		tasks        int64
+	}{
+		{"/page", "Sec-Fetch-Dest: document", 1},
+		{"/wiki/Node.js", "Sec-Fetch-Dest: iframe", 1},
+		{"/page.html", "Accept: text/html", 1},
+		{"/api/orders.json", "Sec-Fetch-Dest: empty", 1},
+		{"/api/orders?file=a.js", "Referer: http://web.test/", 1},
+		{"/bundle", "Sec-Fetch-Dest: script", 2},
+		{"/app.wasm", "Sec-Fetch-Dest: empty", 2},
+		{"/logo.PNG?v=2", "Accept: */*", 2},
+	} {
+		missed.Store(0)
+		if e.want(t, 404, "", "GET", test.path, "", test.header); missed.Load() != test.tasks {
+			t.Errorf("%s with %s has reached %d tasks, want %d", test.path, test.header, missed.Load(), test.tasks)
+		}
+	}
+}
+
 func TestFailureOfTheOtherVersionKeepsThe404(t *testing.T) {
 	e := newEdge(t, route.Route{})
 	s := updating(t, task(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }), task(t, http.NotFound))
@@ -80,6 +104,9 @@ func TestCanaryForChosenClientsStaysHidden(t *testing.T) {
 	e := newEdge(t, route.Route{})
 	s := serviceOf(t, task(t, site("stable", &missed)))
 	s.New, s.Canary = serviceOf(t, task(t, site("canary", &missed))).Backends, &api.Canary{Cookie: "beta"}
+	e.change(s)
+	e.want(t, 404, "", "GET", "/canary.js", "")
+	s.Canary = &api.Canary{Share: 0}
 	e.change(s)
 	e.want(t, 404, "", "GET", "/canary.js", "")
 	s.Canary = &api.Canary{Share: 1}
