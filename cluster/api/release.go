@@ -28,6 +28,8 @@ type Release struct {
 	Problem string `json:",omitempty"`
 	// Confirmed is true if a later deployment changed nothing and found the stack running.
 	Confirmed bool `json:",omitempty"`
+	// TakenDown is true if "down" has removed the whole stack while it had this release, and the release has not run since.
+	TakenDown bool `json:",omitempty"`
 }
 
 // Worked reports whether the stack is known to have run successfully with this release.

@@ -72,6 +72,8 @@ type EnvFile struct {
 	Text secret.Value `json:",omitzero"`
 	// Interpolates is true if the file provides variables for the Compose files, as .env and --env-file do.
 	Interpolates bool `json:",omitempty"`
+	// OptionalFrom identifies the machine and the folder that have sent the file, if it is an env_file that no service requires.
+	OptionalFrom string `json:",omitempty"`
 	// Author has provided the text. The leader sets it.
 	Author Author `json:",omitzero"`
 }

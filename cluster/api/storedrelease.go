@@ -16,6 +16,8 @@ type StoredRelease struct {
 	Release `json:"Release"`
 	// RefusedSince is true if the last deployment came after this release, and failed without changing anything.
 	RefusedSince bool `json:",omitempty"`
+	// Down names the services of this release that "down" or "compose rm" has removed. The next "up" gives them the same images.
+	Down []string `json:",omitempty"`
 	// FileIDs lists the versions of secrets and configs that are kept for as long as the release is.
 	FileIDs []string `json:",omitempty"`
 	// StateChunks lists the IDs of the Chunks that hold the compressed state of the stack, in order. StateSize is their

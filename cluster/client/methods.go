@@ -609,6 +609,16 @@ func (c *Client) RecordRelease(ctx context.Context, name string, request api.Dep
 	return Call(ctx, c, endpoint.RecordRelease, name, endpoint.None{}, request)
 }
 
+// KeepReleases announces that services of a stack are removed for a while, so that the stack keeps its releases while it has data.
+func (c *Client) KeepReleases(ctx context.Context, name string, request endpoint.Takedown) (endpoint.ReleasesKept, error) {
+	return Call(ctx, c, endpoint.KeepReleases, name, endpoint.None{}, request)
+}
+
+// DownServices lists the last specs of a stack's services that were removed after KeepReleases.
+func (c *Client) DownServices(ctx context.Context, name string) ([]swarm.ServiceSpec, error) {
+	return Call(ctx, c, endpoint.DownServices, name, endpoint.None{}, endpoint.None{})
+}
+
 // ForgetStack removes the releases of a stack without services, and the rest of a preview environment.
 func (c *Client) ForgetStack(ctx context.Context, name string) (endpoint.Forgotten, error) {
 	return Call(ctx, c, endpoint.ForgetStack, name, endpoint.None{}, endpoint.None{})
@@ -685,6 +695,11 @@ func (c *Client) ImageVolumes(ctx context.Context, params endpoint.ImageVolumesP
 	return Call(ctx, c, endpoint.ImageVolumes, "", params, endpoint.None{})
 }
 
+// CompareImages reports whether two digests of a repository have the same images for the platforms of all nodes.
+func (c *Client) CompareImages(ctx context.Context, params endpoint.CompareImagesParams) (endpoint.ImageComparison, error) {
+	return Call(ctx, c, endpoint.CompareImages, "", params, endpoint.None{})
+}
+
 // RebuiltImage looks for an image on the nodes instead of in a registry.
 func (c *Client) RebuiltImage(ctx context.Context, params endpoint.RebuiltImageParams) (endpoint.RebuiltImageInfo, error) {
 	return Call(ctx, c, endpoint.RebuiltImage, "", params, endpoint.None{})
@@ -743,6 +758,11 @@ func (c *Client) StackInputs(ctx context.Context, name string) (api.StackInputs,
 // UseStackInputs returns the variables and env files that a deployment writes into specs, and records that in the audit log.
 func (c *Client) UseStackInputs(ctx context.Context, name string, request api.InputRequest) (api.InputValues, error) {
 	return Call(ctx, c, endpoint.UseStackInputs, name, endpoint.None{}, request)
+}
+
+// DryRunSources names the variables that the env files of a deployment would change, without changing anything.
+func (c *Client) DryRunSources(ctx context.Context, name string, request api.ComposeSources) ([]endpoint.EnvFileChange, error) {
+	return Call(ctx, c, endpoint.DryRunSources, name, endpoint.None{}, request)
 }
 
 // ManualChanges lists the fields of a stack's services that were last changed outside a deployment.

@@ -55,6 +55,23 @@ var (
 		RunsOn:     Leader,
 		Repeatable: true,
 	})
+	KeepReleases = declare[None, Takedown, ReleasesKept](Spec{
+		Name:       "KeepReleases",
+		Summary:    "announces that services of a stack are removed for a while, so that the stack keeps its releases while it has data",
+		Method:     http.MethodPost,
+		Path:       "/shoal/stacks/{name}/down",
+		Rights:     May(access.Remove, access.Services),
+		RunsOn:     Leader,
+		Repeatable: true,
+	})
+	DownServices = declare[None, None, []swarm.ServiceSpec](Spec{
+		Name:    "DownServices",
+		Summary: "lists the last specs of a stack's services that were removed after KeepReleases",
+		Method:  http.MethodGet,
+		Path:    "/shoal/stacks/{name}/down",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
 	ForgetStack = declare[None, None, Forgotten](Spec{
 		Name:       "ForgetStack",
 		Summary:    "removes the releases of a stack without services, and the rest of a preview environment",
@@ -181,6 +198,14 @@ var (
 		Rights:  May(access.Read, access.Services),
 		RunsOn:  Leader,
 	})
+	CompareImages = declare[CompareImagesParams, None, ImageComparison](Spec{
+		Name:    "CompareImages",
+		Summary: "reports whether two digests of a repository have the same images for the platforms of all nodes",
+		Method:  http.MethodGet,
+		Path:    "/shoal/image-comparison",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
 	RebuiltImage = declare[RebuiltImageParams, None, RebuiltImageInfo](Spec{
 		Name:    "RebuiltImage",
 		Summary: "looks for an image on the nodes instead of in a registry",
@@ -205,6 +230,36 @@ type Index struct {
 type Forgotten struct {
 	// Preview reports whether the stack was a preview environment.
 	Preview bool
+	// WasDown reports whether the stack had kept its releases after "down".
+	WasDown bool `json:",omitempty"`
+}
+
+// Takedown is the request body of KeepReleases.
+type Takedown struct {
+	// Services has the full names of the services that are removed. It is empty if the whole stack is removed.
+	Services []string `json:",omitempty"`
+}
+
+// ReleasesKept is the response body of KeepReleases.
+type ReleasesKept struct {
+	// Kept reports whether the releases outlive the removal of the whole stack. If not, the client calls ForgetStack.
+	Kept bool
+}
+
+// CompareImagesParams are the parameters of CompareImages.
+type CompareImagesParams struct {
+	// Image is the name of an image, with its digest.
+	Image string `query:"image"`
+	// Digest is another digest in the same repository.
+	Digest string `query:"digest"`
+	// RegistryAuth has credentials for the registry of the image, encoded as in the Docker API.
+	RegistryAuth string `header:"X-Registry-Auth"`
+}
+
+// ImageComparison is the response body of CompareImages.
+type ImageComparison struct {
+	// Same is false if some node would run another image, or if the registry does not describe both digests.
+	Same bool
 }
 
 // StackRollbackParams are the parameters of PlanStackRollback.

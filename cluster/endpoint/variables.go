@@ -50,6 +50,14 @@ var (
 		Rights:  May(access.Update, access.Services),
 		RunsOn:  Leader,
 	})
+	DryRunSources = declare[None, api.ComposeSources, []EnvFileChange](Spec{
+		Name:    "DryRunSources",
+		Summary: "names the variables that the env files of a deployment would change, without changing anything",
+		Method:  http.MethodPost,
+		Path:    "/shoal/stacks/{name}/sources/preview",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
 	ManualChanges = declare[None, None, []api.ManualChange](Spec{
 		Name:    "ManualChanges",
 		Summary: "lists the fields of a stack's services that were last changed outside a deployment",
@@ -59,3 +67,11 @@ var (
 		RunsOn:  Leader,
 	})
 )
+
+// EnvFileChange names the variables to which an env file gives other values than the last deployment did.
+type EnvFileChange struct {
+	Path      string
+	Variables []string
+	// IsNew is true if the last deployment took no values from the file.
+	IsNew bool `json:",omitempty"`
+}
