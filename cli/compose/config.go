@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v4"
 
@@ -50,10 +51,11 @@ func runConfig(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 		return writeConfig(cli, in, text)
 	}
-	project, input, err := stack.LoadProject(ctx, cli, in)
+	loaded, err := stack.LoadProject(ctx, cli, in)
 	if err != nil {
 		return err
 	}
+	project, input := loaded.Project, loaded.Input
 	if in.Bool("variables") {
 		return stack.PrintVariables(cli, input, map[string]string{"json": "json"}[in.Text("format")])
 	}
@@ -62,15 +64,22 @@ func runConfig(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	cli.Warn(project.Warnings)
+	cli.Warn(replaceAll(loaded.Placeholders, project.Warnings))
 	if names, isList := configList(in, project, input.Name, services, file); isList {
-		return printLines(cli, names)
+		return printLines(cli, replaceAll(loaded.Placeholders, names))
 	}
 	text, err := encodeConfig(file, in.Text("format"))
 	if err != nil || in.Bool("quiet") {
 		return err
 	}
-	return writeConfig(cli, in, text)
+	return writeConfig(cli, in, []byte(loaded.Placeholders.Replace(string(text))))
+}
+
+func replaceAll(replacer *strings.Replacer, lines []string) (replaced []string) {
+	for _, line := range lines {
+		replaced = append(replaced, replacer.Replace(line))
+	}
+	return replaced
 }
 
 func writeConfig(cli *command.CLI, in command.Input, text []byte) error {

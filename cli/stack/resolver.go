@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -57,20 +58,42 @@ func OpenProject(ctx context.Context, cli *command.CLI, in command.Input) (*Proj
 	return p, claim.check(ctx, cli)
 }
 
-// LoadProject loads the Compose files of a project without asking a cluster. It returns their input, too.
-func LoadProject(ctx context.Context, cli *command.CLI, in command.Input) (*compose.Project, compose.Input, error) {
-	files, err := findProject(ctx, cli, in, false)
+// LoadedProject is a project that is loaded to be printed.
+type LoadedProject struct {
+	// Project is nil with --variables.
+	*compose.Project
+	Input compose.Input
+	// Placeholders writes ${NAME} into the output for each variable that only the cluster has.
+	Placeholders *strings.Replacer
+}
+
+// inputsTimeout limits the wait of a command that also works without a cluster. It has room for a login over SSH.
+const inputsTimeout = 10 * time.Second
+
+// LoadProject loads the Compose files of a project for printing. It needs no cluster, but uses one that answers.
+func LoadProject(ctx context.Context, cli *command.CLI, in command.Input) (LoadedProject, error) {
+	interpolates := !in.Bool("no-interpolate") && !in.Bool("variables")
+	files, err := findProject(ctx, cli, in, interpolates)
 	if err != nil {
-		return nil, compose.Input{}, err
+		return LoadedProject{}, err
 	}
 	files.input.Name = claimOf(files.input.Discovery, in).stack
 	files.input.Selection = selectionOf(in)
 	files.input.Verbatim = in.Bool("no-interpolate")
-	if in.Bool("variables") {
-		return nil, files.input, nil // The list must work while required variables are missing.
+	loaded := LoadedProject{Input: files.input, Placeholders: strings.NewReplacer()}
+	switch {
+	case interpolates:
+		limited, cancel := context.WithTimeout(ctx, inputsTimeout)
+		defer cancel()
+		files.useCluster(limited, in)
+		loaded.Project, loaded.Placeholders, err = compose.LoadForDisplay(ctx, files.input)
+		if files.clusterErr != nil && limited.Err() != nil {
+			warn(cli, `the cluster does not answer, so the variables of "shoal env" are left out`)
+		}
+	case !in.Bool("variables"): // That list must work while required variables are missing.
+		loaded.Project, err = compose.Load(ctx, files.input)
 	}
-	project, err := compose.Load(ctx, files.input)
-	return project, files.input, err
+	return loaded, err
 }
 
 // PrintVariables lists the variables that the Compose files use.

@@ -20,6 +20,8 @@ type ClusterInputs struct {
 	api.StackInputs
 	// Fetch returns values. It is asked only for those that the files need outside of secrets.
 	Fetch func(api.InputRequest) (api.InputValues, error)
+	// Machine is the name of this machine. It tells the project's folder from the same path on other machines.
+	Machine string
 }
 
 // inputs completes the variables and env files of one project with ClusterInputs, and notes what the project has read.
@@ -41,6 +43,7 @@ type inputs struct {
 	isConnected bool
 	cluster     ClusterInputs
 	dir         string
+	folder      string // folder identifies dir among the folders of all machines.
 	shell       map[string]string
 	masked      *redact.Redactor
 	isRendering bool
@@ -71,6 +74,8 @@ type envText struct {
 	wasEncrypted bool
 	isKept       bool // isKept is true if the text comes from the last deployment.
 	isMounted    bool // isMounted is true if a deployed service has the file as its env_file.
+	isRequired   bool // isRequired is true if such a service does not say "required: false".
+	isLocal      bool // isLocal is true if the text comes from this machine.
 }
 
 func newInputs(in Input) *inputs {
@@ -97,6 +102,8 @@ func (s *inputs) connect(in Input) {
 	s.fetched, s.used = map[string]api.Variable{}, map[string]bool{}
 	s.dataFrom, s.inSecrets = map[string]string{}, map[string]bool{}
 	maps.Copy(s.dataFrom, s.cluster.DataFrom) // A secret of another profile is not converted, but stays in the cluster.
+	s.folder = s.folderOf(in)
+	s.dropDeletedFiles(in.Discovery.disk)
 	if len(in.Artifacts) > 0 || in.Alone {
 		return // Such a stack gets only the env files that the user names.
 	}
@@ -225,7 +232,7 @@ func (s *inputs) readEnvText(path string, d disk) (*envText, error) {
 	f := s.envTexts[path]
 	if f == nil {
 		text, wasEncrypted, err := d.readLocalText(path)
-		f = &envText{text: text, wasEncrypted: wasEncrypted}
+		f = &envText{text: text, wasEncrypted: wasEncrypted, isLocal: true}
 		if errors.Is(err, fs.ErrNotExist) && s.isConnected && !d.none {
 			f, err = s.missingEnvText(path, err)
 		}
@@ -260,11 +267,12 @@ func (s *inputs) missingEnvText(path string, notFound error) (*envText, error) {
 }
 
 // mount notes that a service has an env file as its env_file. It returns the variables that the cluster adds to the file.
-func (s *inputs) mount(path string) map[string]string {
+func (s *inputs) mount(path string, isRequired bool) map[string]string {
 	if s == nil || s.envTexts[path] == nil {
 		return nil
 	}
 	s.envTexts[path].isMounted = true
+	s.envTexts[path].isRequired = s.envTexts[path].isRequired || isRequired
 	s.use(variablesOfEnvText(s.envTexts[path].text)...)
 	if !s.isDotEnv(path) {
 		return nil

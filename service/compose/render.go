@@ -49,6 +49,9 @@ func Render(ctx context.Context, root string, job api.RenderJob) (_ *Stack, err 
 		return nil, err
 	}
 	next.Sources.Dir = job.Sources.Dir
+	for i, f := range next.Sources.EnvFiles {
+		next.Sources.EnvFiles[i].OptionalFrom = senderOf(job.Sources.EnvFiles, f.Path)
+	}
 	return redeployment(earlier, next, changed, job.Services)
 }
 

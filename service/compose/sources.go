@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -43,6 +44,12 @@ func (p *Project) describeInputs(out *Stack) {
 	p.addComposeFiles(sources)
 	out.Sources = p.withinLimit(sources)
 	out.Notes = s.describe(sources)
+	out.SecretVariables = map[string]string{}
+	for key, source := range s.dataFrom {
+		if name, isVariable := strings.CutPrefix(source, variableSource); isVariable {
+			out.SecretVariables[cmp.Or(p.model.Secrets[key].Name, scope(out.Name, key))] = name
+		}
+	}
 	p.warnOfUnsetVariables()
 	s.askAboutUnnamedFiles()
 }
@@ -97,6 +104,7 @@ func (s *inputs) envFiles() (files []api.EnvFile) {
 	for _, path := range paths {
 		f := s.envTexts[path]
 		file := api.EnvFile{Path: s.key(path), Interpolates: slices.Contains(s.variableFiles, path)}
+		file.OptionalFrom = s.optionalFrom(file.Path, f)
 		text := string(f.text)
 		switch {
 		case f.isMounted && s.isDotEnv(path) && len(s.cluster.Variables) > 0:

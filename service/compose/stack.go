@@ -58,6 +58,8 @@ type Stack struct {
 	OverridePorts []OverridePort `json:"-"`
 	// Notes tell the user which values come from the cluster.
 	Notes []string `json:"-"`
+	// SecretVariables names the variable of this machine from which a secret gets its content, by the secret's name.
+	SecretVariables map[string]string `json:"-"`
 	// Copies is set by AttachFiles.
 	Copies []LocalCopy `json:"-"`
 	// Uploads is set by AttachFiles, for a cluster with a content store.

@@ -15,6 +15,7 @@ import (
 func Feature() feature.Feature {
 	return feature.Feature{
 		Endpoints: []feature.Handler{
+			feature.SubmitFor(endpoint.DryRunSources, DryRunSources),
 			feature.Find(endpoint.Variables, List),
 			feature.Handle(endpoint.RevealVariables, handleReveal),
 			feature.SubmitFor(endpoint.ChangeVariables, Change),

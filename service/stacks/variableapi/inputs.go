@@ -30,7 +30,7 @@ func Inputs(c *control.Control, stack string) (api.StackInputs, error) {
 	}
 	sources := keptSources(v, stack)
 	for _, f := range sources.EnvFiles {
-		inputs.EnvFiles = append(inputs.EnvFiles, api.EnvFile{Path: f.Path, Interpolates: f.Interpolates})
+		inputs.EnvFiles = append(inputs.EnvFiles, api.EnvFile{Path: f.Path, Interpolates: f.Interpolates, OptionalFrom: f.OptionalFrom})
 	}
 	if hasServices(v, stack) { // The secrets of a stack are removed with its services.
 		inputs.DataFrom = sources.DataFrom

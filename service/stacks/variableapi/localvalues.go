@@ -1,12 +1,17 @@
 package variableapi
 
 import (
+	"context"
+	"maps"
 	"slices"
 
+	"shoal/cluster/access"
 	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
 	"shoal/service/compose"
 	"shoal/service/control"
+	"shoal/service/records/releases"
 )
 
 // This file is about the values that a deployment has taken from its own machine, and not from the stack's variables.
@@ -44,4 +49,26 @@ func mayGenerate(v *store.View, stack string, names []string) error {
 		}
 	}
 	return nil
+}
+
+// DryRunSources names the variables to which the env files of a deployment give other values than the last deployment did.
+func DryRunSources(_ context.Context, c *control.Control, stack string, next api.ComposeSources) ([]endpoint.EnvFileChange, error) {
+	if err := c.May(access.Update, access.Services, "", stack); err != nil {
+		return nil, err
+	}
+	if err := checkSourcesSize(&next); err != nil {
+		return nil, err
+	}
+	changes := []endpoint.EnvFileChange{}
+	v := c.View()
+	last := SourcesOf(v, stack)
+	if last == nil || !HasRemains(v, stack) && !releases.IsDown(v, stack) {
+		return changes, nil
+	}
+	byFile := compose.ChangedByEnvFiles(last, &next)
+	for _, path := range slices.Sorted(maps.Keys(byFile)) {
+		wasRead := slices.ContainsFunc(last.EnvFiles, func(f api.EnvFile) bool { return f.Path == path })
+		changes = append(changes, endpoint.EnvFileChange{Path: path, Variables: byFile[path], IsNew: !wasRead})
+	}
+	return changes, nil
 }

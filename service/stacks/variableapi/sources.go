@@ -33,14 +33,21 @@ func putSources(tx *store.Tx, stack string, sources *api.ComposeSources) error {
 	return tx.Put(next)
 }
 
+func checkSourcesSize(sent *api.ComposeSources) error {
+	if raw, err := json.Marshal(sent); err != nil || len(raw) > api.MaxSources {
+		return errors.Join(err, control.Invalid("the sources of the deployment have more than %d KiB", api.MaxSources>>10))
+	}
+	return nil
+}
+
 // RecordSources stores the sources of a deployment that begins. The caller must have checked the right to deploy.
 // selected names the services of a partial deployment, and is empty for any other.
 func RecordSources(ctx context.Context, c *control.Control, stack string, sent *api.ComposeSources, selected []string) error {
 	if sent == nil {
 		return nil
 	}
-	if raw, err := json.Marshal(sent); err != nil || len(raw) > api.MaxSources {
-		return errors.Join(err, control.Invalid("the sources of the deployment have more than %d KiB", api.MaxSources>>10))
+	if err := checkSourcesSize(sent); err != nil {
+		return err
 	}
 	caller := c.AuthorIn(stack)
 	return c.Store.Update(ctx, func(tx *store.Tx) error {

@@ -1,0 +1,87 @@
+package compose
+
+import (
+	"slices"
+	"strings"
+
+	"shoal/cluster/api"
+)
+
+// assignment says how a deployment has set a variable. path is empty unless an env file has set it.
+type assignment struct{ value, path string }
+
+// ChangedByEnvFiles returns the sorted names of the variables that the env files of a deployment set, change or drop, by the
+// path of the file. It leaves out the variables that the Compose files begin or cease to use.
+func ChangedByEnvFiles(was, is *api.ComposeSources) map[string][]string {
+	changed := map[string][]string{}
+	compare := func(before, after map[string]assignment, counts func(name string) bool) {
+		for name, now := range after {
+			if then, wasSet := before[name]; counts(name) && (!wasSet || then.value != now.value) {
+				changed[now.path] = append(changed[now.path], name)
+			}
+		}
+		for name, then := range before {
+			if _, isSet := after[name]; counts(name) && !isSet {
+				changed[then.path] = append(changed[then.path], name)
+			}
+		}
+	}
+	compare(interpolated(was), interpolated(is), func(name string) bool {
+		// The sources have a line that the Compose files do not use only if its file is also an env_file.
+		return was.Needs(name) == is.Needs(name) || was.UsesAll != is.UsesAll
+	})
+	isCompared := map[string]bool{}
+	for _, f := range is.EnvFiles {
+		if !f.Interpolates && !isCompared[f.Path] {
+			isCompared[f.Path] = true
+			isSame := func(other api.EnvFile) bool { return other.Path == f.Path }
+			compare(assignmentsIn(was, isSame), assignmentsIn(is, isSame), func(string) bool { return true })
+		}
+	}
+	delete(changed, "")
+	for path, names := range changed {
+		changed[path] = slices.Compact(slices.Sorted(slices.Values(names)))
+	}
+	return changed
+}
+
+// interpolated returns the variables with which a deployment has filled in its Compose files.
+func interpolated(sources *api.ComposeSources) map[string]assignment {
+	all := assignmentsIn(sources, func(f api.EnvFile) bool { return f.Interpolates })
+	for name, value := range sources.Env {
+		all[name] = assignment{value: value.Reveal()}
+	}
+	addStored(all, sources)
+	return all
+}
+
+// assignmentsIn returns the variables of some env files. A line that refers to other variables is compared as it is
+// written, because a change of those variables does not come from this line.
+func assignmentsIn(sources *api.ComposeSources, isWanted func(api.EnvFile) bool) map[string]assignment {
+	all := map[string]assignment{}
+	for _, f := range sources.EnvFiles {
+		if !isWanted(f) {
+			continue
+		}
+		for _, line := range statementsOf([]byte(f.Text.Reveal())) {
+			value := line.value
+			if strings.Contains(line.text, "$") {
+				value = strings.TrimSpace(line.text)
+			}
+			all[line.name] = assignment{value: value, path: f.Path}
+		}
+		if f.Path == ".env" {
+			addStored(all, sources)
+		}
+	}
+	return all
+}
+
+// addStored adds the stack's variables, except those that only secrets use: a comparison would let callers guess their values.
+func addStored(all map[string]assignment, sources *api.ComposeSources) {
+	for _, v := range sources.Variables {
+		if !slices.Contains(sources.SecretOnly, v.Name) {
+			all[v.Name] = assignment{value: v.Value.Reveal()}
+		}
+	}
+}
