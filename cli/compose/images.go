@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/distribution/reference"
+	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
@@ -15,6 +16,7 @@ import (
 	"shoal/cli/stack"
 	"shoal/cluster/endpoint"
 	"shoal/service/compose"
+	"shoal/service/deploy"
 )
 
 // This file has the commands that prepare images for the next "up". Neither changes a service.
@@ -104,9 +106,13 @@ func runPull(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
+	down, err := deploy.Deployer{Cluster: cli.Cluster()}.DownServices(ctx, p.Stack)
+	if err != nil {
+		return err
+	}
 	var failed error
 	for _, o := range outlinesOf(p.Outline, in.Args, in.Bool("include-deps")) {
-		result, err := p.pull(ctx, o, in.Text("policy"), prepared)
+		result, err := p.pull(ctx, o, down[compose.ServiceName(p.Stack, o.Key)], in.Text("policy"), prepared)
 		switch {
 		case err == nil:
 			fmt.Fprintf(cli.Out, "%s: %s\n", o.Key, result)
@@ -134,10 +140,16 @@ func outlinesOf(all []compose.ServiceOutline, names []string, withDependencies b
 	})
 }
 
-// pull looks up the image of a service, and has a node download it. It returns the result for the user.
-func (p *project) pull(ctx context.Context, o compose.ServiceOutline, policy string, prepared *stack.Prepared) (string, error) {
+// pull looks up the image of a service, and has a node download it. It returns the result for the user. last is the spec
+// of the service if "down" has removed it.
+func (p *project) pull(
+	ctx context.Context, o compose.ServiceOutline, last swarm.ServiceSpec, policy string, prepared *stack.Prepared,
+) (string, error) {
 	s := p.find(o.Key)
-	hasTag := s != nil && s.Spec.Labels[compose.LabelImage] == o.Image
+	if s != nil {
+		last = s.Spec
+	}
+	hasTag := last.Name != "" && last.Labels[compose.LabelImage] == o.Image
 	switch {
 	case o.HasBuild || slices.ContainsFunc(p.Outline, func(other compose.ServiceOutline) bool { return other.HasBuild && other.Image == o.Image }):
 		return "skipped, because its image is built", nil
@@ -146,14 +158,19 @@ func (p *project) pull(ctx context.Context, o compose.ServiceOutline, policy str
 	case hasTag && policy == "missing":
 		return "skipped, because the service has its image", nil
 	}
-	pinned, err := p.lookUp(ctx, o.Image)
-	if err != nil || s == nil {
+	auth, _ := registry.Auth(ctx, o.Image) // Public images, and those for which the cluster has a login, need no credentials.
+	pinned, err := p.lookUp(ctx, o.Image, auth)
+	if err != nil || last.Name == "" {
 		return "found " + pinned, err
 	}
-	delete(prepared.Pulled, s.Spec.Name)
-	running := s.Spec.TaskTemplate.ContainerSpec.Image
-	if digestOf(running) == digestOf(pinned) {
+	delete(prepared.Pulled, last.Name)
+	running := last.TaskTemplate.ContainerSpec.Image
+	if digestOf(running) == digestOf(pinned) || hasTag && deploy.IsSameImage(ctx, p.cli.Cluster(), running, pinned, auth) {
 		return o.Image + " is up to date", nil
+	}
+	prepared.Pulled[last.Name] = stack.PulledImage{Written: o.Image, From: running, To: pinned}
+	if s == nil {
+		return "found " + pinned + `, which the next "up" deploys`, nil
 	}
 	// The download only saves time later. It can fail where "up" succeeds, which may bring new credentials.
 	switch result, err := p.cli.Cluster().PullForService(ctx, s.ID, endpoint.PullRequest{Image: pinned}); {
@@ -162,18 +179,16 @@ func (p *project) pull(ctx context.Context, o compose.ServiceOutline, policy str
 	case result.Error != "":
 		p.cli.Warnf("%s: the nodes have not downloaded the image yet: %s", o.Key, result.Error)
 	}
-	prepared.Pulled[s.Spec.Name] = stack.PulledImage{Written: o.Image, From: running, To: pinned}
 	return "pulled " + pinned + `, which the next "up" deploys`, nil
 }
 
 // lookUp returns an image with the digest that it has in its registry.
-func (p *project) lookUp(ctx context.Context, image string) (string, error) {
+func (p *project) lookUp(ctx context.Context, image, auth string) (string, error) {
 	named, err := reference.ParseNormalizedNamed(image)
 	if err != nil {
 		return "", err
 	}
 	image = reference.FamiliarString(reference.TagNameOnly(named))
-	auth, _ := registry.Auth(ctx, image) // Public images, and those for which the cluster has a login, need no credentials.
 	found, err := p.cli.Client.DistributionInspect(ctx, image, auth)
 	if err != nil || digestOf(image) != "" {
 		return image, err

@@ -98,6 +98,12 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 			return fmt.Errorf("%w\nNothing was removed, because --volumes needs the Compose files to tell which volumes are external", err)
 		}
 	}
+	// This comes before the services stop, so that the stack's last release has them as they ran.
+	if what.Services == nil || len(what.Services) > 0 {
+		if err := (deploy.Deployer{Cluster: cli.Cluster()}).AnnounceDown(ctx, claim.stack, what.Services...); err != nil {
+			return err
+		}
+	}
 	if what.Before != nil {
 		if err := what.Before(); err != nil {
 			return err
@@ -141,7 +147,7 @@ func removeProject(ctx context.Context, cli *command.CLI, in command.Input, stac
 			show(e)
 		}
 	}
-	err := deployer.Remove(ctx, stack)
+	err := deployer.TakeDown(ctx, stack)
 	switch {
 	case errors.Is(err, deploy.ErrNothingFound):
 		suggest.NothingInStack(ctx, cli, stack)
@@ -149,10 +155,10 @@ func removeProject(ctx context.Context, cli *command.CLI, in command.Input, stac
 	case err == nil:
 		err = deployer.WaitRemoved(ctx, stack)
 	case errors.Is(err, deploy.ErrNotAllRemoved) && servicesGone(ctx, cli, stack):
-		// Tasks with a long stop_grace_period keep their networks in use for longer than Remove waits.
+		// Tasks with a long stop_grace_period keep their networks in use for longer than TakeDown waits.
 		if err = deployer.WaitRemoved(ctx, stack); err == nil {
 			failures = nil
-			err = deployer.Remove(ctx, stack)
+			err = deployer.TakeDown(ctx, stack)
 		}
 	}
 	for _, e := range failures {

@@ -9,12 +9,15 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"shoal/cli/command"
 	"shoal/service/compose"
+	"shoal/service/deploy"
 )
 
 // Prepared holds what "compose pull" and "compose build" have left for the next "up", by the full names of services.
@@ -48,7 +51,7 @@ type BuiltImage struct {
 // ReadPrepared returns the notes about a stack of the cluster that cli is connected to.
 func ReadPrepared(cli *command.CLI, stack string) (*Prepared, error) {
 	p := &Prepared{Pulled: map[string]PulledImage{}, Built: map[string]BuiltImage{}}
-	cache, err := os.UserCacheDir()
+	cache, err := cacheDir()
 	if err != nil {
 		return p, nil // There are no notes, and Save says why.
 	}
@@ -65,6 +68,19 @@ func ReadPrepared(cli *command.CLI, stack string) (*Prepared, error) {
 		return nil, fmt.Errorf("read the results of \"compose pull\" and \"compose build\" from %s, which you may delete: %w", p.path, err)
 	}
 	return p, nil
+}
+
+// cacheDir returns the user's cache directory. A systemd unit that runs "pull" and "up" has no HOME.
+func cacheDir() (string, error) {
+	dir, err := os.UserCacheDir()
+	if err == nil {
+		return dir, nil
+	}
+	current, userErr := user.LookupId(strconv.Itoa(os.Getuid()))
+	if userErr != nil || current.HomeDir == "" {
+		return "", err
+	}
+	return filepath.Join(current.HomeDir, ".cache"), nil
 }
 
 // Save stores the notes.
@@ -97,7 +113,14 @@ func usePrepared(ctx context.Context, cli *command.CLI, in command.Input, stack 
 		return p, err
 	}
 	services, err := stackServices(ctx, cli, stack.Name)
+	if err != nil {
+		return nil, err
+	}
+	down, err := deploy.Deployer{Cluster: cli.Cluster()}.DownServices(ctx, stack.Name)
 	running := map[string]string{}
+	for name, spec := range down {
+		running[name] = spec.TaskTemplate.ContainerSpec.Image
+	}
 	for _, s := range services {
 		if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 			running[s.Spec.Name] = c.Image

@@ -215,6 +215,7 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 		Timeout:   waitTimeout(in),
 		Decrypted: files.cli.Decrypted,
 	}
+	options.KeepImagesAfterDown = true
 	options.Build.Always = in.Bool("build")
 	switch in.Text("pull") {
 	case "always":

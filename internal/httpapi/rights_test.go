@@ -232,7 +232,7 @@ func ask(w *world, r *route, stack string) (path, body string) {
 		path += "?since=1&until=2"
 	case strings.HasSuffix(r.Pattern, "logs"), strings.HasSuffix(r.Pattern, "output"):
 		path += "?stdout=1"
-	case strings.HasSuffix(r.Pattern, "preview"):
+	case strings.HasSuffix(r.Pattern, "preview") && !strings.Contains(r.Pattern, "/sources/"):
 		body = "[]"
 		if strings.Contains(r.Pattern, "objects") {
 			body = "{}"

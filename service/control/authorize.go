@@ -33,9 +33,9 @@ func (c *Control) authorize(tx *store.Tx) error {
 func (c *Control) authorizeChange(tx *store.Tx, was, is api.Object) error {
 	verb := access.Update
 	switch {
-	case was == nil:
+	case was == nil, is != nil && isRemovedFile(c.View(), was) && !isRemovedFile(&tx.View, is):
 		verb = access.Create
-	case is == nil:
+	case is == nil, isRemovedFile(&tx.View, is) && !isRemovedFile(c.View(), was):
 		verb = access.Remove
 	}
 	if c.onlyNewData(&tx.View, was, is) || c.beginsPreview(&tx.View, is) || onlyInheritsQuota(was, is) || onlyGitFlags(was, is) {
@@ -357,4 +357,15 @@ func namedAfter(v *store.View, name, stack string) bool {
 		}
 	}
 	return true
+}
+
+// isRemovedFile reports whether an object is an old version of a secret or config that has no current version. "down"
+// leaves files in that state. For users, a file that enters the state is removed, and a file that leaves it is created.
+func isRemovedFile(v *store.View, o api.Object) bool {
+	f, isFile := o.(*api.File)
+	if !isFile || !f.Retired {
+		return false
+	}
+	_, hasCurrent := v.Files(f.Of).One(store.ByName, f.Spec.Name)
+	return !hasCurrent
 }

@@ -41,6 +41,9 @@ type ImageFacts interface {
 	Signatures(ctx context.Context, image, digest string, logins []string) ([]cosign.Signature, error)
 	// Volumes returns the paths of an image's VOLUME instructions.
 	Volumes(ctx context.Context, image string, logins []string) ([]string, error)
+	// PlatformImages returns the digests of the images in an index by platform, such as linux/arm/v7. An image that is no
+	// index has its own digest under the key "".
+	PlatformImages(ctx context.Context, image string, logins []string) (map[string]string, error)
 	Scan(ctx context.Context, scanner, image, digest string) (*api.ScanReport, error)
 }
 

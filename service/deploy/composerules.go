@@ -120,7 +120,8 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 	if api.Job(spec.Mode) || spec.Labels[api.CanaryOfLabel] != "" || p.Preview != nil {
 		return nil
 	}
-	kept := compose.KeptImageVolumes(op.had.Spec)
+	last := p.result.lastSpec(op.Name, op.had)
+	kept := compose.KeptImageVolumes(last)
 	unchanged := *op.service
 	unchanged.KeepImageVolumes(kept)
 	image := spec.TaskTemplate.ContainerSpec.Image
@@ -135,7 +136,7 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 	})
 	if err != nil || !found.Known {
 		*op.service = unchanged
-		if len(kept) > 0 && sameImage(spec, op.had.Spec) {
+		if sameImage(spec, last) && (len(kept) > 0 || op.ID == "" && image == imageOf(&last)) {
 			return nil
 		}
 		return []string{"the cluster could not read the VOLUME paths of image " + image + ": data at a path that the Compose file " +

@@ -51,6 +51,8 @@ type Options struct {
 	IgnoreOrphans bool
 	// ResolveImage says when the registry is asked for the digest of an image. The default is ResolveAlways.
 	ResolveImage ResolveMode
+	// KeepImagesAfterDown chooses the images of the services that "down" has removed as if these services still existed.
+	KeepImagesAfterDown bool
 	// RequireRegistry refuses the deployment if a registry that is asked does not answer. By default, that is a warning,
 	// and a service keeps its digest.
 	RequireRegistry bool

@@ -73,6 +73,10 @@ func (p *planner) image(ctx context.Context, service *compose.Service, had swarm
 			current = had.TaskTemplate.ContainerSpec.Image
 		}
 		found := p.lookUp(ctx, spec, current, auth)
+		if found.failure == nil && unchanged && p.isOnlyNewIndex(ctx, *spec, current, found.image, auth) {
+			keepImage(spec, had)
+			return nil
+		}
 		if found.failure == nil || !unchanged {
 			found.pin(&spec.TaskTemplate)
 			return found.warnings
@@ -185,7 +189,7 @@ func keepImage(spec *swarm.ServiceSpec, had swarm.ServiceSpec) {
 // stack keeps. The job must keep it, too, or a deployment would run the migration of the file's older version.
 func (p *planner) migratesForFollower(job, had swarm.ServiceSpec) bool {
 	return api.Job(job.Mode) && sameImage(job, had) && slices.ContainsFunc(p.stack.Services, func(s compose.Service) bool {
-		followed, isKept := api.KeepFollowed(s.Spec, p.had[s.Spec.Name].Spec)
+		followed, isKept := api.KeepFollowed(s.Spec, p.result.lastSpec(s.Spec.Name, p.had[s.Spec.Name]))
 		return isKept && s.Spec.Name != job.Name && sameImage(s.Spec, job) && followed.TaskTemplate.ContainerSpec.Image == had.TaskTemplate.ContainerSpec.Image
 	})
 }

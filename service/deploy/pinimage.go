@@ -79,6 +79,10 @@ func RepinImage(
 		task.ContainerSpec.Image = current
 		return []string{fmt.Sprintf("the service keeps its current image: cannot look up image %s in its registry: %s", image, found.cause())}
 	}
+	if found.image != current && !hasDigest(image) && IsSameImage(ctx, cluster, current, found.image, auth) {
+		task.ContainerSpec.Image = current
+		return nil
+	}
 	found.pin(task)
 	return found.warnings
 }

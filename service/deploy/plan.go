@@ -25,7 +25,7 @@ type Plan struct {
 	Changes []Change
 	// Questions are asked before the first operation; see Deployer.Ask.
 	Questions []api.Question `json:",omitempty"`
-	// Notes say which values of the stack come from the cluster.
+	// Notes say which values of the stack come from the cluster, and which variables its env files change.
 	Notes []string `json:",omitempty"`
 
 	stack      *compose.Stack
@@ -33,6 +33,8 @@ type Plan struct {
 	operations []Operation
 	// existing names the services that the stack had when the plan was made.
 	existing []string
+	// returning has the last specs of the services that the plan creates again after "down", by name.
+	returning map[string]swarm.ServiceSpec
 	// ids maps the names of the existing networks, secrets and configs that services can refer to, to their IDs.
 	ids objectIDs
 	// refusals are the errors that the cluster has returned in the dry run.

@@ -61,7 +61,7 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 	if err != nil {
 		return nil, err
 	}
-	plan.Index, plan.Notes = index.Index, stack.Notes
+	plan.Index, plan.Notes = index.Index, slices.Concat(stack.Notes, plan.Notes)
 	plan.describePaths(run.mounted)
 	plan.addQuestions(open...)
 	for i, c := range plan.Changes {
@@ -110,6 +110,8 @@ type planner struct {
 	rebuilt map[string]string
 	// resolved caches the answers of registries.
 	resolved map[imageLookup]resolvedImage
+	// compared caches the results of isSameImage.
+	compared map[[2]string]bool
 	// volumes caches the result of stackVolumes.
 	volumes []api.VolumeStatus
 	// generations holds the generation of each anonymous volume, by its prefix.
@@ -129,6 +131,7 @@ func (d *deployment) newPlanner(ctx context.Context) (*planner, error) {
 		renewed:    map[string]bool{},
 		rebuilt:    map[string]string{},
 		resolved:   map[imageLookup]resolvedImage{},
+		compared:   map[[2]string]bool{},
 	}
 	services, err := d.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
 	for _, s := range services {
@@ -150,6 +153,9 @@ func (d *deployment) plan(ctx context.Context, inputs planInputs) (*Plan, error)
 	}
 	p.planInputs = inputs
 	if err := p.listObjects(ctx); err != nil {
+		return nil, err
+	}
+	if err := p.findReturning(ctx); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(p.check(ctx), p.checkLostMounts()); err != nil {
@@ -188,6 +194,8 @@ func (d *deployment) plan(ctx context.Context, inputs planInputs) (*Plan, error)
 	if !p.isPinned {
 		p.askAboutOverridePorts()
 		p.warnOfRevertedChanges(ctx)
+		p.warnOfChangedVariables(ctx)
+		p.warnOfLostDomains(ctx)
 	}
 	if checks, err = p.planTakeovers(ctx, p.had, append(checks, changed...)); err != nil {
 		return nil, err
@@ -414,6 +422,8 @@ func (p *planner) serviceOperation(ctx context.Context, service compose.Service)
 		op.warnings = p.imageWarnings[spec.Name]
 	case exists:
 		op.warnings = p.image(ctx, &service, had.Spec, auth)
+	case p.KeepImagesAfterDown && sameImage(*spec, p.result.returning[spec.Name]):
+		op.warnings = p.imageAfterDown(ctx, &service, auth)
 	case p.resolveMode(service) != ResolveNever && !api.IsBuilt(image):
 		found := p.lookUp(ctx, spec, "", auth)
 		found.pin(&spec.TaskTemplate)

@@ -27,6 +27,10 @@ var ErrNotAllRemoved = errors.New("failed to remove some resources from stack")
 // Remove removes a stack's services, secrets, configs, networks and release history, and stops deploying it from git.
 // Volumes stay, unless the stack is a preview environment. Remove does not wait for the tasks to stop: see WaitRemoved.
 func (d Deployer) Remove(ctx context.Context, stack string) error {
+	return d.remove(ctx, stack, false)
+}
+
+func (d Deployer) remove(ctx context.Context, stack string, keepsReleases bool) error {
 	run, err := d.newDeployment(&compose.Stack{Name: stack}, Options{})
 	if err != nil {
 		return err
@@ -40,12 +44,22 @@ func (d Deployer) Remove(ctx context.Context, stack string) error {
 	if err != nil {
 		return err
 	}
+	if keepsReleases {
+		if keepsReleases, err = keepReleases(ctx, run.cluster, stack, nil); err != nil {
+			return err
+		}
+	}
 	err = run.removeAll(ctx, objects)
-	wasPreview := run.forget(ctx)
+	hadRemains := false
+	if keepsReleases {
+		_, _ = keepReleases(ctx, run.cluster, stack, nil) // If the request fails, the leader deletes the deployments later.
+	} else {
+		hadRemains = run.forget(ctx)
+	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %s", ErrNotAllRemoved, stack)
-	case len(objects) == 0 && !wasPreview && !followed:
+	case len(objects) == 0 && !hadRemains && !followed:
 		return api.WithReason(fmt.Errorf("%w: %s", ErrNothingFound, stack), api.NotFound(api.KindStack, stack))
 	}
 	return nil
@@ -137,14 +151,17 @@ func (d *deployment) unfollow(ctx context.Context) (bool, error) {
 }
 
 // forget asks the managers to delete the remaining data of a stack whose services were removed: the release
-// history and, for a preview environment, its remaining resources. It reports whether the stack is a preview.
+// history and, for a preview environment, its remaining resources. It reports whether the stack is a preview or was down.
 // If the request fails, the leader does the same cleanup later.
-func (d *deployment) forget(ctx context.Context) (preview bool) {
+func (d *deployment) forget(ctx context.Context) bool {
 	answer, err := d.cluster.ForgetStack(ctx, d.stack.Name)
 	if err == nil && answer.Preview {
 		d.emit(PreviewRemoved{Stack: d.stack.Name})
 	}
-	return answer.Preview
+	if answer.WasDown {
+		d.emit(Notice{Text: "Removing the releases and restore points of stack " + d.stack.Name})
+	}
+	return answer.Preview || answer.WasDown
 }
 
 // networkPatience is the timeout for waiting until the tasks of removed services have left their network.

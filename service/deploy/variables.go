@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -27,7 +28,8 @@ func (d Deployer) Inputs(ctx context.Context, stack string) (*compose.ClusterInp
 	fetch := func(request api.InputRequest) (api.InputValues, error) {
 		return d.Cluster.UseStackInputs(ctx, stack, request)
 	}
-	return &compose.ClusterInputs{StackInputs: inputs, Fetch: fetch}, nil
+	machine, _ := os.Hostname() // Without a host name, the path still tells most folders apart.
+	return &compose.ClusterInputs{StackInputs: inputs, Fetch: fetch, Machine: machine}, nil
 }
 
 // VariablePlan is what a change of variables would do.

@@ -53,6 +53,9 @@ func CreateFile(ctx context.Context, c *control.Control, kind api.Kind, spec swa
 	if err := free(c.View()); err != nil {
 		return "", err // Fail early, before any data is written.
 	}
+	if id, err := reuseVersion(ctx, c, kind, spec, free); id != "" || err != nil {
+		return id, err
+	}
 	f := serviceapi.NewFile(kind, spec)
 	err := putFile(ctx, c, f, spec.Data, func(tx *store.Tx) error { return free(&tx.View) })
 	return f.ID, err
@@ -213,6 +216,9 @@ func Remove(ctx context.Context, c *control.Control, kind api.Kind, ref string) 
 				services = "service"
 			}
 			return control.Invalid("%s '%s' is in use by the following %s: %s", kind, shownName(f), services, strings.Join(users, ", "))
+		}
+		if isRetired, err := retireIfDown(tx, f); isRetired {
+			return err
 		}
 		for _, f := range going {
 			if err := deleteFile(tx, f); err != nil {

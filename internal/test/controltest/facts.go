@@ -10,6 +10,7 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 
@@ -26,6 +27,8 @@ type Facts struct {
 	Found  []api.Finding
 	// VolumePaths holds the VOLUME instructions of images, by image name.
 	VolumePaths map[string][]string
+	// Indexes holds the images of each platform, by the digest of the index.
+	Indexes map[string]map[string]string
 
 	mu    sync.Mutex
 	Asked []string
@@ -51,6 +54,12 @@ func (f *Facts) Digest(_ context.Context, image string, _ []string) (string, err
 // Volumes implements control.ImageFacts.
 func (f *Facts) Volumes(_ context.Context, image string, _ []string) ([]string, error) {
 	return f.VolumePaths[image], f.ask("volumes")
+}
+
+// PlatformImages implements control.ImageFacts.
+func (f *Facts) PlatformImages(_ context.Context, image string, _ []string) (map[string]string, error) {
+	_, digest, _ := strings.Cut(image, "@")
+	return f.Indexes[digest], f.ask("platforms")
 }
 
 // Signatures implements control.ImageFacts.

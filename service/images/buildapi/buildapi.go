@@ -17,6 +17,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/orchestrator"
 	"shoal/service/policy/admission"
+	"shoal/service/records/releases"
 	"shoal/service/rules/specs"
 )
 
@@ -74,22 +75,38 @@ func Plan(ctx context.Context, c *control.Control, q api.BuildQuestion) (plan ap
 	if plan.Platforms, plan.Skipped, err = platforms(nodes, q.Platforms); err != nil {
 		return plan, err
 	}
-	if s := existing(v, q.BuildSubject); s != nil {
-		describeImage(ctx, c, v, q.BuildSubject, s, &plan)
+	if r := lastDeployed(v, q.BuildSubject); r != nil {
+		describeImage(ctx, c, v, q.BuildSubject, r, &plan)
 	}
 	return plan, nil
 }
 
+// lastDeployed returns the spec and the images that a service has, or had when "down" removed it, or nil.
+func lastDeployed(v *store.View, subject api.BuildSubject) *api.Revision {
+	if s := existing(v, subject); s != nil {
+		r, ok := v.Revisions.Get(s.Revision)
+		if !ok {
+			return nil
+		}
+		return &api.Revision{Spec: s.Spec, Images: r.Images}
+	}
+	for _, s := range releases.DownServices(v, subject.Stack) {
+		if s.Name == subject.Service {
+			return &api.Revision{Spec: s.Spec, Images: s.Images}
+		}
+	}
+	return nil
+}
+
 // describeImage adds information about a service's currently deployed build to a build plan.
-func describeImage(ctx context.Context, c *control.Control, v *store.View, subject api.BuildSubject, s *api.Service, plan *api.BuildPlan) {
-	image := specs.ImageOf(&s.Spec)
-	r, ok := v.Revisions.Get(s.Revision)
+func describeImage(ctx context.Context, c *control.Control, v *store.View, subject api.BuildSubject, r *api.Revision, plan *api.BuildPlan) {
+	image := specs.ImageOf(&r.Spec)
 	// If the image has a digest, the digest determines which image runs, not the image IDs in the revision.
-	if !ok || c.Images == nil || !api.IsBuilt(image) || strings.Contains(image, "@") {
+	if c.Images == nil || !api.IsBuilt(image) || strings.Contains(image, "@") {
 		return
 	}
 	plan.Image, plan.IDs = image, r.Images.IDs
-	record := api.BuildRecordOf(s.Spec.Labels)
+	record := api.BuildRecordOf(r.Spec.Labels)
 	proven := signerOf(v, subject).proves(record, plan.IDs, plan.Platforms)
 	if proven {
 		plan.Inputs, plan.Receipts = record.Hash(), record.Receipts

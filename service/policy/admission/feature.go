@@ -25,6 +25,7 @@ func Feature() feature.Feature {
 			feature.Find(endpoint.Policy, Policy),
 			feature.Act(endpoint.RemovePolicy, RemovePolicy),
 			feature.Handle(endpoint.ImageVolumes, handleImageVolumes),
+			feature.Handle(endpoint.CompareImages, handleCompareImages),
 			feature.Handle(endpoint.RebuiltImage, handleRebuiltImage),
 		},
 		NodeCalls: []feature.NodeCall{feature.Answer(NeededImagesCall, answerNeededImages)},

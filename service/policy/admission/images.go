@@ -12,6 +12,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/records/releases"
 	"shoal/service/rules/specs"
 )
 
@@ -57,6 +58,13 @@ func FirstImages(v *store.View, name string, found []api.NodeImage) api.ImageSet
 	for r := range v.Revisions.All() {
 		if specs.ImageOf(&r.Spec) == name && len(r.Images.IDs) > 0 {
 			return r.Images
+		}
+	}
+	for _, stack := range releases.Stacks(v) {
+		for _, s := range releases.DownServices(v, stack) {
+			if specs.ImageOf(&s.Spec) == name {
+				return s.Images
+			}
 		}
 	}
 	return images

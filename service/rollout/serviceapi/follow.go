@@ -270,11 +270,28 @@ func (f *follower) newest(ctx context.Context, s *api.Service, skipped []string,
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", name, err)
 		}
-		if next := name + "@" + digest[0]; !sameImage(next, image) && !slices.Contains(skipped, next) {
+		next := name + "@" + digest[0]
+		if !sameImage(next, image) && !slices.Contains(skipped, next) && !f.isOnlyNewIndex(ctx, image, next, logins, guarded) {
 			return next, nil
 		}
 	}
 	return "", nil
+}
+
+// isOnlyNewIndex reports whether a tag has a new digest with the same images for all nodes. Registries count the requests
+// as pulls, so the answer is used for as long as it is cached.
+func (f *follower) isOnlyNewIndex(ctx context.Context, current, next string, logins []string, guarded bool) bool {
+	name, _, isPinned := strings.Cut(current, "@")
+	if nextName, _, _ := strings.Cut(next, "@"); !isPinned || !sameImage(name, nextName) {
+		return false
+	}
+	same, err := f.ask(current+" "+next, logins, guarded, time.Time{}, func() ([]string, error) {
+		if admission.SameOnAllNodes(ctx, f.c, current, next, logins) {
+			return []string{next}, nil
+		}
+		return nil, nil
+	})
+	return err == nil && len(same) > 0
 }
 
 // sameImage reports whether two references have the same name and digest, however they are written.

@@ -19,6 +19,8 @@ func Feature() feature.Feature {
 			feature.Find(endpoint.StackOrigin, Origin),
 			feature.Find(endpoint.ManualChanges, ManualChanges),
 			feature.SubmitFor(endpoint.RecordRelease, Record),
+			feature.SubmitFor(endpoint.KeepReleases, KeepReleases),
+			feature.Find(endpoint.DownServices, DownServices),
 			feature.Handle(endpoint.ForgetStack, handleForget),
 			feature.Handle(endpoint.PlanStackRollback, handlePlanRollback),
 			feature.SubmitFor(endpoint.RollBackStack, RollBack),
@@ -37,8 +39,9 @@ func runMigration(ctx context.Context, c *control.Control) error {
 }
 
 func handleForget(ctx context.Context, c *control.Control, in feature.Path) (endpoint.Forgotten, error) {
+	wasDown := releases.IsDown(c.View(), in.Ref)
 	preview, err := Forget(ctx, c, in.Ref)
-	return endpoint.Forgotten{Preview: preview}, err
+	return endpoint.Forgotten{Preview: preview, WasDown: wasDown}, err
 }
 
 func handlePlanRollback(ctx context.Context, c *control.Control, in feature.Query[endpoint.StackRollbackParams]) (api.Rollback, error) {

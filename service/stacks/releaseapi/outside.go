@@ -40,7 +40,7 @@ func (h history) catchUp(ctx context.Context, c *control.Control, counts changeK
 	if err != nil {
 		return err
 	}
-	now, changes := c.Now().UTC(), compare(h.stack, was, is)
+	now, changes := c.Now().UTC(), h.withoutDown(compare(h.stack, was, is), is)
 	if last := h.last(); last != nil && last.Result == api.ReleaseConverging {
 		ended := *last
 		if len(rolledBackChanges(h.view, h.stack, last.Release, was)) > 0 {

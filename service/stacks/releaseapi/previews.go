@@ -15,6 +15,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/orchestrator"
+	"shoal/service/records/releases"
 )
 
 // These constants are the defaults and limits of preview environments.
@@ -113,7 +114,7 @@ func mayBecomePreview(v *store.View, of, stack string) error {
 		return refuse("stack %s is itself a preview: use the name of the original stack, %s", of, p.Of)
 	}
 	_, followsGit := v.GitStacks.One(store.ByName, stack)
-	if exists(v, stack) || followsGit || hasVolumes(v, stack) {
+	if exists(v, stack) || followsGit || hasVolumes(v, stack) || releases.IsDown(v, stack) {
 		return refuse("stack %s or its volumes already exist and do not belong to a preview: choose another name, or remove the stack first", stack)
 	}
 	var others []string

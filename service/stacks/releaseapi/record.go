@@ -121,6 +121,9 @@ func begin(ctx context.Context, c *control.Control, stack string, r api.Release)
 	if err := takeOver(ctx, c, stack); err != nil {
 		return err
 	}
+	if err := reviewDown(ctx, c, stack); err != nil {
+		return err
+	}
 	if err := catchUp(ctx, c, stack, scaled|followed|changed); err != nil {
 		return err
 	}
@@ -209,12 +212,15 @@ func (h history) endUnchanged(ctx context.Context, c *control.Control, r api.Rel
 	return h.update(ctx, c, func(tx *store.Tx) (err error) {
 		if last := h.last(); last != nil && r.Result != api.ReleaseUnfinished {
 			next := *last
+			if h.open != nil {
+				next = *h.markedUp()
+			}
 			if last.Result == api.ReleaseUnfinished && r.Result == api.ReleaseSucceeded && r.Source != "" && r.Source == last.Source {
 				next.Result, next.Problem = r.Result, "" // for example, a new leader has finished deploying a git commit
 			}
 			next.Confirmed = last.Confirmed || r.Result == api.ReleaseSucceeded && !next.Worked()
 			next.RefusedSince = r.RollbackTo == 0 && !control.OneOf(r.Result, api.ReleaseSucceeded, api.ReleaseConverging)
-			if next.Result != last.Result || next.Confirmed != last.Confirmed || next.RefusedSince != last.RefusedSince {
+			if next.Result != last.Result || next.Confirmed != last.Confirmed || next.RefusedSince != last.RefusedSince || !sameMarks(last, &next) {
 				err = releases.Put(tx, &next)
 			}
 		}
@@ -274,13 +280,17 @@ func Forget(ctx context.Context, c *control.Control, stack string) (preview bool
 
 func forget(ctx context.Context, c *control.Control, stack string) error {
 	return c.Store.Update(ctx, func(tx *store.Tx) error {
-		err := deleteAll(tx, releases.Of(&tx.View, stack))
-		for _, d := range deployments.Of(&tx.View, stack) {
-			// The removal has superseded all deployments, except one that was submitted afterwards.
-			if order, _ := releases.OrderOf(&tx.View, stack); d.Number < order.Winner || d.Status.HasEnded() {
-				err = errors.Join(err, deployments.Delete(tx, d))
-			}
-		}
-		return err
+		return errors.Join(deleteAll(tx, releases.Of(&tx.View, stack)), deleteDeployments(tx, stack))
 	})
+}
+
+// deleteDeployments deletes the deployments of a stack that was removed.
+func deleteDeployments(tx *store.Tx, stack string) (err error) {
+	for _, d := range deployments.Of(&tx.View, stack) {
+		// The removal has superseded all deployments, except one that was submitted afterwards.
+		if order, _ := releases.OrderOf(&tx.View, stack); d.Number < order.Winner || d.Status.HasEnded() {
+			err = errors.Join(err, deployments.Delete(tx, d))
+		}
+	}
+	return err
 }

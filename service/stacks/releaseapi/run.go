@@ -41,7 +41,9 @@ func Run(ctx context.Context, c *control.Control) error {
 // watchStacks watches for changes to stacks, and updates the release history of a stack once the stack has
 // stopped changing.
 func watchStacks(ctx context.Context, c *control.Control) error {
-	feed := c.Watch(releases.Kinds(api.KindService, api.KindNetwork, api.KindSecret, api.KindConfig, api.KindDeployment, api.KindStackSources)...)
+	feed := c.Watch(releases.Kinds(
+		api.KindService, api.KindNetwork, api.KindSecret, api.KindConfig, api.KindDeployment, api.KindStackSources, api.KindVolume,
+	)...)
 	defer feed.Close()
 	due := dueStacks{}
 	var wake <-chan time.Time
@@ -86,6 +88,9 @@ func (due dueStacks) note(v *store.View, dirty []store.Dirty, all bool, now time
 		} else if !sameTasks(d.Old, is) {
 			due[stack], due[stackOf(is)] = later, later
 		}
+	}
+	for _, stack := range stacksLosingData(v, dirty) {
+		due[stack] = now
 	}
 	delete(due, "")
 }
@@ -155,7 +160,7 @@ func checkStack(ctx context.Context, c *control.Control, stack string) (again ti
 		case h.open != nil && c.Now().Sub(h.open.Time) < abandonedAfter:
 			again = abandonedAfter - c.Now().Sub(h.open.Time)
 			return nil
-		case !exists(h.view, stack):
+		case !exists(h.view, stack) && !h.outlivesRemoval():
 			return h.update(ctx, c, func(tx *store.Tx) error { return deleteAll(tx, h.all) })
 		case updating(h.view, stack):
 			again = quietFor

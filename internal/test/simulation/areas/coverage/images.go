@@ -54,6 +54,11 @@ func tryImageVolumes(t *trial, _ story.Args) {
 		return c.ImageVolumes(ctx, endpoint.ImageVolumesParams{Image: image, Registry: true})
 	})
 	t.expect(slices.Equal(volumes.Paths, []string{"/cache"}), "the volumes of %s are wrong: %+v", image, volumes)
+	missing := "sha256:" + strings.Repeat("0", 64)
+	compared := call(t, func(ctx context.Context, c *client.Client) (endpoint.ImageComparison, error) {
+		return c.CompareImages(ctx, endpoint.CompareImagesParams{Image: image + "@" + missing, Digest: missing})
+	})
+	t.expect(!compared.Same, "a digest of %s that the registry does not have counts as the same image", image)
 	holders := call(t, func(ctx context.Context, c *client.Client) (endpoint.RebuiltImageInfo, error) {
 		return c.RebuiltImage(ctx, endpoint.RebuiltImageParams{Image: image, Nodes: true})
 	})

@@ -1,0 +1,40 @@
+package deploy
+
+import (
+	"context"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/service/compose"
+)
+
+// IsSameImage reports whether all nodes run the same image for two digests of a tag. The digest of a multi-platform image
+// changes whenever any platform is rebuilt. The result is false if the cluster or the registry cannot tell.
+func IsSameImage(ctx context.Context, cluster *client.Client, current, next, auth string) bool {
+	name, digest, isPinned := strings.Cut(next, "@")
+	if !isPinned || !hasDigest(current) || !namesImage(name, current) {
+		return false
+	}
+	if namesImage(next, current) {
+		return true
+	}
+	answer, err := cluster.CompareImages(ctx, endpoint.CompareImagesParams{Image: current, Digest: digest, RegistryAuth: auth})
+	return err == nil && answer.Same
+}
+
+// isSameImage is IsSameImage, but gives all services of a plan the same answer.
+func (p *planner) isSameImage(ctx context.Context, current, next, auth string) bool {
+	pair := [2]string{current, next}
+	if _, isKnown := p.compared[pair]; !isKnown {
+		p.compared[pair] = IsSameImage(ctx, p.cluster, current, next, auth)
+	}
+	return p.compared[pair]
+}
+
+// isOnlyNewIndex reports whether the tag of a service has a new digest that would replace its tasks for nothing.
+func (p *planner) isOnlyNewIndex(ctx context.Context, spec swarm.ServiceSpec, current, next, auth string) bool {
+	return current != next && !hasDigest(spec.Labels[compose.LabelImage]) && p.isSameImage(ctx, current, next, auth)
+}

@@ -1,0 +1,63 @@
+package releases
+
+import (
+	"slices"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+)
+
+// ended returns the releases of a stack that have a state, the oldest first.
+func ended(v *store.View, stack string) []*api.StoredRelease {
+	return slices.DeleteFunc(Of(v, stack), func(r *api.StoredRelease) bool { return r.Result == api.ReleaseDeploying })
+}
+
+// IsDown reports whether "down" has removed all services of a stack, and has kept its releases.
+func IsDown(v *store.View, stack string) bool {
+	if _, hasService := v.Services.One(store.ByStack, stack); hasService {
+		return false
+	}
+	all := ended(v, stack)
+	return len(all) > 0 && all[len(all)-1].TakenDown
+}
+
+// DownServices returns the services that "down" or "compose rm" has removed from a stack, and that have not existed since.
+// They may be from several releases, because "up SERVICE" makes a release without the other services.
+func DownServices(v *store.View, stack string) (down []Service) {
+	isDecided := map[string]bool{}
+	for s := range v.Services.By(store.ByStack, stack) {
+		isDecided[s.Spec.Name] = true
+	}
+	hasCandidate := func(r *api.StoredRelease) bool {
+		return slices.ContainsFunc(r.Down, func(name string) bool { return !isDecided[name] })
+	}
+	for all := ended(v, stack); slices.ContainsFunc(all, hasCandidate); all = all[:len(all)-1] {
+		newest := all[len(all)-1]
+		state, err := StateOf(v, newest)
+		if err != nil {
+			break // An earlier release may have an image that is older than the data.
+		}
+		for _, s := range state.Services {
+			if !isDecided[s.Name] && slices.Contains(newest.Down, s.Name) {
+				down = append(down, s)
+			}
+			isDecided[s.Name] = true
+		}
+	}
+	return down
+}
+
+// WrittenData returns the names of the volumes, host paths and project files that some services may write.
+func WrittenData(services []Service) map[string]bool {
+	names := map[string]bool{}
+	for _, s := range services {
+		for slot := range max(1, api.Replicas(s.Spec.Mode)) {
+			for _, m := range api.DataMounts(&api.Service{Spec: s.Spec}, &s.Spec, slot+1) {
+				if !m.ReadOnly {
+					names[m.Name] = true
+				}
+			}
+		}
+	}
+	return names
+}
