@@ -239,7 +239,7 @@ func (d *imageBuilder) setImages(ctx context.Context, isDryRun bool, build func(
 		return nil
 	}
 	if d.Options.Build.Never {
-		services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
+		services, err := d.servicesWithImages(ctx)
 		if err != nil {
 			return err
 		}
@@ -297,7 +297,7 @@ func setImageOfGroup(group []*imageBuild, build func(*imageBuild) error, reused 
 
 // askBuildPlans asks the cluster for which platforms each image is needed, and which images it already has.
 func (d *imageBuilder) askBuildPlans(ctx context.Context, builds []*imageBuild) error {
-	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
+	services, err := d.servicesWithImages(ctx)
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ import (
 // mayChangeData reports whether a plan runs a migration or changes an image. Any job may be a migration, and so may the
 // start of a new version.
 func (p *Plan) mayChangeData() bool {
-	if p.release != 0 || len(p.existing) == 0 {
+	if p.release != 0 || len(p.existing)+len(p.returning) == 0 {
 		return false
 	}
 	return len(decide.Migrations(steps(p.operations))) > 0 || slices.ContainsFunc(p.operations, func(op Operation) bool {
@@ -29,7 +29,7 @@ func (p *Plan) mayChangeData() bool {
 		}
 		spec := &op.service.Spec
 		isNewCode := op.ID == "" && spec.Labels[api.CanaryOfLabel] != "" || op.ID != "" && imageOf(spec) != imageOf(&op.had.Spec)
-		return isNewCode || api.Job(spec.Mode) && spec.Labels[api.ScheduleLabel] == ""
+		return isNewCode || p.upgradesAfterDown(op) || api.Job(spec.Mode) && spec.Labels[api.ScheduleLabel] == ""
 	})
 }
 
@@ -65,7 +65,7 @@ func (d *execution) policyFor(ctx context.Context, plan *Plan) (_ api.PointPolic
 			specs = append(specs, op.service.Spec)
 		}
 	}
-	return cmp.Or(d.RestorePoints, pointPolicy(specs, isCompose)), hasData, err
+	return cmp.Or(d.RestorePoints, pointPolicy(specs, isCompose)), hasData || plan.returnsToData(), err
 }
 
 // savePoint makes a restore point before the first write of a deployment that may change the stack's data.

@@ -166,7 +166,7 @@ func (d *execution) findRevertTarget(ctx context.Context) (decide.RevertTarget, 
 	if err != nil {
 		return decide.RevertTarget{}, err
 	}
-	target := decide.PreviousRelease(history, deployments, cmp.Or(d.confirmedRelease, d.id))
+	target := decide.PreviousRelease(sinceDown(history), deployments, cmp.Or(d.confirmedRelease, d.id))
 	target.IsWholeStack = target.IsWholeStack || d.confirmedRelease != ""
 	return target, nil
 }

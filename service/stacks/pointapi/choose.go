@@ -6,6 +6,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/service/records/releases"
 	"shoal/service/volumes"
 )
 
@@ -32,9 +33,10 @@ func nameOf(u *volumes.Use) string {
 // anything else. Programs on the host may use a host path, too, so only a point that the user has demanded has them.
 func chooseForStack(s *volumes.Survey, stack string, policy api.PointPolicy) (c choice) {
 	isOwn := func(svc *api.Service) bool { return svc.Spec.Labels[api.StackLabel] == stack }
+	writtenBeforeDown := releases.WrittenData(releases.DownServices(s.View(), stack))
 	for _, u := range s.Volumes {
 		switch {
-		case !slices.ContainsFunc(u.Writers, isOwn):
+		case !slices.ContainsFunc(u.Writers, isOwn) && !writtenBeforeDown[u.Name]:
 		case u.State == api.VolumeShared:
 			if !u.IsHostPath() || api.MayHoldData(u.HostPath) {
 				c.leaveOut(nameOf(u) + " (it has no home node)")

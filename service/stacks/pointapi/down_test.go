@@ -1,0 +1,34 @@
+package pointapi
+
+import (
+	"slices"
+	"testing"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/records/releases"
+	"shoal/service/volumes"
+)
+
+func TestPointAfterDown(t *testing.T) {
+	w := newWorld(t)
+	w.service("shop", "pruned", "shop_unused")
+	state := &releases.State{}
+	for _, name := range []string{"shop_db", "shop_pruned"} {
+		s, _ := w.View().Services.One(store.ByName, name)
+		state.Services = append(state.Services, releases.Service{Name: name, Spec: s.Spec})
+		if err := w.Store.Update(t.Context(), func(tx *store.Tx) error { return tx.Delete(api.KindService, s.ID) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	release, chunks, err := releases.New("shop", api.Release{Number: 2, Result: api.ReleaseSucceeded, TakenDown: true}, state)
+	if err != nil {
+		t.Fatal(err)
+	}
+	release.Down = []string{"shop_db"}
+	w.Put(chunks[0])
+	w.Put(release)
+	if got := chooseForStack(volumes.NewSurvey(w.View()), "shop", api.PointsAuto).volumes.Names(); !slices.Equal(got, []string{"shop_data"}) {
+		t.Errorf("the point has the volumes %q", got)
+	}
+}
