@@ -57,7 +57,7 @@ func generate(seed int) sequence {
 // act adds one of the things that users do with a project.
 func (g *generator) act() {
 	switch n := g.random.IntN(100); {
-	case g.movingImage != "" && g.chance(25):
+	case g.movingImage != "" && g.chance(30):
 		g.newImage()
 	case n < 30:
 		g.edit()

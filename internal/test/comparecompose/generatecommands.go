@@ -98,6 +98,8 @@ func (g *generator) newImage() {
 	g.movingImage = otherVersion[g.movingImage]
 	g.next.Push = map[string]string{g.movingTag(): g.movingImage}
 	switch n := g.random.IntN(3); {
+	case g.chance(55):
+		g.upgradeWithDown()
 	case front.built && n == 0:
 		g.compose("build", nil, "--pull")
 		g.up()
@@ -113,6 +115,28 @@ func (g *generator) newImage() {
 		g.compose("pull", nil)
 		g.up()
 	}
+}
+
+// upgradeWithDown removes web after its tag has moved, and creates it again with the new image, or first with the old one.
+func (g *generator) upgradeWithDown() {
+	fetch := func() { g.compose("pull", nil) }
+	if g.project.find(web).built {
+		fetch = func() { g.compose("build", nil, "--pull") }
+	}
+	remove := func() { g.compose("down", nil) }
+	if g.chance(25) {
+		remove = func() { g.compose("rm", []string{web}, "-f", "-s") }
+	}
+	// Without a volume, "down" removes the releases, and the next "up" looks up the tag.
+	hasVolume := slices.ContainsFunc(g.project.services, func(s service) bool { return s.volume != "" && s.profile == "" })
+	if hasVolume && g.deployed && g.chance(70) {
+		remove()
+		g.up()
+	}
+	for _, add := range pick(g, []func(){remove, fetch}, []func(){fetch, remove}) {
+		add()
+	}
+	g.up()
 }
 
 func (g *generator) stopAndStart() {

@@ -172,7 +172,7 @@ func (g *generator) addDatabase() {
 func (g *generator) chooseImageOfWeb() {
 	front := g.project.find(web)
 	n := g.random.IntN(100)
-	if n >= 24 {
+	if n >= 40 {
 		return
 	}
 	g.next.Push = map[string]string{g.movingTag(): front.image}

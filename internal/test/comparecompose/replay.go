@@ -21,7 +21,7 @@ import (
 const agreeTimeout = time.Minute
 
 // fixedSeeds are the sequences whose recordings are in testdata.
-var fixedSeeds = []int{15, 22, 42}
+var fixedSeeds = []int{15, 22, 42, 53}
 
 //go:embed testdata/*.json
 var testdata embed.FS
