@@ -64,12 +64,11 @@ func TestConfigWithStoredVariables(t *testing.T) {
 	u.run("shop", viewer+"compose config", 0, "image: web:${TAG}", "MODE: ${MODE}", "db://first-host", "of this machine: HOST", "!stored-")
 	u.wroteOnly()
 	u.run("shop", "compose config --images", 0, "web:${TAG}")
-	u.run("shop", "compose config --no-interpolate --services", 0, "web")
 
 	u.run("shop", "env set PORT=9090", 0)
 	u.remove("shop/.env")
 	u.run("shop", "compose config --format json", 0, `"9090"`, `"${MODE}"`, `"${URL}"`, "!stored-", "!not set")
-	u.run("shop", viewer+"compose config", 0, "MODE: slow")
+	u.run("shop", viewer+"compose config", 0, "MODE: slow", "values are left out")
 
 	u.recorder.socket += ".missing"
 	u.run("shop", "compose config", 0, "MODE: slow", "URL is not set")

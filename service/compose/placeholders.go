@@ -26,13 +26,17 @@ func LoadForDisplay(ctx context.Context, in Input) (*Project, *strings.Replacer,
 	if local == nil || local.hasInputs() {
 		l.cluster = in.Cluster(in.Name)
 	}
-	if l.cluster != nil && len(l.cluster.Variables)+len(l.cluster.EnvFiles) > 0 {
-		// A user who may not read the cluster's values can still check the files.
-		if project, err := l.loadWithPlaceholders(ctx); err == nil || localErr != nil {
-			return project, l.replacer(), err
-		}
-		l.cluster = nil
-		local, localErr = l.load(ctx, nil)
+	if l.cluster == nil || len(l.cluster.Variables)+len(l.cluster.EnvFiles) == 0 {
+		return local, l.replacer(), localErr
+	}
+	project, err := l.loadWithPlaceholders(ctx)
+	if err == nil || localErr != nil {
+		return project, l.replacer(), err
+	}
+	// A user who may not read the cluster's values can still check the files.
+	l.cluster = nil
+	if local, localErr = l.load(ctx, nil); localErr == nil {
+		local.note(fmt.Sprintf("the cluster's values are left out: %v", in.Decrypted.Error(err)))
 	}
 	return local, l.replacer(), localErr
 }

@@ -263,3 +263,24 @@ func TestFollowAndUsers(t *testing.T) {
 		r.after(time.Hour, id, "1.4.2", "b")
 	})
 }
+
+func TestFollowIgnoresNewIndexWithSameImage(t *testing.T) {
+	withRegistry(t, func(r *registry) {
+		facts := &controltest.Facts{Indexes: map[string]map[string]string{
+			digestOf("a"): {"": "first"},
+			digestOf("b"): {"": "first", "linux/s390x/": "added"},
+			digestOf("c"): {"": "second"},
+		}}
+		r.depose()
+		r.Facts = facts
+		r.lead()
+		id := r.Create(following("shop_a", "digest")).ID
+		r.push("1.4.2", "b")
+		r.after(time.Hour, id, "1.4.2", "a")
+		if len(facts.Asked) != 2 {
+			t.Errorf("the registry was asked for %q, want each index once", facts.Asked)
+		}
+		r.push("1.4.2", "c")
+		r.after(time.Hour, id, "1.4.2", "c")
+	})
+}
