@@ -38,7 +38,8 @@ func TestUpNamesVariablesOfSecrets(t *testing.T) {
 
 func TestDeletedOptionalEnvFile(t *testing.T) {
 	for _, file := range []string{"debug.env", ".env"} {
-		project := "{name: shop, services: {web: {image: 'web:${TAG:-1}', " + idle + ", env_file: [a.env, {path: " + file + ", required: false}]}}}"
+		project := "{name: shop, services: {web: {image: 'web:${TAG:-1}', " + idle +
+			", env_file: [a.env, {path: " + file + ", required: false}]}}}"
 		u := newProjectUser(t, map[string]string{
 			"own/compose.yaml": project, "ci/compose.yaml": project, "own/a.env": "A=1", "own/" + file: "DEBUG=1",
 		})

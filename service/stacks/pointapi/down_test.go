@@ -28,7 +28,8 @@ func TestPointAfterDown(t *testing.T) {
 	release.Down = []string{"shop_db"}
 	w.Put(chunks[0])
 	w.Put(release)
-	if got := chooseForStack(volumes.NewSurvey(w.View()), "shop", api.PointsAuto).volumes.Names(); !slices.Equal(got, []string{"shop_data"}) {
+	chosen := chooseForStack(volumes.NewSurvey(w.View()), "shop", api.PointsAuto)
+	if got := chosen.volumes.Names(); !slices.Equal(got, []string{"shop_data"}) {
 		t.Errorf("the point has the volumes %q", got)
 	}
 }

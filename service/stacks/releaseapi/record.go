@@ -220,7 +220,8 @@ func (h history) endUnchanged(ctx context.Context, c *control.Control, r api.Rel
 			}
 			next.Confirmed = last.Confirmed || r.Result == api.ReleaseSucceeded && !next.Worked()
 			next.RefusedSince = r.RollbackTo == 0 && !control.OneOf(r.Result, api.ReleaseSucceeded, api.ReleaseConverging)
-			if next.Result != last.Result || next.Confirmed != last.Confirmed || next.RefusedSince != last.RefusedSince || !sameMarks(last, &next) {
+			isNewOutcome := next.Result != last.Result || next.Confirmed != last.Confirmed || next.RefusedSince != last.RefusedSince
+			if isNewOutcome || !sameMarks(last, &next) {
 				err = releases.Put(tx, &next)
 			}
 		}
