@@ -45,9 +45,9 @@ func (p *Project) describeInputs(out *Stack) {
 	out.Sources = p.withinLimit(sources)
 	out.Notes = s.describe(sources)
 	out.SecretVariables = map[string]string{}
-	for key, source := range s.dataFrom {
-		if name, isVariable := strings.CutPrefix(source, variableSource); isVariable {
-			out.SecretVariables[cmp.Or(p.model.Secrets[key].Name, scope(out.Name, key))] = name
+	for key, o := range p.model.Secrets {
+		if o.Environment != "" && !slices.Contains(s.cluster.Variables, o.Environment) {
+			out.SecretVariables[cmp.Or(o.Name, scope(out.Name, key))] = o.Environment
 		}
 	}
 	p.warnOfUnsetVariables()

@@ -72,7 +72,8 @@ func (d *deployment) servicesWithImages(ctx context.Context) ([]swarm.Service, e
 // findReturning finds the services that the plan creates again after "down".
 func (p *planner) findReturning(ctx context.Context) error {
 	isMissing := func(s compose.Service) bool { return p.had[s.Spec.Name].ID == "" }
-	if !slices.ContainsFunc(p.stack.Services, isMissing) {
+	isProject := p.stack.Semantics == compose.ComposeSemantics || p.KeepImagesAfterDown
+	if !isProject || !slices.ContainsFunc(p.stack.Services, isMissing) {
 		return nil
 	}
 	down, err := p.DownServices(ctx, p.stack.Name)

@@ -110,6 +110,7 @@ var unguardedWriters = map[string]string{
 	"service/stacks/releaseapi.collectOrder":        leaderJob,
 	"service/stacks/releaseapi.runMigration":        leaderJob,
 	"service/stacks/releaseapi.forget":              mayRemove,
+	"service/stacks/releaseapi.KeepReleases":        mayRemove,
 	"service/stacks/releaseapi.removeUnusedInputs":  mayRemove,
 	"service/stacks/releaseapi.removeUnusedOrigins": unusedData,
 	"service/stacks/releaseapi.numberDeployment":    mayDeploy,
