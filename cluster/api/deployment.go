@@ -59,6 +59,9 @@ type DeploymentOptions struct {
 	FromPoint string `json:",omitempty"`
 	// CopyData makes a preview environment start from a copy of the data of its original stack.
 	CopyData bool `json:",omitempty"`
+	// Partial makes the leader refuse the deployment with ReasonStackBusy while another deployment is in progress, instead of
+	// superseding that deployment. It needs Version06.
+	Partial bool `json:",omitempty"`
 }
 
 // RollbackPolicy says whether all services that a failed deployment has changed return to the previous release.

@@ -68,7 +68,7 @@ func withHostPaths(mounts []VolumeMount, s *Service, spec *swarm.ServiceSpec) []
 	}
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
 		source := path.Clean(m.Source)
-		if m.Type == mount.TypeBind && isDataPath(source) && !PathContains("/dev", source) {
+		if m.Type == mount.TypeBind && isDataPath(source) && !PathContains("/dev", source) && !isTemporaryBind(s, spec, m) {
 			bind := hostPathMount(stack, GroupData{Name: HostPathName(stack, source), HostPath: source}, m.Target)
 			bind.ReadOnly = m.ReadOnly
 			bind.NeedsHome = !m.ReadOnly
@@ -76,6 +76,13 @@ func withHostPaths(mounts []VolumeMount, s *Service, spec *swarm.ServiceSpec) []
 		}
 	}
 	return withPathsOfGroup(mounts, stack, DataGroupOf(s.Spec.Labels))
+}
+
+// isTemporaryBind reports whether only one task has a bind mount, and wants no home node for it, as with "compose run -v".
+func isTemporaryBind(s *Service, spec *swarm.ServiceSpec, m mount.Mount) bool {
+	return HasNoHome(spec.Labels, m.Target) && !slices.ContainsFunc(s.Spec.TaskTemplate.ContainerSpec.Mounts, func(own mount.Mount) bool {
+		return own.Source == m.Source
+	})
 }
 
 // withPathsOfGroup makes a service a reader of the host paths that other services of its group write, and that it sees

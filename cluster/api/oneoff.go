@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/mattn/go-shellwords"
 
@@ -39,7 +40,22 @@ type OneOff struct {
 	// node-local IP addresses; see OutboundLimit. It overrides the same setting of the user who submitted the
 	// service's spec.
 	GuardedImages bool `json:",omitempty"`
+	// Detached is set once a command with RunOptions.Detach has started. Until no longer applies then.
+	Detached bool `json:",omitempty"`
 }
+
+// OnlyForRunLabel marks a stopped service that exists only because "compose run" needs its spec. The next deployment of
+// the service removes the label.
+const OnlyForRunLabel = "com.shoal.only-for-run"
+
+// IsOnlyForRun reports whether a service with these labels only provides the spec for one-off commands. To releases and to
+// the commands of a project, such a service does not exist: "start" must not start a migration.
+func IsOnlyForRun(labels map[string]string) bool {
+	return labels[OnlyForRunLabel] != "" && KeepStopped(nil, labels)[StoppedLabel] != ""
+}
+
+// SourceOneOff is the Source of a deployment that only starts the dependencies of a one-off command, and of its release.
+const SourceOneOff = "compose run"
 
 // RunsOnce reports whether a task is meant to complete, so that stopping it loses work.
 func (t *Task) RunsOnce() bool { return t.Iteration != nil || t.OneOff != nil }
@@ -136,6 +152,26 @@ type RunOptions struct {
 	TTY        bool     `json:",omitempty"`
 	Stdin      bool     `json:",omitempty"`
 	Size       Size     `json:",omitzero"`
+
+	// The remaining fields need Version06. Earlier leaders ignore them.
+
+	// Detach ends the stream once the command has started. The only output is then the name of the task.
+	Detach bool `json:",omitempty"`
+	// Mounts are added to the service's mounts, and replace mounts with the same target.
+	Mounts []mount.Mount `json:",omitempty"`
+	// Ports are published in host mode. HostIPs restricts them, as HostIPLabel does.
+	Ports   []swarm.PortConfig `json:",omitempty"`
+	HostIPs HostIPs            `json:",omitempty"`
+	// NodeID, if set, is the node that must run the command.
+	NodeID string `json:",omitempty"`
+}
+
+// Since returns the first cluster version that supports all of the options.
+func (o *RunOptions) Since() ClusterVersion {
+	if o.Detach || len(o.Mounts) > 0 || len(o.Ports) > 0 || o.NodeID != "" {
+		return Version06
+	}
+	return OldestVersion
 }
 
 // These frame kinds occur only in the stream of "shoal run". The client keeps its side of the stream open

@@ -71,6 +71,7 @@ const (
 	ReasonNotFound             ReasonCode = "NotFound"             // The object does not exist, or the caller may not see it. Fields: Kind, Name.
 	ReasonNoReleases           ReasonCode = "NoReleases"           // The stack has no releases, or does not exist. Fields: Name.
 	ReasonSuperseded           ReasonCode = "Superseded"           // A later deployment, rollback or removal has taken over the stack. Fields: Name.
+	ReasonStackBusy            ReasonCode = "StackBusy"            // The deployment must wait for another deployment of the stack.
 	ReasonCanceled             ReasonCode = "Canceled"             // A user has canceled the deployment of the stack. Fields: Name.
 	ReasonNoRoomForPoint       ReasonCode = "NoRoomForPoint"       // A node does not have enough free disk space for a restore point.
 	ReasonNotFromGit           ReasonCode = "NotFromGit"           // The stack is not deployed from git, or does not exist. Fields: Name.

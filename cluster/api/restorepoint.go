@@ -61,6 +61,8 @@ type RestorePoint struct {
 	LeftOut []string `json:",omitempty"`
 	// ReadBy is the ID of the deployment that is restoring the point.
 	ReadBy string `json:",omitempty"`
+	// OneOff is set if the point was made for a one-off command, and no deployment has adopted it.
+	OneOff bool `json:",omitempty"`
 }
 
 // Kind implements Object.
@@ -126,6 +128,7 @@ const (
 	PointForDeployment PointPurpose = ""
 	PointForUndo       PointPurpose = "undo"    // The point has the data that the deployment is about to replace.
 	PointForPreview    PointPurpose = "preview" // The point has data of the original stack, and only fills the preview.
+	PointForOneOff     PointPurpose = "one-off" // A one-off command runs a new image. It needs Version06, and no Deployment.
 )
 
 // PointResult is the answer to a PointRequest. Point and Skipped are empty if the stack has no data.

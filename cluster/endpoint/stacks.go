@@ -224,6 +224,10 @@ type Index struct {
 	Index uint64
 	// ClusterVersion is the highest version that all nodes support. Leaders of 0.4.0 do not send it.
 	ClusterVersion api.ClusterVersion `json:",omitzero"`
+	// Winner is the number of the deployment that has taken over the stack last; see api.DeploymentHeader.
+	Winner uint64 `json:",omitempty"`
+	// Preparing is true while a deployment that began before the caller's is still building or uploading.
+	Preparing bool `json:",omitempty"`
 }
 
 // Forgotten is the response body of the ForgetStack API endpoint.
