@@ -51,6 +51,9 @@ func (s *server) buildImage(w http.ResponseWriter, r *request) error {
 		if lost := r.lost(); lost != nil {
 			result = api.BuildResult{Error: lost.Error()}
 		}
+		if cause := context.Cause(ctx); api.ReasonOf(cause).Code == api.ReasonCanceled {
+			result = api.BuildResult{Error: cause.Error()}
+		}
 		_ = api.WriteFrameJSON(out, api.FrameResult, result) // This fails if the client has disconnected, which is harmless.
 	}
 	_ = node.Close()

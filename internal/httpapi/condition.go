@@ -4,10 +4,12 @@ import (
 	"strconv"
 	"strings"
 
+	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/service/control"
 	"shoal/service/control/feature"
+	"shoal/service/records/releases"
 )
 
 // conditionHeader contains a precondition in the form STACK=INDEX: the request fails if
@@ -58,5 +60,10 @@ func (s *server) stackIndex(r *request, in feature.Path) (endpoint.Index, error)
 		}
 	}
 	v := r.control.View()
-	return endpoint.Index{Index: control.StackIndex(v, in.Ref), ClusterVersion: v.ClusterVersion()}, nil
+	index := endpoint.Index{Index: control.StackIndex(v, in.Ref), ClusterVersion: v.ClusterVersion()}
+	if grant := r.control.Grant(); grant.May(access.Read, access.Services, in.Ref) || grant.LogOnly {
+		order, _ := releases.OrderOf(v, in.Ref)
+		index.Winner, index.Preparing = order.Winner, r.control.IsPreparing(r.Context(), order)
+	}
+	return index, nil
 }

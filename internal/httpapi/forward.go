@@ -173,7 +173,9 @@ func (s *server) tryLeader(w http.ResponseWriter, r *request, route *route) erro
 		if err := r.joinDeployment(); err != nil {
 			return err
 		}
-		r.Request = r.WithContext(control.OnRollout(r.Context(), func(id string) { w.Header().Set(api.RolloutHeader, id) }))
+		ctx, done := r.control.TrackPreparation(r.Context())
+		defer done()
+		r.Request = r.WithContext(control.OnRollout(ctx, func(id string) { w.Header().Set(api.RolloutHeader, id) }))
 		return runAsLeader(w, r, route)
 	}
 	h := s.node.Forward()

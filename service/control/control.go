@@ -162,6 +162,8 @@ type core struct {
 	Followers sync.Map
 	// Backups has what this leader keeps in memory about each full backup and restore in progress, by its ID.
 	Backups sync.Map
+	// Preparations has the deployments that clients have not submitted yet.
+	Preparations deployments.Preparations
 	// GitPlanner is set while this manager deploys from git.
 	GitPlanner atomic.Pointer[GitPlanner]
 	// UnsentAlerts holds the open and past alerts that this leader has seen while there was no alert receiver.

@@ -26,7 +26,7 @@ func (c *Control) WithDeployment(ctx context.Context, d Deployment) (context.Con
 		return ctx, nil // The answer must not reveal the deployments of a stack that the caller cannot see.
 	}
 	order, _ := releases.OrderOf(c.View(), d.Stack)
-	if err := d.check(order); err != nil {
+	if err := deployments.CheckNumber(order, d.Number); err != nil {
 		return ctx, err
 	}
 	return context.WithValue(ctx, deploymentKey{}, d), nil
@@ -49,14 +49,27 @@ func CheckDeployment(ctx context.Context, tx *store.Tx) error {
 	if isStored {
 		releases.Check(tx, order)
 	}
-	return d.check(order)
+	return deployments.CheckNumber(order, d.Number)
 }
 
-func (d Deployment) check(order *api.DeploymentOrder) error {
-	if d.Number >= order.Winner {
-		return nil
+// TrackPreparation records a request until done is called, if it belongs to a deployment that is not submitted yet.
+// Canceling that deployment ends the returned context.
+func (c *Control) TrackPreparation(ctx context.Context) (_ context.Context, done func()) {
+	if d, ok := DeploymentOf(ctx); ok && (c.rights.May(access.Update, access.Services, d.Stack) || c.rights.LogOnly) {
+		if order, _ := releases.OrderOf(c.View(), d.Stack); d.Number > order.Winner && d.Number <= order.Last {
+			return c.Preparations.Track(ctx, d.Stack, d.Number)
+		}
 	}
-	return deployments.Superseded(d.Stack)
+	return ctx, func() {}
+}
+
+// IsPreparing reports whether a deployment is being prepared that began before the deployment of a request, if it has one.
+func (c *Control) IsPreparing(ctx context.Context, order *api.DeploymentOrder) bool {
+	before := order.Last + 1
+	if d, ok := DeploymentOf(ctx); ok && d.Stack == order.Stack {
+		before = d.Number
+	}
+	return c.Preparations.HasBetween(order.Stack, max(order.Winner, order.Canceled), before)
 }
 
 // SubmitDeployment stores a deployment of a stack, which the leader then runs with the caller's rights.

@@ -45,6 +45,22 @@ func Superseded(stack string) error {
 	return api.WithReason(err, api.Reason{Code: api.ReasonSuperseded, Name: stack})
 }
 
+func canceledEarly(stack string) error {
+	err := errdefs.ErrConflict.WithMessage("the deployment of stack " + stack + " was canceled before it changed a service")
+	return api.WithReason(err, api.Reason{Code: api.ReasonCanceled, Name: stack})
+}
+
+// CheckNumber returns an error if the deployment with a number must stop.
+func CheckNumber(order *api.DeploymentOrder, number uint64) error {
+	switch {
+	case number < order.Winner:
+		return Superseded(order.Stack)
+	case number > order.Winner && number <= order.Canceled:
+		return canceledEarly(order.Stack)
+	}
+	return nil
+}
+
 // ErrorOf returns the error of a deployment that has ended, or nil.
 func ErrorOf(v *store.View, d *api.StoredDeployment) *api.DeploymentError {
 	if d.Status.Result == api.ReleaseSuperseded {

@@ -20,7 +20,7 @@ import (
 const kept = 10
 
 // ErrBusy is the error for a submission that must wait, because it may not supersede the stack's current deployment.
-var ErrBusy = errdefs.ErrConflict.WithMessage("another deployment of the stack is in progress")
+var ErrBusy = api.WithCode(errdefs.ErrConflict.WithMessage("another deployment of the stack is in progress"), api.ReasonStackBusy)
 
 // Submission is a deployment that has been accepted, but not stored yet.
 type Submission struct {
@@ -119,14 +119,18 @@ func (sub Submission) takeOver(tx *store.Tx) (number uint64, err error) {
 		// These submissions share the number of the last deployment. A new number would stop a user's deployment that
 		// is still building its images.
 		number = order.Winner
+	case number == 0 && sub.Request.Source == api.SourceOneOff && order.Winner > 0:
+		// A one-off command sends the number that was the winner when it read the stack.
+		return 0, Superseded(sub.Stack)
 	case number == 0:
 		order.Last++
 		number = order.Last
-	case number < order.Winner:
-		return 0, Superseded(sub.Stack)
 	case number > order.Last:
 		text := fmt.Sprintf("number %d of the deployment was not given out by the leader: leave it out", number)
 		return 0, errdefs.ErrInvalidArgument.WithMessage(text)
+	}
+	if err := CheckNumber(order, number); err != nil {
+		return 0, err
 	}
 	order.Winner = number
 	return number, releases.Put(tx, order)
@@ -156,7 +160,8 @@ func (sub Submission) mustWaitFor(earlier *api.StoredDeployment) bool {
 		isOwn := earlier.CanceledBy == nil && isSameCaller(earlier.Submitter.Requester, sub.Submitter.Requester)
 		return earlier.Status.Phase != api.DeploymentFinished && !isOwn
 	}
-	return len(sub.Request.Images) > 0 && !earlier.Status.HasEnded() && !sub.covers(earlier)
+	isPartial := sub.Request.Options.Partial || len(sub.Request.Images) > 0
+	return isPartial && !earlier.Status.HasEnded() && !sub.covers(earlier)
 }
 
 func isSameCaller(a, b *api.Requester) bool {

@@ -18,6 +18,7 @@ import (
 	"shoal/service/control/feature"
 	"shoal/service/deploy"
 	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 )
 
 // handleSubmit reads the body itself, because a deployment may be larger than other requests.
@@ -110,13 +111,14 @@ func handleCancel(ctx context.Context, c *control.Control, in feature.Path) (sta
 	if err := checkStack(c, access.Update, in.Ref); err != nil {
 		return status, err
 	}
-	err = c.Store.Update(ctx, func(tx *store.Tx) error {
+	var canceledUpTo uint64
+	err = c.Store.Update(ctx, func(tx *store.Tx) (err error) {
 		d := deployments.InProgress(&tx.View, in.Ref)
 		if d == nil {
-			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-				"no deployment of stack %s is in progress: to undo a finished deployment, run 'shoal stack rollback %[1]s'", in.Ref))
+			status, canceledUpTo, err = cancelPreparations(ctx, c, tx, in.Ref)
+			return err
 		}
-		status = d.Status
+		status, canceledUpTo = d.Status, 0
 		if isCanceled, err := deployments.Cancel(tx, d, c.Submitter()); !isCanceled || err != nil {
 			return err
 		}
@@ -124,5 +126,30 @@ func handleCancel(ctx context.Context, c *control.Control, in feature.Path) (sta
 		entry.ID, entry.Stack = d.Status.ID, in.Ref
 		return audit.Record(tx, []api.AuditEntry{entry})
 	})
+	if err != nil {
+		return status, err
+	}
+	c.Preparations.Interrupt(in.Ref, canceledUpTo)
+	if status.Stack == "" {
+		err = errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+			"no deployment of stack %s is in progress: to undo a finished deployment, run 'shoal stack rollback %[1]s'", in.Ref))
+	}
 	return status, err
+}
+
+// cancelPreparations cancels the deployments that have begun and are not submitted yet, and returns the highest number among
+// them. That includes clients that are silent at the moment, but the status is zero unless a client is known to be at work.
+func cancelPreparations(ctx context.Context, c *control.Control, tx *store.Tx, stack string) (api.DeploymentStatus, uint64, error) {
+	order, _ := releases.OrderOf(&tx.View, stack)
+	if order.Last <= max(order.Winner, order.Canceled) {
+		return api.DeploymentStatus{}, 0, nil
+	}
+	var status api.DeploymentStatus
+	if c.IsPreparing(ctx, order) {
+		status = api.DeploymentStatus{Stack: stack, Phase: api.DeploymentFinished, Result: api.ReleaseCanceled, EndedAt: c.Now().UTC()}
+	}
+	order.Canceled = order.Last
+	entry := c.Caller().Entry("cancel", string(api.KindDeployment), stack)
+	entry.Stack = stack
+	return status, order.Canceled, errors.Join(releases.Put(tx, order), audit.Record(tx, []api.AuditEntry{entry}))
 }
