@@ -54,9 +54,6 @@ func (r *openRelease) end(ctx context.Context, result error) error {
 	}
 	made, err := r.send(context.WithoutCancel(ctx)) // Report the result even after Ctrl-C.
 	switch {
-	case errdefs.IsConflict(err) && result != nil:
-		// A later deployment has taken over. A script that now rolls back must not undo that deployment.
-		return r.RecordRefusal(ctx, r.stack.Name, result)
 	case err != nil && result == nil:
 		r.warn("this deployment could not be recorded in the stack's release history: " + r.explain(err))
 	case made.Number != 0:

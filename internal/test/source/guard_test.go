@@ -78,7 +78,7 @@ var unguardedWriters = map[string]string{
 	"service/rollout/serviceapi.endPromoted":      leaderJob,
 	"service/rollout/serviceapi.note":             leaderJob,
 	"service/rollout/serviceapi.SetAwaitsRestore": leaderJob,
-	"service/rollout/serviceapi.editRun":          "it starts, renews and ends a command that was allowed",
+	"service/rollout/serviceapi.editRun":          "it starts, renews and ends a command that was allowed, and links it to its volumes",
 
 	"service/secrets.collectOnce":        leaderJob,
 	"service/secrets.moveToContentStore": leaderJob,
@@ -116,8 +116,10 @@ var unguardedWriters = map[string]string{
 	"service/stacks/releaseapi.numberDeployment":    mayDeploy,
 	"service/stacks/releaseapi.takeOver":            mayDeploy,
 	"service/stacks/releaseapi.update":              mayDeploy,
-	"service/stacks/releaseapi.withOrigin":          mayDeploy,
-	"service/stacks/releaseapi.write":               mayDeploy,
+
+	"service/stacks/releaseapi.noteOverlappingRefusal": mayDeploy,
+	"service/stacks/releaseapi.withOrigin":             mayDeploy,
+	"service/stacks/releaseapi.write":                  mayDeploy,
 
 	"service/stacks/variableapi.RecordSources": mayDeploy,
 }

@@ -41,6 +41,7 @@ func kindsOf(changes []change) (all changeKinds) {
 // compare returns the changes between two states of a stack. A secret or config that exists in only one of
 // the states does not count as a change, because deployments never remove secrets or configs.
 func compare(stack string, was, is *releases.State) (out []change) {
+	was, is = withoutServicesForRun(was), withoutServicesForRun(is)
 	short := func(name string) string { return strings.TrimPrefix(name, stack+"_") }
 	for i := range is.Services {
 		s := &is.Services[i]

@@ -108,7 +108,7 @@ func Drift(v *store.View, stack, release string, since time.Time) (names []strin
 	return slices.Compact(names)
 }
 
-func deployed(r *api.StoredRelease) bool { return !r.Outside }
+func deployed(r *api.StoredRelease) bool { return !r.Outside && r.Source != api.SourceOneOff }
 func worked(r *api.StoredRelease) bool   { return r.Worked() }
 
 func lastIndex(list []*api.StoredRelease, fits func(*api.StoredRelease) bool) int {

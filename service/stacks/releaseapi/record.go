@@ -36,6 +36,9 @@ func Record(ctx context.Context, c *control.Control, stack string, d api.Deploym
 		if d.ID == stored.Status.ID {
 			r.Checkout = stored.Status.Checkout
 		}
+		if stored.Status.Source == api.SourceOneOff && stored.Crash == nil {
+			r.Source = api.SourceOneOff // The revert belongs to the one-off command, too.
+		}
 		r.Outside = len(stored.Images) > 0 // An automatic image update does not deploy the stack's files.
 		if made, isRepeated, err := recordAgain(ctx, c, stack, r); isRepeated || err != nil {
 			return made, err
@@ -134,8 +137,12 @@ func begin(ctx context.Context, c *control.Control, stack string, r api.Release)
 }
 
 // refused records a deployment that failed before it changed anything, so that the next rollback leaves the
-// stack as it is. If another deployment is in progress, refused does nothing.
+// stack as it is.
 func refused(ctx context.Context, c *control.Control, stack string, r api.Release) error {
+	c.Preparations.ForgetIdle(stack)
+	if err := noteOverlappingRefusal(ctx, c, stack); err != nil {
+		return err
+	}
 	if err := ifIdle(c, stack, func(h history) error { return h.catchUp(ctx, c, scaled|followed|changed) }); err != nil {
 		return err
 	}
@@ -176,6 +183,9 @@ func (h history) end(ctx context.Context, c *control.Control, r api.Release, aft
 		changes = slices.Concat(compare(h.stack, was, is), rolledBackChanges(h.view, h.stack, r, nil))
 	}
 	changes = append(dataChanges(h.view, h.stack, r.ID), changes...)
+	if len(changes) == 0 && r.Result == api.ReleaseSucceeded && r.Source != api.SourceOneOff {
+		changes = h.changesOfOneOffs(is, after)
+	}
 	if len(changes) == 0 || len(is.Services) == 0 {
 		return api.Release{}, h.endUnchanged(ctx, c, r)
 	}
@@ -210,7 +220,7 @@ func dataChanges(v *store.View, stack, deployment string) []change {
 // the result that defaultTarget needs to choose a rollback target.
 func (h history) endUnchanged(ctx context.Context, c *control.Control, r api.Release) error {
 	return h.update(ctx, c, func(tx *store.Tx) (err error) {
-		if last := h.last(); last != nil && r.Result != api.ReleaseUnfinished {
+		if last := releases.LastDeployed(h.ended); last != nil && r.Result != api.ReleaseUnfinished && r.Source != api.SourceOneOff {
 			next := *last
 			if h.open != nil {
 				next = *h.markedUp()

@@ -32,7 +32,7 @@ func PlanRollback(ctx context.Context, c *control.Control, stack string, number 
 	}
 	v := c.View()
 	h := historyOf(v, stack)
-	to, err := h.target(number)
+	to, err := h.target(number, c.Now())
 	if err != nil {
 		return api.Rollback{}, err
 	}
@@ -57,8 +57,12 @@ func PlanRollback(ctx context.Context, c *control.Control, stack string, number 
 // planRollback returns the steps that restore a saved stack state, and descriptions of the required objects
 // that no longer exist.
 func planRollback(c *control.Control, v *store.View, stack string, was *releases.State) (plan api.Rollback, gone []string) {
+	was = withoutServicesForRun(was)
 	is := stateOf(v, stack, was)
 	for _, s := range is.Services {
+		if was.Service(s.Name) == nil && api.IsOnlyForRun(s.Spec.Labels) {
+			continue // Removing the service would stop its one-off commands.
+		}
 		if old := was.Service(s.Name); old == nil || !sameMode(old.Spec.Mode, s.Spec.Mode) {
 			plan.Remove = append(plan.Remove, s.Name)
 		}
@@ -175,7 +179,7 @@ func RollBack(ctx context.Context, c *control.Control, stack string, step api.Ro
 		return done, control.Invalid("the number of the release is missing")
 	}
 	v := c.View()
-	to, err := historyOf(v, stack).target(step.To)
+	to, err := historyOf(v, stack).target(step.To, c.Now())
 	if err != nil {
 		return done, err
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -50,7 +51,7 @@ func defaultTarget(ended []*api.StoredRelease, differs func(*api.StoredRelease) 
 // target. The revert of a failed deployment is such a release, and its data is newer than that of the target. The result is
 // 0 if the target is the newest release.
 func (h history) lastRunOf(target *api.StoredRelease, state *releases.State) uint64 {
-	all := h.asIfSuperseded()
+	all := releases.WithoutOneOffs(h.asIfSuperseded())
 	for _, r := range slices.Backward(all[:len(all)-1]) {
 		if r.Number <= target.Number {
 			break
@@ -74,7 +75,7 @@ func (h history) asIfSuperseded() []*api.StoredRelease {
 	case h.isOpenedByLeader():
 		unfinished = h.open.Release
 	case stored != nil && !stored.Status.FailedLater: // The leader has not begun the deployment yet.
-		unfinished = api.Release{RollbackTo: stored.Status.RollbackTo, Outside: len(stored.Images) > 0}
+		unfinished = api.Release{Source: stored.Status.Source, RollbackTo: stored.Status.RollbackTo, Outside: len(stored.Images) > 0}
 	default:
 		return h.ended
 	}
@@ -93,7 +94,7 @@ func (h history) isOpenedByLeader() bool {
 }
 
 // target returns the release with the given number, or the default rollback target if the number is 0.
-func (h history) target(number uint64) (*api.StoredRelease, error) {
+func (h history) target(number uint64, now time.Time) (*api.StoredRelease, error) {
 	if len(h.ended) == 0 {
 		err := errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has no releases: see 'shoal stack ls'", h.stack))
 		return nil, api.WithReason(err, api.Reason{Code: api.ReasonNoReleases, Name: h.stack})
@@ -104,8 +105,15 @@ func (h history) target(number uint64) (*api.StoredRelease, error) {
 		}
 		return nil, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has no release %d: see 'shoal stack history %[1]s'", h.stack, number))
 	}
-	is := stateOf(h.view, h.stack, &releases.State{})
-	r, err := defaultTarget(h.asIfSuperseded(), func(r *api.StoredRelease) (changeKinds, error) {
+	is, err := h.stateToUndo()
+	if err != nil {
+		return nil, err
+	}
+	candidates, err := h.withOverlappingRefusal(releases.WithoutOneOffs(h.asIfSuperseded()), now)
+	if err != nil {
+		return nil, err
+	}
+	r, err := defaultTarget(candidates, func(r *api.StoredRelease) (changeKinds, error) {
 		was, err := releases.StateOf(h.view, r)
 		if err != nil {
 			return 0, err
