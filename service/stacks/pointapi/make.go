@@ -26,11 +26,15 @@ const (
 	removalTimeout = time.Minute
 )
 
-// Make saves the data of a stack for its deployment in progress. It returns once the data may change, or, for a point
-// that the user has demanded, once the nodes have it on their disks. A point that cannot be made is no error.
+// Make saves the data of a stack for its deployment in progress, or for a one-off command. It returns once the data may
+// change, or, for a point that the user has demanded, once the nodes have it on their disks. A point that cannot be made
+// is no error.
 func Make(ctx context.Context, c *control.Control, stack string, r api.PointRequest) (api.PointResult, error) {
-	if err := mayTakeStep(c, stack, r.Deployment); err != nil {
+	if err := mayMake(c, stack, r); err != nil {
 		return api.PointResult{}, err
+	}
+	if r.Purpose == api.PointForOneOff {
+		r.Deployment = api.NewID()
 	}
 	if r.Policy != api.PointsAuto && r.Policy != api.PointsAlways {
 		return api.PointResult{}, control.Invalid("Policy %.50q: must be auto or always", r.Policy)
@@ -43,8 +47,14 @@ func Make(ctx context.Context, c *control.Control, stack string, r api.PointRequ
 		m.point = api.Clone(earlier)
 	} else if len(m.chosen.volumes) == 0 {
 		return api.PointResult{LeftOut: m.chosen.leftOut}, nil
+	} else if err := m.reuseOneOffPoint(ctx); err != nil {
+		return api.PointResult{}, err
 	}
 	err := m.make(ctx)
+	if err != nil && m.point.OneOff && m.point.State == api.PointReading {
+		// No deployment repeats the request. If this fails, the stack's next point replaces the record.
+		_ = markForRemoval(context.WithoutCancel(ctx), c, m.point.ID)
+	}
 	if _, isSkipped := errors.AsType[skipped](err); isSkipped && ctx.Err() == nil {
 		return api.PointResult{Skipped: err.Error()}, markForRemoval(ctx, c, m.point.ID)
 	}
@@ -84,10 +94,11 @@ func (m *maker) choose(stack string) error {
 	if len(ended) == 0 {
 		return nil // There is no code to return to.
 	}
-	last := ended[len(ended)-1]
+	last := releases.LastDeployed(ended)
 	m.point.Release, m.point.ReleaseID = last.Number, last.Release.ID
 	switch m.request.Purpose {
-	case api.PointForDeployment:
+	case api.PointForDeployment, api.PointForOneOff:
+		m.point.OneOff = m.request.Purpose == api.PointForOneOff
 		m.chosen = chooseForStack(m.survey, stack, m.request.Policy)
 	case api.PointForUndo:
 		for p := range m.survey.View().RestorePoints.By(store.ByStack, stack) {
@@ -96,7 +107,7 @@ func (m *maker) choose(stack string) error {
 			}
 		}
 	default:
-		return control.Invalid("Purpose %.50q: must be undo, preview or empty", m.request.Purpose)
+		return control.Invalid("Purpose %.50q: must be undo, preview, one-off or empty", m.request.Purpose)
 	}
 	return nil
 }
@@ -279,7 +290,7 @@ func (m *maker) snapshot(ctx context.Context) error {
 // makeRoom removes the stack's oldest point that it can do without, and reports whether there was one.
 func (m *maker) makeRoom(ctx context.Context) bool {
 	spare := expendable(m.c.View(), m.point.Stack)
-	if len(spare) == 0 || markForRemoval(ctx, m.c, spare[0].ID) != nil {
+	if len(spare) == 0 || m.point.OneOff || markForRemoval(ctx, m.c, spare[0].ID) != nil {
 		return false
 	}
 	limited, cancel := context.WithTimeout(ctx, removalTimeout)

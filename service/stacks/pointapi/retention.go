@@ -30,7 +30,8 @@ func isInUse(v *store.View, p *api.RestorePoint) bool {
 
 // isUseless reports whether no rollback can use a point, or a user has removed the data that it keeps.
 func isUseless(v *store.View, p *api.RestorePoint) bool {
-	return p.State == api.PointReading || releaseOf(v, p) == nil || slices.ContainsFunc(p.Volumes, func(part api.PointVolume) bool {
+	isAbandoned := p.State == api.PointReading && !p.OneOff || isOutdatedOneOff(v, p)
+	return isAbandoned || releaseOf(v, p) == nil || slices.ContainsFunc(p.Volumes, func(part api.PointVolume) bool {
 		if _, isMember := v.Nodes.Get(part.NodeID); !isMember {
 			return true
 		}
@@ -53,8 +54,9 @@ func expendable(v *store.View, stack string) []*api.RestorePoint {
 	return slices.DeleteFunc(points, func(p *api.RestorePoint) bool { return isInUse(v, p) })
 }
 
+// completePoints returns the points that count against the limits, which the point of a one-off command does not.
 func completePoints(v *store.View, stack string) []*api.RestorePoint {
-	return slices.DeleteFunc(madePoints(v, stack), func(p *api.RestorePoint) bool { return p.State != api.PointComplete })
+	return slices.DeleteFunc(madePoints(v, stack), func(p *api.RestorePoint) bool { return p.State != api.PointComplete || p.OneOff })
 }
 
 // surplus returns the points of a stack that are to be removed.
