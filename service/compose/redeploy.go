@@ -28,7 +28,8 @@ func redeployment(earlier []*Stack, next *Stack, changed []string, running []swa
 	services, selected := map[string]Service{}, map[string]bool{}
 	for i, s := range next.Services {
 		at := slices.IndexFunc(running, func(spec swarm.ServiceSpec) bool { return spec.Name == s.Spec.Name })
-		if at < 0 {
+		if at < 0 || api.IsOnlyForRun(running[at].Labels) {
+			out.Missing = append(out.Missing, s.Spec.Name)
 			continue // The service was removed by hand, or has never been deployed.
 		}
 		spec := running[at]

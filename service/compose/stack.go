@@ -45,6 +45,8 @@ type Stack struct {
 	Unselected []string `json:",omitempty"`
 	// IsPartial is true if Input.Selection has left out a service of the enabled profiles.
 	IsPartial bool `json:",omitempty"`
+	// Missing is set by Render. It names the services of the enabled profiles that do not exist in the cluster.
+	Missing []string `json:",omitempty"`
 	// Inactive holds the services that are not deployed, but whose builds other services may need. Their specs may have
 	// only a name and the label LabelImage.
 	Inactive []Service `json:",omitempty"`

@@ -74,6 +74,10 @@ func planRedeployment(
 	if err != nil {
 		return nil, err
 	}
+	if len(redeployment.Missing) > 0 {
+		result.Warnings = append(result.Warnings, "these services of the Compose files are still missing: "+
+			strings.Join(redeployment.Missing, ", ")+`; to create them, deploy the project from its folder, as with "shoal up"`)
+	}
 	if len(redeployment.Services) == 0 && len(redeployment.Secrets) == 0 && len(redeployment.Configs) == 0 {
 		return redeployment.Sources, nil
 	}
