@@ -43,7 +43,13 @@ func (v version) hostPorts(state *api.NodeState, e *api.Endpoint) (out []hostPor
 func HostPortsAt(state *api.NodeState, addr netip.Addr) []api.Port {
 	for id, a := range state.Tasks {
 		e := state.Endpoints[a.Task.ServiceID]
-		if at, ok := (version{}).externalAddr(a.Task.Networks, state.Networks); !ok || at != addr || e == nil {
+		if at, ok := (version{}).externalAddr(a.Task.Networks, state.Networks); !ok || at != addr {
+			continue
+		}
+		if ports := oneOffPorts(a); len(ports) > 0 {
+			return ports
+		}
+		if e == nil {
 			continue
 		}
 		if i := slices.IndexFunc(e.Backends, func(b api.Backend) bool { return b.TaskID == id }); i >= 0 {

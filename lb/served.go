@@ -42,7 +42,7 @@ func (s *served) apply(ctx context.Context, state *api.NodeState, muted map[stri
 	s.cut = v.cut
 	services := s.next(state, muted, same)
 	s.holds = nextHolds(s.services, services, s.holds, time.Now())
-	table := services.withHolds(s.holds).withContainers(containers, v)
+	table := services.withHolds(s.holds).withContainers(withOneOffs(containers, state), v)
 	c := changeOf(s.table, table)
 	c.state, c.version = state, v
 	if s.state != nil {

@@ -44,6 +44,14 @@ func (s *server) searchLogs(w http.ResponseWriter, r *request) error {
 	if q.nodes, err = selectNodes(r.control.View(), params.Nodes); err != nil {
 		return err
 	}
+	for i, name := range params.Names {
+		if _, isStack := r.control.Visible().Services.One(store.ByStack, name); isStack {
+			continue
+		}
+		if params.Names[i], err = serviceapi.ResolveContainerName(r.control.Visible(), name); err != nil {
+			return err
+		}
+	}
 	if q.LogSelection, err = s.selectLogs(r, params.Names, q.nodes); err != nil {
 		return err
 	}

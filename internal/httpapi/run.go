@@ -32,7 +32,7 @@ const (
 
 // runLike runs a one-off command in a new container that is configured like the containers of a service. It
 // copies frames in both directions until the command exits or the client disconnects. The command's task
-// exists only as long as the request.
+// exists only as long as the request, unless the command is detached.
 func (s *server) runLike(w http.ResponseWriter, r *request) error {
 	if _, err := control.FindService(r.control.Visible(), r.vars["id"]); err != nil {
 		return err
@@ -131,6 +131,9 @@ func (c *clientRun) follow(ctx context.Context) (api.ExecResult, error) {
 	if result, ended := serviceapi.RunResult(c.control.View(), c.taskID, c.control.Now()); ended || err != nil {
 		return result, err
 	}
+	if c.opts.Detach {
+		return c.detach(ctx, t)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	node, err := c.execs.TaskExec(ctx, t.NodeID, t.ID, api.ExecOptions{Attach: true, TTY: c.opts.TTY, Stdin: c.opts.Stdin, Size: c.opts.Size})
@@ -188,6 +191,23 @@ func (c *clientRun) follow(ctx context.Context) (api.ExecResult, error) {
 		err = context.Cause(ctx)
 	}
 	return result, err
+}
+
+// detach starts the prepared command, lets it continue without its client, and sends the name of its task.
+func (c *clientRun) detach(ctx context.Context, t *api.Task) (api.ExecResult, error) {
+	if err := serviceapi.StartRun(ctx, c.control, t.ID); err != nil {
+		return api.ExecResult{}, err
+	}
+	look := time.NewTicker(time.Second) // Poll regularly to detect a node that stays down.
+	defer look.Stop()
+	result, err := c.await(ctx, look.C, func(t *api.Task) bool { return t.Status.State == swarm.TaskStateRunning })
+	if err != nil || result.Error != "" {
+		return result, err
+	}
+	if err := serviceapi.DetachRun(ctx, c.control, t.ID); err != nil {
+		return api.ExecResult{}, err
+	}
+	return api.ExecResult{}, api.WriteFrame(c, api.FrameStdout, []byte(control.TaskName(c.control.View(), t)+"\n"))
 }
 
 // prepared waits until the task's container has been created or the task has ended. It tells the client about

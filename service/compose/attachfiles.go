@@ -48,6 +48,8 @@ type MountedPath struct {
 	Path string
 	// InitialData is the path on this machine if it is copied into a volume, or first sent as writable project files.
 	InitialData string
+	// IsNewVolume is true if the path becomes a volume now, although the Compose files do not ask for a volume.
+	IsNewVolume bool
 }
 
 // maxStackFiles limits the compressed project files of a stack that are kept in memory. Without a content store, that is all
@@ -105,6 +107,7 @@ func (s *Stack) AttachFiles(deployed Deployed) (mounted []MountedPath, warnings 
 			err = errors.Join(err, a.checker.errorAt(a.paths[name].where, "%v", wrong))
 		}
 		m := MountedPath{Services: a.users[name], Text: name + " " + text, Path: name}
+		m.IsNewVolume = a.paths[name].kind == asVolume && !a.paths[name].chosen && had[name] != asVolume && a.paths[name].local != ""
 		if p := a.paths[name]; a.isCopied(p) || p.kind == asFiles && p.written && had[name] != asFiles {
 			m.InitialData = p.local
 		}

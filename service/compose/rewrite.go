@@ -122,7 +122,7 @@ func (c converter) finish(out *Stack, written *types.Project) error {
 		config := written.Services[s.Key]
 		wrong = append(wrong, c.setSecurityOptions(s, config))
 		c.finishMounts(s, config)
-		escapeTemplates(s.Spec.TaskTemplate.ContainerSpec.Env)
+		EscapeTemplates(s.Spec.TaskTemplate.ContainerSpec.Env)
 		s.Pull = pullPolicy(config.PullPolicy)
 		s.DefaultRestart = config.Restart == "" && copied(config.Deploy).RestartPolicy == nil
 	}

@@ -162,9 +162,9 @@ func setSELinuxLabel(context *swarm.SELinuxContext, label string) (known bool) {
 	return true
 }
 
-// escapeTemplates keeps "{{" in the values of environment variables as it is. Nodes expand these values as templates,
+// EscapeTemplates keeps "{{" in the values of environment variables as it is. Nodes expand these values as templates,
 // and Docker Compose does not.
-func escapeTemplates(env []string) {
+func EscapeTemplates(env []string) {
 	for i, variable := range env {
 		if name, value, ok := strings.Cut(variable, "="); ok {
 			env[i] = name + "=" + strings.ReplaceAll(value, "{{", `{{"{{"}}`)

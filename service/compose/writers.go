@@ -8,9 +8,9 @@ import (
 )
 
 // checkWriters reports replicas that write to one volume, with their position in the file. It also marks a service with
-// container_name, so that the leader refuses the other ways to scale it.
+// container_name, so that commands accept that name, and the leader refuses the other ways to scale a writer.
 func (c converter) checkWriters(s *Service, config types.ServiceConfig) error {
-	if config.ContainerName != "" && s.Spec.Mode.Replicated != nil && len(api.WrittenVolumes("", &s.Spec, 1)) > 0 {
+	if config.ContainerName != "" && (api.Replicas(s.Spec.Mode) < 2 || len(api.WrittenVolumes("", &s.Spec, 1)) > 0) {
 		s.Spec.Labels[api.ContainerNameLabel] = config.ContainerName
 	}
 	path := "services." + s.Key

@@ -81,6 +81,8 @@ func (p *oneOffPlanner) planOneOffs() {
 func (p *oneOffPlanner) planClientRun(t *task) {
 	switch {
 	case t.DesiredState == swarm.TaskStateRemove:
+	case t.OneOff.Detached:
+		p.planDetachedRun(t)
 	case !t.OneOff.Until.After(p.now):
 		t.remove()
 	case t.wanted() && p.lostVolumes(t):
@@ -88,6 +90,23 @@ func (p *oneOffPlanner) planClientRun(t *task) {
 		fallthrough
 	default:
 		p.replanAt(t.OneOff.Until)
+	}
+}
+
+// detachedRunKept is how long the task of a detached command stays after its exit, so that its exit code can be read.
+const detachedRunKept = time.Minute
+
+// planDetachedRun removes the task of a command without a client after the command has exited.
+func (p *oneOffPlanner) planDetachedRun(t *task) {
+	switch until := t.UpdatedAt.Add(detachedRunKept); {
+	case t.wanted() && (t.over() || p.lostVolumes(t)):
+		t.stop() // The node then closes the command's ports.
+		p.replanAt(p.now.Add(detachedRunKept))
+	case !p.ended(t):
+	case until.After(p.now):
+		p.replanAt(until)
+	default:
+		t.remove()
 	}
 }
 

@@ -91,6 +91,11 @@ func RunWithinQuota(tx *store.Tx, s *api.Service, r *api.Revision) error {
 	if q == nil {
 		return nil
 	}
+	if e := r.Spec.EndpointSpec; e != nil {
+		if why := quota.PortRefusal(q, s.Spec.Name, nil, e.Ports); why != "" {
+			return errdefs.ErrFailedPrecondition.WithMessage(why)
+		}
+	}
 	before := quotaUse(&tx.View, s)
 	run := quota.Of(1, r.Spec.TaskTemplate.Resources)
 	after := quota.Sum(before, run)

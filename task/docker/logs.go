@@ -50,7 +50,7 @@ func (lg *Logs) DescribeLog(ctx context.Context, id string) (logstore.Container,
 	}
 	out.Created, _ = time.Parse(time.RFC3339Nano, in.Created) // Without the time, a gap may be marked needlessly.
 	isFileName := out.Service.ID != "" && !strings.ContainsAny(out.Service.ID, "./")
-	if !isFileName || driver.Type == "none" || out.Name == out.Service.Name+"."+string(api.OneOffRun) {
+	if !isFileName || driver.Type == "none" {
 		out.Skip = true
 		return out, nil
 	}

@@ -92,6 +92,9 @@ func dockerTask(v *store.View, t *api.Task) swarm.Task {
 		out.Spec = r.Spec.TaskTemplate
 		out.NetworksAttachments = enginesAttachments(v, &out.Spec)
 		out.Spec.Runtime = "" // Swarm shows the runtime only for services, not for tasks.
+		if ips := r.Spec.Labels[api.HostIPLabel]; t.OneOff != nil && ips != "" {
+			out.Labels[api.HostIPLabel] = ips // The service's label does not apply to the ports of a one-off command.
+		}
 	}
 	for _, a := range t.Networks {
 		if ok && hidesIngress(v, &r.Spec, a.NetworkID) {

@@ -30,6 +30,10 @@ func RunningTask(c *control.Control, ref string) (*api.Task, error) {
 }
 
 func runningTask(v *store.View, ref string) (*api.Task, error) {
+	ref, err := ResolveContainerName(v, ref)
+	if err != nil {
+		return nil, err
+	}
 	if s, err := control.FindService(v, ref); err == nil && s.Spec.Name == ref {
 		return onlyTask(v, s)
 	}

@@ -38,7 +38,7 @@ func LogSources(c *control.Control, serviceID string) (sources []LogSource, exis
 	last, wanted := map[slot]*api.Task{}, map[slot]bool{}
 	var tasks []*api.Task
 	for t := range v.Tasks.By(store.ByService, serviceID) {
-		if t.OneOff != nil && t.OneOff.Kind == api.OneOffRun {
+		if t.OneOff != nil && t.OneOff.Kind == api.OneOffRun && !t.OneOff.Detached {
 			continue // the output of a one-off command goes only to the client that started the command
 		}
 		in := slot{t.Slot, t.Home}

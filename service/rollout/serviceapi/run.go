@@ -51,7 +51,11 @@ func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOption
 	if err != nil {
 		return nil, err
 	}
+	o.Ports = withPortNumbers(o.Ports)
 	spec := runSpec(s, o)
+	if err := addRunExtras(&spec, o); err != nil {
+		return nil, err
+	}
 	if err := mayRun(c, v, s, &spec, o); err != nil {
 		return nil, err
 	}
@@ -87,9 +91,14 @@ func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOption
 		own.GuardedImages = c.GuardsImages(&tx.View, s, &spec)
 		var r *api.Revision
 		r, t = orchestrator.NewOneOff(s.ID, spec, images, own, c.Now().UTC())
-		// Disable logging, because the command's output is meant only for the client and may be a dump of any size.
-		r.Spec.TaskTemplate.LogDriver = &swarm.Driver{Name: "none"}
+		publishRunPorts(&r.Spec, o)
+		if !o.Detach { // The command's output is meant only for the client, and may be a dump of any size.
+			r.Spec.TaskTemplate.LogDriver = &swarm.Driver{Name: "none"}
+		}
 		if err := c.MayReach(&tx.View, &api.Service{Meta: s.Meta, Spec: r.Spec}); err != nil {
+			return err
+		}
+		if err := checkRunExtras(&tx.View, s, &r.Spec, o); err != nil {
 			return err
 		}
 		if err := CheckSecretValues(&tx.View, &r.Spec, nil); err != nil {
@@ -103,6 +112,9 @@ func NewRun(ctx context.Context, c *control.Control, ref string, o api.RunOption
 		}
 		return errors.Join(c.AuditRun(tx, s, t, runFacts(&spec, o)), tx.Put(r), tx.Put(t))
 	})
+	if err == nil && len(o.Mounts) > 0 {
+		err = editRun(ctx, c, t.ID, func(tx *store.Tx, _ *api.Task) error { return joinVolumes(tx, s, o.Mounts) })
+	}
 	return t, err
 }
 
@@ -172,7 +184,7 @@ func runFacts(spec *swarm.ServiceSpec, o api.RunOptions) []string {
 	if o.Stdin {
 		facts = append(facts, "interactive")
 	}
-	return facts
+	return append(facts, extraRunFacts(o)...)
 }
 
 // errRunGone is returned when the task of a one-off command was removed while its client is still connected.
@@ -201,10 +213,21 @@ func RenewRun(ctx context.Context, c *control.Control, taskID string) error {
 	})
 }
 
-// EndRun marks the one-off task that NewRun created to be stopped and removed.
+// DetachRun lets the one-off task that NewRun created run to its end without a lease.
+func DetachRun(ctx context.Context, c *control.Control, taskID string) error {
+	return editRun(ctx, c, taskID, func(_ *store.Tx, t *api.Task) error {
+		t.OneOff = api.Clone(t.OneOff)
+		t.OneOff.Detached = true
+		return nil
+	})
+}
+
+// EndRun marks the one-off task that NewRun created to be stopped and removed, unless the task is detached.
 func EndRun(ctx context.Context, c *control.Control, taskID string) error {
 	err := editRun(ctx, c, taskID, func(_ *store.Tx, t *api.Task) error {
-		t.DesiredState = swarm.TaskStateRemove
+		if !t.OneOff.Detached {
+			t.DesiredState = swarm.TaskStateRemove
+		}
 		return nil
 	})
 	if errors.Is(err, errRunGone) {

@@ -34,6 +34,10 @@ func FindTarget(c *control.Control, ref string, verb access.Verb) (Target, error
 }
 
 func findTarget(v *store.View, ref string) (Target, error) {
+	ref, err := ResolveContainerName(v, ref)
+	if err != nil {
+		return Target{}, err
+	}
 	if s, err := control.FindService(v, ref); err == nil && (s.Spec.Name == ref || s.ID == ref) {
 		return Target{Service: s}, nil
 	}

@@ -48,11 +48,11 @@ func HowToAllow(m api.VolumeMount) string {
 // Refusal returns the reason why a service cannot have a number of replicas, or "". Docker Compose refuses to scale any
 // service with container_name. Without a volume, such replicas are accepted.
 func Refusal(spec *swarm.ServiceSpec, replicas int) string {
-	if replicas < 2 || spec.Labels[api.ContainerNameLabel] == "" {
+	if replicas < 2 || spec.Mode.Replicated == nil || spec.Labels[api.ContainerNameLabel] == "" {
 		return ""
 	}
 	for _, m := range api.VolumeMounts("", spec, 1) {
-		if !m.ReadOnly {
+		if !m.ReadOnly && !api.IsAnonymousVolume(m.Labels) {
 			return fmt.Sprintf("a service with container_name that writes to %s cannot have %d replicas: "+
 				"run one replica, or remove container_name if several writers are safe", Describe(m), replicas)
 		}
