@@ -34,6 +34,9 @@ type BuildOptions struct {
 	Always bool
 	// Never builds nothing. A service keeps the image that was last built for it, or else runs the image that it names.
 	Never bool
+	// Keep names services that keep their image if they are deployed, unless Always or compose.Build.Again is set.
+	// BuildOutdated reports those whose files have changed.
+	Keep []string
 	// FetchGit fetches the build contexts that are git repositories. The default is gitcontext.Local.
 	FetchGit gitcontext.Fetcher
 	// MayBeUnfetched lists the absolute paths of submodules and Git LFS files that a build may use although they could not
@@ -51,6 +54,7 @@ func (d Deployer) Build(ctx context.Context, stack *compose.Stack, options Optio
 	if err != nil {
 		return nil, err
 	}
+	run.sendNumber()
 	if err := run.builder().build(ctx); err != nil {
 		return nil, err
 	}
@@ -95,6 +99,8 @@ type imageBuild struct {
 	plan api.BuildPlan
 	// had is the service's current spec, if the service runs the image that a deployment built for it.
 	had *swarm.ServiceSpec
+	// deployed is the service's current spec with any image, or nil.
+	deployed *swarm.ServiceSpec
 	// ids lists the IDs of the image that the service gets.
 	ids []string
 }
@@ -261,6 +267,13 @@ func (d *imageBuilder) setImages(ctx context.Context, isDryRun bool, build func(
 		return err
 	}
 	for _, group := range buildGroups(builds) {
+		for _, b := range group {
+			b.link()
+		}
+		group = slices.DeleteFunc(group, d.keepOutdated)
+		if len(group) == 0 {
+			continue
+		}
 		if err := setImageOfGroup(group, build, reused); err != nil {
 			return err
 		}
@@ -272,7 +285,6 @@ func (d *imageBuilder) setImages(ctx context.Context, isDryRun bool, build func(
 func setImageOfGroup(group []*imageBuild, build func(*imageBuild) error, reused func(b, source *imageBuild)) error {
 	var source *imageBuild
 	for _, b := range group {
-		b.link()
 		if b.current() {
 			b.ids = b.plan.IDs
 			b.keep(b.plan.Receipts)
@@ -315,6 +327,9 @@ func (d *imageBuilder) askBuildPlans(ctx context.Context, builds []*imageBuild) 
 			d.warn(fmt.Sprintf("%s is not built for %s: no node could run an image for that platform", name, strings.Join(b.plan.Skipped, ", ")))
 		}
 		for _, s := range services {
+			if s.Spec.Name == name {
+				b.deployed = &s.Spec
+			}
 			if s.Spec.Name == name && runsPlannedBuild(&s.Spec, b.plan) {
 				b.had = &s.Spec
 			}

@@ -339,3 +339,16 @@ func TestBuildWarnsBeforePlainHTTP(t *testing.T) {
 		t.Errorf("the warnings before the fetch were %q: %v", warned, err)
 	}
 }
+
+func TestKeptServicesAreNotBuiltAgain(t *testing.T) {
+	p := newBuildProject(t, map[string]string{
+		"compose.yml":    "services: {migrate: {image: app}, web: {build: web, image: app}, worker: {build: web}}",
+		"web/Dockerfile": "FROM base",
+	})
+	p.options.Build.Keep = []string{"shop_migrate", "shop_worker"}
+	p.deploys("web", "migrate=web:1 web=web:1 worker=web:1")
+	p.write("web/code", "new")
+	p.deploys("web", "migrate=web:1 web=web:2 worker=web:1")
+	p.options.Build.Always = true
+	p.deploys("web", "migrate=web:3 web=web:3 worker=web:3")
+}

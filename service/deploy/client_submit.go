@@ -66,9 +66,9 @@ func (d *submission) launch(ctx context.Context, makePlan func() (*Plan, error))
 }
 
 // refuse records a deployment that has failed before it changed a service, and returns its error. A rollback is not
-// recorded, because repeating it must lead to the same release.
+// recorded, because repeating it must lead to the same release. Neither is a one-off command, which no rollback follows.
 func (d *submission) refuse(ctx context.Context, err error) error {
-	if d.isRollback {
+	if d.isRollback || d.OneOff {
 		return err
 	}
 	return d.RecordRefusal(ctx, d.stack.Name, err)
@@ -103,11 +103,24 @@ func (d *submission) submit(ctx context.Context, plan *Plan) error {
 	if err != nil {
 		return err
 	}
+	if d.stack.IsPartial || d.OneOff {
+		index, err := d.cluster.StackIndex(ctx, d.stack.Name)
+		if err != nil {
+			return err
+		}
+		request.Options.Partial = index.ClusterVersion >= api.Version06
+	}
 	began := time.Now()
 	for isFirst := true; ; isFirst = false {
 		err := d.send(ctx, request)
-		// A deployment with a number never waits: its conflict means that it was superseded.
-		if d.Number != 0 || !errdefs.IsConflict(err) {
+		if d.Number != 0 && !d.OneOff && api.ReasonOf(err).Code == api.ReasonStackBusy {
+			if err := d.awaitTurn(ctx); err != nil {
+				return err
+			}
+			continue
+		}
+		// Any other conflict of a deployment with a number means that it was superseded or canceled.
+		if d.Number != 0 || d.OneOff || !errdefs.IsConflict(err) {
 			return err
 		}
 		if isFirst {
@@ -176,7 +189,14 @@ func (d *submission) requestFor(plan *Plan) (request api.DeploymentRequest, err 
 			request.RegistryAuth[op.service.Spec.TaskTemplate.ContainerSpec.Image] = op.auth
 		}
 	}
-	request.Stack, err = json.Marshal(plan.pinnedStack())
+	stack := plan.pinnedStack()
+	if d.OneOff {
+		request.Source = api.SourceOneOff
+		if len(plan.existing) > 0 && !plan.changesServices() {
+			stack.Sources = nil // The working copy must not replace the files and values that the services were deployed from.
+		}
+	}
+	request.Stack, err = json.Marshal(stack)
 	return request, err
 }
 

@@ -59,13 +59,18 @@ func (d Deployer) Watch(ctx context.Context, deployment api.DeploymentStatus) er
 }
 
 // Cancel cancels the deployment of a stack that is in progress. Unless options.Detach is set, it then waits until the
-// stack has returned to the previous release. It returns the deployment's status.
+// stack has returned to the previous release. It returns the deployment's status, which has no ID if the deployment
+// was not submitted yet.
 func (d Deployer) Cancel(ctx context.Context, stack string, options Options) (api.DeploymentStatus, error) {
 	run, err := d.newDeployment(&compose.Stack{Name: stack}, options)
 	if err != nil {
 		return api.DeploymentStatus{}, err
 	}
 	status, err := d.Cluster.CancelDeployment(ctx, stack)
+	if err == nil && status.HasEnded() {
+		d.emit(Notice{Text: "Canceled the deployment of stack " + stack + " during its build or upload: no service was changed"})
+		return status, nil
+	}
 	if err != nil || options.Detach {
 		return status, err
 	}

@@ -77,8 +77,12 @@ type Options struct {
 	// IfIndex, if set, is the Index of an earlier deployment plan, which identifies the cluster state that
 	// the plan was based on. Deploy then fails if that state has changed since the plan was made.
 	IfIndex *uint64
-	// Number is the result of Announce, if the deployment has begun before this call.
+	// Number is the result of Announce or AwaitTurn, if the deployment has begun before this call.
 	Number uint64
+	// OneOff is set if the deployment only starts the dependencies of a one-off command. It supersedes no deployment, and
+	// rollbacks do not count it. It needs the Number from AwaitTurn, and fails with api.ReasonSuperseded or
+	// api.ReasonStackBusy if another deployment has come in between.
+	OneOff bool
 	// Detach returns as soon as all services are created or updated. Services still wait for their dependencies, and for
 	// the pre-update commands that they need.
 	Detach bool
@@ -114,7 +118,7 @@ func (o *Options) outlastsSubmitter(policy api.RollbackPolicy) bool {
 // If services do not converge, the error is a *RolloutError. If ctx ends after the plan was submitted, the cluster
 // continues the deployment, and Deploy sends Detached. It then returns nil if all services were created or updated.
 // Deploy fails with a conflict if a deployment of the
-// stack that began later has taken over.
+// stack that began later has taken over. A part of a project (compose.Stack.IsPartial) waits for earlier deployments.
 func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Options) error {
 	run, err := d.newSubmission(stack, options)
 	if err != nil {
@@ -124,19 +128,24 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 		return err
 	}
 	if err := run.announceFiles(ctx); err != nil {
-		return d.RecordRefusal(ctx, stack.Name, err)
+		return run.refuse(ctx, err)
 	}
 	if err := run.beginPreview(ctx); err != nil {
-		return d.RecordRefusal(ctx, stack.Name, err)
+		return run.refuse(ctx, err)
 	}
 	// A token that is limited to a stack may only announce the deployment of a preview environment once the preview exists.
 	run.takeNumber(ctx, api.ReleasePreparing)
+	if stack.IsPartial && options.Number == 0 && !options.OneOff {
+		if err := run.awaitTurn(ctx); err != nil {
+			return run.refuse(ctx, err)
+		}
+	}
 	// Record the failure of an image build, too. Otherwise a rollback after the failure would undo the previous release.
 	if err := cmp.Or(run.builder().build(ctx), ctx.Err()); err != nil {
-		return d.RecordRefusal(ctx, stack.Name, err)
+		return run.refuse(ctx, err)
 	}
 	if err := run.renewPreview(ctx); err != nil {
-		return d.RecordRefusal(ctx, stack.Name, err)
+		return run.refuse(ctx, err)
 	}
 	return run.launch(ctx, func() (*Plan, error) { return run.planWithNetworks(ctx) })
 }

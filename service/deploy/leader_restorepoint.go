@@ -24,7 +24,7 @@ func (p *Plan) mayChangeData() bool {
 		return false
 	}
 	return len(decide.Migrations(steps(p.operations))) > 0 || slices.ContainsFunc(p.operations, func(op Operation) bool {
-		if op.service == nil || op.Verb == VerbKeep || op.Verb == VerbResend {
+		if op.service == nil || op.Verb == VerbKeep || op.Verb == VerbResend || api.IsOnlyForRun(op.service.Spec.Labels) {
 			return false
 		}
 		spec := &op.service.Spec
@@ -77,7 +77,11 @@ func (d *execution) savePoint(ctx context.Context, plan *Plan) error {
 	if err != nil || policy == api.PointsNever || !hasData {
 		return err
 	}
-	result, err := d.cluster.MakeRestorePoint(ctx, d.stack.Name, api.PointRequest{Deployment: d.id, Policy: policy})
+	request := api.PointRequest{Deployment: d.id, Policy: policy}
+	if d.stack.Source == api.SourceOneOff {
+		request.Purpose = api.PointForOneOff
+	}
+	result, err := d.cluster.MakeRestorePoint(ctx, d.stack.Name, request)
 	if d.isInterrupted(ctx, err) || api.ReasonOf(err).Code == api.ReasonSuperseded {
 		return err
 	}
@@ -90,20 +94,28 @@ func (d *execution) savePoint(ctx context.Context, plan *Plan) error {
 	switch {
 	case result.Point != nil:
 		d.savedPoint = result.Point.ID
-		verb := "Saved"
-		if result.Point.Storing {
-			verb = "Saving"
-		}
-		d.emit(Notice{Text: fmt.Sprintf("%s the data of release %d as a restore point: %s", verb, result.Point.Release, describePoint(result.Point))})
+		d.emit(pointNotice(result.Point))
 	case result.Skipped == "":
 	case policy == api.PointsAlways:
 		return errors.New("nothing was changed, because the demanded restore point could not be made: " + result.Skipped +
 			"; fix the cause, or deploy with --restore-point never")
 	default:
-		d.warn("no restore point was made, so a rollback cannot return the data: " + result.Skipped +
-			"; the label " + api.RestorePointsLabel + " demands restore points, or turns them off")
+		d.warnOfSkippedPoint(result.Skipped)
 	}
 	return nil
+}
+
+func pointNotice(p *api.PointStatus) Notice {
+	verb := "Saved"
+	if p.Storing {
+		verb = "Saving"
+	}
+	return Notice{Text: fmt.Sprintf("%s the data of release %d as a restore point: %s", verb, p.Release, describePoint(p))}
+}
+
+func (d Deployer) warnOfSkippedPoint(why string) {
+	d.warn("no restore point was made, so a rollback cannot return the data: " + why +
+		"; the label " + api.RestorePointsLabel + " demands restore points, or turns them off")
 }
 
 // warnIfPointIsLost reports a point that the nodes could not store while the deployment went on.

@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/service/compose"
 )
 
 // Of two overlapping deployments of a stack, the one that began later wins; see api.DeploymentHeader.
@@ -29,6 +32,9 @@ func (d Deployer) announce(ctx context.Context, stack string, as api.ReleaseResu
 
 // takeNumber gets the deployment's number unless it has one, and sends the number with all further requests.
 func (d *deployment) takeNumber(ctx context.Context, as api.ReleaseResult) {
+	if d.OneOff {
+		return
+	}
 	if d.Number == 0 {
 		d.Number = d.announce(ctx, d.stack.Name, as)
 	}
@@ -37,7 +43,7 @@ func (d *deployment) takeNumber(ctx context.Context, as api.ReleaseResult) {
 
 // sendNumber adds the deployment's number, if it has one, to all further requests.
 func (d *deployment) sendNumber() {
-	if d.Number != 0 {
+	if d.Number != 0 && !d.OneOff {
 		d.condition.deployment.Store(new(fmt.Sprintf("%s=%d", d.stack.Name, d.Number)))
 	}
 }
@@ -45,7 +51,7 @@ func (d *deployment) sendNumber() {
 // repeatAnnouncement gets the deployment's number if the first attempt has failed, for example while the leader was
 // changing.
 func (d *submission) repeatAnnouncement(ctx context.Context) error {
-	if d.Number != 0 {
+	if d.Number != 0 || d.OneOff {
 		return nil
 	}
 	answer, err := d.Cluster.RecordRelease(ctx, d.stack.Name, api.Deployment{ID: api.NewID(), Result: api.ReleasePreparing})
@@ -60,4 +66,57 @@ func (d *submission) repeatAnnouncement(ctx context.Context) error {
 func (d Deployer) isDeploying(ctx context.Context, stack string) bool {
 	all, _ := d.Cluster.Deployments(ctx, stack) // The caller's next request reports an error that lasts.
 	return slices.ContainsFunc(all, func(s api.DeploymentStatus) bool { return !s.HasEnded() })
+}
+
+// AwaitTurn waits until the earlier deployments of a stack have ended, and returns the value for Options.Number. Deploy does
+// this itself for a part of a project, so only a caller that first reads the running services needs AwaitTurn. Only OneOff and
+// Timeout of the options apply.
+func (d Deployer) AwaitTurn(ctx context.Context, stack string, options Options) (uint64, error) {
+	run, err := d.newSubmission(&compose.Stack{Name: stack}, Options{OneOff: options.OneOff, Timeout: options.Timeout})
+	if err != nil {
+		return 0, err
+	}
+	run.takeNumber(ctx, api.ReleasePreparing)
+	if err := run.awaitTurn(ctx); err != nil {
+		return 0, run.refuse(ctx, err)
+	}
+	return run.Number, nil
+}
+
+// awaitTurn waits for the earlier deployments of the stack. A part of a project cannot take their place, because it would
+// leave the other services on mixed versions. Its requests keep the deployment's place among those that wait.
+func (d *submission) awaitTurn(ctx context.Context) error {
+	stack := d.stack.Name
+	began, answered := time.Now(), time.Now()
+	for isFirst := true; ; isFirst = false {
+		index, err := d.cluster.StackIndex(ctx, stack)
+		switch {
+		case errdefs.IsPermissionDenied(err):
+			return nil // A token for a preview environment has no rights before the preview exists.
+		case isLeaderLost(err) && !isFirst && time.Since(answered) < leaderTimeout:
+		case err != nil:
+			return err
+		case index.Preparing || d.isDeploying(ctx, stack):
+			answered = time.Now()
+		case d.OneOff:
+			d.Number = index.Winner
+			return nil
+		default:
+			return nil
+		}
+		if isFirst {
+			d.emit(waitingNotice(stack))
+		}
+		if d.Timeout > 0 && time.Since(began) >= d.Timeout {
+			text := fmt.Sprintf("nothing was changed, because another deployment of stack %s is still in progress after %s", stack, d.Timeout)
+			return &RolloutError{Result: api.ReleaseTimedOut, Next: text}
+		}
+		if !notify.Sleep(ctx, retryInterval) {
+			return ctx.Err()
+		}
+	}
+}
+
+func waitingNotice(stack string) Notice {
+	return Notice{Text: fmt.Sprintf("Waiting for the deployment of stack %s that is in progress; 'shoal stack cancel %[1]s' stops it", stack)}
 }

@@ -1,8 +1,11 @@
 package deploy
 
 import (
+	"slices"
+
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/service/compose"
 )
 
@@ -17,4 +20,22 @@ func (p *Plan) ServiceChange(name string) (spec swarm.ServiceSpec, fields []stri
 		}
 	}
 	return spec, nil
+}
+
+// EditedFiles returns the existing secrets and configs of a service whose content the plan changes. Project files have the
+// name of their path.
+func (p *Plan) EditedFiles(spec swarm.ServiceSpec) (names []string) {
+	secrets, configs := api.FileIDs(spec.TaskTemplate.ContainerSpec)
+	used := slices.Concat(secrets, configs)
+	for _, op := range p.operations {
+		isReplaced := func(c Change) bool { return c.Kind == string(op.Kind) && c.Name == op.Name && c.Action == Replace }
+		switch {
+		case !slices.Contains(used, op.ID) || !slices.ContainsFunc(p.Changes, isReplaced):
+		case op.secret != nil && op.secret.Labels[api.ProjectPathLabel] != "":
+			names = append(names, op.secret.Labels[api.ProjectPathLabel])
+		default:
+			names = append(names, string(op.Kind)+" "+op.Name)
+		}
+	}
+	return slices.Compact(names)
 }

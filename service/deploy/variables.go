@@ -102,7 +102,7 @@ func (d Deployer) planAfterDeployment(ctx context.Context, stack string, change 
 		return planned, err
 	}
 	if d.isDeploying(ctx, stack) {
-		d.emit(Notice{Text: fmt.Sprintf("Waiting for the deployment of stack %s that is in progress; 'shoal stack cancel %[1]s' stops it", stack)})
+		d.emit(waitingNotice(stack))
 	}
 	for began := time.Now(); d.isDeploying(ctx, stack) && (timeout == 0 || time.Since(began) < timeout); {
 		if !notify.Sleep(ctx, retryInterval) {

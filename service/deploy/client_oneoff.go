@@ -1,0 +1,37 @@
+package deploy
+
+import (
+	"context"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+)
+
+// SaveBeforeCommand makes a restore point before a one-off command runs a new image, which may migrate the data of a Compose
+// project. specs are the project's services. A deployment within an hour adopts the point. A failure is only a warning.
+func (d Deployer) SaveBeforeCommand(ctx context.Context, stack string, specs []swarm.ServiceSpec) {
+	policy := pointPolicy(specs, true)
+	if policy == api.PointsNever {
+		return
+	}
+	if index, err := d.Cluster.StackIndex(ctx, stack); err == nil && index.ClusterVersion < api.Version06 {
+		return
+	}
+	switch result, err := d.Cluster.MakeRestorePoint(ctx, stack, api.PointRequest{Policy: policy, Purpose: api.PointForOneOff}); {
+	case err != nil:
+		d.warnOfSkippedPoint(d.explain(err))
+	case result.Skipped != "":
+		d.warnOfSkippedPoint(result.Skipped)
+	case result.Point != nil:
+		d.emit(pointNotice(result.Point))
+	}
+}
+
+// changesServices reports whether a plan changes a service that does not only exist for one-off commands.
+func (p *Plan) changesServices() bool {
+	return slices.ContainsFunc(p.operations, func(op Operation) bool {
+		return op.service != nil && op.Verb != VerbKeep && op.Verb != VerbResend && !api.IsOnlyForRun(op.service.Spec.Labels)
+	})
+}
