@@ -50,12 +50,13 @@ func runBuild(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if !in.Bool("with-dependencies") {
 		selection = withFlag(selection, "no-deps")
 	}
-	return asComposeError(ctx, stack.Up(ctx, cli, selection, stack.UpHooks{NoRelease: true, Edit: func(d stack.Deployment) error {
+	hooks := stack.UpHooks{NoRelease: true, DeploysNothing: true, Edit: func(d stack.Deployment) error {
 		d.Options.Build.Pull = in.Bool("pull")
 		err := build(ctx, cli, d, note)
 		d.Stack.Services = nil
 		return err
-	}}))
+	}}
+	return asComposeError(ctx, stack.Up(ctx, cli, selection, hooks))
 }
 
 func build(ctx context.Context, cli *command.CLI, d stack.Deployment, note stack.BuiltImage) error {

@@ -17,10 +17,6 @@ import (
 	"shoal/service/rollout/manage"
 )
 
-// onlyForRunLabel marks a stopped service that exists only because "compose run" needs its spec. To the other commands, such
-// a service does not exist: "start" must not start a migration. The next "up" of the service removes the label.
-const onlyForRunLabel = "com.shoal.only-for-run"
-
 // project joins the Compose files of a project with its services in the cluster.
 type project struct {
 	stack.Project
@@ -41,7 +37,7 @@ type deployed struct {
 }
 
 func (s *deployed) isStopped() bool    { return manage.IsStopped(s.Spec) }
-func (s *deployed) isOnlyForRun() bool { return s.isStopped() && s.Spec.Labels[onlyForRunLabel] != "" }
+func (s *deployed) isOnlyForRun() bool { return api.IsOnlyForRun(s.Spec.Labels) }
 
 // isActive reports whether a container of the service runs or is about to run.
 func (s *deployed) isActive() bool {

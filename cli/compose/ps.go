@@ -150,14 +150,18 @@ func (p publisher) address() string {
 
 func publishersOf(s *deployed, c container) []publisher {
 	publishers := []publisher{}
-	if c.state != stateRunning || c.index == 0 {
+	if c.state != stateRunning {
 		return publishers
 	}
 	// Only the task knows the number that its node has chosen for a port in host mode.
 	ingress := filter(s.Endpoint.Ports, func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost })
+	labels := s.Spec.Labels
+	if c.index == 0 { // A one-off container has only its own ports.
+		ingress, labels = nil, c.Labels
+	}
 	for _, port := range slices.Concat(ingress, c.Status.PortStatus.Ports) {
 		p := publisher{URL: "0.0.0.0", TargetPort: port.TargetPort, PublishedPort: port.PublishedPort, Protocol: cmp.Or(string(port.Protocol), "tcp")}
-		addresses := api.HostIPsOf(s.Spec.Labels).Of(p.Protocol, uint16(p.PublishedPort))
+		addresses := api.HostIPsOf(labels).Of(p.Protocol, uint16(p.PublishedPort))
 		if len(addresses) == 0 {
 			publishers = append(publishers, p)
 		}

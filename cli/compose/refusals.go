@@ -14,7 +14,7 @@ const (
 	whyNoPause = `the cluster would replace a frozen container as unhealthy: use "stop" and "start"`
 	whyNoWatch = `the containers run on nodes that do not have your folder: run "up -d" after a change`
 	whyNoPush  = `nodes get built images from each other, without a registry: to publish an image, use "docker build --push"`
-	whyNoPorts = `a one-off container gets no published ports: run the service, and use "shoal port-forward"`
+	whyNoPorts = `the service's ports belong to its own containers on every node: publish a port with --publish`
 	whyNoBake  = `the nodes build with their own engines: use "docker compose build" for this`
 )
 
@@ -55,10 +55,6 @@ func refusalsOf(name string) []refusedFlag {
 	case "run":
 		const whyNoCapabilities = "a one-off container has the privileges of its service: set them in the Compose file"
 		return []refusedFlag{
-			{"detach", "d", false, `a one-off container ends with its client: use "exec -d", or declare a job and use "up -d SERVICE"`},
-			{"volume", "v", true, `the container runs on a node that does not have your files: redirect standard input or output, ` +
-				`or add the mount to a service in the Compose file`},
-			{"publish", "p", true, whyNoPorts},
 			{"service-ports", "P", false, whyNoPorts},
 			{"use-aliases", "", false, "a one-off container gets no traffic for its service"},
 			{"cap-add", "", true, whyNoCapabilities},

@@ -26,6 +26,9 @@ func runCommand() command.Spec {
 		Name: "run", Args: "SERVICE [COMMAND] [ARG...]", Usage: "Start the dependencies of a service, and run a one-off command in a new container",
 		Arity: command.AtLeastOne, Verbatim: true, Run: runOneOff,
 		Flags: withRefusedFlags("run", processFlags(append(shared,
+			flags.Bool("detach", "d", "Run the container in the background, and print its name"),
+			flags.List("publish", "p", "Publish a port on the container's node: [[IP:]PUBLISHED:]TARGET[/PROTOCOL]"),
+			flags.List("volume", "v", "Mount a volume, or a path of the node: [SOURCE:]TARGET[:ro]"),
 			flags.Text("entrypoint", "", "Override the entrypoint of the service and its image"),
 			flags.List("env-from-file", "", "Read environment variables from a file"),
 			flags.Bool("rm", "", "Remove the container when it exits (this always happens, even without the flag)"),
@@ -43,25 +46,81 @@ func runOneOff(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.AnyChanged("name", "label") {
 		cli.Warnf("--name and --label are ignored: the cluster names and labels the container, and removes it when it exits")
 	}
-	r := &oneOff{key: in.Args[0], upRun: upRun{cli: cli, in: command.Input{Set: in.Set, Args: in.Args[:1]}}}
 	restore := showProgress(cli, in)
-	err = r.deploy(ctx, stack.UpHooks{
-		NoEndpoints: true,
-		NoRelease:   true,
-		Edit:        func(d stack.Deployment) error { return r.prepare(ctx, d) },
-	})
+	r, err := prepareOneOff(ctx, cli, in, options)
 	restore()
 	if err != nil {
 		return asComposeError(ctx, err)
 	}
 	if r.wanted != nil {
-		options = withChanges(options, r.deployed, *r.wanted)
+		r.options = withChanges(r.options, r.deployed, *r.wanted)
 	}
-	return service.Run(ctx, cli, r.project.fullName(r.key), options)
+	return service.Run(ctx, cli, r.project.fullName(r.key), r.options)
+}
+
+// prepareOneOff builds the command's image, starts its dependencies, and saves the data. It begins again if a deployment comes
+// in between, because it must not bring back the state that it has read before that deployment.
+func prepareOneOff(ctx context.Context, cli *command.CLI, in command.Input, options api.RunOptions) (*oneOff, error) {
+	for {
+		r := &oneOff{key: in.Args[0], options: options, upRun: upRun{cli: cli, in: command.Input{Set: in.Without("detach"), Args: in.Args[:1]}}}
+		err := r.deploy(ctx, stack.UpHooks{
+			NoEndpoints: true,
+			NoRelease:   true,
+			OneOff:      true,
+			Edit:        func(d stack.Deployment) error { return r.prepare(ctx, d) },
+			KeepBuilds:  r.deployedServices,
+		})
+		if err == nil {
+			return r, r.saveData(ctx)
+		}
+		if !r.wasOvertaken(ctx, err) {
+			return nil, err
+		}
+	}
+}
+
+// wasOvertaken reports whether the preparation has only failed because of another deployment. A removal does not count.
+func (r *oneOff) wasOvertaken(ctx context.Context, err error) bool {
+	code := api.ReasonOf(err).Code
+	return code == api.ReasonStackBusy || code == api.ReasonSuperseded && r.project.refresh(ctx) == nil && len(r.project.services) > 0
+}
+
+// deployedServices returns the names of the selected services that existed before the command.
+func (r *oneOff) deployedServices() []string {
+	return fullNames(filter(r.project.existing(r.selected), func(s *deployed) bool { return !s.isOnlyForRun() }))
+}
+
+// saveData makes a restore point if no service has had the command's image before.
+func (r *oneOff) saveData(ctx context.Context) error {
+	before := r.project.services
+	if err := r.project.refresh(ctx); err != nil {
+		return err
+	}
+	var specs []swarm.ServiceSpec
+	container := r.wanted
+	for _, s := range r.project.services {
+		specs = append(specs, s.Spec)
+		if container == nil && s.Spec.Name == r.project.fullName(r.key) {
+			container = s.Spec.TaskTemplate.ContainerSpec
+		}
+	}
+	hasImage := func(s *deployed) bool { return s.Spec.TaskTemplate.ContainerSpec.Image == container.Image }
+	if container != nil && len(before) > 0 && !slices.ContainsFunc(before, hasImage) {
+		r.deployer.SaveBeforeCommand(ctx, r.project.Stack, specs)
+	}
+	return ctx.Err()
 }
 
 func runOptions(cli *command.CLI, in command.Input) (api.RunOptions, error) {
 	options := api.RunOptions{Cmd: commandOf(in), User: in.Text("user"), Dir: in.Text("workdir"), Stdin: passesInput(in), TTY: wantsTTY(cli, in)}
+	if in.Bool("detach") {
+		options.Detach, options.Stdin, options.TTY = true, false, false
+	}
+	for _, text := range in.List("publish") {
+		if err := addPorts(&options, text); err != nil {
+			return options, fmt.Errorf("--publish %q: %w", text, err)
+		}
+	}
 	for _, path := range in.List("env-from-file") {
 		env, err := spec.ReadEnvFile(path)
 		if err != nil {
@@ -71,6 +130,7 @@ func runOptions(cli *command.CLI, in command.Input) (api.RunOptions, error) {
 	}
 	env, err := variables(in, "env")
 	options.Env = overrideEnv(options.Env, env)
+	compose.EscapeTemplates(options.Env)
 	if err != nil || !in.Changed("entrypoint") {
 		return options, err
 	}
@@ -109,19 +169,26 @@ func overrideEnv(env, overrides []string) []string {
 // release, while the command migrates the data for the new one.
 type oneOff struct {
 	upRun
-	key string
+	key      string
+	options  api.RunOptions
+	deployer deploy.Deployer
 	// For an existing service, deployed is its container, and wanted is the container that the Compose files describe now.
 	deployed swarm.ContainerSpec
 	wanted   *swarm.ContainerSpec
 }
 
 func (r *oneOff) prepare(ctx context.Context, d stack.Deployment) error {
+	r.deployer = d.Deployer
+	if err := r.completeOptions(ctx, d); err != nil {
+		return err
+	}
 	isTarget := func(s compose.Service) bool { return s.Spec.Name == r.project.fullName(r.key) }
 	target := &d.Stack.Services[slices.IndexFunc(d.Stack.Services, isTarget)]
 	had := r.before(*target)
 	if had == nil {
 		markStopped(target)
-		target.Spec.Labels[onlyForRunLabel] = "true"
+		target.Spec.Labels[api.OnlyForRunLabel] = "true"
+		releasePorts(&target.Spec)
 		deploy.MarkStoppedByFile(d.Stack)
 		r.leaveFiles(d.Stack, nil)
 		return nil
@@ -164,6 +231,12 @@ func filesOf(spec swarm.ServiceSpec) (names []string) {
 
 // compare builds the service's image, and finds out how the service differs from the Compose files.
 func (r *oneOff) compare(ctx context.Context, d stack.Deployment, had *deployed, isTarget func(compose.Service) bool) error {
+	d.Options.Build.Keep = filter(r.deployedServices(), func(name string) bool { return name != had.Spec.Name })
+	d.Deployer.OnEvent = func(e deploy.Event) {
+		if _, isOutdated := e.(deploy.BuildOutdated); !isOutdated { // The deployment of the dependencies reports that.
+			r.deployer.OnEvent(e)
+		}
+	}
 	built, err := d.Deployer.Build(ctx, d.Stack, d.Options)
 	if err != nil {
 		return err
@@ -176,10 +249,8 @@ func (r *oneOff) compare(ctx context.Context, d stack.Deployment, had *deployed,
 	wanted, fields := plan.ServiceChange(had.Spec.Name)
 	r.deployed, r.wanted = *had.Spec.TaskTemplate.ContainerSpec, wanted.TaskTemplate.ContainerSpec
 	fields = filter(fields, isFixedInRun)
-	for _, c := range plan.Changes {
-		if c.Action == deploy.Replace && slices.Contains(filesOf(wanted), c.Kind+" "+c.Name) {
-			fields = append(fields, "the content of "+c.Name)
-		}
+	for _, name := range plan.EditedFiles(had.Spec) {
+		fields = append(fields, "the content of "+name)
 	}
 	if len(fields) > 0 {
 		r.cli.Warnf(`the command does not get these changes, because they are not deployed: %s; "up -d %s" deploys them`,

@@ -190,6 +190,7 @@ func runRestart(ctx context.Context, cli *command.CLI, in command.Input) error {
 	services = filter(services, func(s *deployed) bool {
 		return !s.isOnlyForRun() && (!s.isScheduled() || slices.Contains(in.Args, s.key))
 	})
+	p.warnOfEditedFiles(ctx, in, services)
 	defer p.killAfterTimeout(ctx, in, services)()
 	for _, stage := range p.startOrder(services) {
 		if err := p.change(ctx, "Restarting", service.Restart, stage); err != nil {
@@ -200,7 +201,16 @@ func runRestart(ctx context.Context, cli *command.CLI, in command.Input) error {
 }
 
 func runKill(ctx context.Context, cli *command.CLI, in command.Input) error {
-	p, services, err := openServices(ctx, cli, in, in.Args)
+	p, err := openProject(ctx, cli, in)
+	if err != nil {
+		return err
+	}
+	for _, s := range p.services {
+		if i := slices.IndexFunc(s.oneOffs, func(c container) bool { return slices.Equal(in.Args, []string{c.name}) }); i >= 0 {
+			return service.Signal(ctx, cli, s.oneOffs[i].ID, cmp.Or(in.Text("signal"), "SIGKILL"))
+		}
+	}
+	services, err := p.selected(in.Args)
 	if err != nil {
 		return err
 	}

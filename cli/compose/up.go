@@ -146,6 +146,7 @@ func (u *upRun) deploy(ctx context.Context, hooks stack.UpHooks) error {
 		return err
 	}
 	hooks.StartsStopped = true
+	hooks.IsPartial = hooks.OneOff || u.in.Bool("no-recreate") || u.in.Bool("no-start")
 	edit := hooks.Edit
 	done := func() {}
 	defer func() { done() }()

@@ -33,7 +33,7 @@ func deploymentCommands() []command.Spec {
 			Examples: watchExamples,
 		},
 		{
-			Name: "cancel", Args: "STACK", Usage: "Cancel the running deployment of a stack, and return to the previous release",
+			Name: "cancel", Args: "STACK", Usage: "Cancel the running deployment or build of a stack, and return to the previous release",
 			Arity: command.One, Run: runCancel,
 			Flags: flags.Set{
 				flags.Bool("detach", "d", "Exit immediately instead of waiting for the rollback"),
@@ -117,7 +117,7 @@ func runCancel(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	out := newPrinter(cli, in)
 	status, err := out.deployer().Cancel(ctx, in.Args[0], deploy.Options{Detach: in.Bool("detach")})
-	if err == nil && in.Bool("detach") {
+	if err == nil && in.Bool("detach") && !status.HasEnded() {
 		fmt.Fprintf(cli.Out, "Canceling deployment %s of stack %s\n", status.ID, status.Stack)
 	}
 	return out.result(err)

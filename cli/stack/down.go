@@ -104,6 +104,9 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 			return err
 		}
 	}
+	warnOfEndedMaintenance(ctx, cli, claim.stack, func(service string) bool {
+		return volumes.services[service] && (what.Services == nil || slices.Contains(what.Services, service))
+	})
 	if what.Before != nil {
 		if err := what.Before(); err != nil {
 			return err

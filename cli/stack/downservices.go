@@ -57,3 +57,12 @@ func awaitRemoval(ctx context.Context, cli *command.CLI, stack string, services 
 		}
 	}
 }
+
+// warnOfEndedMaintenance warns if a service that is about to be removed is in maintenance mode.
+func warnOfEndedMaintenance(ctx context.Context, cli *command.CLI, stack string, isRemoved func(service string) bool) {
+	routes, _ := cli.Cluster().HTTPRoutes(ctx) // A role may allow the removal without allowing this list.
+	if slices.ContainsFunc(routes, func(r api.HTTPRoute) bool { return r.Maintenance != nil && isRemoved(r.Service) }) {
+		cli.Warnf(`removing the services ends their maintenance mode, so the next "up" opens the site: `+
+			`to close it again, run "shoal http maintenance on %s" afterwards`, stack)
+	}
+}

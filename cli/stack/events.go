@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"shoal/cli/command"
 	"shoal/cli/progress"
 	"shoal/cluster/api"
+	"shoal/service/compose"
 	"shoal/service/deploy"
 )
 
@@ -22,6 +24,9 @@ type printer struct {
 	hidesDetached  bool
 	// applying, if it is not nil, is called when the command begins to change the cluster.
 	applying func()
+	// isOnNode, if it is not nil, reports whether the project's folder is on a node. newVolumes has the paths that become volumes.
+	isOnNode   func() bool
+	newVolumes []string
 	// ask is nil if the user cannot be asked.
 	ask func(context.Context, api.Question) (api.Answer, error)
 
@@ -57,6 +62,13 @@ func (p *printer) show(event deploy.Event) {
 	case deploy.Warning:
 		warn(p.cli, e.Text)
 		p.display = nil // Restart the progress display below the warning.
+	case deploy.BuildOutdated:
+		warn(p.cli, e.String())
+	case deploy.PathMounted:
+		if e.IsNewVolume {
+			p.newVolumes = append(p.newVolumes, e.Path)
+		}
+		p.printLine(p.cli.Out, e)
 	case deploy.RemovalFailed:
 		command.PrintError(p.cli.Err, e.String())
 		p.display = nil
@@ -77,6 +89,7 @@ func (p *printer) show(event deploy.Event) {
 		p.build = nil
 	case deploy.Applying:
 		p.began = true
+		p.explainNewVolumes()
 		if p.applying != nil {
 			p.applying()
 		}
@@ -87,6 +100,15 @@ func (p *printer) show(event deploy.Event) {
 	default:
 		p.printLine(p.cli.Out, e)
 	}
+}
+
+// explainNewVolumes tells a user who works on a node that local folders are not mounted, as they would be with Docker Compose.
+func (p *printer) explainNewVolumes() {
+	if len(p.newVolumes) == 0 || p.isOnNode == nil || !p.isOnNode() {
+		return
+	}
+	fmt.Fprintf(p.cli.Out, "Files that you put into %s will not reach the app, which uses a volume instead: "+
+		"to mount a folder itself, add \"%s: {%s: host}\"\n", strings.Join(p.newVolumes, " or "), compose.PathsField, p.newVolumes[0])
 }
 
 // warn prints warnings with a mark, which sets them apart from errors and from the progress of a deployment.

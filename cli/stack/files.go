@@ -102,7 +102,8 @@ type stackFiles struct {
 	confirm func([]api.Question) error
 	// clusterErr is the reason why the cluster could not be asked for its values.
 	clusterErr error
-	// outline is set by load.
+	// project and outline are set by load.
+	project *compose.Project
 	outline []compose.ServiceOutline
 }
 
@@ -260,7 +261,7 @@ func (f *stackFiles) load(ctx context.Context, name string) (*compose.Stack, err
 	if err != nil {
 		return nil, err
 	}
-	f.outline = project.Outline()
+	f.project, f.outline = project, project.Outline()
 	stack, err := project.Stack(name)
 	if f.clusterErr != nil && err == nil && stack.Refused() == nil {
 		return nil, cmp.Or(requireManager(ctx, f.cli), f.clusterErr)

@@ -101,6 +101,7 @@ type Deployment struct {
 	Stack *compose.Stack
 	// Outline has all services of the Compose files, not only the selected ones.
 	Outline  []compose.ServiceOutline
+	Project  *compose.Project
 	Options  deploy.Options
 	Deployer deploy.Deployer
 }
@@ -115,6 +116,11 @@ type UpHooks struct {
 	NoProgress, NoEndpoints bool
 	// NoRelease keeps mistakes in the files out of the stack's history, for a command that no rollback would follow.
 	NoRelease bool
+	// OneOff is as in deploy.Options. KeepBuilds is called after Edit, and returns the value for deploy.BuildOptions.Keep.
+	OneOff     bool
+	KeepBuilds func() []string
+	// IsPartial is set if Edit may leave out services. DeploysNothing is set if it leaves out all of them.
+	IsPartial, DeploysNothing bool
 	// StopsLater is set if the command ends an interrupted deployment itself. StartsStopped is set if the user expects that
 	// stopped services start. Each hides the message about that.
 	StopsLater, StartsStopped bool
@@ -157,6 +163,13 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	if err := claim.check(ctx, cli); err != nil {
 		return err // The refusal is not recorded, because the stack's history belongs to the other project.
 	}
+	options.OneOff = hooks.OneOff
+	if (stack.IsPartial || hooks.IsPartial) && !hooks.DeploysNothing && !in.Bool("dry-run") {
+		waiting := newPrinter(cli, in)
+		if options.Number, err = waiting.deployer().AwaitTurn(ctx, stack.Name, options); err != nil {
+			return waiting.result(err)
+		}
+	}
 	if err := adaptToRunning(ctx, cli, in, stack); err != nil {
 		return reportUpFailure(ctx, cli, in, claim, err)
 	}
@@ -168,10 +181,13 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	out.hidesDetached, options.NoStartWarning = hooks.StopsLater, hooks.StartsStopped
 	prepared, err := usePrepared(ctx, cli, in, stack)
 	if err == nil && hooks.Edit != nil {
-		err = hooks.Edit(Deployment{Stack: stack, Outline: files.outline, Options: options, Deployer: out.deployer()})
+		err = hooks.Edit(Deployment{Stack: stack, Outline: files.outline, Project: files.project, Options: options, Deployer: out.deployer()})
 	}
 	if err != nil || len(stack.Services) == 0 {
 		return err
+	}
+	if hooks.KeepBuilds != nil {
+		options.Build.Keep = hooks.KeepBuilds()
 	}
 	if in.Bool("dry-run") {
 		return showPlan(ctx, cli, in, stack, options, func(plan *deploy.Plan) *format.Page {
@@ -183,6 +199,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 		fmt.Fprintf(cli.Out, "Deploying stack %s from %s\n", stack.Name, strings.Join(project.Files, ", "))
 	}
 	out.printNotes(stack)
+	out.isOnNode = func() bool { return options.Preview == nil && cli.LocalNode(ctx) != "" }
 	if err := out.result(out.deployer().Deploy(ctx, stack, options)); err != nil {
 		return err
 	}

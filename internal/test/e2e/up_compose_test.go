@@ -71,6 +71,15 @@ func composeCommands(t *testing.T, m *testbed.Host) {
 	if tests.Code != 7 || tests.Stdout != "tests-1  | last words\ntests-1 exited with code 7\n" {
 		t.Errorf("the tests ended with exit code %d and this output:\n%s%s", tests.Code, tests.Stdout, tests.Stderr)
 	}
+
+	refused(t, project.Shoal("compose", "run", "-v", "./out:/out", "web"), "does not have this folder")
+	name := compose("run", "--no-deps", "-d", "-p", "8097:80", "-v", "out:/out", "-e", "TEXT={{ a }}", "web")
+	served(t, m, url(m, "8097"), 1)
+	testbed.Must(t, project.Shoal("exec", name, "sh", "-c", "echo $TEXT >/out/text"))
+	compose("kill", name)
+	expect("{{ a }}", "run", "--no-deps", "-v", "out:/in:ro", "web", "cat", "/in/text")
+	testbed.Must(t, m.Shoal("exec", "notes-db-1", "true"))
+
 	compose("--profile", "tests", "down")
 	expect("", states...)
 }

@@ -1,0 +1,55 @@
+package compose
+
+import (
+	"context"
+	"io"
+	"slices"
+	"strings"
+
+	"shoal/cli/command"
+	"shoal/cli/stack"
+	"shoal/service/deploy"
+)
+
+// warnOfEditedFiles names the edited files that restarted services do not get. With Docker Compose, a restart reads them.
+func (p *project) warnOfEditedFiles(ctx context.Context, in command.Input, services []*deployed) {
+	services = filter(services, func(s *deployed) bool { return !p.isOrphan(s) && len(filesOf(s.Spec)) > 0 })
+	if !p.hasFiles() || len(services) == 0 {
+		return
+	}
+	plan := p.planSilently(ctx, in, services)
+	if plan == nil {
+		return
+	}
+	var edited []string
+	for _, s := range services {
+		edited = append(edited, plan.EditedFiles(s.Spec)...)
+	}
+	slices.Sort(edited)
+	if len(edited) > 0 {
+		p.cli.Warnf(`a restart does not send edited files to the nodes: to deploy %s, run "shoal compose up -d"`,
+			strings.Join(slices.Compact(edited), ", "))
+	}
+}
+
+// planSilently returns the plan of "up" for some services, without builds and registries, or nil if there is no such plan.
+func (p *project) planSilently(ctx context.Context, in command.Input, services []*deployed) (plan *deploy.Plan) {
+	out, errs := p.cli.Out, p.cli.Err
+	p.cli.Out, p.cli.Err = io.Discard, io.Discard
+	defer func() { p.cli.Out, p.cli.Err = out, errs }()
+	in = forStack(in, nil)
+	for _, s := range services {
+		in.Args = append(in.Args, s.key)
+	}
+	for _, flag := range []string{"dry-run", "no-build", "no-deps", "yes"} {
+		in = withFlag(in, flag)
+	}
+	// The error is ignored, because a restart needs neither deployable files nor the right to deploy.
+	_ = stack.Up(ctx, p.cli, in, stack.UpHooks{NoRelease: true, DeploysNothing: true, Edit: func(d stack.Deployment) (err error) {
+		d.Options.ResolveImage, d.Options.RegistryAuth = deploy.ResolveNever, nil
+		plan, err = d.Deployer.Plan(ctx, d.Stack, d.Options)
+		d.Stack.Services = nil
+		return err
+	}})
+	return plan
+}

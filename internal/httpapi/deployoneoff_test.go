@@ -1,0 +1,127 @@
+package httpapi
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/deploy"
+)
+
+// oneOff returns the options with which a one-off command starts its dependencies.
+func (s shop) oneOff() deploy.Options {
+	s.t.Helper()
+	number, err := s.deployer.AwaitTurn(s.t.Context(), "shop", deploy.Options{OneOff: true})
+	s.must(err)
+	return deploy.Options{OneOff: true, Number: number}
+}
+
+func (s shop) undo() error { return s.deployer.Rollback(s.t.Context(), "shop", 0, deploy.Options{}) }
+
+func TestRollbackIgnoresOneOffCommands(t *testing.T) {
+	const tool = `services: {tool: {image: "tool:1", deploy: {labels: {shoal.stopped: "true", com.shoal.only-for-run: "true"}}}}`
+	web := func(version string) string { return `services: {web: {image: "app:` + version + `"}}` }
+	for name, tt := range map[string]struct {
+		steps func(shop)
+		want  string
+	}{
+		"a service for the command": {func(s shop) { s.must(s.deploy(tool, s.oneOff(), nil)) }, "tool=tool:1 web=app:1"},
+		"a changed dependency":      {func(s shop) { s.must(s.deploy(web("3"), s.oneOff(), nil)) }, "web=app:1"},
+		"a deployment of the same change": {func(s shop) {
+			s.must(s.deploy(web("3"), s.oneOff(), nil))
+			s.must(s.deploy(web("3"), deploy.Options{}, nil))
+		}, "web=app:2"},
+		"after a refused deployment": {func(s shop) {
+			s.must(s.deployer.RecordRefusal(s.t.Context(), "shop", nil))
+			s.must(s.deploy(web("2"), s.oneOff(), nil))
+		}, "web=app:2"},
+		"a refused command": {func(s shop) {
+			if s.deploy(web("not a tag"), s.oneOff(), nil) == nil {
+				s.t.Error("the image was accepted")
+			}
+		}, "web=app:1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newShop(t)
+			s.must(s.deploy(web("1"), deploy.Options{}, nil))
+			s.must(s.deploy(web("2"), deploy.Options{}, nil))
+			tt.steps(s)
+			s.must(s.undo())
+			s.wantImages(tt.want)
+		})
+	}
+}
+
+func TestPartOfAProjectSupersedesNothing(t *testing.T) {
+	t.Parallel()
+	const part = `services: {api: {image: "app:1"}}`
+	s := newShop(t)
+	s.succeed(1, wholeStack)
+	early := s.oneOff()
+	result := s.begin(2, wholeStack)
+	_, err := s.deployer.AwaitTurn(t.Context(), "shop", deploy.Options{Timeout: time.Millisecond})
+	wantRollout(t, err, api.ReleaseTimedOut, "nothing was changed")
+	if err := s.deploy(part, deploy.Options{OneOff: true, Number: s.last().Number}, nil); api.ReasonOf(err).Code != api.ReasonStackBusy {
+		t.Errorf("during the deployment: %v", err)
+	}
+	s.addJobTask(swarm.TaskStateComplete)
+	s.must(result())
+	if err := s.deploy(part, early, nil); api.ReasonOf(err).Code != api.ReasonSuperseded {
+		t.Errorf("with the state from before the deployment: %v", err)
+	}
+	s.wantImages("api=app:2 migrate=app:2 web=app:2")
+}
+
+func TestCancelBeforeTheSubmission(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.succeed(1, wholeStack)
+	err := s.deploy(migratingApp(2), wholeStack, func(e deploy.Event) {
+		if _, ok := e.(deploy.Applying); ok {
+			_, err := s.deployer.Cancel(t.Context(), "shop", deploy.Options{})
+			s.must(err)
+		}
+	})
+	if api.ReasonOf(err).Code != api.ReasonCanceled {
+		t.Errorf("the deployment has ended with %v", err)
+	}
+	s.wantImages("api=app:1 migrate=app:1 web=app:1")
+	s.succeed(3, wholeStack)
+}
+
+func TestRollbackOfASupersededClientKeepsTheWinner(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.succeed(1, wholeStack)
+	loser := s.begin(2, wholeStack)
+	winner := s.begin(3, wholeStack)
+	if err := loser(); api.ReasonOf(err).Code != api.ReasonSuperseded {
+		t.Fatal(err)
+	}
+	if err := s.undo(); err == nil || !strings.Contains(err.Error(), "is not the one that has just failed") {
+		t.Errorf("a rollback while the winner runs: %v", err)
+	}
+	s.addJobTask(swarm.TaskStateComplete)
+	s.must(winner())
+	s.must(s.undo())
+	s.wantImages("api=app:3 migrate=app:3 web=app:3")
+}
+
+func TestCommandsSayWhatTheyLeaveUndone(t *testing.T) {
+	u := newProjectUser(t, map[string]string{
+		"shop/app.conf": "one",
+		"shop/compose.yaml": `services: {web: {image: "app:1", volumes: ["./app.conf:/app.conf:ro"],
+  deploy: {replicas: 0, update_config: {monitor: 1ms}, labels: {shoal.http: shop.test}}}}`,
+	})
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "compose restart", 0, "!app.conf")
+	u.write("shop/app.conf", "two")
+	u.run("shop", "compose restart", 0, `to deploy ./app.conf, run "shoal compose up -d"`)
+	u.run("shop", "compose run -v .:/src web", 1, `--volume ".:/src"`, "does not have this folder")
+	u.run("shop", "http maintenance on shop", 0)
+	u.run("shop", "down", 0, "ends their maintenance mode")
+}
