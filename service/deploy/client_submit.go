@@ -212,7 +212,8 @@ func (p *Plan) pinnedStack() *compose.Stack {
 			}
 		}
 		if s.Build != nil {
-			s.Build = &compose.Build{Context: s.Build.Context} // Only decide.SameCode still needs it. The rest may be secret.
+			// The leader only compares builds. The rest may be secret.
+			s.Build = &compose.Build{Context: s.Build.Context, File: s.Build.File}
 		}
 		stack.Services = append(stack.Services, s)
 	}

@@ -36,20 +36,34 @@ func (r Revert) staysOnItsData(spec *swarm.ServiceSpec) bool {
 // isDatabase reports whether a service stores data for other programs. Such a service stays even if a helper has failed
 // that runs its image or mounts its data, as a backup tool does. peers is the result of sameCode.
 func (r Revert) isDatabase(spec *swarm.ServiceSpec, peers []*swarm.ServiceSpec) bool {
-	clients := r.servicesWith(func(other *swarm.ServiceSpec) bool {
-		return r.dependsOn(other, spec) && !SameCode(r.deployed(other), r.deployed(spec))
+	isOtherProgram := func(other *swarm.ServiceSpec) bool { return !api.Job(other.Mode) && !r.isSameProgram(spec, other) }
+	clients := r.servicesWith(func(other *swarm.ServiceSpec) bool { return r.dependsOn(other, spec) && isOtherProgram(other) })
+	stores := r.servicesWith(func(other *swarm.ServiceSpec) bool {
+		return r.dependsOn(spec, other) && isOtherProgram(other) && hasOwnData(other, nil)
 	})
-	needed := r.servicesWith(func(other *swarm.ServiceSpec) bool { return r.dependsOn(spec, other) && !api.Job(other.Mode) })
-	if len(clients) > 0 && len(needed) == 0 {
-		return true
+	// An app keeps its records in another service. The members of a replicated database may need one, too, such as etcd.
+	isReplicated := len(peers) > 1 && !slices.ContainsFunc(peers, func(peer *swarm.ServiceSpec) bool { return !r.isAloneOnData(peer, peers) })
+	isSiteWithWorkers := len(peers) > 1 && (api.RoutesHTTP(spec.Labels) || api.TraefikRoutes(spec.Labels))
+	if (len(stores) > 0 || isSiteWithWorkers) && !isReplicated {
+		return false
 	}
-	// Many files have no depends_on. So a pulled image without routes counts, too, if the service is the only one that runs
-	// the image on its data.
-	isApp := func(s *swarm.ServiceSpec) bool {
-		return s.Labels[api.BuildInputsLabel] != "" || api.RoutesHTTP(s.Labels) || api.TraefikRoutes(s.Labels)
+	if spec.Labels[api.BuildInputsLabel] != "" {
+		return len(clients) > 0 && r.isAloneOnData(spec, peers)
 	}
-	others := slices.DeleteFunc(slices.Clone(peers), func(s *swarm.ServiceSpec) bool { return s.Name == spec.Name })
-	return !slices.ContainsFunc(peers, isApp) && hasOwnData(spec, others)
+	return len(clients) > 0 || r.isAloneOnData(spec, peers) // Many files have no depends_on.
+}
+
+// isAloneOnData reports whether a service has data that its peers do not write, apart from helpers that depend on it.
+func (r Revert) isAloneOnData(spec *swarm.ServiceSpec, peers []*swarm.ServiceSpec) bool {
+	return hasOwnData(spec, slices.DeleteFunc(slices.Clone(peers), func(peer *swarm.ServiceSpec) bool {
+		return peer.Name == spec.Name || r.dependsOn(peer, spec)
+	}))
+}
+
+// isSameProgram is like SameCode, but tells two Dockerfiles in one build context apart.
+func (r Revert) isSameProgram(spec, other *swarm.ServiceSpec) bool {
+	a, b := r.deployed(spec), r.deployed(other)
+	return SameCode(a, b) && (a.Build == nil || b.Build == nil || a.Build.File == b.Build.File)
 }
 
 // hasOwnData reports whether a service writes data that none of some services writes.
@@ -91,7 +105,7 @@ func (r Revert) sameCode(spec *swarm.ServiceSpec) []*swarm.ServiceSpec {
 	return r.servicesWith(func(other *swarm.ServiceSpec) bool {
 		isRestored := r.released(other.Name) != nil && r.Checkpoint.IsChanged(api.KindService, other.Name)
 		runs := !api.Job(other.Mode) && writers.IsActive(other)
-		return other.Name == spec.Name || isRestored && runs && SameCode(r.deployed(spec), r.deployed(other))
+		return other.Name == spec.Name || isRestored && runs && r.isSameProgram(spec, other)
 	})
 }
 

@@ -75,7 +75,11 @@ func TestWhichServicesKeepTheirNewImage(t *testing.T) {
 		"a database that crashes later":    {revertOf("db pg /data crashed", "web app"), "db"},
 		"a backup with the same image":     {revertOf("db pg /data", "dump pg failed"), "db"},
 		"a backup with the same data":      {revertOf("db pg /data", "copy restic /data failed"), "db"},
-		"a built database with its backup": {revertOf("db pg built /data", "dump pg built /data failed", "web app >db"), "db"},
+		"a built database with its backup": {revertOf("db pg built /data", "dump pg built /data >db failed", "web app >db"), "db"},
+		"a helper on the same data":        {revertOf("db pg /data", "dump pg /data >db failed"), "db"},
+		"a replicated database":            {revertOf("a pg /a >etcd", "b pg /b >etcd failed", "etcd etcd /etcd"), "a etcd"},
+		"an app behind a proxy":            {revertOf("web app built /uploads", "worker app built /uploads failed", "proxy nginx >web"), ""},
+		"a pulled app":                     {revertOf("db pg /data", "web app /uploads >db", "worker app failed"), "db"},
 	} {
 		kept, _ := test.revert.keptServices()
 		if got := strings.Join(slices.Compact(kept), " "); got != test.want {
