@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"errors"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
@@ -12,11 +13,13 @@ import (
 	"shoal/service/health"
 )
 
+var errChangedSinceFailure = errors.New("the service was changed after its failure")
+
 // retryEarlyFailures gives another attempt to the services that have failed while their dependencies were starting.
 func (w *waiter) retryEarlyFailures(ctx context.Context) error {
 	for _, f := range w.TakeRetries() {
 		change, err := w.retry(ctx, f)
-		if errdefs.IsNotFound(err) || errdefs.IsPermissionDenied(err) {
+		if errors.Is(err, errChangedSinceFailure) || errdefs.IsNotFound(err) || errdefs.IsPermissionDenied(err) {
 			continue // The service keeps its failure.
 		}
 		if err != nil {
@@ -47,6 +50,8 @@ func (w *waiter) retry(ctx context.Context, f *decide.Follower) (health.Change, 
 		next, update := seen.Service, seen.Update()
 		change.Before = next.UpdateStatus
 		switch {
+		case seen.Rollouts.Current().ID != f.LastRollout || f.Update.Rollback() != update.Rollback():
+			return errChangedSinceFailure
 		case f.Changed() && update.Rollback() && next.PreviousSpec != nil:
 			next.Spec = *next.PreviousSpec // This is the spec of the deployment.
 		case update.Paused() || health.JobFailed(seen): // An update without changes resumes the update, or starts a new run.

@@ -26,6 +26,8 @@ type Follower struct {
 	spec swarm.ServiceSpec
 	// Update is the service's update at the last observation.
 	Update health.Update
+	// LastRollout is the ID of the service's newest rollout at that observation.
+	LastRollout string
 	// FailedUpdate is the update whose automatic rollback has failed, too, or nil. Update is then that rollback.
 	FailedUpdate *health.Update
 	// pausedSince is the time since which an unchanged service has been seen with a paused update that it has not finished.
@@ -57,6 +59,7 @@ func (f *Follower) Observe(o health.Observation, now time.Time) {
 	f.Rollout.Observe(f.withoutUnplaced(o), now)
 	u := o.Update()
 	f.Update = u
+	f.LastRollout = o.Rollouts.Current().ID
 	commandFailed := u.BeforeStuck() || u.BeforeFailed() && f.RollingBack()
 	f.prepared = !u.BeforeRuns() && !commandFailed
 	if f.Changed() {
