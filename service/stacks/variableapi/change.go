@@ -58,7 +58,7 @@ func Change(ctx context.Context, c *control.Control, stack string, change api.Va
 		if len(api.ChangedVariables(was, tx.VariablesOf(stack))) > 0 {
 			return errdefs.ErrConflict.WithMessage("the variables of stack " + stack + " were changed by another request in the meantime: try again")
 		}
-		if len(result.Stack) > 0 {
+		if len(result.Stack) > 0 || isFromGit && !change.NoDeploy {
 			if err := noteRedeployment(tx, stack, result.Changed); err != nil {
 				return err
 			}
