@@ -20,11 +20,15 @@ func CrashedBefore(v *store.View, d *api.StoredDeployment, now time.Time) (ids [
 	if all := Of(v, d.Status.Stack); len(all) > 1 && all[len(all)-2].Status.Result != api.ReleaseSucceeded {
 		ids = slices.Clone(all[len(all)-2].CrashedBefore)
 	}
+	running := api.EarlierWatch{Services: map[string]string{}}
 	for s := range v.Services.By(store.ByStack, d.Status.Stack) {
-		query := health.CrashQuery{StoredService: withTasks(v, s), Revision: s.Revision}
-		isGood := !slices.Contains(s.FailedRevisions, s.Revision) && !s.Rollout().Unfinished()
-		if isGood && !slices.Contains(ids, s.ID) && health.FindCrashes(query, now).Last != nil {
-			ids = append(ids, s.ID)
+		if !slices.Contains(s.FailedRevisions, s.Revision) && !s.Rollout().Unfinished() && !slices.Contains(ids, s.ID) {
+			running.Services[s.ID] = s.Revision
+		}
+	}
+	for _, s := range Watched(v, d.Status.Stack, running, now) {
+		if s.Last != nil {
+			ids = append(ids, s.Service.ID)
 		}
 	}
 	return ids
