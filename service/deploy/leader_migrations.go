@@ -31,7 +31,7 @@ func (d *execution) awaitMigrations(ctx context.Context) error {
 		if d.Timeout > 0 && !d.hasDefaultTimeout() && time.Since(d.submittedAt) >= d.Timeout {
 			return &RolloutError{
 				Result:   api.ReleaseTimedOut,
-				Next:     "nothing was changed, because the migration of " + service + " is still running: deploy again later",
+				Next:     "the migration of " + service + " is still running, and no deployment continues after it: deploy again",
 				rollback: decide.RevertAdvice{IsUnwanted: true},
 			}
 		}

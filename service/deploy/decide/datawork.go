@@ -65,6 +65,7 @@ func isMigrationJob(stack *compose.Stack, spec *swarm.ServiceSpec) bool {
 	}
 	isAwaited := slices.ContainsFunc(stack.Services, func(s compose.Service) bool { return slices.ContainsFunc(s.After, waitsForJob) })
 	// A Compose service becomes a job when another service waits for it. The new stack may no longer say so.
+	isWhole := !stack.IsPartial && len(stack.Services) > 0
 	staysJob := slices.ContainsFunc(stack.Services, func(s compose.Service) bool { return s.Spec.Name == spec.Name && api.Job(s.Spec.Mode) })
-	return isAwaited || api.HasComposeRules(spec.Labels) && !staysJob
+	return isAwaited || isWhole && api.HasComposeRules(spec.Labels) && !staysJob
 }
