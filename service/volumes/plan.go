@@ -71,7 +71,13 @@ type planner struct {
 
 // plan decides how the volume records have to change, and which jobs the nodes have to run.
 func plan(v *store.View, results map[string]result, now, leading time.Time, newID func() string) *planner {
-	p := &planner{Survey: NewSurvey(v), results: results, now: now.UTC(), leading: leading, newID: newID, deleted: map[*Use]bool{}}
+	return planSurvey(NewSurvey(v), results, now, leading, newID)
+}
+
+// planSurvey makes the plan for the volumes that a survey lists.
+func planSurvey(s *Survey, results map[string]result, now, leading time.Time, newID func() string) *planner {
+	v := s.view
+	p := &planner{Survey: s, results: results, now: now.UTC(), leading: leading, newID: newID, deleted: map[*Use]bool{}}
 	p.inventories = p.takeInventories()
 	operations, grouped := map[string]int{}, map[*Use]bool{}
 	for _, u := range p.Volumes {
