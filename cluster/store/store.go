@@ -67,6 +67,16 @@ func New() *Store {
 	return s
 }
 
+// Fork returns a store that begins with the state of an unfiltered view, and has its own clock. It copies only what is
+// changed, and its changes reach no other store.
+func Fork(v *View, now func() time.Time) *Store {
+	live := *v
+	live.own = 0
+	s := New()
+	s.live, s.now = &live, now
+	return s
+}
+
 // Connect makes Update send transactions through p. It must be called at most once,
 // before the first Update.
 func (s *Store) Connect(p Proposer) { s.proposer = p }
