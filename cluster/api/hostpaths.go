@@ -136,3 +136,12 @@ func (v *Volume) InspectName() string {
 	}
 	return v.Name
 }
+
+// HoldsLogs reports whether a mount is a host path with logs, which keeps no task on a node: the mount is at or below the
+// container's /var/log, or only reads what other services write there. vol is the stored volume, or nil.
+func (m VolumeMount) HoldsLogs(vol *Volume) bool {
+	if m.Type != DataHostPath && (vol == nil || vol.Type != DataHostPath) {
+		return false
+	}
+	return PathContains("/var/log", path.Clean(m.Target)) || m.ReadOnly && vol != nil && vol.Logs
+}

@@ -85,6 +85,8 @@ type Volume struct {
 	// Content and Left are set for host paths.
 	Content PathContent `json:",omitzero"`
 	Left    LeftPath    `json:",omitzero"`
+	// Logs is true for a host path that all its writers mount as a log directory; see VolumeMount.HoldsLogs.
+	Logs bool `json:",omitempty"`
 	// Hostnames lists the hostnames of the tasks that write the data. Later tasks get the same hostnames.
 	Hostnames []DataHostname `json:",omitempty"`
 	// FormerHostnames has the hostnames for the entries of Former. Use AddFormer and HostnamesOf.

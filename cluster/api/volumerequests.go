@@ -50,6 +50,8 @@ type VolumeStatus struct {
 	HostPath string   `json:",omitempty"`
 	// Unwritten is true for a host path that its services can leave, because another node has the same content.
 	Unwritten bool `json:",omitempty"`
+	// Logs is true for a host path that holds only logs, and so keeps no service on its node.
+	Logs bool `json:",omitempty"`
 	// HA is true if the volume, or a volume that is replicated together with it, has HALabel.
 	HA bool `json:",omitempty"`
 	// MovesOnDrain is true if a drain of the home node would now move the volume to another node automatically.

@@ -23,7 +23,7 @@ func (p *pin) followGroup(v *store.View, s *api.Service) {
 	for _, data := range group.Data {
 		vol, stored := v.Volumes.One(store.ByName, data.Name)
 		// The label is user input, so it must not show a limited token where the data of other stacks is.
-		if !stored || s.Scope() != nil && vol.Labels[api.StackLabel] != s.Spec.Labels[api.StackLabel] {
+		if !stored || vol.Logs || s.Scope() != nil && vol.Labels[api.StackLabel] != s.Spec.Labels[api.StackLabel] {
 			continue
 		}
 		home, hasHome := v.Nodes.Get(vol.Home)
@@ -46,7 +46,7 @@ func (p *pin) followGroup(v *store.View, s *api.Service) {
 // stored yet. chosen is a set of volume IDs.
 func (p pin) awaitsChoice(chosen map[string]bool) bool {
 	isChosen := func(vol *api.Volume) bool { return chosen[vol.ID] }
-	return slices.ContainsFunc(p.volumes, isChosen) || slices.ContainsFunc(p.group, isChosen)
+	return slices.ContainsFunc(p.volumes, isChosen) || slices.ContainsFunc(p.group, isChosen) || slices.ContainsFunc(p.logs, isChosen)
 }
 
 func (p pin) has(name string) bool {

@@ -45,9 +45,13 @@ func ConstraintsOf(spec *swarm.ServiceSpec) []scheduler.Constraint {
 }
 
 // addHostPath makes a service's tasks run with a host path. It must be called after the service's volumes were added.
-func (p *pin) addHostPath(v *store.View, s *api.Service, m api.VolumeMount, vol *api.Volume) {
+func (p *pin) addHostPath(v *store.View, s *api.Service, m api.VolumeMount, vol *api.Volume, slot int) {
 	if op := vol.Operation; vol.Awaited || op != nil && op.Phase != api.PhaseCopying {
 		p.add(v, vol) // The files are being restored, so even a service that does not follow the path has to wait.
+		return
+	}
+	if m.HoldsLogs(vol) {
+		p.addLogPath(s, m, vol, slot)
 		return
 	}
 	nodeID, isElsewhere := vol.Elsewhere[s.Spec.Name]

@@ -55,7 +55,7 @@ func writesAlone(s *api.Service, m api.VolumeMount, vol *api.Volume) bool {
 // data has no record yet.
 func HasHome(v *store.View, s *api.Service, m api.VolumeMount, vol *api.Volume) bool {
 	switch {
-	case !m.RunsOnHomeNode() || m.Type == api.DataHostPath && NeedsSeveralNodes(&s.Spec):
+	case !m.RunsOnHomeNode() || m.HoldsLogs(vol) || m.Type == api.DataHostPath && NeedsSeveralNodes(&s.Spec):
 		return false
 	case vol == nil:
 		return RequestsHome(v, s, m)

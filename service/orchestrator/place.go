@@ -207,7 +207,7 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 	heldOn := HeldOn(pl.term.leases.view, t.Task)
 	withFiles := p.placing.nodeOfFiles(pl.term.leases.view, t)
 	if withFiles == "" {
-		withFiles = nodeOfReadPath(pl.term.leases.view, p.service)
+		withFiles = cmp.Or(pin.nodeOfLogs(), nodeOfReadPath(pl.term.leases.view, p.service))
 	}
 	ofMember := pl.nodeOfMember(t)
 	switch withSidecars := p.placing.nodeOfSidecars(t); {
@@ -218,7 +218,7 @@ func (pl *placer) find(p *planner, t *task, pin pin) (s placement, err error) {
 	case t.Home != "":
 		s.nodeID = t.Home
 		s.generic, err = pl.pass.PlaceOn(t.Task)
-	case pin.wait || len(pin.volumes) > 0:
+	case pin.wait || len(pin.volumes) > 0 || pin.awaitsChoice(pl.term.homesChosen):
 		s.nodeID, s.generic, err = pl.placeWithData(t, pl.preferNode(pin, withFiles))
 	case heldOn != "":
 		s.nodeID = heldOn

@@ -60,7 +60,10 @@ func Movable(s *api.Service) bool {
 
 func movableTasks(v *store.View, s *api.Service) (out []*api.Task) {
 	for t := range v.Tasks.By(store.ByService, s.ID) {
-		if (&task{Task: t}).serves() && t.Revision == s.Revision && !t.Leave && !v.StaysOnDownNode(t) && len(pinOf(v, s, &s.Spec, t.Slot).volumes) == 0 {
+		if !(&task{Task: t}).serves() || t.Revision != s.Revision || t.Leave || v.StaysOnDownNode(t) {
+			continue
+		}
+		if pin := pinOf(v, s, &s.Spec, t.Slot); len(pin.volumes)+len(pin.logs) == 0 {
 			out = append(out, t)
 		}
 	}

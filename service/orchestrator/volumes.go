@@ -37,6 +37,8 @@ type pin struct {
 	// group and groupConstraints are set if the task's node becomes the first home node of a group; see followGroup.
 	group            []*api.Volume
 	groupConstraints []scheduler.Constraint
+	// logs has the host paths with logs whose home node the tasks prefer; see logpaths.go.
+	logs []*api.Volume
 }
 
 // awaitsRestore is the reason why the tasks of a service with api.Service.AwaitsRestore wait.
@@ -70,7 +72,7 @@ func ownPin(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p
 			p.wait = true
 		case vol.State == api.VolumeShared || p.has(vol.Name):
 		case vol.Type == api.DataHostPath:
-			p.addHostPath(v, s, m, vol)
+			p.addHostPath(v, s, m, vol, slot)
 		default:
 			p.add(v, vol)
 		}
@@ -284,7 +286,7 @@ func (pl *placer) placeWithData(t *task, pin pin) (nodeID string, generic []swar
 // claim records the volumes of a task that has just been assigned to a node.
 func (pl *placer) claim(t *task, pin pin) {
 	t.edit().Volumes = pin.taskVolumes()
-	for _, vol := range pin.volumes {
+	for _, vol := range slices.Concat(pin.volumes, pin.logs) {
 		if vol.Home == "" && vol.Operation == nil {
 			homed := api.Clone(vol)
 			homed.Home, pl.term.homesChosen[vol.ID] = t.NodeID, true

@@ -16,7 +16,7 @@ import (
 // OtherData returns the other members of a volume's group that can have data of the application. A host path that no
 // service writes belongs to the host.
 func OtherData(u *Use) Group {
-	return slices.DeleteFunc(DataOf(u), func(o *Use) bool { return o == u || !o.Created || o.IsHostPath() && len(o.Writers) == 0 })
+	return slices.DeleteFunc(BackupGroupOf(u), func(o *Use) bool { return o == u || !o.Created || o.IsHostPath() && len(o.Writers) == 0 })
 }
 
 // BeginBackup starts a backup of a volume, and chooses the members of its group that are saved with it.
@@ -49,14 +49,14 @@ func (u *Use) backupReads() []string {
 
 // isInOtherBackup reports whether the backup of another member of the group reads an idle volume.
 func (u *Use) isInOtherBackup() bool {
-	return slices.ContainsFunc(DataOf(u), func(o *Use) bool { return slices.Contains(o.backupReads(), u.Name) })
+	return slices.ContainsFunc(BackupGroupOf(u), func(o *Use) bool { return slices.Contains(o.backupReads(), u.Name) })
 }
 
 // awaitsOtherBackup reports whether an earlier backup reads some of the same data as a volume's backup. The commands
 // around two backups of a volume must not overlap.
 func (u *Use) awaitsOtherBackup() bool {
 	reads := u.backupReads()
-	for _, o := range DataOf(u) {
+	for _, o := range BackupGroupOf(u) {
 		overlaps := slices.ContainsFunc(o.backupReads(), func(name string) bool { return slices.Contains(reads, name) })
 		if overlaps && cmp.Or(o.Operation.Since.Compare(u.Operation.Since), strings.Compare(o.Name, u.Name)) < 0 {
 			return true

@@ -73,7 +73,7 @@ func (u *Use) suspendPruning() {
 			other := o.BackupTo(&b.Plan)
 			return other != nil && (other.Plan.Keep > 0 || !other.EarlierAt.IsZero())
 		}
-		if b.Plan.Keep > 0 || b.EarlierAt.IsZero() && slices.ContainsFunc(append(DataOf(u), u.with...), prunesGroup) {
+		if b.Plan.Keep > 0 || b.EarlierAt.IsZero() && slices.ContainsFunc(slices.Concat(BackupGroupOf(u), u.with, u.savedWith), prunesGroup) {
 			b.Plan.Keep = 0
 			b.EarlierAt = b.At
 		}

@@ -60,7 +60,7 @@ func (l *Locator) homeOfGroup(u *Use) string {
 		}
 	}
 	for _, other := range others {
-		if other != nil && other != u && other.State != api.VolumeRemoving && l.nodes.allowsAny(u.Users, other.Home) {
+		if other != nil && other != u && !other.Logs && other.State != api.VolumeRemoving && l.nodes.allowsAny(u.Users, other.Home) {
 			return other.Home
 		}
 	}

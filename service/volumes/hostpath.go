@@ -13,6 +13,7 @@ import (
 
 // maintainHostPath plans the routine work for a host path.
 func (p *planner) maintainHostPath(u *Use) {
+	u.recordLogs()
 	switch {
 	case u.stored == nil:
 	case u.State == api.VolumeRemoving:
@@ -24,6 +25,11 @@ func (p *planner) maintainHostPath(u *Use) {
 		if at, _ := u.tasksOf(u.Writers...).nodesOfTasks(); len(at) > 0 {
 			u.Edit().State = api.VolumeLocating // A task was placed while the record lost its home node.
 		}
+	case u.Logs:
+		p.followHomeMachine(u)
+		p.followLogWriters(u)
+		p.observeHostPath(u)
+		p.backUp(u)
 	default:
 		p.followHomeMachine(u)
 		p.Locator.updateElsewhere(u)
@@ -57,7 +63,7 @@ func (p *planner) observeHostPath(u *Use) {
 	if f.HasData && !u.Created {
 		u.Edit().Created = true
 	}
-	if len(u.Users) > 0 {
+	if len(u.Users) > 0 && !u.Logs {
 		p.recordContent(u, f)
 	}
 }

@@ -105,7 +105,7 @@ func (l *Locator) isReadBesideOtherData(u *Use, svc *api.Service) bool {
 	}
 	return slices.ContainsFunc(api.DataMounts(svc, &svc.Spec, 1), func(m api.VolumeMount) bool {
 		other := l.byName[m.Name]
-		if other == nil || m.ReadOnly || !m.RunsOnHomeNode() {
+		if other == nil || m.ReadOnly || !m.RunsOnHomeNode() || m.HoldsLogs(other.Volume) {
 			return false
 		}
 		return other.Home != "" && other.Home != u.Home || other.Elsewhere[svc.Spec.Name] != ""

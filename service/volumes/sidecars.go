@@ -13,7 +13,7 @@ func (b *surveyBuilder) linkSidecars(users []*api.Service) {
 		mainID string
 		slot   int
 	}
-	firsts := map[replica]*Use{}
+	firsts, logs := map[replica]*Use{}, map[replica][]*Use{}
 	for _, svc := range users {
 		members := b.view.GroupOf(svc)
 		if members == nil {
@@ -26,11 +26,20 @@ func (b *surveyBuilder) linkSidecars(users []*api.Service) {
 				if u == nil || u.State == api.VolumeShared {
 					continue
 				}
+				if m.HoldsLogs(u.Volume) {
+					logs[key] = appendNew(logs[key], u)
+					continue
+				}
 				firsts[key] = cmp.Or(firsts[key], u)
 				if first := firsts[key]; first != u {
 					first.with, u.with = appendNew(first.with, u), appendNew(u.with, first)
 				}
 			}
 		})
+	}
+	for key, paths := range logs {
+		for _, u := range paths {
+			u.saveWith(cmp.Or(firsts[key], paths[0]))
+		}
 	}
 }

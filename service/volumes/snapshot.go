@@ -83,7 +83,7 @@ func groupsAmong(s *Survey, names []string) (groups [][]string) {
 		}
 		group := []string{name}
 		if u := s.Volume(name); u != nil {
-			group = slices.DeleteFunc(DataOf(u).Names(), func(other string) bool { return !slices.Contains(names, other) })
+			group = slices.DeleteFunc(BackupGroupOf(u).Names(), func(other string) bool { return !slices.Contains(names, other) })
 		}
 		for _, member := range group {
 			isGrouped[member] = true

@@ -32,6 +32,8 @@ type Use struct {
 	Tasks       []*api.Task       // includes tasks that have exited
 	labels      map[string]string // the labels that the service specs give the volume
 	with        []*Use            // other volumes that are mounted by the same task; see also findPartners
+	// savedWith links host paths with logs to the other data of their tasks. Only backups follow these links.
+	savedWith []*Use
 	// partners has one entry for each replica of the volume. Each entry is the set of volumes whose replicas
 	// came from the same transfer.
 	partners []*partners
@@ -81,11 +83,21 @@ func GroupOf(u *Use) Group {
 // IsHostPath reports whether the volume stands for a directory or file of its home node.
 func (u *Use) IsHostPath() bool { return u.Type == api.DataHostPath }
 
-// DataOf returns all data that is connected to a volume by the tasks on its home node, including host paths.
+// DataOf returns all data that is connected to a volume by the tasks on its home node, including host paths that
+// keep these tasks there.
 func DataOf(u *Use) Group {
+	return connectedTo(u, func(o *Use) []*Use { return o.with })
+}
+
+// BackupGroupOf is like DataOf, and also includes the logs of the tasks.
+func BackupGroupOf(u *Use) Group {
+	return connectedTo(u, func(o *Use) []*Use { return slices.Concat(o.with, o.savedWith) })
+}
+
+func connectedTo(u *Use, linksOf func(*Use) []*Use) Group {
 	g, seen := Group{u}, map[*Use]bool{u: true}
 	for i := 0; i < len(g) && u.Home != ""; i++ {
-		for _, o := range g[i].with {
+		for _, o := range linksOf(g[i]) {
 			if !seen[o] && o.Home == u.Home && o.State == u.State {
 				g, seen[o] = append(g, o), true
 			}

@@ -122,6 +122,7 @@ func (b *surveyBuilder) add(svc *api.Service, mounts []api.VolumeMount) {
 
 func (b *surveyBuilder) use(svc *api.Service, mounts []api.VolumeMount, t *api.Task, current bool) {
 	var first *Use
+	var logs []*Use
 	for _, m := range mounts {
 		u := b.byName[m.Name]
 		if u == nil || u.IsPerNodeFor(svc) {
@@ -144,9 +145,14 @@ func (b *surveyBuilder) use(svc *api.Service, mounts []api.VolumeMount, t *api.T
 		if u.State == api.VolumeShared {
 			continue
 		}
-		if first = cmp.Or(first, u); first != u {
+		if m.HoldsLogs(u.Volume) {
+			logs = append(logs, u)
+		} else if first = cmp.Or(first, u); first != u {
 			first.with, u.with = appendNew(first.with, u), appendNew(u.with, first)
 		}
+	}
+	for _, u := range logs {
+		u.saveWith(cmp.Or(first, logs[0]))
 	}
 }
 

@@ -117,7 +117,8 @@ func (b *surveyBuilder) hasWriterFor(u *Use, n *api.Node) bool {
 func (b *surveyBuilder) mayRunOn(svc *api.Service, n *api.Node) bool {
 	isElsewhere := func(m api.VolumeMount) bool {
 		other := b.byName[m.Name]
-		return other != nil && m.RunsOnHomeNode() && !other.IsPerNodeFor(svc) && other.Home != "" && other.Home != n.ID
+		follows := other != nil && m.RunsOnHomeNode() && !m.HoldsLogs(other.Volume) && !other.IsPerNodeFor(svc)
+		return follows && other.Home != "" && other.Home != n.ID
 	}
 	return scheduler.Allow(orchestrator.ConstraintsOf(&svc.Spec), n) && !slices.ContainsFunc(api.DataMounts(svc, &svc.Spec, 1), isElsewhere)
 }

@@ -95,7 +95,7 @@ func (c Client) VolumesOn(ctx context.Context, nodeID string) ([]api.VolumeStatu
 func PinnedServices(node string, volumes []api.VolumeStatus) string {
 	var names, services []string
 	for _, s := range volumes {
-		if len(s.Services) > 0 && !s.Unwritten && !s.MovesOnDrain {
+		if len(s.Services) > 0 && !s.Unwritten && !s.Logs && !s.MovesOnDrain {
 			names = append(names, s.Name)
 			services = append(services, s.Services...)
 		}

@@ -63,7 +63,7 @@ func Refusal(spec *swarm.ServiceSpec, replicas int) string {
 // Warning returns the warning for a mount whose data several replicas write, or "". The stored volume may be nil.
 func Warning(spec *swarm.ServiceSpec, m api.VolumeMount, stored *api.Volume) string {
 	replicas := MostReplicas(spec)
-	if replicas < 2 || m.ReadOnly || m.PerSlot || m.AllowsOverlap(stored) || api.HasNoHome(spec.Labels, m.Target) {
+	if replicas < 2 || m.ReadOnly || m.PerSlot || m.HoldsLogs(stored) || m.AllowsOverlap(stored) || api.HasNoHome(spec.Labels, m.Target) {
 		return ""
 	}
 	return fmt.Sprintf("%d replicas write to %s at the same time, which corrupts the files of a database: "+

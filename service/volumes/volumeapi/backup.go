@@ -137,7 +137,7 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 
 // checkExcluded returns an error unless all names are those of other members of a volume's group.
 func checkExcluded(u *volumes.Use, excluded []string) error {
-	group := volumes.DataOf(u).Names()
+	group := volumes.BackupGroupOf(u).Names()
 	for _, name := range excluded {
 		if name == u.Name || !slices.Contains(group, name) {
 			return control.Invalid("--exclude %q: must be another volume in the group of %s (%s)", name, u.Name, strings.Join(group, ", "))

@@ -90,7 +90,7 @@ func hostPathWarnings(survey *volumes.Survey, u *volumes.Use) (out []string) {
 			"merge the files on one node and run \"shoal volume update --home NODE %s\"", u.HostPath, survey.Nodes.Name(u.Left.NodeID), u.Name))
 	}
 	apart := slices.DeleteFunc(slices.Sorted(maps.Keys(u.Elsewhere)), func(name string) bool { return !survey.Nodes.CouldJoin(u, name) })
-	if len(apart) > 0 {
+	if len(apart) > 0 && !u.Logs {
 		out = append(out, fmt.Sprintf("service %s uses %s on another node, and sees other files there: merge the files on one node and run "+
 			"\"shoal volume update --home NODE %s\", or list the mount in the service label %s",
 			strings.Join(apart, ", "), u.HostPath, u.Name, api.NoHomeLabel))
@@ -119,6 +119,8 @@ func describeHostPaths(v *store.View, s *api.Service) (out []string) {
 		switch _, isElsewhere := vol.Elsewhere[s.Spec.Name]; {
 		case vol.State == api.VolumeShared:
 			text = "needs no home node, because it is a network file system, a socket or a device"
+		case m.HoldsLogs(vol):
+			text = "holds logs, so tasks can run on any node"
 		case vol.Problem != "":
 			text = "tasks wait: " + vol.Problem
 		case isElsewhere:
@@ -140,7 +142,8 @@ func failoverWarnings(v *store.View, s *api.Service) (out []string) {
 	})
 	for _, m := range mounts {
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
-		if replicated >= 0 && m.Type == api.DataHostPath && orchestrator.RequestsHome(v, s, m) && (!stored || vol.State != api.VolumeShared) {
+		pins := m.Type == api.DataHostPath && !m.HoldsLogs(vol) && orchestrator.RequestsHome(v, s, m)
+		if replicated >= 0 && pins && (!stored || vol.State != api.VolumeShared) {
 			out = append(out, fmt.Sprintf("volume %s does not fail over automatically if the host path %s is written or differs between nodes: "+
 				"use a volume instead, or add the service label %s=%s if the path is disposable",
 				mounts[replicated].Source, m.HostPath, api.NoHomeLabel, m.Target))

@@ -98,7 +98,7 @@ func mayChangeNode(v *store.View, s *api.Service) bool {
 func followsHome(v *store.View, s *api.Service) bool {
 	return slices.ContainsFunc(api.DataMounts(s, &s.Spec, 1), func(m api.VolumeMount) bool {
 		if vol, stored := v.Volumes.One(store.ByName, m.Name); stored {
-			return m.RunsOnHomeNode() && vol.State != api.VolumeShared
+			return m.RunsOnHomeNode() && !m.HoldsLogs(vol) && vol.State != api.VolumeShared
 		}
 		return slices.Contains(s.Homes, m.Source)
 	})

@@ -39,7 +39,7 @@ func (r *restoration) list(ctx context.Context, m restoreMember) listing {
 // other data, because opening a repository is slow. The operation itself reports a backup that does not exist.
 func (r *restoration) findBackup(ctx context.Context) (api.VolumeSnapshot, error) {
 	u, own := r.volume, r.members[0]
-	isAlone := u.Home != "" && len(u.Users) > 0 && len(volumes.DataOf(u)) == 1
+	isAlone := u.Home != "" && len(u.Users) > 0 && len(volumes.BackupGroupOf(u)) == 1
 	if own.source != u.Name || isAlone {
 		return api.VolumeSnapshot{}, nil
 	}
@@ -167,7 +167,7 @@ func (r *restoration) addMember(ctx context.Context, name, moment string) error 
 func (r *restoration) whyApart(o *volumes.Use) string {
 	u := r.volume
 	sharesService := slices.ContainsFunc(o.Users, func(s *api.Service) bool { return slices.Contains(u.Users, s) })
-	isConnected := sharesService || slices.Contains(volumes.DataOf(u), o) || len(u.Users)+len(o.Users) == 0
+	isConnected := sharesService || slices.Contains(volumes.BackupGroupOf(u), o) || len(u.Users)+len(o.Users) == 0
 	switch {
 	case !isConnected:
 		return "the two volumes are no longer used together"

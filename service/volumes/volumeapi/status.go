@@ -132,6 +132,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	s.MovesOnDrain = s.HA && survey.Placer.CanEvacuate(volumes.GroupOf(u))
 	if u.Type == api.DataHostPath {
 		s.HostPath = u.HostPath
+		s.Logs = u.Logs
 		s.Unwritten = u.Content.Digest != ""
 	}
 	if settings.Copies > 1 {
