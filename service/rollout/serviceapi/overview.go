@@ -113,6 +113,12 @@ func serviceOverview(v *store.View, s *api.Service, warnings []string) api.Servi
 			o.Node = control.NodeName(v, id)
 		}
 	}
+	hasRouteErrors := facts.Routes != nil && facts.Routes.Reason.Code == api.ReasonRouteErrors && verdict == health.OfRoutes(facts.Routes)
+	if hasRouteErrors || verdict.Condition == api.Waiting {
+		if lost := lostVolumeOf(v, s); lost.Name != "" {
+			o.Why, o.Cause = lost.Why(), lost.Cause()
+		}
+	}
 	return o
 }
 
