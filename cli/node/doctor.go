@@ -4,9 +4,14 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
 	"shoal/internal/doctor"
 )
@@ -35,6 +40,9 @@ func (examine Examine) run(ctx context.Context, cli *command.CLI, in command.Inp
 	if err != nil {
 		return err
 	}
+	if !in.Bool("quiet") && doctor.CanForecast(findings) {
+		findings = append(findings, forecast(ctx, cli)...)
+	}
 	switch {
 	case in.Bool("quiet"):
 	case in.Changed("format"):
@@ -54,6 +62,21 @@ func diagnose(ctx context.Context, cli *command.CLI) ([]doctor.Finding, error) {
 		return nil, fmt.Errorf("cannot get diagnostics from the daemon: %w", err)
 	}
 	return findings, nil
+}
+
+// forecastTimeout limits the wait for a leader that is busy or has just been lost.
+const forecastTimeout = 15 * time.Second
+
+// forecast asks the leader what the loss of a server would do to the stacks that the user may read.
+func forecast(ctx context.Context, cli *command.CLI) []doctor.Finding {
+	ctx, cancel := context.WithTimeout(ctx, forecastTimeout)
+	defer cancel()
+	all, err := cli.Cluster().Forecasts(ctx, endpoint.ForecastParams{})
+	// A leader before api.Version06 does not have the endpoint.
+	if client.IsUnknownEndpoint(err) || errdefs.IsPermissionDenied(err) {
+		return nil
+	}
+	return doctor.OfForecasts(all, err)
 }
 
 // printFindings groups findings by check, in the daemon's order.

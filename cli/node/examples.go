@@ -11,7 +11,7 @@ var (
 	}
 	doctorExamples = []command.Example{
 		{Purpose: "Show the problems and how to fix them", Command: "shoal doctor"},
-		{Purpose: "Also list the checks that passed", Command: "shoal doctor --all"},
+		{Purpose: "Also list the checks that passed, and what the loss of a server would do to each stack", Command: "shoal doctor --all"},
 	}
 	infoExamples = []command.Example{
 		{Purpose: "Show the state of this node", Command: "shoal info"},

@@ -253,6 +253,11 @@ func (c *Client) RemoveDNSProvider(ctx context.Context, name string) error {
 	return err
 }
 
+// Forecasts predicts for each stack what the loss of its most important node would do.
+func (c *Client) Forecasts(ctx context.Context, params endpoint.ForecastParams) ([]endpoint.Forecast, error) {
+	return Call(ctx, c, endpoint.Forecasts, "", params, endpoint.None{})
+}
+
 // Logs streams the logs of stacks, services and tasks, merged by time, as one JSON object per line.
 func (c *Client) Logs(ctx context.Context, params endpoint.LogsParams) (*http.Response, error) {
 	return Open(ctx, c, endpoint.Logs, "", params, nil)

@@ -71,6 +71,7 @@ type stackPage struct {
 	Links        []address
 	Volumes      []volumeRow
 	Failovers    []failoverOffer
+	Forecasts    []endpoint.Forecast
 }
 
 func (s *console) stack(v *visit) (any, error) {
@@ -118,6 +119,7 @@ func (s *console) stack(v *visit) (any, error) {
 	p.Links = linksOf(p.Rows)
 	p.Volumes = volumesOfStack(p.Name, services, volumes)
 	p.Failovers = v.failoverOffers(p.Volumes...)
+	p.Forecasts = v.forecast(p.Name, p.Health)
 	routes := optionalPart(v, "routes of the diagram", v.cluster.HTTPRoutes)
 	p.Diagram = drawStack(p.Rows, v.dependencies(p.Name, releases), routes, volumes)
 	for _, preview := range optionalPart(v, "previews", v.cluster.StackPreviews) {

@@ -185,6 +185,8 @@ func (m *manager) newControl(
 		ImageProblems: m.parts.ImageCopies.Problems,
 		AwaitImages:   m.parts.ImageCopies.AwaitCopies,
 		Log:           log,
+
+		SoleImageHolders: m.parts.ImageCopies.SoleHolders,
 	})
 }
 

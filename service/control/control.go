@@ -93,6 +93,8 @@ type Config struct {
 	// ImageProblems returns the images that are stored on too few nodes. If it is nil, this information is
 	// not available.
 	ImageProblems func() []api.ImageProblem
+	// SoleImageHolders returns, by service ID, the only node that has the service's image. It may be nil.
+	SoleImageHolders func() map[string]string
 	// AwaitImages waits for the spare copies of a stack's built images; see imagecopies.Controller. It may be nil.
 	AwaitImages func(ctx context.Context, stack string) (copying []string)
 	// Deployments has the logs of the deployments that this manager runs. If it is nil, clients run their deployments.
@@ -156,6 +158,8 @@ type core struct {
 	ImageProblems func() []api.ImageProblem
 	AwaitImages   func(ctx context.Context, stack string) (copying []string)
 
+	SoleImageHolders func() map[string]string
+
 	// Followers has a channel for each stack that this manager deploys from git, keyed by ID. The channel is
 	// closed when the manager has stopped watching the stack's repository and no deployment of a commit is
 	// still running.
@@ -186,6 +190,8 @@ func New(c Config) *Control {
 		AwaitImages: c.AwaitImages,
 		Deployments: c.Deployments,
 		Sandbox:     c.Sandbox,
+
+		SoleImageHolders: c.SoleImageHolders,
 	}}
 }
 

@@ -21,6 +21,7 @@ import (
 	"shoal/service/networks/routeapi"
 	"shoal/service/nodes/alert"
 	"shoal/service/nodes/clusterapi"
+	"shoal/service/nodes/forecast"
 	"shoal/service/nodes/maintenance"
 	"shoal/service/policy/admission"
 	"shoal/service/policy/facts"
@@ -90,6 +91,7 @@ func All(p Parts) feature.List {
 		hookapi.Feature(newRegistries),
 		alert.Feature(p.Disks),
 		maintenance.Feature(),
+		forecast.Feature(),
 	}
 }
 

@@ -33,6 +33,7 @@ var unguardedWriters = map[string]string{
 	"task/remote":                readsOnly,
 	"service/backups":            adminOnly,
 	"service/images/imagecopies": leaderJob,
+	"service/nodes/forecast":     "it writes only to forks of the store",
 	"service/volumes":            "only its controller and the recovery of a cluster write",
 
 	"service/control.New":              "it is part of Control.Update",

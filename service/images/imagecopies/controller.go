@@ -48,6 +48,8 @@ type Controller struct {
 	problems atomic.Pointer[[]api.ImageProblem]
 	// copied is the last result of copiedRevisions.
 	copied atomic.Pointer[map[string]bool]
+	// sole is the last result of soleHolders.
+	sole atomic.Pointer[map[string]string]
 }
 
 // New returns a Controller. It does nothing until Run is called.
@@ -59,6 +61,14 @@ func New(s *store.Store, nodes Nodes, log *zap.Logger) *Controller {
 // the leader, it returns nothing.
 func (c *Controller) Problems() []api.ImageProblem {
 	if found := c.problems.Load(); found != nil {
+		return *found
+	}
+	return nil
+}
+
+// SoleHolders returns, by service ID, the ID of the only node that has an image which is in no registry.
+func (c *Controller) SoleHolders() map[string]string {
+	if found := c.sole.Load(); found != nil {
 		return *found
 	}
 	return nil
@@ -85,6 +95,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	r := &run{Controller: c, state: newState(), results: make(chan copyResult, copiesAtOnce)}
 	defer c.problems.Store(nil)
 	defer c.copied.Store(nil)
+	defer c.sole.Store(nil)
 	defer r.copies.Wait()
 	feed := c.store.Watch(releases.Kinds(api.KindService, api.KindNode, api.KindGitStack)...)
 	defer feed.Close()
@@ -144,6 +155,7 @@ func (r *run) pass(ctx context.Context, v *store.View) (next, planned time.Durat
 	problems := s.problems(outcomes, now)
 	r.problems.Store(&problems)
 	r.copied.Store(new(s.copiedRevisions(outcomes)))
+	r.sole.Store(new(soleHolders(outcomes)))
 	for id, lost := range s.lostImages(v, outcomes) {
 		r.storeLostImages(ctx, v, id, lost)
 	}

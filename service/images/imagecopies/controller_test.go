@@ -185,8 +185,15 @@ func TestNodeThatJoinsGetsTheCopy(t *testing.T) {
 		w.deploy("web", "x")
 		w.after(time.Hour)
 		w.reports("")
+		if sole := w.controller.SoleHolders(); len(sole) != 1 {
+			t.Fatalf("got the sole holders %v, want one", sole)
+		}
 		w.join("b")
 		w.after(3*time.Second, "x>b")
+		w.after(time.Minute)
+		if sole := w.controller.SoleHolders(); len(sole) != 0 {
+			t.Fatalf("got the sole holders %v after the copy", sole)
+		}
 	})
 }
 

@@ -46,6 +46,17 @@ func (s *state) problems(outcomes []outcome, now time.Time) (out []api.ImageProb
 	return out
 }
 
+// soleHolders returns, by service ID, the node whose loss would leave the service without its current image.
+func soleHolders(outcomes []outcome) map[string]string {
+	holders := map[string]string{}
+	for _, o := range outcomes {
+		if o.current != nil && len(o.holders) == 1 {
+			holders[o.current.ServiceID] = o.holders[0].ID
+		}
+	}
+	return holders
+}
+
 // holdersWithoutEngine returns the nodes that had an image when their engines last responded, sorted by ID.
 func (s *state) holdersWithoutEngine(wanted need) (holders []*nodeState) {
 	for _, id := range slices.Sorted(maps.Keys(s.nodes)) {

@@ -1,0 +1,105 @@
+package forecast
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/format"
+	"shoal/service/volumes"
+)
+
+// forecast returns the worst outcome for the stack, with its text.
+func (s *stack) forecast() endpoint.Forecast {
+	f := s.worst
+	f.Name, f.Unchecked = s.name, s.unchecked()
+	if f.Node == "" {
+		f.Level, f.Text = endpoint.LevelOK, "no forecast: the leader had no time to check the nodes of this stack"
+		return f
+	}
+	parts := append([]string{describeOutage(f)}, describeLosses(f.Losses)...)
+	if len(s.notRunning) > 0 {
+		parts = append(parts, "not running now: "+list(s.notRunning))
+	}
+	if f.Unchecked > 0 {
+		parts = append(parts, "the leader had no time to check "+count(f.Unchecked, "other node"))
+	}
+	f.Text = strings.Join(parts, "; ")
+	return f
+}
+
+func describeOutage(f endpoint.Forecast) string {
+	text := "if " + f.Node + " dies, "
+	if f.LosesQuorum {
+		text += "the cluster would have no leader, and "
+	}
+	switch {
+	case f.StaysDown:
+		return text + list(f.Down) + " would stay down"
+	case f.Downtime > 0:
+		text += list(f.Down) + " would be down for about " + roughly(f.Downtime, math.Round)
+	default:
+		text += "no service would go down"
+	}
+	if f.MissingReplicas > 0 {
+		text += "; " + count(f.MissingReplicas, "replica") + " would not be replaced"
+	}
+	return text
+}
+
+func describeLosses(losses []endpoint.DataLoss) (parts []string) {
+	var whole, recent []string
+	var longest time.Duration
+	for _, loss := range losses {
+		if loss.All {
+			whole = append(whole, loss.Data)
+		} else {
+			recent = append(recent, loss.Data)
+			longest = max(longest, loss.Writes)
+		}
+	}
+	if len(whole) > 0 {
+		parts = append(parts, list(whole)+" would lose all data that is not in a backup")
+	}
+	if len(recent) > 0 {
+		parts = append(parts, list(recent)+" would lose up to "+roughly(longest, math.Ceil)+" of writes")
+	}
+	return parts
+}
+
+func describeData(u *volumes.Use) string {
+	if u.IsHostPath() {
+		return "host path " + u.HostPath
+	}
+	return "volume " + u.Name
+}
+
+func nameVolumes(names []string) string {
+	return format.Plural(len(names), "volume") + " " + list(names)
+}
+
+func count(n int, noun string) string { return fmt.Sprint(n, " ", format.Plural(n, noun)) }
+
+// list joins a few names, and counts the others.
+func list(names []string) string {
+	const most = 3
+	switch last := len(names) - 1; {
+	case last == 0:
+		return names[0]
+	case last <= most:
+		return strings.Join(names[:last], ", ") + " and " + names[last]
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}
+
+func roughly(d time.Duration, round func(float64) float64) string {
+	switch {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%.0f s", math.Ceil(d.Seconds()))
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%.0f min", round(d.Minutes()))
+	}
+	return fmt.Sprintf("%.0f h", round(d.Hours()))
+}
