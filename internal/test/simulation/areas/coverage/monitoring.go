@@ -84,6 +84,12 @@ func tryDoctor(t *trial, _ story.Args) {
 	for _, f := range findings {
 		t.expect(f.Text != "" && (f.Level != endpoint.LevelFail || f.Todo != ""), "a finding of the doctor has no text or no advice: %+v", f)
 	}
+	forecasts := call(t, func(ctx context.Context, c *client.Client) ([]endpoint.Forecast, error) {
+		return c.Forecasts(ctx, endpoint.ForecastParams{})
+	})
+	for _, f := range forecasts {
+		t.expect(f.Node != "" && strings.Contains(f.Text, f.Node), "a forecast names no node: %+v", f)
+	}
 }
 
 // tryEvents follows the events of a manager, as "docker events" does, while a config is created.

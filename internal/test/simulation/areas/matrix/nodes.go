@@ -33,6 +33,8 @@ func failOver(t *trial) {
 		return
 	}
 	replicated := during(func() { time.Sleep(replicationInterval * 3 / 2) })
+	f := t.forecast()
 	t.restore(production, replicated, t.home.Unplug)
+	t.expectOutage(f)
 	t.expectRecovery()
 }

@@ -22,6 +22,7 @@ var operations = []operation{
 	{name: "preview-with-data", do: previewWithData},
 	{name: "drain", do: drain},
 	{name: "failover", do: failOver, needsThreeManagers: true},
+	{name: "forecast", do: loseWorstNode, needsThreeManagers: true},
 	{name: "restore-state", do: restoreState},
 	{name: "restore-volume", do: restoreVolume},
 	{name: "restore-stack", do: restoreStack},
