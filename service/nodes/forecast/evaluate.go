@@ -2,12 +2,16 @@ package forecast
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
+
+	"github.com/docker/docker/api/types/mount"
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
+	"shoal/service/rules/specs"
 	"shoal/service/volumes"
 	"shoal/service/volumes/volumeapi"
 )
@@ -53,8 +57,12 @@ func (o *outcome) evaluate(s *stack) endpoint.Forecast {
 	} else if len(down) > 0 {
 		f.Advice = o.advise(s, down)
 	}
+	if local := o.lostLocalData(s); len(local) > 0 && f.Downtime <= longOutage {
+		f.Advice = fmt.Sprintf("keep the files of %s in a named volume with the label %s=2", local[0].Data, api.CopiesLabel)
+	}
+	losesAll := slices.ContainsFunc(f.Losses, func(loss endpoint.DataLoss) bool { return loss.All })
 	// The owner of a single server knows that everything depends on it.
-	if (f.Downtime > longOutage || f.MissingReplicas > 0) && o.view.Nodes.Len() > 1 {
+	if (f.Downtime > longOutage || f.MissingReplicas > 0 || losesAll) && o.view.Nodes.Len() > 1 {
 		f.Level = endpoint.LevelWarn
 	}
 	if f.Downtime == forever {
@@ -90,12 +98,24 @@ func (o *outcome) lostLocalData(s *stack) (losses []endpoint.DataLoss) {
 		if i < 0 || !t.Expected() || api.Global(s.services[i].Spec.Mode) {
 			continue
 		}
-		for _, name := range volumeapi.LocalData(o.view, s.services[i], t.Slot) {
+		for _, name := range volumeapi.LocalData(o.view, withoutLogs(s.services[i]), t.Slot) {
 			losses = append(losses, endpoint.DataLoss{Data: name, All: true})
 		}
 	}
 	slices.SortFunc(losses, func(a, b endpoint.DataLoss) int { return cmp.Compare(a.Data, b.Data) })
 	return slices.Compact(losses)
+}
+
+// withoutLogs returns a copy of a service without its mounts for logs, whose loss harms no application.
+func withoutLogs(svc *api.Service) *api.Service {
+	next := *svc
+	next.Spec = specs.Copy(svc.Spec)
+	if c := next.Spec.TaskTemplate.ContainerSpec; c != nil {
+		c.Mounts = slices.DeleteFunc(slices.Clone(c.Mounts), func(m mount.Mount) bool {
+			return api.VolumeMount{Type: api.DataHostPath, Target: m.Target}.HoldsLogs(nil)
+		})
+	}
+	return &next
 }
 
 // compareHarm is positive if a is worse than b. Of two equal forecasts, the node whose name sorts first is the worse one.

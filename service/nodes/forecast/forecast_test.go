@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
@@ -104,6 +105,15 @@ func TestPredict(t *testing.T) {
 		"a lease": {
 			3, 3, func(w world) { w.run("shop_cron", on(2), with(api.ExclusiveLabel)) },
 			"ok: if h2 dies, shop_cron would be down for about 17 s", "",
+		},
+		"data without a home node": {
+			3, 3, func(w world) {
+				w.run("shop_db", on(2), func(s *swarm.ServiceSpec) {
+					s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/db", Target: "/data"}}
+				})
+			},
+			"warn: if h2 dies, shop_db would be down for about 2 s; bind mount /srv/db would lose all data that is not in a backup",
+			"in a named volume",
 		},
 		"no room": {
 			3, 3, func(w world) { w.run("shop_web", on(1, 2, 3), fillsNode) },
