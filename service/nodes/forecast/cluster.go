@@ -63,15 +63,17 @@ func observe(c *control.Control) *cluster {
 }
 
 // askAboutHostPaths finds the nodes that have the same files as an unwritten host path, which its record does not list.
-func (cl *cluster) askAboutHostPaths(ctx context.Context, c *control.Control) {
+func (cl *cluster) askAboutHostPaths(ctx context.Context, c *control.Control, stacks []*stack) {
+	// The rehearsal needs the paths of all stacks, but only if the requested stacks have such a path themselves.
+	isUnwritten := func(u *volumes.Use) bool { return u.Content.Digest != "" }
+	if !slices.ContainsFunc(stacks, func(s *stack) bool { return slices.ContainsFunc(s.volumes, isUnwritten) }) {
+		return
+	}
 	var paths []string
 	for vol := range cl.view.Volumes.All() {
 		if vol.Content.Digest != "" {
 			paths = append(paths, vol.HostPath)
 		}
-	}
-	if len(paths) == 0 {
-		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

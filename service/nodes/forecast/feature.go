@@ -36,9 +36,7 @@ func Feature() feature.Feature {
 func Predict(ctx context.Context, c *control.Control, name string, limit time.Duration) ([]endpoint.Forecast, error) {
 	cl := observe(c)
 	stacks := cl.stacks(name)
-	if len(stacks) > 0 {
-		cl.askAboutHostPaths(ctx, c)
-	}
+	cl.askAboutHostPaths(ctx, c, stacks)
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for _, nodeID := range rehearsalOrder(stacks) {
