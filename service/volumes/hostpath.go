@@ -160,7 +160,9 @@ func (l *Locator) findHostPath(u *Use, reports Reports) (home, problem string) {
 func (l *Locator) setHostHome(u *Use, nodeID string, hasData bool) {
 	v := u.Edit()
 	if v.Home != nodeID {
-		u.suspendPruning()
+		if !v.Logs { // Logs change their node with each drain, and their backups must not pile up.
+			u.suspendPruning()
+		}
 		v.Content, v.Lost = api.PathContent{}, ""
 	}
 	if v.Left.NodeID == nodeID {

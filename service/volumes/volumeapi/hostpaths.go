@@ -90,6 +90,12 @@ func hostPathWarnings(survey *volumes.Survey, u *volumes.Use) (out []string) {
 			"merge the files on one node and run \"shoal volume update --home NODE %s\"", u.HostPath, survey.Nodes.Name(u.Left.NodeID), u.Name))
 	}
 	apart := slices.DeleteFunc(slices.Sorted(maps.Keys(u.Elsewhere)), func(name string) bool { return !survey.Nodes.CouldJoin(u, name) })
+	for _, name := range apart {
+		if u.Logs && !slices.ContainsFunc(u.Writers, func(s *api.Service) bool { return s.Spec.Name == name }) {
+			out = append(out, fmt.Sprintf("service %s reads the logs in %s on another node than their writer: "+
+				"move it with \"shoal service update --force %[1]s\"", name, u.HostPath))
+		}
+	}
 	if len(apart) > 0 && !u.Logs {
 		out = append(out, fmt.Sprintf("service %s uses %s on another node, and sees other files there: merge the files on one node and run "+
 			"\"shoal volume update --home NODE %s\", or list the mount in the service label %s",
