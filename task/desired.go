@@ -66,6 +66,9 @@ func (l *loop) applyDesiredState(s *api.NodeState) {
 		if was := e.assignment; was == nil || was.Task.DesiredState != a.Task.DesiredState || was.Stay != a.Stay || was.Data != a.Data {
 			changed = true
 		}
+		if was := e.assignment; was != nil && a.Task.Leased && !was.Task.Leased {
+			changed = true // A one-off task gets its lease after it was told to run. A restarted daemon must renew it.
+		}
 		if e.assignment != nil && !stopWanted(e.desired()) && stopWanted(a.Task.DesiredState) {
 			e.stopAt = time.Now()
 		}

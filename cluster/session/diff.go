@@ -82,7 +82,7 @@ func sameCommon(a, b *api.Assignment) bool {
 // listed.
 func sameTask(a, b *api.Task) bool {
 	return a == b || a.DesiredState == b.DesiredState && a.Resumable == b.Resumable && a.Revision == b.Revision &&
-		reflect.DeepEqual(a.Networks, b.Networks) && sameData(a, b)
+		a.Leased == b.Leased && reflect.DeepEqual(a.Networks, b.Networks) && sameData(a, b)
 }
 
 // sameData compares the data of two versions of a task. TaskVolume.OneWriter can change while a task waits to start.

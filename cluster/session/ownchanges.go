@@ -139,7 +139,7 @@ func sameImageGuards(a, b *api.Service) bool {
 // onlyReported reports whether two versions of a task differ only in the status reported by its node, without
 // a change in whether the task is running or serving.
 func onlyReported(a, b *api.Task) bool {
-	return a.NodeID == b.NodeID && a.DesiredState == b.DesiredState && a.Resumable == b.Resumable &&
+	return a.NodeID == b.NodeID && a.DesiredState == b.DesiredState && a.Resumable == b.Resumable && a.Leased == b.Leased &&
 		a.Revision == b.Revision && a.ServiceID == b.ServiceID && sameData(a, b) &&
 		api.Terminal(a.Status.State) == api.Terminal(b.Status.State) && serves(a) == serves(b) && reflect.DeepEqual(a.Networks, b.Networks)
 }

@@ -63,7 +63,6 @@ var notResent = map[string]string{
 	"Task.Confirmed":    leaderOnly,
 	"Task.StartBy":      leaderOnly,
 	"Task.ReplacedAt":   leaderOnly,
-	"Task.Leased":       "it is set together with the desired state, and cleared only when the lease has ended",
 }
 
 // TestEveryFieldReachesTheNode changes one field at a time, and checks that the node has the new value afterward.
