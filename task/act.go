@@ -122,7 +122,7 @@ func (w *Worker) act(ctx context.Context, r *result, s *api.NodeState, a *api.As
 	switch {
 	case err == nil:
 		r.container, r.seen = c, true
-		if exclusive(a) && w.cfg.Leases != nil {
+		if needsLease(a) && w.cfg.Leases != nil {
 			w.guard(ctx, r)
 		}
 	case errdefs.IsNotFound(err):

@@ -56,7 +56,7 @@ func (l *loop) beginHooks(e *entry, do action) *api.Assignment {
 	if do != stop || e.hooks.preStopped || e.container.Phase != Running || !hasHooks(a, api.PreStop) {
 		return nil
 	}
-	if exclusive(a) && l.situation(e).lease != lease.Guarded {
+	if needsLease(a) && l.situation(e).lease != lease.Guarded {
 		return nil // Nothing may delay the stop of a task that has no lease.
 	}
 	e.hooks.preStopped = true

@@ -87,7 +87,7 @@ type situation struct {
 	hold              time.Time  // until when stopping the task waits for connection draining; zero if it need not wait
 	job               bool       // the task runs once, to completion
 	first             bool       // the container exited before this node was told to stop it
-	exclusive         bool       // the task may run only while it has a lease
+	needsLease        bool       // the task may run only while it has a lease
 	lease             lease.State
 	lostOwner         bool // the container whose namespaces the task shares has exited, or is about to be stopped
 

@@ -168,8 +168,8 @@ func (l *loop) situation(e *entry) situation {
 		}
 	}
 	s.lostOwner = e.group.lostOwner
-	s.exclusive = exclusive(e.assignment)
-	if s.exclusive && l.cfg.Leases != nil {
+	s.needsLease = needsLease(e.assignment)
+	if s.needsLease && l.cfg.Leases != nil {
 		s.lease = l.cfg.Leases.State(e.id)
 	}
 	return s

@@ -92,6 +92,8 @@ type Container struct {
 	Writes []string // Executor.List fills in this field.
 	// HookRuns is true while a pre_start hook runs in place of the container, whose Phase is still Created.
 	HookRuns bool
+	// Hook is the container of the pre_start hook that runs, or that Executor.Start would start next. Only Inspect sets it.
+	Hook *Container
 
 	PID        int
 	StopSignal string // the signal's name as the engine reports it; "" means SIGTERM

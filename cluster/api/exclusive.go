@@ -24,13 +24,14 @@ const (
 	maxLease     = time.Hour
 )
 
-// Exclusive reports whether at most one task of a spec may run at any moment. A task is exclusive if the spec
-// of its revision is exclusive. A spec that writes a highly available volume is always exclusive.
-func Exclusive(spec *swarm.ServiceSpec) bool {
-	return hasExclusiveLabel(spec) || HAVolume(spec) != ""
+// NeedsLease reports whether the tasks of a spec are fenced: they run only while their node renews a lease. That applies
+// to an exclusive spec, and to a spec that writes a highly available volume. The leader and the node both ask this of
+// a task's revision, so every release must give the same answer.
+func NeedsLease(spec *swarm.ServiceSpec) bool {
+	return Exclusive(spec) || HAVolume(spec) != ""
 }
 
-// ExclusiveCause names the label that makes an exclusive spec exclusive, for messages.
+// ExclusiveCause names the label because of which a spec needs a lease, for messages.
 func ExclusiveCause(spec *swarm.ServiceSpec) string {
 	if volume := HAVolume(spec); volume != "" {
 		return HALabel + " on volume " + volume
@@ -38,7 +39,8 @@ func ExclusiveCause(spec *swarm.ServiceSpec) string {
 	return ExclusiveLabel
 }
 
-func hasExclusiveLabel(spec *swarm.ServiceSpec) bool {
+// Exclusive reports whether at most one task of a spec may run at any moment, including one-off tasks.
+func Exclusive(spec *swarm.ServiceSpec) bool {
 	value, ok := spec.Labels[ExclusiveLabel]
 	if !ok {
 		return false
@@ -55,8 +57,8 @@ func readLease(v string, s *Settings) (err error) {
 	return err
 }
 
-// LeaseTerms holds the deadlines of the lease that allows a task of an exclusive service (at most one task at
-// a time) to run. The node and the leader each compute the deadlines independently from the task's revision.
+// LeaseTerms holds the deadlines of the lease that allows a task to run; see NeedsLease.
+// The node and the leader each compute the deadlines independently from the task's revision.
 // A later release may therefore stop and kill the container earlier (Stop, Kill) and let another task start
 // later (Free), but never the reverse.
 //

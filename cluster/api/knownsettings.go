@@ -320,8 +320,8 @@ var KnownSettings = []Setting{
 	},
 	{
 		Label: LeaseLabel, Value: "a duration from 2s to 1h",
-		Meaning: "how long an exclusive task keeps running without contact with the managers, and therefore how long its " +
-			"replacement waits; 10s by default",
+		Meaning: "how long an exclusive task, or a writer of a shoal.ha volume, keeps running without contact with the managers, " +
+			"and therefore how long its replacement waits; 10s by default",
 		read:  readLease,
 		Tasks: Replaced, Log: LogValue,
 	},

@@ -18,7 +18,7 @@ const StayingError = "its node is down (" + StayLabel + ")"
 func (n *Node) Stays() bool { return n != nil && parse.IsTrue(n.Spec.Labels[StayLabel]) }
 
 // Stays reports whether a task stays assigned to its node, instead of being rescheduled, while the node is
-// unreachable. The service's label overrides the node's label. Jobs and exclusive tasks follow their own
+// unreachable. The service's label overrides the node's label. Jobs and tasks with a lease follow their own
 // rules. Any argument except t may be nil.
 func Stays(t *Task, s *Service, r *Revision, n *Node) bool {
 	if s == nil || r == nil || n == nil {
@@ -28,7 +28,7 @@ func Stays(t *Task, s *Service, r *Revision, n *Node) bool {
 	if value, ok := s.Spec.Labels[StayLabel]; ok {
 		stay, _ = parse.Bool(value) // The label was validated when the service was stored.
 	}
-	return stay && !t.RunsOnce() && !Exclusive(&r.Spec)
+	return stay && !t.RunsOnce() && !NeedsLease(&r.Spec)
 }
 
 // StaysOnDownNode reports whether a task was running when its node went DOWN, and is waiting for the node to

@@ -49,8 +49,7 @@ type Task struct {
 	Unhealthy bool `json:",omitempty"`
 	// Leave is set on a task that must move off its node. The task keeps running until its replacement is running.
 	Leave bool `json:",omitempty"`
-	// Leased is set while the task holds the lease of an exclusive service. A node does not run a task of an
-	// exclusive service without this lease.
+	// Leased is set while the task holds a lease. A node does not run a task that needs a lease without it; see NeedsLease.
 	Leased bool `json:",omitempty"`
 	// Resumable is set, together with the desired state SHUTDOWN, if the task is being shut down only because
 	// its node is down. The node is not told to stop the task until this flag is cleared; see MayResume.

@@ -11,8 +11,8 @@ import (
 	"shoal/cluster/lib/parse"
 )
 
-// HALabel makes a volume highly available: it gets a continuously updated volume replica, the services that write it
-// are exclusive, and it fails over as soon as their leases have expired.
+// HALabel makes a volume highly available: it gets a continuously updated volume replica, its writers run only while
+// its home node renews their leases, and it fails over when these leases have expired.
 const HALabel = SettingPrefix + "ha"
 
 // HASince is the first cluster version that supports HALabel.
@@ -57,9 +57,6 @@ func (s *VolumeSettings) haConflicts(labels map[string]string) (problems []error
 	}
 	if labels[CopiesLabel] != "" && s.Copies == 1 {
 		conflict(CopiesLabel, "a volume replica")
-	}
-	if s.Overlap {
-		conflict(VolumeOverlapLabel, "that only one task of a service writes at a time")
 	}
 	if s.NoPause {
 		conflict(PauseLabel, "pauses for a consistent volume replica")

@@ -33,6 +33,7 @@ var kinds = []Kind{
 		oneKey(ByService, func(t *api.Task) string { return t.ServiceID }),
 		oneKey(ByNode, func(t *api.Task) string { return t.NodeID }),
 		Index[*api.Task]{Name: ByNetwork, Keys: taskNetworks},
+		Index[*api.Task]{Name: ByLeasedVolume, Keys: leasedVolumes},
 		oneKey(ByLastLines, lastLinesKey),
 	),
 	newKind(api.KindNetwork, func(v *View) *Table[*api.Network] { return &v.Networks },

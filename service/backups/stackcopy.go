@@ -178,7 +178,7 @@ func (c copier) copyService(s *releases.Service) {
 	for i := range container.Mounts {
 		c.copyMount(original, &container.Mounts[i])
 	}
-	if !api.Exclusive(spec) {
+	if !api.NeedsLease(spec) {
 		delete(spec.Labels, api.LeaseLabel) // The volumes of the copy are not highly available.
 	}
 	c.copyDataGroup(spec)

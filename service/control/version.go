@@ -7,6 +7,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/service/orchestrator"
 )
 
 // RequireSettings returns an error if labels have a new value for a setting that needs a higher cluster version. known
@@ -48,6 +49,9 @@ func newerUse(v *store.View, version api.ClusterVersion) (use string, since api.
 		}
 	}
 	for service := range v.Services.All() {
+		if use := orchestrator.NewerLeaseUseOf(v, service); use != "" && version < api.Version06 {
+			return "service " + service.Spec.Name + " has " + use, api.Version06
+		}
 		for _, known := range [][]api.Setting{api.KnownSettings, api.RouteSettings} {
 			if s := api.NewestSetting(known, service.Spec.Labels); s.Since > version {
 				return "service " + service.Spec.Name + " has " + s.Name(), s.Since

@@ -53,7 +53,7 @@ func (p *stackPreview) convert(stack *compose.Stack) (*previewConverter, error) 
 		c.files(s)
 		c.networks(s)
 		c.mounts(s)
-		if !api.Exclusive(s) {
+		if !api.NeedsLease(s) {
 			delete(s.Labels, api.LeaseLabel) // The volumes of a preview are not highly available.
 		}
 		c.ports(s)

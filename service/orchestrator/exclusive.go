@@ -1,8 +1,8 @@
 package orchestrator
 
 import (
+	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -11,91 +11,51 @@ import (
 	"shoal/service/rules/scheduler"
 )
 
-// A task of an exclusive service runs only while it holds the lease (Task.Leased), and the planner gives the
-// lease to one task at a time. The lease belongs to the service's name, so it also applies between a removed
-// service and a new service with the same name. The lease ends when the task's node reports that the
-// container has exited, or when the node has not renewed the lease for so long that it must have killed the
-// container.
+// The planner gives the lease (see fencing.go) of an exclusive service to one task at a time. That lease belongs to the
+// service's name, so it also applies between a removed service and a new service with the same name.
 
-// MayStillRun reports whether a task of an exclusive service may be running, regardless of the status of the
-// task and of its node. Once it returns false for a task that was told to run, it never returns true again.
-func MayStillRun(t *api.Task) bool { return t.Leased }
+// WhyConcurrent says what in a spec can make several of its tasks run at the same time, and how to change that. It
+// returns "" for a service that runs one task after another.
+func WhyConcurrent(s *swarm.ServiceSpec) string {
+	startsFirst := func(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
+	switch scale := s.Labels[api.AutoscaleLabel]; {
+	case Scheduled(s) || api.Job(s.Mode):
+		return "it is a job: leave the label out, or use a replicated service without a schedule"
+	case api.Global(s.Mode):
+		return "it is global: use a replicated service with 1 replica"
+	case scale != "" && scale != "0-1":
+		return fmt.Sprintf("it has %s=%s: use 0-1, or leave that label out", api.AutoscaleLabel, scale)
+	case s.Labels[api.AutoscaleScheduleLabel] != "":
+		return fmt.Sprintf("it has %s: leave that label out", api.AutoscaleScheduleLabel)
+	case api.Replicas(s.Mode) > 1:
+		return fmt.Sprintf("it asks for %d replicas: use 1 or 0", api.Replicas(s.Mode))
+	case startsFirst(s.UpdateConfig):
+		return "its update order is start-first: use --update-order stop-first"
+	case startsFirst(s.RollbackConfig):
+		return "its rollback order is start-first: use --rollback-order stop-first"
+	}
+	return ""
+}
 
-// exclusiveTask reports whether a task may run only while it holds the service's lease.
-func (p *startPlanner) exclusiveTask(t *task) bool { return api.Exclusive(&p.revision(t).Spec) }
-
-// needsLease reports whether the service is exclusive, or still has tasks from when it was.
-func (p *startPlanner) needsLease() bool {
-	if p.service != nil && api.Exclusive(&p.service.Spec) {
+// isExclusive reports whether a task of a revision may run only while no other task of the service runs. The single
+// writer of a highly available volume is exclusive without the label. That depends on the service and not on the
+// revision, because scaling replaces no task.
+func (p *serviceView) isExclusive(spec *swarm.ServiceSpec) bool {
+	if api.Exclusive(spec) {
 		return true
 	}
-	for _, r := range p.revisions {
-		if api.Exclusive(&r.Spec) && slices.ContainsFunc(p.tasks, func(t *api.Task) bool {
-			return t.Revision == r.ID && (t.Leased || !api.Before(swarm.TaskStateRunning, t.DesiredState))
-		}) {
-			return true
-		}
+	if api.HAVolume(spec) == "" || p.service == nil || sharesLease(&p.service.Spec) {
+		return false
 	}
-	return false
+	return !p.held() || p.service.Previous == nil || !sharesLease(p.service.Previous)
 }
 
-// endLeases revokes the lease from tasks that have definitely stopped, and replaces tasks that were stopped
-// because their lease expired. That is not a failure of the task, so the restart policy does not apply.
-func (p *startPlanner) endLeases() {
-	if !p.exclusive {
-		return
-	}
-	for _, s := range p.slots {
-		for _, t := range s.tasks {
-			if t.Leased && t.NodeID != "" {
-				p.endLease(t)
-			}
-		}
-		for _, t := range s.wanted() {
-			if t.Status.State != swarm.TaskStateShutdown || !p.exclusiveTask(t) {
-				continue
-			}
-			t.stop()
-			if p.service != nil && !p.service.Settings().Stopped && len(s.wanted()) == 0 {
-				p.createReplacement(s, t)
-			}
-		}
-	}
-}
+func (p *serviceView) exclusiveTask(t *task) bool { return p.isExclusive(&p.revision(t).Spec) }
 
-func (p *startPlanner) endLease(t *task) {
-	// Every final state except orphaned was reported by the task's node, so the container has definitely stopped.
-	if t.over() && t.Status.State != swarm.TaskStateOrphaned {
-		t.edit().Leased = false
-		return
-	}
-	if end := p.leaseEnd(t.Task); end.After(p.now) {
-		p.replanAt(end)
-		return
-	}
-	n := t.edit()
-	n.Leased = false
-	if !t.over() {
-		status := swarm.TaskStatus{
-			Timestamp: p.now, State: swarm.TaskStateShutdown, Message: "shutdown", ContainerStatus: t.Status.ContainerStatus,
-			Err: errNotRenewed,
-		}
-		n.SetStatus(status, &api.Reason{Code: api.ReasonLeaseExpired})
-	}
-}
-
-const errNotRenewed = exclusivePrefix + "stopped because its node did not renew the lease"
-
-// notRenewed reports whether a task's lease expired recently. A short lease expires before its node is marked
-// DOWN, and the replacement task should not be placed on that node.
-func (p *serviceView) notRenewed(t *task) bool {
-	return t.StatusReason().Code == api.ReasonLeaseExpired && p.now.Sub(t.Status.Timestamp) < nodeFailureWindow
-}
-
-// keepsLease reports whether a task on a node that is DOWN may continue if the node returns before the lease
+// keepsLease reports whether an exclusive task on a node that is DOWN may continue if the node returns before the lease
 // expires. Its replacement could not start any sooner anyway, and is prepared in the meantime.
 func (p *serviceView) keepsLease(t *task) bool {
-	if !t.Leased || t.over() || !p.nodeLost(t) {
+	if !p.exclusive || !t.Leased || t.over() || !p.nodeLost(t) {
 		return false
 	}
 	n := p.node(t.NodeID)
@@ -114,10 +74,10 @@ const exclusivePrefix = "exclusive: "
 // waitsForLease reports whether a task must not start yet because another task of the exclusive service may
 // still be running. It records the reason in the task's status.
 func (p *startPlanner) waitsForLease(t *task) bool {
-	if !p.exclusive && len(p.namesakes) == 0 {
+	if !p.fenced && len(p.namesakes) == 0 {
 		return false
 	}
-	why := p.leaseObstacle(t)
+	why := cmp.Or(p.leaseObstacle(t), p.recoveryObstacle(t))
 	// Do not overwrite other messages: an unscheduled task shows the scheduler's reason, and a task that is
 	// pulling its image shows the progress.
 	free := t.Status.Err == "" || t.StatusReason().Code == api.ReasonWaitsForLease || why != "" && inBackoff(t.Task)
@@ -134,7 +94,7 @@ func (p *startPlanner) waitsForLease(t *task) bool {
 func (p *startPlanner) leaseObstacle(t *task) string {
 	alone := p.exclusiveTask(t)
 	for _, o := range p.namesakes {
-		if o.Leased || alone && !o.exclusive && p.runsWithoutLease(o.Task) {
+		if o.Leased || alone && !o.fenced && p.runsWithoutLease(o.Task) {
 			return p.waitingFor(o.Task, " of the removed service")
 		}
 	}
@@ -146,14 +106,10 @@ func (p *startPlanner) leaseObstacle(t *task) string {
 			// The end of a lease must be stored before the next lease is granted, because the steps of a plan
 			// can fail individually.
 			leased := o.Leased || o.before != nil && o.before.Leased
-			if o != t && (leased || alone && !p.exclusiveTask(o) && p.runsWithoutLease(o.Task)) {
+			if o != t && (leased || alone && !p.needsLease(o) && p.runsWithoutLease(o.Task)) {
 				return p.waitingFor(o.Task, "")
 			}
 		}
-	}
-	if end := p.recovered.Add(api.LeaseTermsOf(&p.revision(t).Spec).Free); alone && !p.recovered.IsZero() && end.After(p.now) {
-		p.replanAt(end)
-		return "waits until " + clockTime(end) + ", when leases of the former managers have ended"
 	}
 	return ""
 }

@@ -192,6 +192,9 @@ func (t *leaderState) applyTask(v *store.View, d store.Dirty) {
 	} else {
 		t.forget(d.ID)
 	}
+	if old != nil && old.Leased && (!ok || !task.Leased) {
+		t.applyLeaseEnd(v, old)
+	}
 	var serviceID string
 	switch {
 	case old != nil:

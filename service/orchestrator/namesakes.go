@@ -11,7 +11,7 @@ import (
 // namesake is a task of a removed service whose name is now used by another service.
 type namesake struct {
 	*api.Task
-	exclusive bool
+	fenced bool
 }
 
 // followRemoved remembers the name of each removed service until its last task is gone. When a removed
@@ -47,9 +47,9 @@ func (t *leaderState) namesakes(v *store.View, s *api.Service) (out []namesake) 
 			continue
 		}
 		for task := range v.Tasks.By(store.ByService, id) {
-			if task.Leased || api.Exclusive(&s.Spec) {
+			if task.Leased || api.NeedsLease(&s.Spec) {
 				r, ok := v.Revisions.Get(task.Revision)
-				out = append(out, namesake{task, ok && api.Exclusive(&r.Spec)})
+				out = append(out, namesake{task, ok && api.NeedsLease(&r.Spec)})
 			}
 		}
 	}

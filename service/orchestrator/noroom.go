@@ -150,7 +150,7 @@ func (pl *placer) placeInstead(p *planner, t *task, pin pin, chosen string) (spo
 		return placement{}, false
 	}
 	in.add(old)
-	t.edit().DesiredState = swarm.TaskStateReady
+	t.holdBack()
 	if chosen != "" { // Start a new scheduling pass, because the current pass has counted the task on another node.
 		pl.pass = nodes.Pass(pl.pass.Request())
 	}

@@ -185,7 +185,7 @@ type settleView struct {
 func (p *settleView) openSlots(before *openSlots) *openSlots {
 	// All slots are needed for modes other than replicated, while the service is stopping or starting, and in
 	// the plan that follows a change of the service.
-	if p.service == nil || p.changed != nil || modeOf(p.service).Replicated == nil || p.service.Settings().Stopped || p.starting() || p.exclusive || p.held() {
+	if p.service == nil || p.changed != nil || modeOf(p.service).Replicated == nil || p.service.Settings().Stopped || p.starting() || p.fenced || p.held() {
 		return nil
 	}
 	if p.group != nil || p.apart != nil { // The slots of a group also depend on the tasks of other services.

@@ -69,7 +69,8 @@ func plan(in *input) *planner {
 	if in.settled != nil && !in.settled.until.IsZero() {
 		p.replanAt(in.settled.until)
 	}
-	p.exclusive = p.starter.needsLease()
+	p.fenced = p.hasActiveSpec(api.NeedsLease)
+	p.exclusive = p.fenced && p.hasActiveSpec(p.isExclusive)
 	p.starter.endLeases()
 	if in.service == nil {
 		p.removeSlots(p.slots)
@@ -129,6 +130,7 @@ func (p *planner) cleanUp() {
 	p.cleaner.reap()
 	if len(p.oneOffs.tasks) > 0 {
 		p.commands.planOneOffs()
+		p.starter.leaseOneOffs()
 		p.cleaner.markOrphaned(p.oneOffs)
 		p.slots = append(p.slots, p.oneOffs)
 	}

@@ -77,7 +77,7 @@ func (p *rolloutPlanner) stopOldTask(s *slot, current, old *task) {
 			current.edit().StartBy = nil // The old task's stop grace period must not count toward the new task's start timeout.
 		}
 	case p.progress.toldToRunTooEarly(current, old):
-		current.edit().DesiredState = swarm.TaskStateReady
+		current.holdBack()
 	}
 }
 
@@ -85,7 +85,8 @@ func (p *rolloutPlanner) stopOldTask(s *slot, current, old *task) {
 // forbids that. This can happen if the order has changed or the old task's node has returned.
 func (p *rolloutView) toldToRunTooEarly(current, old *task) bool {
 	waiting := current.DesiredState == swarm.TaskStateRunning && api.Before(current.Status.State, swarm.TaskStateStarting)
-	return waiting && !current.Leased && !p.nodeLost(old) && p.stopsFirst(current, old)
+	mayHaveStarted := current.Leased && current.NodeID != ""
+	return waiting && !mayHaveStarted && !p.nodeLost(old) && p.stopsFirst(current, old)
 }
 
 // blockedByOld reports whether a task must not start yet because the old task in its slot must exit first.

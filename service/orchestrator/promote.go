@@ -19,7 +19,7 @@ func (p *startPlanner) promote() {
 			if t.NodeID == "" && t.DesiredState == swarm.TaskStateRunning && (p.waitsForOld(s, t) || p.blockedByWriter(s, t)) {
 				// The node of the replaced task was down and has come back. The new task must wait, because
 				// it could be scheduled on the same node as the old task.
-				t.edit().DesiredState = swarm.TaskStateReady
+				t.holdBack()
 			}
 			showTurnWait(t)
 			p.limitDataWork(t)
@@ -53,7 +53,7 @@ func (p *startPlanner) promote() {
 			}
 			t.markOneWriter(p.pin(t))
 			n := t.edit()
-			n.DesiredState, n.Leased = swarm.TaskStateRunning, p.exclusive && p.exclusiveTask(t)
+			n.DesiredState, n.Leased = swarm.TaskStateRunning, p.fenced && p.needsLease(t)
 			if limit > 0 {
 				n.StartBy = new(p.now.Add(limit))
 			}

@@ -12,7 +12,7 @@ import (
 	"shoal/service/rules/scheduler"
 )
 
-// renewals holds the times at which the leases of exclusive tasks expire, on this manager's monotonic clock.
+// renewals holds the times at which the leases of tasks expire, on this manager's monotonic clock.
 // The times are kept only in memory and only while this manager is the leader. A new leader treats a lease
 // that it sees for the first time as just renewed, so the lease lasts longer than any renewal granted by an
 // earlier leader.
@@ -54,12 +54,12 @@ func mayRenew(v *store.View, n *api.Node, t *api.Task) bool {
 	if n.Status.State != swarm.NodeStateDown {
 		return true
 	}
-	if !n.HasLiveTask(t.ID) || t.DesiredState != swarm.TaskStateRunning {
+	if !n.HasLiveTask(t.ID) || t.ForNode().DesiredState != swarm.TaskStateRunning {
 		return false
 	}
 	for next := range v.Tasks.By(store.ByService, t.ServiceID) {
 		isPrepared := next.Status.State == swarm.TaskStateReady && !next.HasUnpreparedSidecar()
-		if isPrepared && next.NodeID != n.ID && next.OneOff == nil && scheduler.Wanted(next) {
+		if isPrepared && next.Slot == t.Slot && next.NodeID != n.ID && next.OneOff == nil && scheduler.Wanted(next) {
 			return false
 		}
 	}

@@ -122,7 +122,7 @@ func (p *movePlanner) confirmed(t *task) bool {
 func (p *draft) resumeTask(s *slot, t *task) {
 	for _, next := range s.wanted() {
 		if next.NodeID == "" && next.DesiredState == swarm.TaskStateRunning {
-			next.edit().DesiredState = swarm.TaskStateReady
+			next.holdBack()
 			next.edit().StartBy = nil
 		}
 	}

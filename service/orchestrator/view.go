@@ -41,7 +41,7 @@ type input struct {
 	// pins returns the placement requirements that a spec's volumes impose on the tasks in a slot. It is nil
 	// if no volume has a home node.
 	pins func(spec *swarm.ServiceSpec, slot int) pin
-	// leaseEnd returns when the lease of an exclusive task expires unless it is renewed.
+	// leaseEnd returns when the lease of a task expires unless it is renewed.
 	leaseEnd  func(*api.Task) time.Time
 	namesakes []namesake
 	group     *group      // nil if the service is in no group of sidecars
@@ -68,9 +68,9 @@ type serviceView struct {
 	// rollout is the service's current rollout, or a zero value. Only rollouts.go changes it.
 	rollout *api.Rollout
 	wake    time.Time // when to plan again even if nothing changes; zero means never
-	// exclusive is true if the service or any of its tasks is exclusive, which means that a task may run only
-	// while it holds a lease from the leader; see exclusive.go.
-	exclusive bool
+	// fenced is true if the service or any of its tasks needs a lease; see fencing.go. exclusive is true if only one
+	// of these tasks may hold a lease at a time; see exclusive.go.
+	fenced, exclusive bool
 	// run is the number of the job run that is being planned. nil means the latest run.
 	run      *uint64
 	requests map[string]*scheduler.Request

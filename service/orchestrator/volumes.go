@@ -123,6 +123,7 @@ func (p *pin) add(v *store.View, vol *api.Volume) {
 	case nodeID == "":
 		waitFor("is being restored")
 	}
+	p.awaitFormerHome(v, vol)
 	if nodeID != "" && vol.State == api.VolumeReady {
 		p.nodeIDs = append(p.nodeIDs, nodeID)
 	}
@@ -230,7 +231,8 @@ func (p *draft) heldByVolumes(t *task) bool {
 	pin := p.pin(t)
 	held := pin.hold || pin.wait && t.NodeID != ""
 	if held && t.NodeID == "" && t.DesiredState == swarm.TaskStateRunning {
-		t.edit().DesiredState, t.edit().StartBy = swarm.TaskStateReady, nil
+		t.holdBack()
+		t.edit().StartBy = nil
 	}
 	return held
 }

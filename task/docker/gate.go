@@ -10,14 +10,14 @@ import (
 	"shoal/cluster/api"
 )
 
-// gateTarget is the path at which the lease file is mounted in the container of an exclusive task.
+// gateTarget is the path at which the lease file is mounted in the container of a fenced task.
 const gateTarget = "/.shoal-lease"
 
-// mountGate mounts a lease file into the container of an exclusive task. The file exists only while the node
+// mountGate mounts a lease file into the container of a fenced task. The file exists only while the node
 // holds the task's lease, so the container cannot start without the lease. The caller must call done after it
 // has created the container.
 func (e *Executor) mountGate(a *api.Assignment, host *container.HostConfig) (done func(), err error) {
-	if !api.Exclusive(&a.Revision.Spec) {
+	if !api.NeedsLease(&a.Revision.Spec) {
 		return func() {}, nil
 	}
 	if e.cfg.Gate == nil {

@@ -81,10 +81,12 @@ type preStartProgress struct {
 	index   int // index is the number of hooks if all have succeeded.
 	running bool
 	failure string
+	hook    *task.Container // hook is nil if all hooks have succeeded, or one has failed.
 }
 
 // progressOf looks for the last hook that was started, because "docker container prune" may have removed earlier ones.
 func (p *preStarts) progressOf(ctx context.Context, c *client.Client, names []string) (preStartProgress, error) {
+	var next *task.Container
 	for i, name := range slices.Backward(names) {
 		failed := func(why string) (preStartProgress, error) {
 			return preStartProgress{index: i, failure: api.PreStart.HookName(i) + ": " + why}, nil
@@ -98,10 +100,11 @@ func (p *preStarts) progressOf(ctx context.Context, c *client.Client, names []st
 		}
 		switch hook := observed(&in); {
 		case hook.Phase == task.Running:
-			return preStartProgress{index: i, running: true}, nil
+			return preStartProgress{index: i, running: true, hook: hook}, nil
 		case hook.Error != "":
 			return failed(hook.Error)
 		case hook.Phase == task.Created:
+			next = hook
 		case hook.ExitCode != 0 && hook.OOMKilled:
 			return failed("OOM killed")
 		case hook.ExitCode != 0:
@@ -109,10 +112,10 @@ func (p *preStarts) progressOf(ctx context.Context, c *client.Client, names []st
 		case p.signals.to(in.ID):
 			return failed("its container was stopped before it had finished")
 		default:
-			return preStartProgress{index: i + 1}, nil
+			return preStartProgress{index: i + 1, hook: next}, nil
 		}
 	}
-	return preStartProgress{}, nil
+	return preStartProgress{hook: next}, nil
 }
 
 // lastOutput returns the end of a container's log, or nothing if its log driver cannot be read.
@@ -133,6 +136,7 @@ func (p *preStarts) observe(ctx context.Context, c *client.Client, out *task.Con
 	}
 	progress, err := p.progressOf(ctx, c, p.of(out.ID))
 	out.HookRuns, out.Error = progress.running, progress.failure
+	out.Hook = progress.hook
 	return err
 }
 

@@ -214,7 +214,7 @@ func (e *Engine) Create(ctx context.Context, s *api.NodeState, a *api.Assignment
 	}
 	c := e.add(s.ClusterID, a.Task.ID, task.Created)
 	c.Writes = api.WrittenVolumes(a.Task.ServiceID, &a.Revision.Spec, a.Task.Slot)
-	c.gated = api.Exclusive(&a.Revision.Spec)
+	c.gated = api.NeedsLease(&a.Revision.Spec)
 	for _, n := range a.Task.Networks {
 		c.networks = append(c.networks, n.NetworkID)
 		e.networks[n.NetworkID] = true

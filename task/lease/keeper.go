@@ -156,18 +156,20 @@ var errNoLease = errors.New("the task has no lease")
 
 // Admit registers the container of an exclusive task with the lease watchdog, and creates the file without
 // which the container cannot start (the task's gate). It must succeed before the container is started.
+// A later call replaces the container, which must have exited: pre_start hooks use the task's lease one after another.
 func (k *Keeper) Admit(taskID, containerID string) error {
 	if err := k.machine.StartWatchdog(); err != nil {
 		return fmt.Errorf("start the watchdog of exclusive tasks: %w", err)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.state(taskID) == Granted {
-		l := k.leases[taskID]
-		l.Container = containerID
-		if err := k.put(taskID, l); err != nil {
+	l, was := k.leases[taskID], k.state(taskID)
+	if was == Granted || was == Guarded && l.Container != containerID {
+		if err := k.put(taskID, Lease{Stop: l.Stop, Kill: l.Kill, Container: containerID}); err != nil {
 			return err
 		}
+	}
+	if was == Granted {
 		if err := k.machine.Open(taskID); err != nil {
 			return fmt.Errorf("record the task's lease: %w", err)
 		}

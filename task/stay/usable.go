@@ -20,7 +20,7 @@ func whyUnsafe(a *api.Assignment) string {
 	switch {
 	case policy != nil && policy.Condition == swarm.RestartPolicyConditionNone:
 		return "its restart condition is none"
-	case api.Exclusive(&a.Revision.Spec):
+	case api.NeedsLease(&a.Revision.Spec):
 		return "it is an exclusive task"
 	case a.DataMayFailOver():
 		return "its data may have failed over to another node"

@@ -51,7 +51,7 @@ func validateBefore(s *swarm.ServiceSpec) error {
 func noOneOff(s *swarm.ServiceSpec) string {
 	if api.Exclusive(s) {
 		return fmt.Sprintf("has %s, but the command could run at the same time as its only task: "+
-			"run the command inside that task, at its start or with 'shoal exec'", api.ExclusiveCause(s))
+			"run the command inside that task, at its start or with 'shoal exec'", api.ExclusiveLabel)
 	}
 	for _, m := range api.VolumeMounts("", new(compose.WithNewAnonymousVolumes(*s)), 1) {
 		if m.PerSlot {
@@ -198,7 +198,7 @@ func sameImages(a, b api.ImageSet) bool {
 func startBefore(c *control.Control, tx *store.Tx, s, old *api.Service, r *api.Revision) error {
 	if old != nil && api.Exclusive(&old.Spec) {
 		return control.Invalid("label %s: the command would run at the same time as the task of service %s, which has %s: "+
-			"first remove that label in a separate update", api.BeforeLabel, s.Spec.Name, api.ExclusiveCause(&old.Spec))
+			"first remove that label in a separate update", api.BeforeLabel, s.Spec.Name, api.ExclusiveLabel)
 	}
 	spec, command := specs.Copy(compose.WithNewAnonymousVolumes(s.Spec)), api.BeforeOf(s.Spec.Labels)
 	container := spec.TaskTemplate.ContainerSpec

@@ -1,8 +1,6 @@
 package serviceapi
 
 import (
-	"fmt"
-
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
@@ -13,43 +11,26 @@ import (
 
 // validateExclusive refuses an exclusive service that asks for more than one task at a time.
 func validateExclusive(s *swarm.ServiceSpec) error {
+	if !api.NeedsLease(s) && s.Labels[api.LeaseLabel] != "" && s.Labels[api.ExclusiveLabel] == "" {
+		return control.Invalid("label %s has no effect without %s=true: add that label, or remove both", api.LeaseLabel, api.ExclusiveLabel)
+	}
 	if !api.Exclusive(s) {
-		if s.Labels[api.LeaseLabel] != "" && s.Labels[api.ExclusiveLabel] == "" {
-			return control.Invalid("label %s has no effect without %s=true: add that label, or remove both", api.LeaseLabel, api.ExclusiveLabel)
-		}
 		return nil
 	}
-	if why := notExclusive(s); why != "" {
-		if api.HAVolume(s) != "" {
-			why += "; a service that only reads the volume can mount it read-only instead"
-		}
-		return control.Invalid("label %s: only one task of service %s may run at a time, but %s", api.ExclusiveCause(s), s.Name, why)
+	if why := orchestrator.WhyConcurrent(s); why != "" {
+		return control.Invalid("label %s: only one task of service %s may run at a time, but %s", api.ExclusiveLabel, s.Name, why)
 	}
 	return nil
 }
 
-// notExclusive explains what in a spec conflicts with the exclusive label, and how to fix it. It returns ""
-// if there is no conflict.
-func notExclusive(s *swarm.ServiceSpec) string {
-	scheduled, _ := orchestrator.CheckSchedule(s) // validateSettings reports schedule errors.
-	startsFirst := func(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
-	switch scale := s.Labels[api.AutoscaleLabel]; {
-	case scheduled || api.Job(s.Mode):
-		return "it is a job, and jobs get no lease: leave the label out, or use a replicated service without a schedule"
-	case api.Global(s.Mode):
-		return "it is global: use a replicated service with 1 replica"
-	case scale != "" && scale != "0-1":
-		return fmt.Sprintf("it has %s=%s: use 0-1, or leave that label out", api.AutoscaleLabel, scale)
-	case s.Labels[api.AutoscaleScheduleLabel] != "":
-		return fmt.Sprintf("it has %s: leave that label out", api.AutoscaleScheduleLabel)
-	case api.Replicas(s.Mode) > 1:
-		return fmt.Sprintf("it asks for %d replicas: use 1 or 0", api.Replicas(s.Mode))
-	case startsFirst(s.UpdateConfig):
-		return "its update order is start-first: use --update-order stop-first"
-	case startsFirst(s.RollbackConfig):
-		return "its rollback order is start-first: use --rollback-order stop-first"
+// requireLeaseVersion refuses a use of leases that an older node would mishandle. A use that the old spec already has
+// stays allowed, so that an older worker that has joined since does not block other changes.
+func requireLeaseVersion(v *store.View, spec, old *swarm.ServiceSpec) error {
+	use := orchestrator.NewerLeaseUse(spec)
+	if use == "" || old != nil && orchestrator.NewerLeaseUse(old) == use {
+		return nil
 	}
-	return ""
+	return v.RequireVersion(api.Version06, use)
 }
 
 // refuseExclusiveCanary rejects a canary for an exclusive service, because the canary is a separate service
@@ -58,7 +39,7 @@ func refuseExclusiveCanary(v *store.View, spec *swarm.ServiceSpec) error {
 	if of := spec.Labels[api.CanaryOfLabel]; of != "" {
 		if stable, ok := v.Services.One(store.ByName, of); api.Exclusive(spec) || ok && api.Exclusive(&stable.Spec) {
 			return control.Invalid("label %s: a canary would run at the same time as service %s, but only one task may run at a "+
-				"time: update %[2]s directly", api.ExclusiveCause(spec), of)
+				"time: update %[2]s directly", api.ExclusiveLabel, of)
 		}
 	}
 	if !api.Exclusive(spec) {
@@ -67,7 +48,7 @@ func refuseExclusiveCanary(v *store.View, spec *swarm.ServiceSpec) error {
 	if canary, ok := v.Services.One(store.ByCanary, spec.Name); ok {
 		return control.Invalid(
 			"label %s: the canary %s is running alongside service %s: promote or remove the canary first",
-			api.ExclusiveCause(spec),
+			api.ExclusiveLabel,
 			canary.Spec.Name,
 			spec.Name,
 		)

@@ -18,9 +18,5 @@ func validateHooks(s *swarm.ServiceSpec) error {
 			return control.Invalid("label %s: %v", stage.Label(), err)
 		}
 	}
-	if s.Labels[api.PreStartLabel] != "" && api.Exclusive(s) {
-		return control.Invalid("label %s: a service with %s cannot have pre_start hooks, because the lease does not stop "+
-			"their containers: run the command in the entrypoint", api.PreStartLabel, api.ExclusiveCause(s))
-	}
 	return nil
 }

@@ -35,8 +35,6 @@ func TestInvalidHooks(t *testing.T) {
 		err := createWithLabels(w, stage.Label(), `[{"command":["a"],"privileged":true}]`)
 		controltest.WantError(t, err, errdefs.IsPermissionDenied, "--allow-privileged")
 	}
-	controltest.WantError(t, createWithLabels(w, api.PreStartLabel, "a", api.ExclusiveLabel, "true"),
-		errdefs.IsInvalidArgument, "lease")
 }
 
 func TestPoliciesApplyToHooks(t *testing.T) {

@@ -157,13 +157,18 @@ func mayRun(c *control.Control, v *store.View, s *api.Service, spec *swarm.Servi
 			return err
 		}
 	}
-	// A one-off task gets no lease, so nothing would keep it apart from a task that starts later.
+	// Nothing would keep a one-off task apart from a task that starts later.
 	if api.Exclusive(spec) && s.Settings().Stopped {
 		return control.Invalid("service %s has %s, which does not allow one-off commands even while the service is stopped: "+
-			"start the service and use 'shoal exec'", s.Spec.Name, api.ExclusiveCause(spec))
+			"start the service and use 'shoal exec'", s.Spec.Name, api.ExclusiveLabel)
 	}
 	if why := noOneOff(spec); why != "" {
 		return control.Invalid("service %s %s", s.Spec.Name, why)
+	}
+	if api.NeedsLease(spec) {
+		if err := v.RequireVersion(api.Version06, "a one-off command with the label "+api.ExclusiveCause(spec)); err != nil {
+			return err
+		}
 	}
 	if o.Dir != "" && !strings.HasPrefix(o.Dir, "/") {
 		return control.Invalid("working directory %q: must be an absolute path", o.Dir)
@@ -280,6 +285,8 @@ func RunResult(v *store.View, taskID string, now time.Time) (r api.ExecResult, e
 	code, container := t.StatusReason().Code, t.Status.ContainerStatus
 	notStarted := code == api.ReasonStartFailed
 	switch {
+	case code == api.ReasonLeaseExpired || code == api.ReasonLeaseLost:
+		return failed(api.ExitNotRun, "node "+control.NodeName(v, t.NodeID)+" has lost its lease: the result of the command is unknown")
 	case notStarted && has("executable file not found", "no such file or directory"):
 		return failed(api.ExitNotFound, why)
 	case notStarted && has("permission denied", "is a directory"):

@@ -435,6 +435,9 @@ func allowSettings(v *store.View, spec, old *swarm.ServiceSpec) error {
 	if err := refuseExclusiveCanary(v, spec); err != nil {
 		return err
 	}
+	if err := requireLeaseVersion(v, spec, old); err != nil {
+		return err
+	}
 	var had map[string]string
 	if old != nil {
 		had = old.Labels

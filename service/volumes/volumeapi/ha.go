@@ -19,7 +19,6 @@ import (
 const minHAManagers = 3
 
 // checkHA refuses a mount with api.HALabel if the label cannot work. before has the mounts of the service's old spec.
-// Package serviceapi refuses what no exclusive service can have.
 func checkHA(s *api.Service, m api.VolumeMount, before []api.VolumeMount) error {
 	if _, isSet := m.Labels[api.HALabel]; !isSet {
 		return nil
@@ -44,9 +43,6 @@ func whyNotFenced(labels map[string]string) string {
 	}
 	if parse.IsTrue(labels[api.StayLabel]) {
 		return "it has " + api.StayLabel + "=true: remove one of the two labels"
-	}
-	if labels[api.SidecarOfLabel] != "" {
-		return "it is a sidecar, and sidecars get no lease: mount the volume read-only"
 	}
 	return ""
 }
@@ -108,14 +104,14 @@ func haWarnings(survey *volumes.Survey, u *volumes.Use, reader *api.Service) (ou
 	for _, member := range g {
 		var unfenced []string
 		for _, s := range member.Writers {
-			if !api.Exclusive(&s.Spec) {
+			if !api.NeedsLease(&s.Spec) {
 				unfenced = append(unfenced, serviceName(s, reader))
 			}
 		}
 		if len(unfenced) > 0 {
 			out = append(out, fmt.Sprintf("a failover may wait for %.0f minutes, because %s can keep writing volume %s on a node that is cut off: "+
-				"mount it read-only there, or add the service label %s=true",
-				api.DefaultFailover.Minutes(), strings.Join(slices.Compact(unfenced), " and "), member.Name, api.ExclusiveLabel))
+				"mount it read-only there, or with the volume label %s=true, or add the service label %s=true",
+				api.DefaultFailover.Minutes(), strings.Join(slices.Compact(unfenced), " and "), member.Name, api.HALabel, api.ExclusiveLabel))
 		}
 	}
 	return out

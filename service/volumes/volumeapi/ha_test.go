@@ -10,6 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/internal/test/controltest"
+	"shoal/service/control"
 	"shoal/service/rollout/serviceapi"
 	"shoal/service/volumes/volumeapi"
 )
@@ -35,15 +36,13 @@ func TestHARefusals(t *testing.T) {
 	w := newWorld(t)
 	db := w.Create(controltest.Spec("db"))
 	for want, options := range map[string][]option{
-		"shoal.ha=maybe: must be true or false":      {mounts("data", "shoal.ha=maybe")},
-		"shoal.copies=1: shoal.ha=true requires":     {mounts("data", haLabel, "shoal.copies=1")},
-		"shoal.overlap=true: shoal.ha=true requires": {mounts("data", haLabel, "shoal.overlap=true")},
-		"shoal.pause=false: shoal.ha=true requires":  {mounts("data", haLabel, "shoal.pause=false")},
-		"volume log: label shoal.pause=false":        {mounts("data", haLabel), mounts("log", "shoal.pause=false")},
-		"label shoal.home=false":                     {mounts("data", haLabel, "shoal.home=false")},
-		"shoal.ha on volume data: only one task":     {mounts("data", haLabel), replicas(2)},
-		"it has shoal.exclusive=false":               {mounts("data", haLabel), label(api.ExclusiveLabel, "false")},
-		"it has shoal.stay=true":                     {mounts("data", haLabel), label(api.StayLabel, "true")},
+		"shoal.ha=maybe: must be true or false":     {mounts("data", "shoal.ha=maybe")},
+		"shoal.copies=1: shoal.ha=true requires":    {mounts("data", haLabel, "shoal.copies=1")},
+		"shoal.pause=false: shoal.ha=true requires": {mounts("data", haLabel, "shoal.pause=false")},
+		"volume log: label shoal.pause=false":       {mounts("data", haLabel), mounts("log", "shoal.pause=false")},
+		"label shoal.home=false":                    {mounts("data", haLabel, "shoal.home=false")},
+		"it has shoal.exclusive=false":              {mounts("data", haLabel), label(api.ExclusiveLabel, "false")},
+		"it has shoal.stay=true":                    {mounts("data", haLabel), label(api.StayLabel, "true")},
 	} {
 		wantRefusal(t, w.updateError(db, options...), want)
 	}
@@ -53,6 +52,38 @@ func TestHARefusals(t *testing.T) {
 		wantRefusal(t, volumeapi.Update(t.Context(), w.Control, "files", change), "set it in the stack file")
 	}
 	wantRefusal(t, w.updateError(db, mounts("files"), mounts("log", "shoal.pause=false")), "together with volume files")
+}
+
+func TestSharedLeaseNeedsItsClusterVersion(t *testing.T) {
+	label := func(name, value string) option {
+		return func(s *swarm.ServiceSpec) { s.Labels = map[string]string{name: value} }
+	}
+	for name, use := range map[string]option{
+		"replicas":    replicas(2),
+		"start-first": func(s *swarm.ServiceSpec) { s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst} },
+		"migration":   label(api.BeforeLabel, "migrate"),
+		"sidecar":     label(api.SidecarOfLabel, "owner"),
+		"hook":        label(api.PreStartLabel, `[{"command":["migrate"]}]`),
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.editNode("node2", func(n *api.Node) { n.Features = api.FeaturesOf(api.Version05) })
+			w.Create(controltest.Spec("owner"))
+			db := w.Create(controltest.Spec("db", mounts("data", haLabel)))
+			if err := control.CheckManagerVersion(w.View(), api.Version05, ""); err != nil {
+				t.Errorf("a single writer keeps an older manager out: %v", err)
+			}
+			wantRefusal(t, w.updateError(db, mounts("data", haLabel), use), "needs cluster version 0.6")
+			_, err := serviceapi.NewRun(t.Context(), w.Control, "db", api.RunOptions{})
+			wantRefusal(t, err, "needs cluster version 0.6")
+
+			w.editNode("node2", func(n *api.Node) { n.Features = api.Features() })
+			if err := w.updateError(db, mounts("data", haLabel), use); err != nil {
+				t.Fatal(err)
+			}
+			wantRefusal(t, control.CheckManagerVersion(w.View(), api.Version05, ""), "service db has the label shoal.ha")
+		})
+	}
 }
 
 func TestHAWarnings(t *testing.T) {

@@ -30,7 +30,7 @@ func LostProtection(serviceID string, old, next *swarm.ServiceSpec) (out []strin
 			out = append(out, "volume "+was.Source+" "+loss)
 		}
 	}
-	if hasData && api.Exclusive(old) && !api.Exclusive(next) {
+	if hasData && api.NeedsLease(old) && !api.NeedsLease(next) {
 		out = append(out, fmt.Sprintf("the service loses the label %s: a node that is cut off no longer stops its task before a failover",
 			api.ExclusiveCause(old)))
 	}

@@ -1,0 +1,16 @@
+package store
+
+import "shoal/cluster/api"
+
+// ByLeasedVolume indexes the tasks that hold a lease by the names of their volumes with a home node.
+const ByLeasedVolume = "leased-volume"
+
+func leasedVolumes(t *api.Task) (names []string) {
+	if !t.Leased {
+		return nil
+	}
+	for _, v := range t.HomeVolumes() {
+		names = append(names, v.Name)
+	}
+	return names
+}
