@@ -218,7 +218,8 @@ func (n *node) checkStart(c *container) {
 		}
 		for _, other := range w.nodes {
 			for _, o := range other.users(m.Name) {
-				if other != n && !o.cutOff && !c.cutOff && !o.predatesRestore || c.exclusive && o.service == c.service {
+				mustHaveStopped := !o.predatesRestore && (!o.cutOff && !c.cutOff || o.writesHA && c.writesHA)
+				if other != n && mustHaveStopped || c.exclusive && o.service == c.service {
 					w.violation("%s starts on %s while %s writes volume %s on %s", c.service, n.id, o.service, m.Name, other.id)
 				}
 			}

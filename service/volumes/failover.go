@@ -45,6 +45,9 @@ func (p *planner) failOver(g Group) bool {
 	if p.Failover.whyStale(g, to) != "" {
 		return false
 	}
+	if s.HA {
+		p.learnLastTransfer(g, to)
+	}
 	// If the host is up, its containers are still running, unless they are fenced.
 	if n := p.Nodes.get(home); n != nil && n.HostUp && !p.Failover.failsOverFast(g, to) {
 		return false

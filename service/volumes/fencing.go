@@ -9,8 +9,8 @@ import (
 	"shoal/service/orchestrator"
 )
 
-// A highly available volume fails over within seconds. That is safe only because its writers are exclusive tasks, which
-// have stopped when their leases have expired, and because its volume replica is recent.
+// A highly available volume fails over within seconds. That is safe only because all its writers have stopped
+// when the leases of its home node have expired, and because its volume replica is recent.
 
 // maxFastFailoverLoss is the longest span of writes that a fast failover gives up. With an older replica, it is better to
 // wait for a reboot of the home node.
@@ -27,7 +27,7 @@ func (g Group) haFailover() (delay time.Duration) {
 	return delay
 }
 
-// holdsLease reports whether an exclusive task may still use the group's volumes on a node.
+// holdsLease reports whether a fenced task may still use the group's volumes on a node.
 func (g Group) holdsLease(nodeID string) bool {
 	return slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return isAssignedTo(t, nodeID) && orchestrator.MayStillRun(t) })
 }
@@ -43,7 +43,30 @@ func (fr FailoverRules) failoverDelay(g Group, to string) time.Duration {
 	if settings.HA && !fr.failsOverFast(g, to) {
 		return max(settings.Failover, api.DefaultFailover)
 	}
+	hasExplicitDelay := slices.ContainsFunc(g, func(u *Use) bool { return u.Labels[api.FailoverLabel] != "" })
+	if settings.HA && !hasExplicitDelay {
+		// A short outage must not cost a longer span of writes.
+		return max(settings.Failover, fr.lagAtLoss(g, to))
+	}
 	return settings.Failover
+}
+
+// lagAtLoss returns how far the group's volume replicas on a node were behind when the home node went down.
+func (fr FailoverRules) lagAtLoss(g Group, to string) time.Duration {
+	since, _ := fr.nodes.downSince(g[0].Home)
+	age := max(since.Sub(g.CopiedAt(to)), 0)
+	c, _ := g[0].CopyOn(to)
+	// The report has the highest lag of its period, but a later transfer may have caught up.
+	return min(Lag(c, since), age)
+}
+
+// learnLastTransfer asks a node about volume replicas whose recorded lag delays a failover. The home node may have sent
+// more than it could report, for example its last writes at a shutdown.
+func (p *planner) learnLastTransfer(g Group, to string) {
+	if p.Failover.lagAtLoss(g, to) > api.HAFailover {
+		facts, _ := p.ask(to, g[0].Name, askAgain, "last transfer", g[0].versionKey())
+		g.RecordLastTransfer(to, facts[to].Replica, p.now)
+	}
 }
 
 // whyNotFast says why a highly available group whose home node is down fails over like any other group, or returns "".
@@ -51,11 +74,11 @@ func (fr FailoverRules) whyNotFast(g Group, to string) string {
 	for _, u := range g {
 		for _, t := range u.Tasks {
 			if atWork(t, u.Home) && fr.writesUnfenced(t, u) {
-				return fmt.Sprintf("%s is not exclusive and may still write volume %s", taskName(fr.view, t), u.Name)
+				return fmt.Sprintf("%s has no lease and may still write volume %s", taskName(fr.view, t), u.Name)
 			}
 		}
 	}
-	if since, _ := fr.nodes.downSince(g[0].Home); since.Sub(g.CopiedAt(to)) > maxFastFailoverLoss {
+	if fr.lagAtLoss(g, to) > maxFastFailoverLoss {
 		return "the volume replica is far behind"
 	}
 	return ""
@@ -64,7 +87,7 @@ func (fr FailoverRules) whyNotFast(g Group, to string) string {
 // writesUnfenced reports whether a task writes a volume, and keeps running when its node is cut off.
 func (fr FailoverRules) writesUnfenced(t *api.Task, u *Use) bool {
 	r, ok := fr.view.Revisions.Get(t.Revision)
-	if !ok || api.Exclusive(&r.Spec) {
+	if !ok || api.NeedsLease(&r.Spec) {
 		return false
 	}
 	svc, _ := fr.view.Services.Get(t.ServiceID) // A Survey only contains tasks whose service exists.

@@ -44,7 +44,9 @@ type container struct {
 	running         bool
 	cutOff          bool      // the container's node was disconnected while the container existed
 	predatesRestore bool      // the container existed when the cluster was restored from a backup
-	exclusive       bool      // the container runs only until its lease expires
+	exclusive       bool      // no other container of the service may run
+	fenced          bool      // the container runs only until its lease expires
+	writesHA        bool      // the container writes a highly available volume
 	ends, lease     time.Time // when the container exits and when its lease expires; zero means never
 }
 
@@ -72,7 +74,7 @@ func (n *node) run(ctx context.Context) {
 		}
 		wait := time.Hour
 		n.w.locked(func() {
-			timed := func(c *container) bool { return c.running && (c.exclusive || !c.ends.IsZero()) }
+			timed := func(c *container) bool { return c.running && (c.fenced || !c.ends.IsZero()) }
 			if !n.connected() && time.Since(n.lostAt) <= downAfter || slices.ContainsFunc(slices.Collect(maps.Values(n.containers)), timed) {
 				wait = 2 * time.Second
 			}
@@ -123,7 +125,7 @@ func (n *node) keepTime() {
 		case !c.running:
 		case !c.ends.IsZero() && !time.Now().Before(c.ends):
 			n.end(c, swarm.TaskStateComplete, "")
-		case c.exclusive && !n.renew(id, c) && time.Now().After(c.lease):
+		case c.fenced && !n.renew(id, c) && time.Now().After(c.lease):
 			n.end(c, swarm.TaskStateShutdown, "exclusive: no lease")
 		}
 	}
@@ -133,7 +135,7 @@ func (n *node) renew(taskID string, c *container) bool {
 	if !n.connected() || len(n.w.orchestrator.Renew(n.id, []string{taskID})) == 0 {
 		return false
 	}
-	c.lease = time.Now().Add(api.DefaultLease / 2)
+	c.lease = time.Now().Add(api.DefaultLease)
 	return true
 }
 
@@ -151,7 +153,7 @@ func (n *node) next(ctx context.Context, v *store.View) func() {
 		c := n.containers[id]
 		t, listed := v.Tasks.Get(id)
 		switch listed := listed && t.NodeID == n.id; { // a restored cluster may not have scheduled the task yet
-		case c.running && (!listed || api.Terminal(t.Status.State) || !api.Before(t.DesiredState, swarm.TaskStateShutdown)):
+		case c.running && (!listed || api.Terminal(t.Status.State) || !api.Before(t.ForNode().DesiredState, swarm.TaskStateShutdown)):
 			return later(700*time.Millisecond, func() { n.end(c, swarm.TaskStateShutdown, "") })
 		case !listed:
 			delete(n.containers, id)
@@ -164,7 +166,10 @@ func (n *node) next(ctx context.Context, v *store.View) func() {
 	for t := range v.Tasks.By(store.ByNode, n.id) {
 		r, _ := v.Revisions.Get(t.Revision)
 		if n.containers[t.ID] == nil {
-			n.containers[t.ID] = &container{mounts: api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot), volumes: t.HomeVolumes(), service: r.Spec.Name, exclusive: api.Exclusive(&r.Spec)}
+			n.containers[t.ID] = &container{
+				mounts: api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot), volumes: t.HomeVolumes(), service: r.Spec.Name,
+				exclusive: api.Exclusive(&r.Spec), fenced: api.NeedsLease(&r.Spec), writesHA: api.HAVolume(&r.Spec) != "",
+			}
 			if api.Terminal(t.Status.State) { // record the exit, so that a later restore of the cluster does not start the task again
 				n.containers[t.ID].status, n.containers[t.ID].reported = t.Status, t.Status.State
 			} else if !api.Before(t.Status.State, swarm.TaskStateReady) { // the task is past READY but has no container, so the cluster was restored from a backup
@@ -178,7 +183,7 @@ func (n *node) next(ctx context.Context, v *store.View) func() {
 			return later(time.Millisecond, func() { n.end(c, swarm.TaskStateShutdown, "") })
 		case c.status.State == "":
 			return later(400*time.Millisecond, func() { n.create(t, c) })
-		case t.DesiredState != swarm.TaskStateReady && (!c.exclusive || n.renew(t.ID, c)):
+		case t.DesiredState != swarm.TaskStateReady && (!c.fenced || n.renew(t.ID, c)):
 			return later(100*time.Millisecond, func() { n.start(c, &r.Spec) })
 		}
 	}

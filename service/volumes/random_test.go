@@ -58,7 +58,7 @@ func newChaos(w *world) *chaos {
 	}
 	labels := []string{"shoal.copies=" + pick(w, "1", "2", "2", "3"), "shoal.copies.every=30s", "shoal.copies.failover=" + failover}
 	data := mounts("data", labels...)
-	switch w.record.intN(7) {
+	switch w.record.intN(9) {
 	case 0:
 		c.services = map[string][]option{"db": {data}}
 	case 1:
@@ -72,10 +72,11 @@ func newChaos(w *world) *chaos {
 	case 5:
 		c.services, c.names = map[string][]option{"db": {data}, "dump": {mounts("data"), job(pick(w, "0s", "5s"))}}, []string{"db", "dump"}
 	case 6:
-		startFirst := func(s *swarm.ServiceSpec) {
-			s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, Parallelism: 1}
-		}
 		c.services, c.scales = map[string][]option{"db": {data, replicas(2), startFirst}}, true
+	case 7, 8:
+		shared := mounts("data", "shoal.ha=true", "shoal.copies.failover="+failover)
+		c.services = map[string][]option{"db": {shared, replicas(2), startFirst}, "web": {shared}, "dump": {shared, job("5s")}}
+		c.names = []string{"db", "web", "dump"}
 	}
 	for _, name := range c.names {
 		w.create(name, c.services[name]...)

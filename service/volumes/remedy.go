@@ -3,6 +3,7 @@ package volumes
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"shoal/cluster/api"
 )
@@ -47,8 +48,10 @@ func (fr FailoverRules) Remedy(g Group) string {
 	switch {
 	case settings.HA && !fr.failsOverFast(g, to):
 		text += ", and no sooner because " + fr.whyNotFast(g, to)
+	case fr.failoverDelay(g, to) > settings.Failover:
+		text += fmt.Sprintf(", and no sooner because the volume replica was %s behind", fr.lagAtLoss(g, to).Round(time.Second))
 	case settings.HA && g.holdsLease(u.Home):
-		text += ", but not before the lease of its task has expired"
+		text += ", but not before the lease of its home node has expired"
 	}
 	return text
 }

@@ -62,6 +62,10 @@ func job(lasts string) option {
 	}
 }
 
+func startFirst(s *swarm.ServiceSpec) {
+	s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst, Parallelism: 1}
+}
+
 func restarted(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }
 
 func (w *world) create(name string, options ...option) {
