@@ -15,25 +15,10 @@ import (
 
 // The steps in this file follow the guides production.md, highly-available-databases.md and volumes-and-backups.md.
 
-// relabel replaces the labels that a volume has in the example.
-func (o *shopOwner) relabel(t *testing.T, volume, labels string) (undo func()) {
-	field := volume + ":\n    labels: "
-	return o.edit(t, "compose.yaml", field+`{shoal.copies: "2"}`, field+labels)
-}
-
 func (o *shopOwner) enableHA(t *testing.T) error {
-	o.relabel(t, "data", `{shoal.ha: "true"}`)
-	undo := o.relabel(t, "uploads", `{shoal.ha: "true"}`)
-	err := o.release(t)
-	if err != nil {
-		undo()
+	for range shopVolumes {
+		o.edit(t, "compose.yaml", `{shoal.copies: "2"}`, `{shoal.ha: "true"}`)
 	}
-	return err
-}
-
-// enableHAForDatabase keeps the database's label from enableHA, and replicates the uploads at a short interval.
-func (o *shopOwner) enableHAForDatabase(t *testing.T) error {
-	o.relabel(t, "uploads", `{shoal.copies: "2", shoal.copies.every: 10s}`)
 	return o.release(t)
 }
 

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -109,19 +108,8 @@ func (o *shopOwner) loseFirstServer(t *testing.T) error {
 	o.customer.allowLossSince(replicated)
 	o.servers = o.servers[1:]
 
-	volumeIs(t, o.servers[0], "shop_data", func(s api.VolumeStatus) bool { return s.Node != lost.Name })
-	// Without shoal.ha, a failover takes ten minutes, for which the test does not wait.
-	uploads := volumeIs(t, o.servers[0], "shop_uploads", func(s api.VolumeStatus) bool { return s.Node != lost.Name || !s.HA })
-	if uploads.Node == lost.Name {
-		return errors.New("the database has failed over, but the uploads are still on the lost server")
-	}
-	o.awaitServices(t)
-	return nil
-}
-
-func (o *shopOwner) failOverUploads(t *testing.T) error {
-	if err := o.expect(t, 0, "shoal --context prod volume failover shop_uploads"); err != nil {
-		return err
+	for _, volume := range shopVolumes {
+		volumeIs(t, o.servers[0], volume, func(s api.VolumeStatus) bool { return s.Node != lost.Name })
 	}
 	o.awaitServices(t)
 	return nil

@@ -132,7 +132,7 @@ func (k rebootCheck) mustWait(t *api.Task, spec *swarm.ServiceSpec) bool {
 		return ok && len(v.Copies) > 0
 	})
 	needsSecrets := len(api.WithoutProjectParts(spec.TaskTemplate.ContainerSpec, spec.Labels).Secrets) > 0
-	return t.RunsOnce() || api.Exclusive(spec) || hasReplicas || needsSecrets && !k.hasSecrets
+	return t.RunsOnce() || api.NeedsLease(spec) || hasReplicas || needsSecrets && !k.hasSecrets
 }
 
 func backendsOf(h *world.Host) []netip.Addr { return world.BackendsOf(h.Mesh.Table()) }

@@ -66,7 +66,7 @@ func isSteady(state *store.View, t *api.Task) bool {
 		return false
 	}
 	// An exclusive task stops if its lease expires while its daemon restarts.
-	if api.Exclusive(&s.Spec) || s.Settings().Stopped || health.StoredUpdate(s).InProgress() || t.Revision != s.Revision {
+	if api.NeedsLease(&s.Spec) || s.Settings().Stopped || health.StoredUpdate(s).InProgress() || t.Revision != s.Revision {
 		return false
 	}
 	wanted := 0

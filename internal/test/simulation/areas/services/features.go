@@ -2,6 +2,7 @@ package services
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -125,7 +126,8 @@ func runOneOff(r *play.Run, step story.Args) {
 		return
 	}
 	var options bytes.Buffer
-	world.Must(api.WriteFrameJSON(&options, api.FrameOptions, api.RunOptions{Env: []string{"SIM_APP=kind=job,run=" + step.Get("run")}}))
+	app := "SIM_APP=kind=" + cmp.Or(step.Get("kind"), "job") + ",run=" + step.Get("run")
+	world.Must(api.WriteFrameJSON(&options, api.FrameOptions, api.RunOptions{Env: []string{app}}))
 	// The request's body stays open, because its end would tell the leader that the client has left.
 	rest, keepOpen := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = keepOpen.Close() })

@@ -21,7 +21,7 @@ func (a *area) checkExclusive(r *play.Run, t *task) {
 	for _, o := range rivals {
 		_, isMember := a.state.Nodes.Get(o.NodeID)
 		switch {
-		case !api.Exclusive(o.spec) && !isMember:
+		case !api.NeedsLease(o.spec) && !isMember:
 			// A task from before the label has no lease. The user who removed its node has said that the host is off.
 		case !o.host.EnforcesLeases():
 		case r.Facts.HeldSince(o.started, play.Fact{Kind: play.StateReplaced}):

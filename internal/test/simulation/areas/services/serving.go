@@ -112,9 +112,9 @@ func (a *area) movesForSidecar(s *api.Service, t *task) bool {
 	return false
 }
 
-// leaseMayHaveEnded reports whether a fault can have kept the node of an exclusive task from renewing the lease.
+// leaseMayHaveEnded reports whether a fault can have kept the node of a fenced task from renewing the lease.
 func leaseMayHaveEnded(r *play.Run, t *task) bool {
-	return api.Exclusive(t.spec) && disturbedSince(r, ago(2*api.LeaseTermsOf(t.spec).Free))
+	return api.NeedsLease(t.spec) && disturbedSince(r, ago(2*api.LeaseTermsOf(t.spec).Free))
 }
 
 // hasTakenOver reports whether the leader knows that another task runs, and that task's container has really become ready.

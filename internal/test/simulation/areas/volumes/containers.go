@@ -22,6 +22,7 @@ func (a *area) watchEngines(r *play.Run) func(*world.Host, engine.Event) {
 	return func(h *world.Host, event engine.Event) {
 		switch event.Kind {
 		case engine.Opened:
+			a.checkFencing(r, h, event)
 			a.opened(r, h, event)
 		case engine.Wrote:
 			a.wrote(h, event)

@@ -58,7 +58,8 @@ func checkAutomaticFailover(r *play.Run, view *store.View, v *api.Volume) {
 	for t := range view.Tasks.By(store.ByNode, v.Operation.From) {
 		s, ok := view.Services.Get(t.ServiceID)
 		serves := t.DesiredState == swarm.TaskStateRunning && t.Status.State == swarm.TaskStateRunning
-		if ok && t.Leased && v.Settings().HA && slices.Contains(v.Services, s.ID) {
+		mountsVolume := slices.ContainsFunc(t.HomeVolumes(), func(m api.TaskVolume) bool { return m.Name == v.Name })
+		if ok && t.Leased && v.Settings().HA && mountsVolume {
 			r.Violationf(writerChecker, "volume %s fails over automatically, although the task of %s still has its lease", v.Name, s.Spec.Name)
 		}
 		// Each slot may have its own volume, which the tasks of the other slots do not write.

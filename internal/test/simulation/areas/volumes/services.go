@@ -49,6 +49,7 @@ func (a *area) serviceActions() []play.Action {
 		{Name: "db-restart", Weight: 3, Draw: drawRestart, Do: restartDatabase},
 		{Name: "db-replace", Weight: 3, Draw: a.drawReplacement, Do: a.replaceDatabase},
 		{Name: "db-reader", Weight: 3, Draw: drawReader, Do: runReader},
+		{Name: "db-share", Weight: 4, Draw: a.drawSharing, Do: share},
 		{Name: "db-stay", Do: stay},
 	}
 }
@@ -82,8 +83,7 @@ func (a *area) drawDatabase(d *play.Draft) (story.Args, bool) {
 	args = sometimes(d, args, 0.45, "mounts", "second", "second", "bind", "image", "image", "slots")
 	args = sometimes(d, args, 0.3, "stop", "3s")
 	args = sometimes(d, args, 0.15, "label", "home=true", "pause=false", "backup.before=echo", "backup.after=echo", "overlap=true", "trash=0")
-	canBeExclusive := args.Get("with") != "start-first" && args.Get("with") != "stay" && args.Get("mounts") != "slots"
-	if args.Has("copies") && canBeExclusive && args.Get("label") != "overlap=true" {
+	if args.Has("copies") && args.Get("with") != "stay" {
 		args = sometimes(d, args, 0.35, "ha", true)
 	}
 	if args.Get("mounts") == "slots" {

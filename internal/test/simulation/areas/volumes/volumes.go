@@ -16,9 +16,10 @@ import (
 
 // These are the names of the checkers.
 const (
-	dataChecker   = "volume-data"
-	writerChecker = "one-writer"
-	backupChecker = "backup"
+	dataChecker    = "volume-data"
+	writerChecker  = "one-writer"
+	fencingChecker = "fencing"
+	backupChecker  = "backup"
 )
 
 // area is the state of the actions and checkers in one story.
@@ -33,6 +34,8 @@ type area struct {
 	seen map[string]bool
 	// writers has the mounts whose records belong to a ledger.
 	writers map[mountOf]bool
+	// fenced has the mounts that must have ended before another host writes their highly available volume.
+	fenced map[mountOf]bool
 	// promised has the mounts that must get a home node according to the manual, by service ID.
 	promised map[mountOf]bool
 	// unprotected has the Docker volumes that were created without a home node, by host name. A prune may remove them.
@@ -50,6 +53,7 @@ func New() play.Area {
 		ledgers:      map[string]*ledger{},
 		seen:         map[string]bool{},
 		writers:      map[mountOf]bool{},
+		fenced:       map[mountOf]bool{},
 		promised:     map[mountOf]bool{},
 		unprotected:  map[mountOf]bool{},
 		repositories: map[location]*repository{},
