@@ -129,10 +129,10 @@ func (d haDatabase) placeHome(ctx context.Context, isLeader bool) (*testbed.Host
 }
 
 // awaitReplica waits until the volume has one replica, which has caught up.
-func (d haDatabase) awaitReplica(ctx context.Context) (s api.VolumeStatus, err error) {
+func (v volume) awaitReplica(ctx context.Context) (s api.VolumeStatus, err error) {
 	began := time.Now()
 	err = testbed.Poll(ctx, copyTime, func() (err error) {
-		s, err = d.status(ctx)
+		s, err = v.status(ctx)
 		if err == nil && (len(s.Copies) != 1 || s.Copies[0].At.Before(began)) {
 			err = fmt.Errorf("the volume replicas are %+v", s.Copies)
 		}

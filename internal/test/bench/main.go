@@ -82,6 +82,7 @@ func experiments() []experiment {
 		{"handover", handover},
 		{"hostloss", hostloss},
 		{"ha", highAvailability},
+		{"shop", shopFailover},
 		{"writes", writes},
 		{"volumes", volumes},
 		{"replication", replication},
