@@ -105,6 +105,9 @@ func (s *shop) loseHost(ctx context.Context, volumeName string) ([]float64, erro
 	if err := c.awaitOrder(ctx, api.DefaultLease*3/2); err != nil {
 		return nil, err
 	}
+	if err := errors.Join(awaitShopTasks(ctx, survivor), c.awaitOrder(ctx, 0)); err != nil {
+		return nil, err
+	}
 	stop()
 	downtime := c.longestGapSince(died)
 	lost, err := s.checkData(survivor, c.accepted())
@@ -113,6 +116,17 @@ func (s *shop) loseHost(ctx context.Context, volumeName string) ([]float64, erro
 	}
 	fmt.Printf("%s %v died: %.1f s without an order, %d orders lost\n", victim.Name, roles, downtime.Seconds(), lost)
 	return []float64{downtime.Seconds(), float64(lost)}, errors.Join(victim.LinkUp(), victim.Boot(ctx), s.whole(ctx, haManagers))
+}
+
+// awaitShopTasks waits until all tasks count as running. The shop can take an order before all health checks have passed.
+func awaitShopTasks(ctx context.Context, manager *testbed.Host) error {
+	for _, task := range []string{"shop_db", "shop_web.1", "shop_web.2", "shop_worker"} {
+		runs := func() error { return manager.Shoal("exec", task, "--", "sh", "-c", ":").Err() }
+		if err := testbed.Poll(ctx, shopRecovery, runs); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // chooseVictim returns the host for loseHost, and what that host has: volumes, and the role of the leader.
@@ -148,7 +162,7 @@ func (s *shop) checkData(manager *testbed.Host, recent []order) (lost int, err e
 		return 0, fmt.Errorf("check the database's integrity: %w", err)
 	}
 	const list = `psql -Atc "SELECT upload FROM orders"; cd /uploads; sha256sum *[0-9a-f]`
-	listed := manager.Shoal("exec", "shop_web", "--", "sh", "-ec", list)
+	listed := manager.Shoal("exec", "shop_web.1", "--", "sh", "-ec", list)
 	if err := listed.Err(); err != nil {
 		return 0, err
 	}
