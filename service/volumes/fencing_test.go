@@ -168,7 +168,9 @@ func TestHAFailoverWaitsForTheLag(t *testing.T) {
 			w.failsOverBetween(api.DefaultLease, promised, func() {
 				time.Sleep(2 * downAfter)
 				idle := api.Clone(w.volume("data"))
-				idle.Copies = []api.VolumeCopy{{NodeID: "n2", At: idle.Copies[0].At, TriedAt: time.Now().Add(-2 * downAfter), Continuous: true}}
+				idle.Copies = []api.VolumeCopy{
+					{NodeID: "n2", At: idle.Copies[0].At, TriedAt: time.Now().Add(-2 * downAfter), Continuous: true},
+				}
 				w.Put(idle)
 			})
 		},
