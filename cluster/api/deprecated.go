@@ -154,3 +154,8 @@ func (s *Service) SetUpdate(u *swarm.UpdateStatus, reason Reason) {
 //
 // Deprecated: Use SetRollouts.
 func (s *Service) ClearUpdate() { s.SetRollouts(nil) }
+
+// Exclusive is the same as NeedsLease.
+//
+// Deprecated: The writers of a highly available volume can run at the same time. Use NeedsLease or HasExclusiveLabel.
+func Exclusive(spec *swarm.ServiceSpec) bool { return NeedsLease(spec) }

@@ -28,7 +28,7 @@ const (
 // to an exclusive spec, and to a spec that writes a highly available volume. The leader and the node both ask this of
 // a task's revision, so every release must give the same answer.
 func NeedsLease(spec *swarm.ServiceSpec) bool {
-	return Exclusive(spec) || HAVolume(spec) != ""
+	return HasExclusiveLabel(spec) || HAVolume(spec) != ""
 }
 
 // ExclusiveCause names the label because of which a spec needs a lease, for messages.
@@ -39,8 +39,8 @@ func ExclusiveCause(spec *swarm.ServiceSpec) string {
 	return ExclusiveLabel
 }
 
-// Exclusive reports whether at most one task of a spec may run at any moment, including one-off tasks.
-func Exclusive(spec *swarm.ServiceSpec) bool {
+// HasExclusiveLabel reports whether at most one task of a spec may run at any moment, including one-off tasks.
+func HasExclusiveLabel(spec *swarm.ServiceSpec) bool {
 	value, ok := spec.Labels[ExclusiveLabel]
 	if !ok {
 		return false

@@ -41,7 +41,7 @@ func WhyConcurrent(s *swarm.ServiceSpec) string {
 // writer of a highly available volume is exclusive without the label. That depends on the service and not on the
 // revision, because scaling replaces no task.
 func (p *serviceView) isExclusive(spec *swarm.ServiceSpec) bool {
-	if api.Exclusive(spec) {
+	if api.HasExclusiveLabel(spec) {
 		return true
 	}
 	if api.HAVolume(spec) == "" || p.service == nil || sharesLease(&p.service.Spec) {

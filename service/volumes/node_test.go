@@ -168,7 +168,7 @@ func (n *node) next(ctx context.Context, v *store.View) func() {
 		if n.containers[t.ID] == nil {
 			n.containers[t.ID] = &container{
 				mounts: api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot), volumes: t.HomeVolumes(), service: r.Spec.Name,
-				exclusive: api.Exclusive(&r.Spec), fenced: api.NeedsLease(&r.Spec), writesHA: api.HAVolume(&r.Spec) != "",
+				exclusive: api.HasExclusiveLabel(&r.Spec), fenced: api.NeedsLease(&r.Spec), writesHA: api.HAVolume(&r.Spec) != "",
 			}
 			if api.Terminal(t.Status.State) { // record the exit, so that a later restore of the cluster does not start the task again
 				n.containers[t.ID].status, n.containers[t.ID].reported = t.Status, t.Status.State

@@ -41,7 +41,7 @@ func (o *outcome) advise(s *stack, services []*api.Service) string {
 		return o.adviseOnDelay(data)
 	case len(data) > 0:
 		return o.adviseOnLabels(data)
-	case first.ID != services[0].ID || api.Exclusive(&first.Spec):
+	case first.ID != services[0].ID || api.HasExclusiveLabel(&first.Spec):
 		return ""
 	case api.WritesMounts(&first.Spec):
 		return "" // Another replica would be a second writer, and a move would leave the files behind.

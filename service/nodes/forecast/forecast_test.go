@@ -52,7 +52,7 @@ func (w world) run(name string, nodes []int, changes ...func(*swarm.ServiceSpec)
 	for i, node := range nodes {
 		w.Put(&api.Task{
 			Meta: api.Meta{ID: api.NewID()}, ServiceID: s.ID, Revision: s.Revision, Slot: i + 1, NodeID: fmt.Sprint("node", node),
-			DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}, Leased: api.Exclusive(&spec),
+			DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}, Leased: api.HasExclusiveLabel(&spec),
 		})
 	}
 	return s

@@ -49,7 +49,7 @@ func validateBefore(s *swarm.ServiceSpec) error {
 // noOneOff explains why no one-off command can run alongside the tasks of a spec, and what to do instead. It
 // returns "" if a command can run.
 func noOneOff(s *swarm.ServiceSpec) string {
-	if api.Exclusive(s) {
+	if api.HasExclusiveLabel(s) {
 		return fmt.Sprintf("has %s, but the command could run at the same time as its only task: "+
 			"run the command inside that task, at its start or with 'shoal exec'", api.ExclusiveLabel)
 	}
@@ -196,7 +196,7 @@ func sameImages(a, b api.ImageSet) bool {
 // startBefore stores the task that runs the pre-deploy command for a revision, and makes the service wait for
 // that task.
 func startBefore(c *control.Control, tx *store.Tx, s, old *api.Service, r *api.Revision) error {
-	if old != nil && api.Exclusive(&old.Spec) {
+	if old != nil && api.HasExclusiveLabel(&old.Spec) {
 		return control.Invalid("label %s: the command would run at the same time as the task of service %s, which has %s: "+
 			"first remove that label in a separate update", api.BeforeLabel, s.Spec.Name, api.ExclusiveLabel)
 	}

@@ -14,7 +14,7 @@ func validateExclusive(s *swarm.ServiceSpec) error {
 	if !api.NeedsLease(s) && s.Labels[api.LeaseLabel] != "" && s.Labels[api.ExclusiveLabel] == "" {
 		return control.Invalid("label %s has no effect without %s=true: add that label, or remove both", api.LeaseLabel, api.ExclusiveLabel)
 	}
-	if !api.Exclusive(s) {
+	if !api.HasExclusiveLabel(s) {
 		return nil
 	}
 	if why := orchestrator.WhyConcurrent(s); why != "" {
@@ -37,12 +37,12 @@ func requireLeaseVersion(v *store.View, spec, old *swarm.ServiceSpec) error {
 // and would run at the same time.
 func refuseExclusiveCanary(v *store.View, spec *swarm.ServiceSpec) error {
 	if of := spec.Labels[api.CanaryOfLabel]; of != "" {
-		if stable, ok := v.Services.One(store.ByName, of); api.Exclusive(spec) || ok && api.Exclusive(&stable.Spec) {
+		if stable, ok := v.Services.One(store.ByName, of); api.HasExclusiveLabel(spec) || ok && api.HasExclusiveLabel(&stable.Spec) {
 			return control.Invalid("label %s: a canary would run at the same time as service %s, but only one task may run at a "+
 				"time: update %[2]s directly", api.ExclusiveLabel, of)
 		}
 	}
-	if !api.Exclusive(spec) {
+	if !api.HasExclusiveLabel(spec) {
 		return nil
 	}
 	if canary, ok := v.Services.One(store.ByCanary, spec.Name); ok {

@@ -158,7 +158,7 @@ func mayRun(c *control.Control, v *store.View, s *api.Service, spec *swarm.Servi
 		}
 	}
 	// Nothing would keep a one-off task apart from a task that starts later.
-	if api.Exclusive(spec) && s.Settings().Stopped {
+	if api.HasExclusiveLabel(spec) && s.Settings().Stopped {
 		return control.Invalid("service %s has %s, which does not allow one-off commands even while the service is stopped: "+
 			"start the service and use 'shoal exec'", s.Spec.Name, api.ExclusiveLabel)
 	}

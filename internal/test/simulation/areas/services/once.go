@@ -12,11 +12,11 @@ import (
 // checkExclusive checks that no container of an exclusive service runs beside a task that has just started. A removed
 // service with the same name counts as the same service.
 func (a *area) checkExclusive(r *play.Run, t *task) {
-	if api.Exclusive(t.spec) {
+	if api.HasExclusiveLabel(t.spec) {
 		r.Reach("checked: an exclusive task started")
 	}
 	rivals := a.tasksWhere(func(o *task) bool {
-		return o != t && o.runs() && o.spec.Name == t.spec.Name && (api.Exclusive(o.spec) || api.Exclusive(t.spec))
+		return o != t && o.runs() && o.spec.Name == t.spec.Name && (api.HasExclusiveLabel(o.spec) || api.HasExclusiveLabel(t.spec))
 	})
 	for _, o := range rivals {
 		_, isMember := a.state.Nodes.Get(o.NodeID)

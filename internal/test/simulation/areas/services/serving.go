@@ -141,7 +141,7 @@ func (a *area) waitsFor(s *api.Service, next, old *task, mustLeave bool) bool {
 	}
 	isUpdate := next.Revision != old.Revision
 	runsAlone := s.Spec.Labels[api.DefaultOrderLabel] != "" && old.Listening != nil && old.Listening.NoPorts
-	if runsAlone || api.Exclusive(next.spec) || api.Exclusive(old.spec) || len(next.PinnedData()) > 0 && next.NodeID == old.NodeID {
+	if runsAlone || api.HasExclusiveLabel(next.spec) || api.HasExclusiveLabel(old.spec) || len(next.PinnedData()) > 0 && next.NodeID == old.NodeID {
 		return isUpdate || mustLeave || old.Leave
 	}
 	noRoomForBoth := next.NodeID == old.NodeID && needsRoom(next.spec)
