@@ -166,6 +166,10 @@ func checkRunVolumes(v *store.View, s *api.Service, spec *swarm.ServiceSpec, o a
 		if vol.Settings().HA && !m.ReadOnly && !slices.Contains(written, m.Name) {
 			return control.Invalid("volume %s has %s, and service %s does not write to it: mount it with :ro", vol.Name, api.HALabel, s.Spec.Name)
 		}
+		isExtra := slices.ContainsFunc(o.Mounts, func(extra mount.Mount) bool { return extra.Target == m.Target })
+		if isExtra && vol.Settings().HA && !m.ReadOnly && !api.NeedsLease(spec) {
+			return control.Invalid("volume %s has %s, but this mount would not be fenced: use its name from the Compose file", vol.Name, api.HALabel)
+		}
 	}
 	return nil
 }
