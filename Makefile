@@ -300,7 +300,7 @@ gcc: # the race detector needs it
 	@scripts/setup.sh gcc /usr/include/stdlib.h=libc6-dev
 
 reflinks: # the tests of volumes make a file system that has them, and an ext4 for write tracking
-	@scripts/setup.sh mkfs.xfs=xfsprogs mkfs.ext4=e2fsprogs
+	@scripts/setup.sh mkfs.xfs=xfsprogs mkfs.btrfs=btrfs-progs mkfs.ext4=e2fsprogs
 
 setup: ## install missing tools for building and testing
 	@scripts/setup.sh

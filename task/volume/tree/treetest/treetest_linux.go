@@ -75,6 +75,19 @@ func Ext4(t *testing.T, options ...string) string {
 	return dir
 }
 
+// Btrfs mounts a subvolume of a new btrfs, as most distributions do, and returns its path.
+func Btrfs(t *testing.T) string {
+	testenv.Need(t, testenv.Root, testenv.Programs("mkfs.btrfs", "btrfs", "mount"))
+	image, dir := Tmpfs(t, "512m")+"/image", t.TempDir()
+	Must(t, os.WriteFile(image, nil, 0o600), os.Truncate(image, 512<<20), exec.Command("mkfs.btrfs", image).Run())
+	err := exec.Command("mount", "-o", "loop", image, dir).Run()
+	testenv.Need(t, testenv.Variant("a kernel with loop devices and btrfs", err == nil))
+	t.Cleanup(func() { Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	Must(t, exec.Command("btrfs", "subvolume", "create", dir+"/sub").Run(), unix.Unmount(dir, 0))
+	Must(t, exec.Command("mount", "-o", "loop,subvol=sub", image, dir).Run())
+	return dir
+}
+
 // NeedTracepoints skips the test unless the kernel has tracepoints, and this process may use them.
 func NeedTracepoints(t testing.TB) {
 	testenv.Need(t, testenv.Root)
