@@ -83,7 +83,7 @@ var clientPackages = []string{
 	"cluster/access", "cluster/backup", "cluster/client", "cluster/endpoint", "cluster/tunnel", "lb/route",
 	"service/rules", "service/health", "service/git", "service/gitcontext", "service/compose", "service/buildcontext", "service/deploy",
 	"service/policy/report", "service/rollout/manage",
-	"task/logstream", "task/volume/backup", "task/volume/target", "task/volume/tree", "task/volume/writes",
+	"task/logstream", "task/volume/backup", "task/volume/fsevents", "task/volume/target", "task/volume/tree", "task/volume/writes",
 	"internal/doctor", "internal/idprovider", "internal/usageview",
 }
 

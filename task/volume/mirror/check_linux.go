@@ -1,13 +1,13 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"shoal/task/volume/tree"
 )
@@ -38,20 +38,62 @@ func (r *Replica) compare(ctx context.Context) (found []tree.File, err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	for i := range max(len(found), len(r.index.files)) {
-		if i >= len(found) {
-			return found, r.markModified(r.index.files[i].Path)
-		} else if i >= len(r.index.files) || !r.unchanged(i, &found[i]) {
-			return found, r.markModified(found[i].Path)
+	rest := found
+	for f, local := range r.index.files.From(tree.Root) {
+		if len(rest) == 0 {
+			return found, r.markModified(f.Path)
 		}
+		if !isUnchanged(f, local, &rest[0]) {
+			break
+		}
+		rest = rest[1:]
+	}
+	if len(rest) > 0 {
+		return found, r.markModified(rest[0].Path)
 	}
 	return found, nil
 }
 
-// unchanged reports whether a file found while walking the directory tree still matches entry i of the index.
-func (r *Replica) unchanged(i int, found *tree.File) bool {
-	f := &r.index.files[i]
-	return f.Path == found.Path && r.index.local[i] == found.Stamp && (found.Kind != tree.Hardlink || f.Target == found.Target)
+// isUnchanged reports whether a file found while walking the directory tree still matches a file of the index.
+func isUnchanged(f *tree.File, local tree.Stamp, found *tree.File) bool {
+	return f.Path == found.Path && local == found.Stamp && (found.Kind != tree.Hardlink || f.Target == found.Target)
+}
+
+// auditSize is the number of files that a repeated round checks, in addition to those that it changes.
+const auditSize = 512
+
+// Recheck makes the next round check all files.
+func (r *Replica) Recheck() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.auditFrom = ""
+}
+
+// audit reports whether the replica has a version, and its next files still have their stamps. The stamp of a directory
+// reveals added files, and replaced hard links.
+func (r *Replica) audit(ctx context.Context) bool {
+	if r.index.version == "" {
+		r.auditFrom = tree.Root // The caller checks all files.
+		return false
+	}
+	dir, err := tree.Open(r.path(dataName))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = dir.Close() }()
+	count := 0
+	for f, local := range r.index.files.From(cmp.Or(r.auditFrom, tree.Root)) {
+		if count == auditSize && r.auditFrom != "" {
+			r.auditFrom = f.Path
+			return true
+		}
+		count++
+		if stamp, err := dir.Stamp(f.Path); err != nil || ctx.Err() != nil || f.Kind != tree.Hardlink && stamp != local {
+			return false
+		}
+	}
+	r.auditFrom = tree.Root
+	return true
 }
 
 // markModified clears the replica's version after an external change, and returns ErrModified. The index stays in
@@ -77,9 +119,10 @@ func (r *Replica) refresh(ctx context.Context) error {
 		r.setIndex(index{})
 		return nil
 	}
-	known := slices.Clone(r.index.files)
-	for i := range known {
-		known[i].Stamp = r.index.local[i]
+	var known []tree.File
+	for f, local := range r.index.files.From(tree.Root) {
+		f.Stamp = local
+		known = append(known, *f)
 	}
 	var blocks blockReader
 	store := func(ctx context.Context, c *tree.Content) ([]tree.Extent, error) {
@@ -91,16 +134,17 @@ func (r *Replica) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	x := index{files: now.Files, local: make([]tree.Stamp, len(now.Files))}
-	for i := range x.files {
-		f := &x.files[i]
+	var x index
+	for i := range now.Files {
+		f := &now.Files[i]
 		if i >= len(found) || found[i].Path != f.Path {
 			return r.markModified(f.Path)
 		}
-		x.local[i], f.Stamp = found[i].Stamp, tree.Stamp{}
-		if old, ok := position(r.index.files, f.Path); ok && r.unchanged(old, &found[i]) {
-			f.Stamp = r.index.files[old].Stamp
+		f.Stamp = tree.Stamp{}
+		if old, local := r.index.files.Get(f.Path); old != nil && isUnchanged(old, local, &found[i]) {
+			f.Stamp = old.Stamp
 		}
+		x.files.Put(f, found[i].Stamp)
 	}
 	r.setIndex(x)
 	return nil

@@ -25,12 +25,12 @@ func (r *Replica) PlanClone(to string) *Clone {
 	if u == nil {
 		return nil
 	}
-	c := &Clone{from: r.path(dataName), to: to, files: u.old}
-	hasLinks := tree.LinkTargets(u.old)
-	for i := range u.old {
-		switch f := &u.old[i]; {
+	c := &Clone{from: r.path(dataName), to: to, files: u.base.Files()}
+	hasLinks := tree.LinkTargets(c.files)
+	for i := range c.files {
+		switch f := &c.files[i]; {
 		case f.Kind != tree.Regular:
-		case find(u.files, f.Path) != nil || u.renamed[f.Path] != "" || hasLinks[f.Path]:
+		case find(u.old, f.Path) == nil || find(u.files, f.Path) != nil || u.renamed[f.Path] != "" || hasLinks[f.Path]:
 			c.copied = append(c.copied, f)
 		default:
 			c.linked = append(c.linked, f)

@@ -34,7 +34,7 @@ func (r *Replica) Commit(version string) error {
 		if err := r.finishDirect(d); err != nil {
 			return err
 		}
-		return r.save(*d.result, version)
+		return r.saveUpdate(d.update, d.local, version)
 	case u == nil:
 		return fmt.Errorf("commit %s: nothing was received", r.dir)
 	}
@@ -81,7 +81,7 @@ func (r *Replica) prepare(u *update, p plan) error {
 			stamp, err := dir.Stamp(u.old[old].Path)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
-			} else if stamp != r.index.local[old] {
+			} else if stamp != u.local[old] {
 				return r.markModified(u.old[old].Path)
 			}
 		}
@@ -107,10 +107,11 @@ func (r *Replica) recover() error {
 		return err
 	}
 	version, pending := strings.CutPrefix(string(commit), r.commitPrefix())
-	if !pending || len(r.index.local) == 0 {
+	storedRoot, stamp := r.index.files.Get(tree.Root)
+	if !pending || storedRoot == nil {
 		return nil
 	}
-	if root, err := r.rootStamp(); err != nil || root.Inode != r.index.local[0].Inode {
+	if root, err := r.rootStamp(); err != nil || root.Inode != stamp.Inode {
 		return err // the journal belongs to a different directory tree
 	}
 	u, err := r.readJournal(new(fileWriter))
@@ -131,7 +132,7 @@ func (r *Replica) replay(u *update, p plan, version string) error {
 		return err
 	}
 	defer dir.Close()
-	x, err := r.apply(dir, u, p, r.index.local, false, func() error {
+	local, err := r.apply(dir, u, p, false, func() error {
 		if len(u.written) == 0 {
 			return nil
 		}
@@ -150,7 +151,7 @@ func (r *Replica) replay(u *update, p plan, version string) error {
 		return cmp.Or(Release(r.dir), err)
 	}
 	if err == nil {
-		err = r.save(x, version)
+		err = r.saveUpdate(u, local, version)
 	}
 	if err != nil {
 		return fmt.Errorf("%s is inconsistent until its commit has finished: %w", r.dir, err)

@@ -33,8 +33,8 @@ const (
 	frameFile    // a file's path and size, and whether the file starts empty; followed by hole and data frames
 	frameHole    // the offset and length of a hole in a sparse file
 	frameData    // a list of file extents, whose data follows the frame
-	// at the end of an index: the version and the longest path; at the end of a response: the digest of the
-	// directory tree, the pause duration, and whether the data may be incomplete
+	// at the end of an index: the version, the longest path, and whether the node knows tree.Totals.Sum; at the end of a response:
+	// the digest of the directory tree, the pause duration, whether the data may be incomplete, and whether the digest is that sum
 	frameEnd
 	frameError // the error that made the sender abort
 	// a path that no longer exists in the new directory tree, and the new name of that file; a frameFile may follow
@@ -88,6 +88,16 @@ func appendUints(b []byte, numbers ...uint64) []byte {
 	}
 	return b
 }
+
+func flag(isSet bool) uint64 {
+	if isSet {
+		return 1
+	}
+	return 0
+}
+
+// optionalFlag reads a flag that earlier releases do not send.
+func (r *frameReader) optionalFlag() bool { return len(r.Rest) > 0 && r.number() == 1 }
 
 // frameReader reads frames. The embedded Decoder holds the body of the most recently read frame.
 type frameReader struct {

@@ -1,9 +1,9 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"io"
 
 	"shoal/task/volume/tree"
 )
@@ -15,28 +15,27 @@ var ErrOutdated = errors.New("the volume replica does not have the data of the l
 type History struct {
 	// Hashes, if set, spares the sender from reading the ranges that were not written.
 	Hashes *tree.HashCache
+	// Baseline has the files that the replica has if it has committed the transfer.
+	Baseline tree.Baseline
 
-	sent     index       // the index that the replica has if it has committed the transfer
-	checked  []tree.File // the files of sent, with the newest stamps
+	limits   tree.Limits
 	warnings []string
 }
 
-// Index returns the checksum for Replica.WriteIndexUnless, or 0 before the first transfer.
-func (h *History) Index() uint64 { return h.sent.sum }
+// Index returns the fingerprint for Replica.WriteIndexUnless.
+func (h *History) Index() uint64 { return fingerprint(h.Baseline.Files()) }
 
-func (h *History) record(s tree.Snapshot, maxPath int) {
-	h.sent = index{files: s.Files, maxPath: maxPath}
-	h.sent.sum, _ = h.sent.write(io.Discard) // Discarding cannot fail.
-	h.checked = s.Files
-	h.warnings = s.Warnings
+// adopt makes the history describe the files of a replica, and reports whether it has done so before.
+func (h *History) adopt(replica *index) (wasCurrent bool) {
+	h.limits = replica.limits()
+	if cmp.Or(replica.omitted, fingerprint(&replica.files)) == h.Index() {
+		return true
+	}
+	h.Baseline.Reset(&replica.files)
+	return false
 }
 
 // Unchanged reports whether dir still has the content that was last sent. It needs neither a pause nor the replica.
 func (h *History) Unchanged(ctx context.Context, dir string) (bool, error) {
-	options := tree.Options{Known: h.checked, Hashes: h.Hashes, SkipUnsupported: true, Limits: h.sent.limits()}
-	files, ok, err := tree.Unchanged(ctx, dir, options)
-	if ok {
-		h.checked = files
-	}
-	return ok, err
+	return tree.Unchanged(ctx, dir, tree.Options{Baseline: &h.Baseline, Hashes: h.Hashes, SkipUnsupported: true, Limits: h.limits})
 }

@@ -1,14 +1,11 @@
 package mirror
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"path"
 	"slices"
 	"strings"
-
-	"github.com/zeebo/xxh3"
 
 	"shoal/task/volume/tree"
 )
@@ -16,16 +13,17 @@ import (
 // index lists the files that a replica has.
 type index struct {
 	version string
-	// files is sorted by path. Each file has the stamp (inode, size and timestamps, used to detect changes)
-	// that it had at the source.
-	files []tree.File
-	// local holds the stamps (inode, size and timestamps, used to detect changes) that the same files have in
-	// the replica. They are not sent to the source.
-	local    []tree.Stamp
-	sum      uint64   // the checksum of the stream that the index was read from or saved to
-	omitted  uint64   // if not 0, the stream has no files, and stands for the index with this checksum
-	maxPath  int      // the maximum path length that the node that wrote the stream accepts
-	warnings []string // the warnings of the commit that produced this index; not saved
+	// files has the stamps (inode, size and timestamps, used to detect changes) that the files had at the source. Its local stamps
+	// are those of the replica's own files, and are not sent to the source.
+	files    tree.Catalog
+	knowsSum bool // the node that wrote the stream accepts tree.Totals.Sum as a digest; false before api.Version06
+	// room is how many more entries and extents may be appended to the stored index before it is written anew.
+	room        int
+	hasAppendix bool
+	sum         uint64   // the checksum of the stream that the index was read from or saved to
+	omitted     uint64   // if not 0, the stream has no files, and stands for the files with this fingerprint
+	maxPath     int      // the maximum path length that the node that wrote the stream accepts
+	warnings    []string // the warnings of the commit that produced this index; not saved
 }
 
 const (
@@ -40,57 +38,109 @@ func (x *index) limits() tree.Limits {
 	return tree.Limits{Path: x.maxPath, Name: maxName, Reason: "which is the limit until shoal is upgraded on the receiving node"}
 }
 
+// fingerprint identifies the content of files. It is never 0.
+func fingerprint(files *tree.Catalog) uint64 { return files.Totals().Sum | 1 }
+
 // write writes the index to out and returns the checksum of the stream.
-func (x *index) write(out io.Writer) (uint64, error) {
+func (x *index) write(out io.Writer, withLocal bool) (uint64, error) {
 	w := newFrameWriter(out, x.omitted)
-	for i := range x.files {
-		f := &x.files[i]
-		body := tree.AppendStamp(tree.AppendEntry(w.body, &f.Entry), f.Stamp)
-		if x.local != nil {
-			body = tree.AppendStamp(body, x.local[i])
-		}
-		w.frame(frameEntry, body)
-		for part := range slices.Chunk(f.Extents, 4096) {
-			w.frame(frameExtents, tree.AppendExtents(w.body, part))
+	for f, local := range x.files.From(tree.Root) {
+		if withLocal {
+			w.indexEntry(f, f.Stamp, local)
+		} else {
+			w.indexEntry(f, f.Stamp)
 		}
 	}
-	w.frame(frameEnd, appendUints(tree.AppendString(w.body, x.version), tree.MaxPath))
+	return w.endIndex(x.version)
+}
+
+func (w *frameWriter) indexEntry(f *tree.File, stamps ...tree.Stamp) {
+	body := tree.AppendEntry(w.body, &f.Entry)
+	for _, s := range stamps {
+		body = tree.AppendStamp(body, s)
+	}
+	w.frame(frameEntry, body)
+	for part := range slices.Chunk(f.Extents, 4096) {
+		w.frame(frameExtents, tree.AppendExtents(w.body, part))
+	}
+}
+
+func (w *frameWriter) endIndex(version string) (uint64, error) {
+	w.frame(frameEnd, appendUints(tree.AppendString(w.body, version), tree.MaxPath, flag(true)))
 	return w.sum, w.Flush()
 }
 
-func readIndex(in io.Reader) (index, error) {
-	var x index
-	r, err := newFrameReader(in)
-	for err == nil {
-		var kind byte
-		switch kind, err = r.next(); {
-		case err != nil:
-		case kind == frameEntry:
-			if len(x.files) == cap(x.files) { // double the capacity, because append would copy the files four times as often
-				x.files = slices.Grow(x.files, len(x.files))
+// indexEntries reads up to a frameEnd. It passes a removed path as a file without a kind.
+func (r *frameReader) indexEntries(each func(f *tree.File, local tree.Stamp) error) error {
+	kind, err := r.next()
+	for err == nil && kind != frameEnd {
+		var f tree.File
+		var local tree.Stamp
+		if f, err = r.edit(kind); err != nil {
+			return err
+		}
+		if len(r.Rest) > 0 {
+			local = r.Stamp()
+		}
+		for kind, err = r.next(); err == nil && kind == frameExtents; kind, err = r.next() {
+			if f.Extents, err = extend(f.Extents, r.Extents()); err != nil {
+				return err
 			}
-			x.files = append(x.files, tree.File{Entry: r.Entry(), Stamp: r.Stamp()})
-			if len(r.Rest) > 0 {
-				x.local = append(x.local, r.Stamp())
-			}
-		case kind == frameExtents && len(x.files) > 0:
-			f := &x.files[len(x.files)-1]
-			f.Extents, err = extend(f.Extents, r.Extents())
-		case kind == frameEnd:
-			x.version, x.sum = r.String("the version's length", maxVersion), r.sum
-			x.omitted = r.base
-			x.maxPath = oldMaxPath
-			if len(r.Rest) > 0 {
-				x.maxPath = int(min(r.number(), tree.MaxPath))
-			}
-			if err = errors.Join(r.Err, checkTree(x.files)); err == nil {
-				return x, nil
-			}
-		default:
-			err = fmt.Errorf("unexpected frame of kind %d", kind)
+		}
+		if err == nil {
+			err = each(&f, local)
 		}
 	}
-	return index{}, err
+	return err
+}
+
+// edit decodes a frameEntry, or a frameRemove as a file without a kind.
+func (r *frameReader) edit(kind byte) (f tree.File, _ error) {
+	switch kind {
+	case frameEntry:
+		f = tree.File{Entry: r.Entry(), Stamp: r.Stamp()}
+	case frameRemove:
+		f.Path = r.Path()
+	default:
+		return f, fmt.Errorf("unexpected frame of kind %d", kind)
+	}
+	return f, r.Err
+}
+
+func readIndex(in io.Reader) (index, error) {
+	r, err := newFrameReader(in)
+	if err != nil {
+		return index{}, err
+	}
+	return r.index()
+}
+
+func (r *frameReader) index() (index, error) {
+	x := index{omitted: r.base, maxPath: oldMaxPath}
+	checker := treeChecker{find: func(path string) *tree.File {
+		f, _ := x.files.Get(path)
+		return f
+	}}
+	err := r.indexEntries(func(f *tree.File, local tree.Stamp) error {
+		err := checker.check(f)
+		if err == nil {
+			x.files.Put(f, local)
+		}
+		return err
+	})
+	if err != nil {
+		return index{}, err
+	}
+	x.version = r.String("the version's length", maxVersion)
+	x.sum = r.sum
+	if len(r.Rest) > 0 {
+		x.maxPath = int(min(r.number(), tree.MaxPath))
+	}
+	x.knowsSum = r.optionalFlag()
+	if r.Err != nil {
+		return index{}, r.Err
+	}
+	return x, nil
 }
 
 // extend appends more to extents. It returns an error unless the new extents come after the existing ones.
@@ -118,53 +168,69 @@ func position(files []tree.File, path string) (int, bool) {
 
 // checkTree returns an error unless the list of files describes a valid directory tree.
 func checkTree(files []tree.File) error {
-	var above []string // the parent directories of the current file
+	checker := treeChecker{find: func(path string) *tree.File { return find(files, path) }}
 	for i := range files {
-		f := &files[i]
-		for parent := tree.Parent(f.Path); len(above) > 0 && above[len(above)-1] != parent; {
-			above = above[:len(above)-1]
-		}
-		switch {
-		case i > 0 && tree.ComparePaths(files[i-1].Path, f.Path) >= 0:
-			return fmt.Errorf("%q is out of order", f.Path)
-		case len(above) == 0 && f.Path != tree.Root:
-			return fmt.Errorf("%q is in no directory", f.Path)
-		case len(path.Base(f.Path)) > maxName:
-			return fmt.Errorf("the name of %q has more than %d bytes", f.Path, maxName)
-		case f.Kind == tree.Symlink && (f.Target == "" || strings.Contains(f.Target, "\x00")):
-			return fmt.Errorf("%q cannot be a symlink to %q", f.Path, f.Target)
-		case len(f.Extents) > 0 && f.Extents[len(f.Extents)-1].End() > f.Size:
-			return fmt.Errorf("%q has data after its end", f.Path)
-		case f.Kind == tree.Directory:
-			above = append(above, f.Path)
-		case f.Kind == tree.Hardlink:
-			if to := find(files[:i], f.Target); to == nil || to.Kind == tree.Directory || to.Kind == tree.Hardlink {
-				return fmt.Errorf("%q cannot be a hard link to %q", f.Path, f.Target)
-			}
+		if err := checker.check(&files[i]); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// digest returns a hash of a file tree, which lets the sender and the receiver confirm that they have the same tree.
-func digest(files []tree.File) uint64 {
-	var sum uint64
-	var b []byte
-	for i := range files {
-		b = tree.AppendEntry(b[:0], &files[i].Entry)
-		sum = xxh3.HashSeed(b, sum)
-		for part := range slices.Chunk(files[i].Extents, 4096) {
-			b = tree.AppendExtents(b[:0], part)
-			sum = xxh3.HashSeed(b, sum)
+// treeChecker checks the files of a tree one at a time.
+type treeChecker struct {
+	find  func(path string) *tree.File
+	last  string
+	above []string // the parent directories of the last file
+}
+
+func (c *treeChecker) check(f *tree.File) error {
+	for parent := tree.Parent(f.Path); len(c.above) > 0 && c.above[len(c.above)-1] != parent; {
+		c.above = c.above[:len(c.above)-1]
+	}
+	switch {
+	case f.Kind == 0:
+		return fmt.Errorf("%q has no kind", f.Path)
+	case c.last != "" && tree.ComparePaths(c.last, f.Path) >= 0:
+		return fmt.Errorf("%q is out of order", f.Path)
+	case len(c.above) == 0 && f.Path != tree.Root:
+		return fmt.Errorf("%q is in no directory", f.Path)
+	case len(path.Base(f.Path)) > maxName:
+		return fmt.Errorf("the name of %q has more than %d bytes", f.Path, maxName)
+	case f.Kind == tree.Symlink && (f.Target == "" || strings.Contains(f.Target, "\x00")):
+		return fmt.Errorf("%q cannot be a symlink to %q", f.Path, f.Target)
+	case len(f.Extents) > 0 && f.Extents[len(f.Extents)-1].End() > f.Size:
+		return fmt.Errorf("%q has data after its end", f.Path)
+	case f.Kind == tree.Directory:
+		c.above = append(c.above, f.Path)
+	case f.Kind == tree.Hardlink:
+		to := c.find(f.Target)
+		if to == nil || to.Kind == tree.Directory || to.Kind == tree.Hardlink || tree.ComparePaths(to.Path, f.Path) > 0 {
+			return fmt.Errorf("%q cannot be a hard link to %q", f.Path, f.Target)
 		}
+	}
+	c.last = f.Path
+	return nil
+}
+
+// digest returns a hash of the tree that results if files replace the part old of base. It lets the sender and the receiver
+// confirm that they have the same tree. Unlike tree.Totals.Sum, it reads all entries, and is known to all releases.
+func digest(base *tree.Catalog, old, files []tree.File) (sum uint64) {
+	for f := range base.From(tree.Root) {
+		for ; len(files) > 0 && tree.ComparePaths(files[0].Path, f.Path) < 0; files = files[1:] {
+			sum = files[0].Digest(sum)
+		}
+		if len(old) > 0 && old[0].Path == f.Path {
+			old = old[1:]
+		} else {
+			sum = f.Digest(sum)
+		}
+	}
+	for i := range files {
+		sum = files[i].Digest(sum)
 	}
 	return sum
 }
 
 // size returns the number of entries below the root, and the sum of their sizes.
-func size(files []tree.File) (count int, bytes int64) {
-	for i := range files {
-		bytes += files[i].Size
-	}
-	return max(len(files)-1, 0), bytes
-}
+func size(t tree.Totals) (count int, bytes int64) { return max(t.Entries-1, 0), t.Bytes }

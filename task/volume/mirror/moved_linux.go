@@ -12,7 +12,8 @@ import (
 // stores the new stamps. All stamps change when an operator copies Docker's data directory to another disk. The replica
 // may be the only data left, so it must not lose its version because of that. verifyMoved reads all the data.
 func (r *Replica) verifyMoved() (bool, error) {
-	known := slices.Clone(r.index.files)
+	stored := r.index.files.Files()
+	known := slices.Clone(stored)
 	for i := range known {
 		known[i].Stamp = tree.Stamp{} // Without a stamp, Capture compares the file's content.
 	}
@@ -37,15 +38,15 @@ func (r *Replica) verifyMoved() (bool, error) {
 	if errors.Is(err, ErrModified) {
 		return false, nil
 	}
-	isSame := func(a, b tree.File) bool { return a.Equal(&b.Entry) && slices.Equal(a.Extents, b.Extents) }
-	if err != nil || !slices.EqualFunc(now.Files, r.index.files, isSame) {
+	isSame := func(a, b tree.File) bool { return a.HasSameContent(&b) }
+	if err != nil || !slices.EqualFunc(now.Files, stored, isSame) {
 		return false, err
 	}
 	if err := dir.SyncAll(); err != nil {
 		return false, err
 	}
 	for i := range found {
-		r.index.local[i] = found[i].Stamp
+		r.index.files.Put(&stored[i], found[i].Stamp)
 	}
 	return true, r.save(r.index, r.index.version)
 }

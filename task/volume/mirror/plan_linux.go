@@ -71,7 +71,8 @@ func (u *update) plan() plan {
 
 // space estimates how many bytes of disk space the plan, the file content and the new index need.
 func (u *update) space(p plan) int64 {
-	need := int64(len(p.put)) * 4096
+	stored := u.base.Totals()
+	need := int64(len(p.put))*4096 + int64(stored.Entries)*192 + int64(stored.Extents)*24
 	for i := range u.files {
 		need += int64(128 + len(u.files[i].Path) + 24*len(u.files[i].Extents))
 	}
@@ -91,31 +92,30 @@ func (u *update) space(p plan) int64 {
 	return need
 }
 
-// apply performs the planned file changes in the directory dir and returns the replica's new file index. It
+// apply performs the planned file changes in the directory dir and returns the stamps of u.files in dir. It
 // removes files, calls the function content to write file data, and then creates or updates the entries. When
 // apply returns, the changes are synced to disk. If syncAll is true, the unchanged files are synced too.
-// local holds the change-detection stamps that the old files had in dir.
-func (r *Replica) apply(dir *tree.Dir, u *update, p plan, local []tree.Stamp, syncAll bool, content func() error) (index, error) {
+func (r *Replica) apply(dir *tree.Dir, u *update, p plan, syncAll bool, content func() error) ([]tree.Stamp, error) {
 	for from, to := range u.renamed { // rename files before their old names are removed
 		r.step()
 		if err := dir.Rename(from, to); err != nil {
-			return index{}, err
+			return nil, err
 		}
 	}
 	for _, path := range p.remove {
 		r.step()
 		if err := dir.Remove(path); err != nil {
-			return index{}, err
+			return nil, err
 		}
 	}
 	if err := content(); err != nil {
-		return index{}, err
+		return nil, err
 	}
 	if err := r.put(dir, u, p.put); err != nil {
-		return index{}, err
+		return nil, err
 	}
 	syncAll = syncAll || len(p.put) > maxIndividualSyncs
-	x := index{files: u.files, warnings: u.skipped.List(), local: make([]tree.Stamp, len(u.files))}
+	local := make([]tree.Stamp, len(u.files))
 	for i, old, put := 0, 0, p.put; i < len(u.files); i++ {
 		f := &u.files[i]
 		if len(put) == 0 || put[0] != i {
@@ -124,24 +124,24 @@ func (r *Replica) apply(dir *tree.Dir, u *update, p plan, local []tree.Stamp, sy
 			for u.old[old].Path != f.Path {
 				old++
 			}
-			x.local[i] = local[old]
+			local[i] = u.local[old]
 			continue
 		}
 		var err error
 		if put = put[1:]; f.Kind != tree.Hardlink {
-			x.local[i], err = dir.Stamp(f.Path)
+			local[i], err = dir.Stamp(f.Path)
 		}
 		if err == nil && !syncAll {
 			err = dir.Sync(f.Path)
 		}
 		if err != nil {
-			return index{}, err
+			return nil, err
 		}
 	}
 	if syncAll {
-		return x, dir.SyncAll()
+		return local, dir.SyncAll()
 	}
-	return x, nil
+	return local, nil
 }
 
 // put creates or updates the files at the given positions, in the order that Dir.Put requires.

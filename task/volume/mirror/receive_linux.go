@@ -20,6 +20,7 @@ func (r *Replica) WriteIndex(ctx context.Context, w io.Writer) error {
 }
 
 // WriteIndexUnless is like WriteIndex, but only confirms an index that the sender already has. See History.Index.
+// Repeated calls check only some of the files each; see Recheck.
 func (r *Replica) WriteIndexUnless(ctx context.Context, w io.Writer, senderHas uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -27,19 +28,18 @@ func (r *Replica) WriteIndexUnless(ctx context.Context, w io.Writer, senderHas u
 		return r.failed
 	}
 	r.offered, r.received, r.direct = 0, nil, nil
-	err := r.refresh(ctx)
-	if err != nil {
-		return err
-	}
-	x := index{files: r.index.files}
-	if senderHas != 0 {
-		if sum, _ := x.write(io.Discard); sum == senderHas { // Discarding cannot fail.
-			r.offered = sum
-			_, err = (&index{omitted: sum}).write(w)
+	if senderHas == 0 || !r.audit(ctx) {
+		if err := r.refresh(ctx); err != nil {
 			return err
 		}
 	}
-	r.offered, err = x.write(w)
+	var err error
+	if senderHas == fingerprint(&r.index.files) {
+		r.offered = senderHas
+		_, err = (&index{omitted: senderHas}).write(w, false)
+	} else {
+		r.offered, err = (&index{files: r.index.files}).write(w, false)
+	}
 	return err
 }
 
@@ -115,7 +115,7 @@ func (r *Replica) receiveDirectly(ctx context.Context, frames *frameReader, o Re
 	if err != nil {
 		return nil, err
 	}
-	d := &direct{update: u, plan: u.plan(), local: r.index.local}
+	d := &direct{update: u, plan: u.plan()}
 	// Files are removed only by Commit, because the caller may want to keep them if the tree has shrunk.
 	if len(d.plan.remove) == 0 {
 		if err := r.finishDirect(d); err != nil {
@@ -130,16 +130,13 @@ func (r *Replica) receiveDirectly(ctx context.Context, frames *frameReader, o Re
 type direct struct {
 	update *update
 	plan   plan
-	// local holds the stamps (inode, size and timestamps, used to detect changes) that the replica's files
-	// had before the update.
-	local  []tree.Stamp
-	result *index // set when the plan has been applied
+	local  []tree.Stamp // the result of apply; set when the plan has been applied
 }
 
 // finishDirect applies the remaining changes of an update whose file content was written straight into the
 // replica, unless they have already been applied.
 func (r *Replica) finishDirect(d *direct) error {
-	if d.result != nil {
+	if d.local != nil {
 		return nil
 	}
 	dir, err := tree.Open(r.path(dataName))
@@ -148,9 +145,9 @@ func (r *Replica) finishDirect(d *direct) error {
 	}
 	defer dir.Close()
 	syncAll := len(d.update.old) > 0 // files left by an interrupted transfer may not be synced to disk yet
-	x, err := r.apply(dir, d.update, d.plan, d.local, syncAll, func() error { return nil })
+	local, err := r.apply(dir, d.update, d.plan, syncAll, func() error { return nil })
 	if err == nil {
-		d.result = &x
+		d.local = local
 	}
 	return err
 }

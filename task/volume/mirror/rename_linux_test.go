@@ -29,7 +29,7 @@ func renaming(t *testing.T, dir string) (p *pair, trees map[string][]string, tra
 	// The inodes are only recorded once the file timestamp clock has ticked.
 	for begin := time.Now(); ; {
 		p.sync("old")
-		if !slices.ContainsFunc(p.index.files, func(f tree.File) bool { return f.Kind == tree.Regular && f.Stamp.Inode == 0 }) {
+		if !slices.ContainsFunc(p.index.files.Files(), func(f tree.File) bool { return f.Kind == tree.Regular && f.Stamp.Inode == 0 }) {
 			break
 		}
 		testenv.Need(t, testenv.Variant("a file system with reliable timestamps", time.Since(begin) <= 5*time.Second))

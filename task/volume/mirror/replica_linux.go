@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -37,6 +36,10 @@ type Replica struct {
 	received *update // the update that Receive wrote to the journal
 	direct   *direct // the update that Receive wrote straight into the tree
 	failed   error   // the error of a partly applied commit, which only Open can finish
+	// indexStamp is the stamp of the index file after the last change by this Replica.
+	indexStamp tree.Stamp
+	// auditFrom is the path at which the next audit begins. If it is empty, the audit checks all files.
+	auditFrom string
 }
 
 // State describes the content of a replica.
@@ -58,7 +61,7 @@ func open(dir string, step func()) (*Replica, error) {
 	r := &Replica{dir: dir, step: step}
 	saved, err := os.Open(r.path(indexName))
 	if err == nil {
-		r.index, err = readIndex(saved)
+		r.index, err = readStoredIndex(saved)
 		saved.Close()
 	}
 	// A corrupt index only means that the version is lost. An index that cannot be read right now may be
@@ -73,8 +76,9 @@ func open(dir string, step func()) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	isValid := len(r.index.local) > 0 && len(r.index.local) == len(r.index.files) && root != tree.Stamp{}
-	if isValid && !r.index.local[0].Matches(root) {
+	_, storedRoot := r.index.files.Get(tree.Root)
+	isValid := storedRoot != tree.Stamp{} && root != tree.Stamp{}
+	if isValid && storedRoot != root {
 		if isValid, err = r.verifyMoved(); err != nil {
 			return nil, err
 		}
@@ -113,23 +117,10 @@ func (r *Replica) path(name string) string { return filepath.Join(r.dir, name) }
 
 func (r *Replica) setIndex(x index) {
 	s := State{Version: x.version}
-	s.Files, s.Bytes = size(x.files)
+	s.Files, s.Bytes = size(x.files.Totals())
 	r.index = x
+	r.indexStamp = r.stampOfIndex()
 	r.state.Store(&s)
-}
-
-// save writes the index, which gives the tree a version. The tree must already be synced to disk.
-func (r *Replica) save(x index, version string) error {
-	r.step()
-	x.version = version
-	err := atomicfile.WriteWith(r.path(indexName), 0o600, func(w io.Writer) (err error) {
-		x.sum, err = x.write(w)
-		return err
-	})
-	if err == nil {
-		r.setIndex(x)
-	}
-	return err
 }
 
 // Release discards the version of the replica in dir, and leaves dir/data unchanged if it exists. A Replica
@@ -215,7 +206,7 @@ func (r *Replica) Sizes() (now, next Size) {
 		now = Size{Files: int64(state.Files), Bytes: state.Bytes}
 		return now, now
 	}
-	files, bytes := size(u.old)
+	files, bytes := size(u.base.Totals())
 	now = Size{Files: int64(files), Bytes: bytes}
 	next = Size{Files: int64(u.stats.Files), Bytes: u.stats.Bytes}
 	return now, next

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,17 +15,20 @@ type Stats struct {
 	Files int           // the number of entries of all kinds in the tree, excluding its root
 	Bytes int64         // the total size of the entries, including holes in sparse files
 	Sent  int64         // the bytes of file data that were transferred
+	Edits int           // the number of entries that were added, changed or removed
 	Pause time.Duration // how long the source's writers were paused
 	// Warnings lists what was skipped because of SendOptions.SkipUnsupported. It is only set for the sender.
 	Warnings []string
 }
 
-// SendOptions are the options for sending a directory's changes to a replica. Pause, Busy and SpoolDir
+// SendOptions are the options for sending a directory's changes to a replica. The fields up to SpoolDir
 // control how a directory that is in use is read; see tree.Options.
 type SendOptions struct {
-	Pause    tree.PauseFunc
-	Busy     bool
-	SpoolDir string
+	Pause      tree.PauseFunc
+	Gather     func(context.Context) error
+	CheckPause func(context.Context, time.Duration) error
+	Busy       bool
+	SpoolDir   string
 	// SkipUnsupported skips entries that exceed the limits and extended attributes that the receiver cannot
 	// store, and copies the rest of the tree. See Stats.Warnings and Replica.Warnings. Without this option,
 	// the round fails. It must not be set for a volume move.
@@ -43,11 +47,7 @@ type SendOptions struct {
 // nothing while the writers of dir are paused. Canceling ctx does not interrupt a blocked read or write.
 func Send(ctx context.Context, w io.Writer, index io.Reader, dir string, o SendOptions) (Stats, error) {
 	known, err := readIndex(index)
-	if o.History != nil && known.omitted != 0 && known.omitted == o.History.Index() {
-		known.files = o.History.sent.files
-		known.sum = known.omitted
-	}
-	s := sender{w: newFrameWriter(w, known.sum), progress: o.Progress}
+	s := sender{w: newFrameWriter(w, cmp.Or(known.omitted, known.sum)), progress: o.Progress}
 	if err != nil {
 		err = fmt.Errorf("read the index of the copy: %w", err)
 	} else {
@@ -70,23 +70,24 @@ type sender struct {
 
 // capture takes a snapshot of dir, and sends the file content that the replica does not have.
 func (s *sender) capture(ctx context.Context, replica index, dir string, o SendOptions) (tree.Snapshot, error) {
+	wasCurrent := o.History.adopt(&replica)
 	if o.Verify {
-		if digest(replica.files) != digest(o.History.sent.files) {
+		if !wasCurrent {
 			return tree.Snapshot{}, ErrOutdated
 		}
-		return tree.Snapshot{Files: o.History.checked, Warnings: o.History.warnings}, nil
+		return tree.Snapshot{Warnings: o.History.warnings}, nil
 	}
 	options := tree.Options{
-		Known:           replica.files,
+		Baseline:        &o.History.Baseline,
+		Hashes:          o.History.Hashes,
+		Gather:          o.Gather,
+		CheckPause:      o.CheckPause,
 		Store:           s.store,
 		Busy:            o.Busy,
 		Renames:         true,
 		SpoolDir:        o.SpoolDir,
 		SkipUnsupported: o.SkipUnsupported,
 		Limits:          replica.limits(),
-	}
-	if o.History != nil {
-		options.Hashes = o.History.Hashes
 	}
 	if o.Pause != nil {
 		options.Pause = func(ctx context.Context) (func() error, error) {
@@ -100,37 +101,36 @@ func (s *sender) capture(ctx context.Context, replica index, dir string, o SendO
 }
 
 func (s *sender) send(ctx context.Context, replica index, dir string, o SendOptions) error {
+	isIncremental := o.History != nil && replica.knowsSum
+	if o.History == nil {
+		o.History = new(History)
+	}
 	snapshot, err := s.capture(ctx, replica, dir, o)
 	if err != nil {
 		return err
 	}
-	if o.History != nil {
-		o.History.record(snapshot, replica.maxPath)
-	}
-	known := replica.files
-	for i := range snapshot.Files {
-		f := &snapshot.Files[i]
-		for ; len(known) > 0 && tree.ComparePaths(known[0].Path, f.Path) < 0; known = known[1:] {
-			s.w.frame(frameRemove, tree.AppendString(s.w.body, known[0].Path))
-		}
-		if len(known) == 0 || known[0].Stamp != f.Stamp || !known[0].Equal(&f.Entry) {
+	for path, i := range tree.Differences(snapshot.Replaced, snapshot.Files) {
+		s.stats.Edits++
+		if i < 0 {
+			s.w.frame(frameRemove, tree.AppendString(s.w.body, path))
+		} else {
+			f := &snapshot.Files[i]
 			s.w.frame(frameEntry, tree.AppendStamp(tree.AppendEntry(s.w.body, &f.Entry), f.Stamp))
 		}
-		if len(known) > 0 && known[0].Path == f.Path {
-			known = known[1:]
-		}
 	}
-	for _, f := range known {
-		s.w.frame(frameRemove, tree.AppendString(s.w.body, f.Path))
+	if !o.Verify {
+		o.History.Baseline.Advance(snapshot)
+		o.History.warnings = snapshot.Warnings
 	}
-	s.stats.Files, s.stats.Bytes = size(snapshot.Files)
+	files := o.History.Baseline.Files()
+	s.stats.Files, s.stats.Bytes = size(files.Totals())
 	s.stats.Pause = snapshot.Pause
 	s.stats.Warnings = snapshot.Warnings
-	var maySkip uint64
-	if o.SkipUnsupported {
-		maySkip = 1
+	sum := files.Totals().Sum
+	if !isIncremental {
+		sum = digest(files, nil, nil)
 	}
-	s.w.frame(frameEnd, appendUints(s.w.body, digest(snapshot.Files), uint64(snapshot.Pause), maySkip))
+	s.w.frame(frameEnd, appendUints(s.w.body, sum, uint64(snapshot.Pause), flag(o.SkipUnsupported), flag(isIncremental)))
 	return nil
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"shoal/task/volume/tree"
@@ -11,13 +13,16 @@ import (
 
 // update holds the changes that the sender's response makes to a replica.
 type update struct {
-	old   []tree.File
-	files []tree.File // the new tree
+	base tree.Catalog // all files of the replica
+	// old and files are the part of the tree that the update affects, before and after it. Each is a valid tree; see selectAffected.
+	old, files []tree.File
+	local      []tree.Stamp // the stamps that the files of old have in the replica
+	// isIncremental is set if the sender repeats its transfers, so that none should take time for the unchanged files.
+	isIncremental bool
 	// the extents of the files that the response wrote to, including files that were later removed
 	written map[string][]tree.Extent
 	changed []string          // paths that are new, were removed, or have changed metadata
 	renamed map[string]string // maps old names to new names; the new names are also in written
-	linked  map[string]bool   // the old files that have hard links; set at the first rename
 	stats   Stats
 	// maySkip is true if extended attributes that the replica cannot store are skipped instead of causing an
 	// error; see SendOptions.SkipUnsupported.
@@ -26,9 +31,9 @@ type update struct {
 }
 
 // readUpdate reads and validates the sender's response, and passes file content on to w.
-func readUpdate(ctx context.Context, r *frameReader, old []tree.File, w *fileWriter, progress func(int64)) (u *update, err error) {
+func readUpdate(ctx context.Context, r *frameReader, base tree.Catalog, w *fileWriter, progress func(int64)) (u *update, err error) {
 	defer func() { err = errors.Join(err, w.close()) }()
-	u = &update{old: old, files: make([]tree.File, 0, len(old)), written: map[string][]tree.Extent{}}
+	u = &update{base: base, renamed: map[string]string{}, written: map[string][]tree.Extent{}}
 	kind, err := r.next()
 	for err == nil && (kind == frameFile || kind == frameRename) {
 		if kind == frameFile {
@@ -37,13 +42,73 @@ func readUpdate(ctx context.Context, r *frameReader, old []tree.File, w *fileWri
 			kind, err = u.readRename(r, w)
 		}
 	}
-	for ; err == nil && (kind == frameEntry || kind == frameRemove); kind, err = r.next() {
-		var f tree.File
-		if kind == frameEntry {
-			f = tree.File{Entry: r.Entry(), Stamp: r.Stamp()}
-		} else {
-			f.Path = r.Path()
+	var edits []tree.File
+	for ; err == nil && kind != frameEnd; kind, err = r.next() {
+		f, err := r.edit(kind)
+		if err != nil {
+			return nil, err
 		}
+		edits = append(edits, f)
+	}
+	if err != nil {
+		return nil, err
+	}
+	u.stats.Edits = len(edits)
+	u.selectAffected(edits)
+	if err := u.merge(edits); err != nil {
+		return nil, err
+	}
+	return u, u.finish(r)
+}
+
+// selectAffected sets u.old to the files that the response names, with all their hard links and parent directories, and with
+// the contents of directories that it replaces. The update can be checked and applied without looking at any other file.
+func (u *update) selectAffected(edits []tree.File) {
+	if u.base.Totals().Entries == 0 {
+		return
+	}
+	affected := map[string]bool{}
+	var add func(paths ...string)
+	add = func(paths ...string) {
+		for _, path := range paths {
+			if !affected[path] {
+				affected[path] = true
+				add(tree.Parent(path))
+				add(u.base.Linked(path)...)
+			}
+		}
+	}
+	add(tree.Root)
+	for i := range edits {
+		f := &edits[i]
+		add(f.Path)
+		if f.Kind != tree.Directory {
+			add(u.base.Below(f.Path)...)
+		}
+		if f.Kind == tree.Hardlink {
+			add(f.Target)
+		}
+	}
+	for path := range u.written {
+		add(path)
+		add(u.base.Below(path)...)
+	}
+	for from := range u.renamed {
+		add(from)
+	}
+	for _, path := range slices.SortedFunc(maps.Keys(affected), tree.ComparePaths) {
+		if f, local := u.base.Get(path); f != nil {
+			u.old = append(u.old, *f)
+			u.local = append(u.local, local)
+		}
+	}
+}
+
+// merge sets u.files to the result of the edits. An edit without a kind removes its path.
+func (u *update) merge(edits []tree.File) error {
+	old := u.old
+	u.files = make([]tree.File, 0, max(len(old), len(edits)))
+	for _, f := range edits {
 		for ; len(old) > 0 && tree.ComparePaths(old[0].Path, f.Path) < 0; old = old[1:] {
 			u.files = append(u.files, old[0])
 		}
@@ -53,24 +118,18 @@ func readUpdate(ctx context.Context, r *frameReader, old []tree.File, w *fileWri
 		if len(old) > 0 && old[0].Path == f.Path {
 			old = old[1:]
 		}
-		if kind == frameEntry {
+		if f.Kind != 0 {
 			var ok bool
 			if f.Kind == tree.Regular {
 				if f.Extents, ok = u.content(f.Path); !ok {
-					return nil, fmt.Errorf("the content of %q is missing", f.Path)
+					return fmt.Errorf("the content of %q is missing", f.Path)
 				}
 			}
 			u.files = append(u.files, f)
 		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	if kind != frameEnd {
-		return nil, fmt.Errorf("unexpected frame of kind %d", kind)
-	}
 	u.files = append(u.files, old...)
-	return u, u.finish(r)
+	return nil
 }
 
 // content returns the extents that a file has after the part of the response that has been read so far.
@@ -78,7 +137,7 @@ func (u *update) content(path string) ([]tree.Extent, bool) {
 	if extents, ok := u.written[path]; ok {
 		return extents, true
 	}
-	if f := find(u.old, path); f != nil && f.Kind == tree.Regular {
+	if f, _ := u.base.Get(path); f != nil && f.Kind == tree.Regular {
 		return f.Extents, true
 	}
 	return nil, false
@@ -154,12 +213,24 @@ func (u *update) finish(r *frameReader) error {
 	}
 	sum := r.number()
 	u.stats.Pause = time.Duration(r.Size("pause"))
-	u.maySkip = len(r.Rest) > 0 && r.number() == 1
-	u.stats.Files, u.stats.Bytes = size(u.files)
+	u.maySkip = r.optionalFlag()
+	u.isIncremental = r.optionalFlag()
+	totals := u.base.Totals()
+	for i := range u.old {
+		totals.Subtract(&u.old[i])
+	}
+	for i := range u.files {
+		totals.Add(&u.files[i])
+	}
+	u.stats.Files, u.stats.Bytes = size(totals)
 	if err := errors.Join(r.Err, checkTree(u.files), u.checkRenames()); err != nil {
 		return err
 	}
-	if len(u.files) == 0 || sum != digest(u.files) {
+	want := totals.Sum
+	if !u.isIncremental {
+		want = digest(&u.base, u.old, u.files)
+	}
+	if len(u.files) == 0 || sum != want {
 		return errors.New("applying the changes did not produce the same files as on the sending node")
 	}
 	return nil
@@ -173,13 +244,11 @@ func (u *update) readRename(r *frameReader, w *fileWriter) (byte, error) {
 	if r.Err != nil {
 		return 0, r.Err
 	}
-	if u.renamed == nil {
-		u.renamed, u.linked = map[string]string{}, tree.LinkTargets(u.old)
-	}
-	f := find(u.old, from)
+	f, _ := u.base.Get(from)
+	existing, _ := u.base.Get(to)
 	_, taken := u.written[to]
-	if f == nil || f.Kind != tree.Regular || u.linked[from] || u.renamed[from] != "" ||
-		taken || find(u.old, to) != nil || tree.Parent(from) != tree.Parent(to) {
+	if f == nil || f.Kind != tree.Regular || len(u.base.Linked(from)) > 0 || u.renamed[from] != "" ||
+		taken || existing != nil || tree.Parent(from) != tree.Parent(to) {
 		return 0, fmt.Errorf("%q cannot be renamed to %q", from, to)
 	}
 	u.renamed[from], u.written[to] = to, f.Extents

@@ -24,6 +24,8 @@ type Options struct {
 	// Known is the result of an earlier snapshot whose data is still stored. Files whose inode, size and
 	// timestamps are unchanged are not read again. The list must be sorted by path, and is not modified.
 	Known []File
+	// Baseline, if set, replaces Known. If it tracks the directory and Pause is set, the snapshot has only the files that may have changed.
+	Baseline *Baseline
 	// Hashes, if set, limits the reading of a changed file to the ranges that were written since an earlier capture.
 	Hashes *HashCache
 	// Store stores the ranges in c.Changed, and returns sorted extents that cover exactly these ranges, with
@@ -34,6 +36,10 @@ type Options struct {
 	// Pause is called exactly once, unless the capture fails earlier. If Pause is nil and Busy is not set,
 	// nothing may write to the directory.
 	Pause PauseFunc
+	// Gather, if set, waits until the other captures that share the pause have stored most of their changes.
+	Gather func(context.Context) error
+	// CheckPause, if set, gets an estimate of the length of the pause. If it returns an error, the capture fails without a pause.
+	CheckPause func(context.Context, time.Duration) error
 	// Busy, when Pause is nil, allows reading a directory while it is being written. The result is a valid
 	// tree, but not a snapshot of a single point in time.
 	Busy bool
@@ -61,6 +67,8 @@ type Options struct {
 type Snapshot struct {
 	Files []File        // in the order of ComparePaths
 	Pause time.Duration // the time from the return of Pause to the return of resume
+	// Replaced has the known files that Files replaces. All other files of Options.Baseline are unchanged.
+	Replaced []File
 	// Warnings lists what was skipped because of Options.SkipUnsupported.
 	Warnings []string
 }
@@ -74,7 +82,8 @@ const (
 	smallCachedPass = 2 << 20
 )
 
-var errWritten = errors.New("the file changed although all writers were paused")
+// ErrWritten means that a process that was not paused has changed a file during the pause.
+var ErrWritten = errors.New("the file changed although all writers were paused")
 
 // Capture takes a snapshot of dir as it is at a single point in time, which is while its writers are paused.
 func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
@@ -84,7 +93,11 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 	}
 	defer d.Close()
 	d.only = o.File
-	c := capture{Options: o, dir: d, files: o.Known, reliable: hasReliableStamps(d.fds[0]), live: o.Pause != nil || o.Busy}
+	c, err := newCapture(d, o, o.Pause != nil)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	c.live = o.Pause != nil || o.Busy
 	if o.Pause == nil {
 		if _, err := c.storeLive(ctx); err != nil {
 			return Snapshot{}, err
@@ -104,7 +117,10 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 		isCaughtUp, err = c.storeLive(ctx)
 	}
 	if err == nil && !isCaughtUp {
-		err = c.repeatPass(ctx, c.toSpool)
+		err = c.repeatPass(ctx, c.fastestWay())
+	}
+	if err == nil {
+		err = c.preparePause(ctx)
 	}
 	if err != nil {
 		return Snapshot{}, err
@@ -112,9 +128,21 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 	return c.finish(ctx)
 }
 
+func newCapture(d *Dir, o Options, mayTrack bool) (*capture, error) {
+	c := &capture{Options: o, dir: d, reliable: hasReliableStamps(d.fds[0]), live: true}
+	if b := o.Baseline; b != nil && b.tracker != nil && mayTrack {
+		c.tracked = &tracked{tracker: b.tracker, found: map[string]*File{}}
+		return c, b.tracker.beginCapture(d)
+	} else if b != nil {
+		c.Known = b.files.Files()
+	}
+	c.files = c.Known
+	return c, nil
+}
+
 // storeLive stores the changes in one or more passes. It reports whether the last pass has found few changes.
 func (c *capture) storeLive(ctx context.Context) (isCaughtUp bool, _ error) {
-	if c.Hashes != nil && c.Pause != nil {
+	if c.readsOnlyChanges() && c.Pause != nil {
 		err := c.repeatPass(ctx, c.compareAndStore)
 		return c.stored <= smallCachedPass, err
 	}
@@ -129,12 +157,15 @@ func (c *capture) storeLive(ctx context.Context) (isCaughtUp bool, _ error) {
 	}
 }
 
+// readsOnlyChanges reports whether a pass takes the less time the sooner it follows another pass.
+func (c *capture) readsOnlyChanges() bool { return c.Hashes != nil || c.tracked != nil }
+
 // captured returns the snapshot, and announces it.
 func (c *capture) captured(files []File, pause time.Duration) Snapshot {
 	if c.Captured != nil {
 		c.Captured(pause)
 	}
-	return Snapshot{Files: files, Pause: pause, Warnings: c.skipped.List()}
+	return Snapshot{Files: files, Replaced: c.Known, Pause: pause, Warnings: c.skipped.List()}
 }
 
 // withoutOrphans removes the files whose parent directory disappeared during a live pass, and the hard links
@@ -167,20 +198,47 @@ type capture struct {
 	spool    *spool
 	// spooled has the content that waits in the spool, by path.
 	spooled map[string]*Content
+	tracked *tracked // nil if each pass walks the whole tree
+	// recurring is the time that the current pass has spent on work that a pause would have to repeat.
+	recurring time.Duration
+	// rereading is the time that the current pass has spent on files that each pass reads whole.
+	rereading   time.Duration
+	storing     time.Duration // the time that the current pass has spent in Store
+	storedFiles int64
+	took        time.Duration // the duration of the last pass
 }
 
 // contentFunc sets the extents of a regular file, either immediately or after the pass.
 type contentFunc func(context.Context, *File, *Content) error
 
-// pass scans the directory once and brings the file list c.files up to date. It reads only the files whose
-// inode, size or timestamps have changed.
+// pass brings the capture's files up to date. It reads only the files whose inode, size or timestamps have changed.
 func (c *capture) pass(ctx context.Context, take contentFunc) error {
 	c.stored = 0
+	c.recurring = 0
+	c.rereading = 0
+	c.storing = 0
+	c.storedFiles = 0
+	start := time.Now()
+	defer func() { c.took = time.Since(start) }()
 	c.skipped = new(Warnings)
+	visit := c.passOverAll
+	if c.tracked != nil {
+		visit = c.passOverChanges
+	}
+	if err := visit(ctx, take); err != nil {
+		return err
+	}
+	return c.checkSkipped()
+}
+
+// passOverAll is a pass that walks the whole tree.
+func (c *capture) passOverAll(ctx context.Context, take contentFunc) error {
+	start := time.Now()
 	found, err := c.dir.walk(ctx, c.Limits, c.skipped)
 	if err != nil {
 		return err
 	}
+	c.recurring = time.Since(start)
 	if err := c.checkSkipped(); err != nil {
 		return err
 	}
@@ -197,15 +255,9 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 			known = known[1:]
 		}
 		var err error
-		switch same := len(known) > 0 && known[0].Path == f.Path && known[0].Kind == f.Kind; {
-		case f.Kind == Hardlink:
-		case same && known[0].Stamp.Matches(f.Stamp):
-			*f = known[0]
-		case same && c.spooled[f.Path] == nil && c.Hashes.confirms(f.Stamp, &known[0]):
-			*f = known[0]
-			f.Stamp = Stamp{}
-		case same:
-			err = c.read(ctx, f, known[0].Extents, take)
+		switch {
+		case len(known) > 0 && known[0].Path == f.Path:
+			err = c.update(ctx, f, &known[0], take)
 		case former[f.Path] != nil:
 			old := former[f.Path]
 			err = c.read(ctx, f, old.Extents, func(ctx context.Context, f *File, content *Content) error {
@@ -213,18 +265,35 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 				return take(ctx, f, content)
 			})
 		default:
-			err = c.read(ctx, f, nil, take)
+			err = c.update(ctx, f, nil, take)
 		}
 		if err == nil {
 			n++
-		} else if err != errWritten {
+		} else if !errors.Is(err, ErrWritten) {
 			return err
 		} else if !c.live {
 			return c.dir.fail("capture", f.Path, err)
 		}
 	}
 	c.files = found[:n]
-	return c.checkSkipped()
+	return nil
+}
+
+// update completes a file that a pass has found. known is the earlier file at its path, or nil.
+func (c *capture) update(ctx context.Context, f, known *File, take contentFunc) error {
+	switch {
+	case f.Kind == Hardlink:
+	case known == nil || known.Kind != f.Kind:
+		return c.read(ctx, f, nil, take)
+	case known.Stamp.Matches(f.Stamp):
+		*f = *known
+	case c.spooled[f.Path] == nil && c.Hashes.confirms(f.Stamp, known):
+		*f = *known
+		f.Stamp = Stamp{}
+	default:
+		return c.read(ctx, f, known.Extents, take)
+	}
+	return nil
 }
 
 // checkSkipped returns an error if the pass has skipped an entry although skipping is not allowed.
@@ -236,7 +305,7 @@ func (c *capture) checkSkipped() error {
 	return fmt.Errorf("%w from %s: %s; remove or change it, and try again", ErrUnsupported, c.dir.path, skipped[0])
 }
 
-// read fills in the metadata and content of a file that the directory walk has found. It returns errWritten
+// read fills in the metadata and content of a file that the directory walk has found. It returns ErrWritten
 // if the file is gone, or if it changes although no writer should be running.
 func (c *capture) read(ctx context.Context, f *File, known []Extent, take contentFunc) error {
 	if ctx.Err() != nil {
@@ -245,15 +314,16 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 	// All checks that decide whether a file's size and timestamps can be trusted to reveal later changes must
 	// happen before the file is read.
 	now := fileTime()
+	start, storing := time.Now(), c.storing
 	h, err := c.dir.openHandle(f.Path)
 	if isGone(err) {
-		return errWritten
+		return ErrWritten
 	} else if err != nil {
 		return c.dir.fail("open", f.Path, err)
 	}
 	defer h.close()
 	if h.Kind != f.Kind || h.Size > maxSize {
-		return errWritten
+		return ErrWritten
 	}
 	walked, idle := f.Stamp, age(h.Stamp, now)
 	var content *Content
@@ -272,7 +342,7 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 		}
 	}
 	if !complete {
-		c.skipped.Add(f.Path, "has more extended attributes than can be copied: the limits are 512 KiB in all and 64 KiB of names")
+		c.skip(f.Path, "has more extended attributes than can be copied: the limits are 512 KiB in all and 64 KiB of names")
 	}
 	*f = h.File
 	// If not all of a file's extended attributes could be read, its version (stamp) is not recorded. Every
@@ -291,8 +361,17 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 		if content.data, err = dataRanges(fd, f.Size); err != nil {
 			return c.dir.fail("find the holes of", f.Path, err)
 		}
+		isReadAgain := c.live && c.spool != nil && !trusted && content.previous == nil
+		isReadInPause := isReadAgain && !c.spool.canClone(content)
 		if err := take(ctx, f, content); err != nil {
 			return err
+		}
+		took := time.Since(start) - (c.storing - storing)
+		if isReadAgain && c.Hashes == nil {
+			c.rereading += took
+		}
+		if isReadInPause {
+			c.recurring += took
 		}
 	}
 	if !trusted {
@@ -301,7 +380,7 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 	var st unix.Statx_t
 	mayChange := c.live || c.File != "" && f.Path == Root
 	if !mayChange && (statx(h.fd, "", &st) != nil || fileFromStatx(f.Path, &st).Stamp != walked) {
-		return errWritten
+		return ErrWritten
 	}
 	return nil
 }
@@ -314,7 +393,9 @@ func (c *capture) compareAndStore(ctx context.Context, f *File, content *Content
 }
 
 func (c *capture) store(ctx context.Context, f *File, content *Content) error {
+	start := time.Now()
 	added, err := c.Store(ctx, content)
+	c.storing += time.Since(start)
 	if err != nil {
 		return err
 	}
@@ -322,6 +403,7 @@ func (c *capture) store(ctx context.Context, f *File, content *Content) error {
 		return c.dir.fail("capture", f.Path, fmt.Errorf("%d bytes at %d were not stored", missing[0].Length, missing[0].Offset))
 	}
 	c.stored += fileCost
+	c.storedFiles++
 	for _, r := range content.Changed {
 		c.stored += r.Length
 	}

@@ -12,12 +12,16 @@ import (
 // minCached is the size from which the hashes of a file are cached. A smaller file is read about as fast as it is opened.
 const minCached = 128 << 10
 
+// minCachedClosed replaces minCached for files that are known to have no writer. Most of them never change again.
+const minCachedClosed = 4 << 20
+
 // HashCache remembers the hashes of a directory's files from one capture to the next, and drops the hashes of ranges that
 // are written. It describes the directory, not what was stored, so it stays valid when a capture or a transfer fails.
 // Only one capture at a time may use it. A nil HashCache remembers nothing.
 type HashCache struct {
 	watcher *writes.Watcher
 	files   map[uint64]*cachedFile // by inode
+	inodes  map[string]uint64      // by path, for the files that visited has kept
 }
 
 type cachedFile struct {
@@ -57,7 +61,7 @@ func (r *reading) matcher() func(Extent) bool {
 
 // NewHashCache returns an empty cache for a directory on the watcher's file system.
 func NewHashCache(w *writes.Watcher) *HashCache {
-	return &HashCache{watcher: w, files: map[uint64]*cachedFile{}}
+	return &HashCache{watcher: w, files: map[uint64]*cachedFile{}, inodes: map[string]uint64{}}
 }
 
 // Close stops watching the files.
@@ -66,8 +70,37 @@ func (h *HashCache) Close() { h.keepOnly(nil) }
 // beginPass catches up with the writes, and forgets the files that no longer exist.
 func (h *HashCache) beginPass(found []File) {
 	if h != nil {
-		_ = h.watcher.Sync() // After a failure, the changes of all files are unknown.
+		h.sync()
 		h.keepOnly(found)
+	}
+}
+
+func (h *HashCache) sync() {
+	if h != nil {
+		_ = h.watcher.Sync() // After a failure, the changes of all files are unknown.
+	}
+}
+
+// visited forgets the file that a path no longer has, or that is not worth keeping. It is for passes that do not list all files.
+func (h *HashCache) visited(path string, now Stamp, hasWriter bool) {
+	if h == nil {
+		return
+	}
+	if before, ok := h.inodes[path]; ok && before != now.Inode {
+		h.forget(before)
+	}
+	delete(h.inodes, path)
+	if !hasWriter && now.Size < minCachedClosed {
+		h.forget(now.Inode)
+	} else if h.files[now.Inode] != nil {
+		h.inodes[path] = now.Inode
+	}
+}
+
+func (h *HashCache) forget(inode uint64) {
+	if f := h.files[inode]; f != nil {
+		f.writes.Close()
+		delete(h.files, inode)
 	}
 }
 

@@ -101,7 +101,7 @@ func TestPauseThatDoesNotHold(t *testing.T) {
 	_, err = Capture(t.Context(), dir, Options{Store: func(context.Context, *Content) ([]Extent, error) {
 		return nil, os.Truncate(dir+"/a", 1)
 	}})
-	if !errors.Is(err, errWritten) || !strings.Contains(err.Error(), dir+"/a") {
+	if !errors.Is(err, ErrWritten) || !strings.Contains(err.Error(), dir+"/a") {
 		t.Errorf("with a writer and no pause: %v", err)
 	}
 }

@@ -17,14 +17,14 @@ import (
 // pass, the pause takes its time to compare the files, and not to copy the changes.
 const slowSpoolPass = 3 * time.Second
 
-// slowCachedPass replaces slowSpoolPass if there is a HashCache. The pause then reads only what was written during the
+// slowCachedPass replaces slowSpoolPass if the kernel reports changes. The pause then reads only what was written during the
 // last pass, so each shorter pass also shortens the pause.
 const slowCachedPass = 20 * time.Millisecond
 
 // repeatPass makes live passes until a pass is short, or is not much shorter than the pass before.
 func (c *capture) repeatPass(ctx context.Context, take contentFunc) error {
 	slow := slowSpoolPass
-	if c.Hashes != nil {
+	if c.readsOnlyChanges() {
 		slow = slowCachedPass
 	}
 	for before := time.Duration(math.MaxInt64); ; {
@@ -33,11 +33,62 @@ func (c *capture) repeatPass(ctx context.Context, take contentFunc) error {
 			return err
 		}
 		took := time.Since(start)
+		if c.tracked != nil {
+			took -= c.rereading
+		}
 		if took <= slow || took > before/2 {
 			return nil
 		}
 		before = took
 	}
+}
+
+// fastestWay returns how the next live pass should take the changes. The spool does not help against many small files that are
+// stored faster than they are found, and needs memory for each of them.
+func (c *capture) fastestWay() contentFunc {
+	hasSmallFiles := c.storedFiles*fileCost > c.stored/2
+	if c.tracked != nil && len(c.spooled) == 0 && hasSmallFiles && c.storing < c.took/2 {
+		return c.compareAndStore
+	}
+	return c.toSpool
+}
+
+// preparePause fails if the pause cannot be short enough. It also catches up with what was written while other captures were busy.
+func (c *capture) preparePause(ctx context.Context) error {
+	if err := c.passUntilPauseFits(ctx); err != nil || c.Gather == nil {
+		return err
+	}
+	start := time.Now()
+	if err := c.Gather(ctx); err != nil || time.Since(start) <= slowCachedPass {
+		return err
+	}
+	return c.repeatPass(ctx, c.toSpool)
+}
+
+// maxExtraPasses limits the passes that wait for the end of a burst of changes.
+const maxExtraPasses = 8
+
+func (c *capture) passUntilPauseFits(ctx context.Context) error {
+	for passes := 0; c.CheckPause != nil; passes++ {
+		err := c.CheckPause(ctx, c.recurring+c.backlog())
+		// Further passes only shorten the backlog. But one slow pass says little: it may have filled the caches.
+		if err == nil || passes == maxExtraPasses || passes > 0 && c.CheckPause(ctx, c.recurring) != nil {
+			return err
+		}
+		if err := c.pass(ctx, c.fastestWay()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// backlog estimates from the last pass how long it takes to read the changes that the kernel has reported since.
+func (c *capture) backlog() time.Duration {
+	if c.tracked == nil {
+		return 0
+	}
+	share := min(float64(c.tracked.events.Pending())/float64(max(c.tracked.taken, 1)), 1)
+	return time.Duration(share * float64(c.took-c.storing-max(c.recurring, c.rereading)))
 }
 
 // finish runs the final pass while the writers are paused, and stores the spooled changes after they have resumed.
@@ -55,7 +106,9 @@ func (c *capture) finish(ctx context.Context) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
-	s := c.captured(c.files, time.Since(start))
+	pause := time.Since(start)
+	c.collect()
+	s := c.captured(c.files, pause)
 	return s, c.storeSpooled(ctx)
 }
 

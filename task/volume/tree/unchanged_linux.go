@@ -8,15 +8,18 @@ import (
 
 var errDiffers = errors.New("the directory has changed")
 
-// Unchanged reports whether dir still has the content of o.Known, without pausing its writers. If so, it returns the same
-// files with newer stamps, which make the next call cheaper. It stores nothing.
-func Unchanged(ctx context.Context, dir string, o Options) (files []File, ok bool, _ error) {
+// Unchanged reports whether dir still has the content of o.Baseline, without pausing its writers. If so, the baseline gets
+// newer stamps, which make the next call cheaper. It stores nothing.
+func Unchanged(ctx context.Context, dir string, o Options) (bool, error) {
 	d, err := Open(dir)
 	if err != nil {
-		return nil, false, err
+		return false, err
 	}
 	defer func() { _ = d.Close() }()
-	c := capture{Options: o, dir: d, files: o.Known, reliable: hasReliableStamps(d.fds[0]), live: true}
+	c, err := newCapture(d, o, true)
+	if err != nil {
+		return false, err
+	}
 	c.Store = func(_ context.Context, content *Content) ([]Extent, error) {
 		if len(content.Changed) > 0 || len(content.Kept) != len(content.Known) {
 			return nil, errDiffers
@@ -24,15 +27,20 @@ func Unchanged(ctx context.Context, dir string, o Options) (files []File, ok boo
 		return nil, nil
 	}
 	err = c.pass(ctx, func(ctx context.Context, f *File, content *Content) error {
-		i, found := slices.BinarySearchFunc(o.Known, f.Path, func(f File, path string) int { return ComparePaths(f.Path, path) })
-		if !found || !o.Known[i].Equal(&f.Entry) {
+		if known, _ := o.Baseline.files.Get(f.Path); known == nil || !known.Equal(&f.Entry) {
 			return errDiffers
 		}
 		return c.compareAndStore(ctx, f, content)
 	})
 	if errors.Is(err, errDiffers) {
-		return nil, false, nil
+		return false, nil
+	} else if err != nil {
+		return false, err
 	}
-	isSame := func(a, b File) bool { return a.Equal(&b.Entry) }
-	return c.files, err == nil && slices.EqualFunc(c.files, o.Known, isSame), err
+	c.collect()
+	if !slices.EqualFunc(c.files, c.Known, func(a, b File) bool { return a.Equal(&b.Entry) }) {
+		return false, nil
+	}
+	o.Baseline.Advance(Snapshot{Files: c.files, Replaced: c.Known})
+	return true, nil
 }

@@ -23,6 +23,11 @@ type node struct {
 	children []node
 }
 
+func nodeFromStatx(path string, st *unix.Statx_t) node {
+	f := fileFromStatx(path, st)
+	return node{File: f, device: unix.Mkdev(st.Dev_major, st.Dev_minor), linked: st.Nlink > 1 && f.Kind != Directory}
+}
+
 // Walk lists all files of the directory tree, sorted by ComparePaths. It only calls stat, so the results have
 // no Xattrs, no Extents and no symlink Target; Capture adds those fields. A directory that is a mount point
 // is listed as empty, and a file that is a mount point is omitted. Files that exceed the limits on path
@@ -94,7 +99,7 @@ func (w *walker) list(ctx context.Context, fd int, prefix string, depth int, dir
 			w.skipped.Add(path, "is not copied: "+reason)
 			continue
 		}
-		dir.children = append(dir.children, node{File: fileFromStatx(path, &st), device: unix.Mkdev(st.Dev_major, st.Dev_minor), linked: st.Nlink > 1 && !isDir})
+		dir.children = append(dir.children, nodeFromStatx(path, &st))
 		if !isDir {
 			continue
 		}

@@ -15,6 +15,32 @@ import (
 // the file's timestamps when it is submitted, and a reader has no way to wait for the write to complete.
 const DirectWriteTime = 5 * time.Second
 
+// ErrDirectIO means that a file is no longer tracked after its first direct write.
+var ErrDirectIO = errors.New("the kernel does not report the end of direct writes")
+
+// Check returns an error unless the kernel has the tracepoints for all writes below dir. It does not start to use them.
+func Check(dir string) error {
+	if err := checkFileSystem(dir); err != nil {
+		return err
+	}
+	tracepoints, err := findTracepoints(directSources())
+	if err == nil && !(&Watcher{tracepoints: tracepoints}).TracksDirectIO() {
+		return ErrDirectIO
+	}
+	return err
+}
+
+func checkFileSystem(dir string) error {
+	var system unix.Statfs_t
+	if err := unix.Statfs(dir, &system); err != nil {
+		return err
+	}
+	if uint32(system.Type) != unix.EXT4_SUPER_MAGIC {
+		return errors.New("the file system is not ext4")
+	}
+	return nil
+}
+
 // Pool shares one Watcher for each file system. The zero value is ready to use.
 type Pool struct {
 	mu    sync.Mutex
@@ -24,12 +50,8 @@ type Pool struct {
 // Acquire returns a working Watcher for the file system of dir. The caller must pass it to Release.
 func (p *Pool) Acquire(ctx context.Context, dir string) (*Watcher, error) {
 	var st unix.Stat_t
-	var system unix.Statfs_t
-	if err := errors.Join(unix.Stat(dir, &st), unix.Statfs(dir, &system)); err != nil {
+	if err := errors.Join(unix.Stat(dir, &st), checkFileSystem(dir)); err != nil {
 		return nil, err
-	}
-	if uint32(system.Type) != unix.EXT4_SUPER_MAGIC {
-		return nil, errors.New("the file system is not ext4")
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -44,7 +66,7 @@ func (p *Pool) Acquire(ctx context.Context, dir string) (*Watcher, error) {
 		return nil, err
 	}
 	// Older kernels report only the start of a direct write, so wait for the writes that have started already.
-	if !w.tracksDirectIO() && !notify.Sleep(ctx, DirectWriteTime) {
+	if !w.TracksDirectIO() && !notify.Sleep(ctx, DirectWriteTime) {
 		w.close()
 		return nil, ctx.Err()
 	}

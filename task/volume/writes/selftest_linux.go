@@ -28,7 +28,7 @@ func (w *Watcher) selfTest(dir string) error {
 	defer func() { _ = unix.Munmap(aligned) }()
 	second := []Range{{size, size}}
 	direct := second
-	if !w.tracksDirectIO() {
+	if !w.TracksDirectIO() {
 		direct = nil
 	}
 	const punch = unix.FALLOC_FL_PUNCH_HOLE | unix.FALLOC_FL_KEEP_SIZE

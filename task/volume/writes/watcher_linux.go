@@ -82,8 +82,8 @@ func (w *Watcher) close() {
 	}
 }
 
-// tracksDirectIO reports whether the kernel says when a direct write is complete.
-func (w *Watcher) tracksDirectIO() bool {
+// TracksDirectIO reports whether the kernel says when a direct write is complete.
+func (w *Watcher) TracksDirectIO() bool {
 	return w.tracepoints[len(w.tracepoints)-1].effect == directDone
 }
 
