@@ -60,10 +60,11 @@ type Config struct {
 // Agent runs jobs on the volumes of one engine.
 type Agent struct {
 	Config
-	locks   locks
-	commits namedBarriers
-	streams streams
-	pausing contextMutex // Only one job may pause containers at a time, because ending one pause would also end the other.
+	locks    locks
+	commits  namedBarriers
+	streams  streams
+	replicas openReplicas
+	pausing  contextMutex // Only one job may pause containers at a time, because ending one pause would also end the other.
 	// Only one backup repository is opened at a time, because deriving its key from the passphrase takes 256
 	// MiB of memory for a second.
 	opening contextMutex
@@ -89,6 +90,8 @@ func New(c Config) *Agent {
 	a.points = points{background: make(chan func(context.Context)), changed: notify.NewChan(), saves: map[*pointSave]bool{}}
 	a.spaceAt = spaceAt
 	a.streams = streams{interval: roundInterval, longestPause: shortPause, all: map[streamKey]*stream{}}
+	a.streams.stopped, a.streams.markStopped = context.WithCancel(context.Background())
+	a.replicas.all = map[string]openReplica{}
 	return a
 }
 

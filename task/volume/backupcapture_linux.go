@@ -81,7 +81,7 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 			paused = append(paused, m.JobVolume)
 		}
 	}
-	pause := c.agent.pauser(paused, pauseLimit{longest: cmp.Or(c.pauseLimit, maxPause)}, &c.read)
+	pause := c.agent.pauser(paused, c.limit(), &c.read)
 	captured := c.announcer(members)
 	momentID := api.NewID()
 	own := members[0]
@@ -109,6 +109,8 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 	}
 	others.Wait()
 }
+
+func (c *groupCapture) limit() pauseLimit { return pauseLimit{longest: cmp.Or(c.pauseLimit, maxPause)} }
 
 // announcer returns a function that each member calls when it has been read. The last call passes a result to onCaptured.
 func (c *groupCapture) announcer(members []*backupMember) func(pause time.Duration) {
@@ -159,6 +161,7 @@ func (c *groupCapture) optionsFor(m *backupMember, momentID string, group []stri
 	}
 	var counted atomic.Int64
 	return backup.BackupOptions{
+		CheckPause: c.agent.pauseCheck([]api.JobVolume{m.JobVolume}, c.limit()),
 		Busy:       !m.job.Pause,
 		File:       m.source.file,
 		SpoolDir:   m.source.spoolDir,

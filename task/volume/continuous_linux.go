@@ -12,8 +12,9 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
+	"shoal/task"
 	"shoal/task/volume/mirror"
+	"shoal/task/volume/tree"
 )
 
 const (
@@ -23,6 +24,12 @@ const (
 	maxJobGap = 5 * time.Second
 	// maxLongPauses is the number of consecutive rounds that may reach the limit of a pause before the job fails.
 	maxLongPauses = 3
+	// maxRepeats is the number of consecutive rounds that may miss a writer or lose events before the job fails.
+	maxRepeats = 8
+	// maxDisturbed is the number of consecutive pauses with a change after which the writer counts as a process of the host.
+	maxDisturbed = 4
+	// auditSize is the number of files that a round checks although the kernel has reported no change.
+	auditSize = 256
 )
 
 // continuousJob runs the rounds of a stream for one period.
@@ -31,6 +38,8 @@ type continuousJob struct {
 	agent    *Agent
 	job      api.VolumeJob
 	progress *atomic.Uint64
+	// isLast is set for the round with which the daemon stops. The engine may have stopped already.
+	isLast, isEngineDown bool
 
 	report       api.ReplicationReport
 	sent         uint64
@@ -48,6 +57,9 @@ func (a *Agent) sendContinuously(ctx context.Context, job api.VolumeJob, progres
 		return api.JobResult{}, err
 	}
 	defer s.running.release()
+	s.lastJob = job
+	s.isSuperseded.Store(false)
+	a.streams.invalidate(job, s)
 	start := time.Now()
 	if start.Sub(s.jobEndAt) > maxJobGap {
 		s.needsCheck.Store(true)
@@ -73,7 +85,7 @@ func (c *continuousJob) runUntil(ctx context.Context, end time.Time) error {
 		if isOver {
 			due = end
 		}
-		if !notify.Sleep(ctx, time.Until(due)) || isOver {
+		if !c.agent.streams.sleepUntil(ctx, due) || isOver {
 			return ctx.Err()
 		}
 		if err := c.round(ctx); err != nil {
@@ -105,9 +117,10 @@ func (c *continuousJob) round(ctx context.Context) (err error) {
 		return err
 	}
 	needsCheck := c.needsCheck.Swap(false)
-	if c.isIdle && (needsCheck || time.Since(c.contactAt) > verifyInterval) {
+	if c.isIdle && (needsCheck || c.isLast || time.Since(c.contactAt) > verifyInterval) {
 		t := c.newTransfer()
 		t.options.Verify = true
+		t.offer.Recheck = !c.isLast && time.Since(c.contactAt) > verifyInterval
 		t.offer.At = start.UTC()
 		if err := c.transfer(ctx, t); err != nil && !errors.Is(err, mirror.ErrOutdated) {
 			return err
@@ -129,27 +142,16 @@ func (c *continuousJob) round(ctx context.Context) (err error) {
 // checkVolumes prepares the volumes for a round, and reports whether they are the same as in the last transfer.
 func (c *continuousJob) checkVolumes(ctx context.Context) (isUnchanged bool, _ error) {
 	for _, volume := range c.job.Volumes {
-		found, now, err := c.agent.source(ctx, volume)
-		if err != nil {
+		if err := c.prepare(ctx, volume); err != nil {
 			return false, err
 		}
-		v := c.volumes[volume.Name]
-		if found.Dir != v.dir || now.Directory != v.record.Directory {
-			c.agent.streams.untrack(v) // The volume may be on another file system now.
-		}
-		if !reflect.DeepEqual(now, v.record) {
-			c.isCommitted = false // The replica needs the new record.
-		}
-		v.dir = found.Dir
-		v.record = now
-		c.agent.streams.track(ctx, v, c.agent.Log)
 	}
 	if !c.isCommitted {
 		return false, nil
 	}
 	start := time.Now()
 	for name, v := range c.volumes {
-		if ok, err := v.history.Unchanged(ctx, v.dir); err != nil {
+		if ok, err := v.history.Unchanged(ctx, v.Dir); err != nil {
 			return false, fmt.Errorf("read volume %s: %w", name, err)
 		} else if !ok {
 			return false, nil
@@ -162,18 +164,66 @@ func (c *continuousJob) checkVolumes(ctx context.Context) (isUnchanged bool, _ e
 	return true, nil
 }
 
+// prepare finds the directory of a volume, and tracks its changes.
+func (c *continuousJob) prepare(ctx context.Context, volume api.JobVolume) (err error) {
+	v := c.volumes[volume.Name]
+	var found local
+	var now record
+	if c.isEngineDown {
+		found, now, err = v.asSource()
+	} else {
+		found, now, err = c.agent.source(ctx, volume)
+	}
+	if err != nil {
+		return err
+	}
+	if found.Dir != v.Dir || now.Directory != v.seen.Directory {
+		c.agent.streams.untrack(v) // The volume may be on another file system now.
+	}
+	if !reflect.DeepEqual(now, v.seen) {
+		c.isCommitted = false // The replica needs the new record.
+	}
+	v.local = found
+	v.seen = now
+	if !c.isLast {
+		c.agent.streams.track(ctx, v, c.agent.Log)
+		v.history.Baseline.Audit(auditSize)
+	}
+	return nil
+}
+
+// confirmPause returns an error if a volume has changed while the group was read. That reveals a container that has run for too
+// short a time to be listed. A process of the host is never paused, and must not prevent replication.
+func (c *continuousJob) confirmPause(paused []task.VolumeUser) error {
+	c.lastWriters = paused
+	for name, v := range c.volumes {
+		if !v.history.Baseline.HasChangedSincePass() {
+			continue
+		}
+		c.disturbed++
+		if c.disturbed > maxDisturbed {
+			return nil
+		}
+		return fmt.Errorf("%w: volume %s has changed during the pause", errWritersChanged, name)
+	}
+	c.disturbed = 0
+	return nil
+}
+
 // sendChanges makes one transfer. A pause that reaches its limit is only an error if that happens repeatedly.
 func (c *continuousJob) sendChanges(ctx context.Context) error {
-	if !notify.Sleep(ctx, time.Until(c.budget.nextPause())) { // Another replica may have used the budget.
+	if !c.isLast && !c.agent.streams.sleepUntil(ctx, c.budget.nextPause()) { // Another replica may have used the budget.
 		return ctx.Err()
 	}
 	start := time.Now()
 	var paused time.Duration
 	t := c.newTransfer()
-	isFallback := c.isFallbackDue(start)
+	isFallback := c.isFallbackDue(start) && !c.isLast
 	if !isFallback {
 		t.pause = pauseLimit{longest: c.agent.streams.longestPause, isStrict: true}
 	}
+	t.pause.writers = c.writers
+	t.pause.confirm = c.confirmPause
 	t.pause.ended = func(length time.Duration) {
 		paused = length
 		if isFallback {
@@ -187,14 +237,15 @@ func (c *continuousJob) sendChanges(ctx context.Context) error {
 	c.schedule(start)
 	c.agent.Log.Debug("replication round ended", zap.String("volume", c.job.Volumes[0].Name),
 		zap.Duration("took", time.Since(start)), zap.Duration("paused", paused), zap.Error(err))
-	if isFallback && err != nil && paused > 0 {
+	if isFallback && err != nil && (paused > 0 || errors.Is(err, errLongPause)) {
 		c.delayFallback(time.Now())
 	}
 	if errors.Is(err, errLongPause) && !isFallback {
 		return c.countLongPause()
 	} else if err != nil {
-		return err
+		return c.repeatIfPassing(err)
 	}
+	c.repeats = 0
 	if !c.syncedAt.IsZero() {
 		c.report.Lag = max(c.report.Lag, time.Since(c.syncedAt))
 	}
@@ -205,6 +256,17 @@ func (c *continuousJob) sendChanges(ctx context.Context) error {
 	c.failedFallbacks = 0
 	c.fallbackRetryAt = time.Time{}
 	c.report.Rounds++
+	return nil
+}
+
+// repeatIfPassing schedules another round at once if the reason for a failure has probably passed. It returns other errors.
+func (c *continuousJob) repeatIfPassing(err error) error {
+	isPassing := errors.Is(err, errWritersChanged) || errors.Is(err, tree.ErrWritten) || errors.Is(err, tree.ErrEventsLost)
+	if !isPassing || c.repeats >= maxRepeats {
+		return err
+	}
+	c.repeats++
+	c.nextAt = time.Now().Add(freezeRetry)
 	return nil
 }
 
@@ -224,20 +286,26 @@ func (c *continuousJob) schedule(start time.Time) {
 
 func (c *continuousJob) countLongPause() error {
 	c.longPauses++
-	if c.longPauses < maxLongPauses || c.isFallbackDue(time.Now()) {
+	if c.longPauses < maxLongPauses || c.isFallbackDue(time.Now()) && !c.isLast {
 		return nil
 	}
 	return c.longPauseError()
 }
 
 func (c *continuousJob) longPauseError() error {
-	const likely = "the disk may be overloaded, or the volume may have very many files, or large files whose writes cannot be tracked"
+	likely := "the disk may be overloaded, or the volume may have large files that are mapped into memory"
+	if w := c.volumes[c.job.Volumes[0].Name].watcher; w != nil && !w.TracksDirectIO() {
+		likely += ", or that get direct I/O, which needs Linux 6.4 or later"
+	}
 	return fmt.Errorf("%w of %s: %s; meanwhile, the volume is replicated periodically with longer pauses, as with %s",
 		errLongPause, c.agent.streams.longestPause, cmp.Or(c.whyUntracked(), likely), api.CopiesLabel)
 }
 
 func (c *continuousJob) whyUntracked() string {
 	for _, volume := range c.job.Volumes {
+		if err := c.volumes[volume.Name].unlisted; err != nil {
+			return fmt.Sprintf("each round checks all files, because changes cannot be tracked (%v)", err)
+		}
 		if err := c.volumes[volume.Name].untracked; err != nil {
 			return fmt.Sprintf("changed files are read completely, because writes cannot be tracked (%v)", err)
 		}

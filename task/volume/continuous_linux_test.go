@@ -80,7 +80,8 @@ func testContinuousReplication(t *testing.T, dir string, isTracked bool) {
 			t.Fatalf("%s: %+v, %+v", what, r, got)
 		}
 		for _, name := range []string{"a", "b"} {
-			if v := p.home.streams.all[streamKey{volumes: "a/b"}].volumes[name]; (v.watcher != nil) != isTracked {
+			v := p.home.streams.all[streamKey{volumes: "a/b"}].volumes[name]
+			if (v.watcher != nil) != isTracked || (v.unlisted == nil) != isTracked {
 				t.Fatalf("%s: tracking of volume %s should be %t: %v", what, name, isTracked, v.untracked)
 			}
 			treetest.Same(t, filepath.Join(p.to.data(copyPrefix+name), dataDir), treetest.Describe(t, p.from.data(name)))

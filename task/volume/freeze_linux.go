@@ -73,20 +73,27 @@ func freezerOf(c task.VolumeUser) (f freezer, err error) {
 // isFrozen reports whether no process in the cgroup is running. This is also true if the cgroup no longer exists.
 func (f freezer) isFrozen() bool {
 	text, err := os.ReadFile(f.state)
-	return errors.Is(err, fs.ErrNotExist) || strings.Contains("\n"+string(text), "\n"+f.frozen+"\n")
+	return isRemovedCgroup(err) || strings.Contains("\n"+string(text), "\n"+f.frozen+"\n")
 }
 
 func (f freezer) set(value string) error {
 	file, err := os.OpenFile(f.file, os.O_WRONLY, 0)
-	if errors.Is(err, fs.ErrNotExist) {
+	if isRemovedCgroup(err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	_, err = file.WriteString(value)
-	return err
+	if _, err := file.WriteString(value); !isRemovedCgroup(err) {
+		return err
+	}
+	return nil
+}
+
+// isRemovedCgroup reports whether err means that a container has exited, before or after a file of its cgroup was opened.
+func isRemovedCgroup(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENODEV)
 }
 
 // thawScript is a shell script that unfreezes cgroups once its standard input is closed, which also happens
@@ -137,6 +144,9 @@ func freeze(ctx context.Context, containers []task.VolumeUser, limit pauseLimit)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, tooLong)
 	defer cancel()
+	for _, f := range all {
+		_ = f.set(f.on) // The containers stop in parallel. The next loop reports errors.
+	}
 	for _, f := range all {
 		// With cgroup v1, the freeze request must be repeated to catch processes that were just starting.
 		for err = f.set(f.on); err == nil && !f.isFrozen(); err = f.set(f.on) {

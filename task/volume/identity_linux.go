@@ -61,12 +61,20 @@ func (a *Agent) source(ctx context.Context, volume api.JobVolume) (local, record
 	if err != nil {
 		return v, record{}, err
 	}
-	if !ok || v.dataMovedAway() {
+	if !ok {
 		return v, record{}, fmt.Errorf("volume %s is gone from its engine", name)
+	}
+	return v.asSource()
+}
+
+// asSource is the part of source that needs no engine.
+func (v local) asSource() (local, record, error) {
+	if v.Dir == "" || v.dataMovedAway() {
+		return v, record{}, fmt.Errorf("volume %s is gone from its engine", v.name)
 	}
 	r, loss := v.observe()
 	if loss != "" {
-		return v, r, fmt.Errorf("volume %s has lost its data: %s", name, loss)
+		return v, r, fmt.Errorf("volume %s has lost its data: %s", v.name, loss)
 	}
 	return v, r, nil
 }

@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"slices"
 	"sync"
 )
 
@@ -69,6 +70,19 @@ func (l *locks) take(ctx context.Context, name string, yields bool) (context.Con
 		delete(l.held, name)
 		close(h.released)
 	}, nil
+}
+
+// ofTransfers returns the volumes that are being received.
+func (l *locks) ofTransfers() (names []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for name, h := range l.held {
+		if h.yield != nil {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // takeAll locks several volumes, whose names must be sorted.

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 	"shoal/task/volume/tree"
 )
@@ -21,6 +22,15 @@ const maxPause = 30 * time.Second
 
 var errLongPause = errors.New("the last changes could not be read within a pause")
 
+// errWritersChanged means that a pause has missed a writer, which the next pause probably includes.
+var errWritersChanged = errdefs.ErrUnavailable.WithMessage("not all writers were paused")
+
+const (
+	// freezeAttempts and freezeRetry give the engine time to notice that a container has exited.
+	freezeAttempts = 4
+	freezeRetry    = 100 * time.Millisecond
+)
+
 // pauseLimit limits the length of a pause.
 type pauseLimit struct {
 	longest time.Duration
@@ -28,6 +38,50 @@ type pauseLimit struct {
 	isStrict bool
 	// ended, if set, is called with the whole length of a pause, even if the pause has failed.
 	ended func(time.Duration)
+	// writers, if set, lists the containers to pause instead of the engine.
+	writers func(context.Context) ([]task.VolumeUser, error)
+	// confirm, if set, gets the paused containers after all volumes have been read. An error fails the pause.
+	confirm func([]task.VolumeUser) error
+}
+
+func (a *Agent) toPause(ctx context.Context, volumes []api.JobVolume, limit pauseLimit) ([]task.VolumeUser, error) {
+	if limit.writers != nil {
+		return limit.writers(ctx)
+	}
+	return a.writers(ctx, volumes)
+}
+
+// pauseCheck returns a function that refuses to pause containers for a capture that would not end in time.
+func (a *Agent) pauseCheck(volumes []api.JobVolume, limit pauseLimit) func(context.Context, time.Duration) error {
+	return func(ctx context.Context, need time.Duration) error {
+		if need <= limit.longest*5/4 { // Reading is somewhat faster while the containers are paused.
+			return nil
+		}
+		if writers, err := a.toPause(ctx, volumes, limit); err != nil || len(writers) == 0 {
+			return err
+		}
+		return limit.exceeded(volumes)
+	}
+}
+
+func (l pauseLimit) exceeded(volumes []api.JobVolume) error {
+	return fmt.Errorf("%w of %s: %s", errLongPause, l.longest, longPauseRemedy(volumes))
+}
+
+// freezeWriters freezes the containers that write to the volumes. A container may exit between being listed and being frozen.
+func (a *Agent) freezeWriters(ctx context.Context, volumes []api.JobVolume, limit pauseLimit) (
+	frozen []task.VolumeUser, thaw func(), began time.Time, err error,
+) {
+	for attempt := 1; ; attempt++ {
+		if frozen, err = a.toPause(ctx, volumes, limit); err != nil {
+			return nil, nil, began, err
+		}
+		thaw, began, err = a.freezeBetweenExecs(ctx, frozen, limit)
+		hasPaused := !began.IsZero()
+		if hasPaused || attempt == freezeAttempts || !notify.Sleep(ctx, freezeRetry) {
+			return frozen, thaw, began, err
+		}
+	}
 }
 
 // pauser returns a function that pauses the containers that write to the given volumes. The capture of each
@@ -86,12 +140,7 @@ func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume, limit pauseL
 	if err := a.pausing.take(ctx); err != nil {
 		return nil, err
 	}
-	before, err := a.writers(ctx, volumes)
-	var thaw func()
-	var began time.Time
-	if err == nil {
-		thaw, began, err = a.freezeBetweenExecs(ctx, before, limit)
-	}
+	before, thaw, began, err := a.freezeWriters(ctx, volumes, limit)
 	if err != nil {
 		a.pausing.release()
 		return nil, err
@@ -110,17 +159,21 @@ func (a *Agent) pause(ctx context.Context, volumes []api.JobVolume, limit pauseL
 		close(thawed)
 	})
 	return func() error {
+		var unconfirmed error
+		if limit.confirm != nil {
+			unconfirmed = limit.confirm(before)
+		}
 		late := frozen.Err()
 		cancel()
 		<-thawed
 		if errors.Is(late, context.DeadlineExceeded) && ctx.Err() == nil {
-			return fmt.Errorf("%w of %s: %s", errLongPause, limit.longest, longPauseRemedy(volumes))
+			return limit.exceeded(volumes)
 		}
-		after, err := a.writers(ctx, volumes)
+		after, err := a.toPause(ctx, volumes, limit)
 		if i := slices.IndexFunc(after, func(u task.VolumeUser) bool { return !slices.Contains(before, u) }); i >= 0 {
-			return errdefs.ErrUnavailable.WithMessage("container " + after[i].Name + " started while the others were paused")
+			return fmt.Errorf("%w: container %s started while the others were paused", errWritersChanged, after[i].Name)
 		}
-		return errors.Join(late, err)
+		return errors.Join(late, unconfirmed, err)
 	}, nil
 }
 
@@ -143,11 +196,10 @@ func (a *Agent) freezeBetweenExecs(ctx context.Context, containers []task.Volume
 }
 
 func longPauseRemedy(volumes []api.JobVolume) string {
-	const remedy = "put the engine's volumes on a file system with reflinks (XFS, btrfs)"
 	if slices.ContainsFunc(volumes, func(v api.JobVolume) bool { return api.IsHA(v.Labels) }) {
-		return remedy
+		return "put the engine's volumes on ext4, with Linux 6.4 or later"
 	}
-	return remedy + ", or do without the pause (" + api.PauseLabel + "=false)"
+	return "put the engine's volumes on a file system with reflinks (XFS, btrfs), or do without the pause (" + api.PauseLabel + "=false)"
 }
 
 // usersOf returns the containers that mount a volume or a host path.

@@ -101,20 +101,28 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), got *
 	}
 	defer os.RemoveAll(to.beside(cloneDir))
 	o.Guarded = o.Guarded && to.wasComplete()
-	replica, err := mirror.Open(to.Dir)
+	replica, err := a.replicas.open(o.Volume, to.Dir)
 	if err != nil && mirror.Release(to.Dir) == nil { // the last commit cannot be finished, so start over from the existing files
 		replica, err = mirror.Open(to.Dir)
 	}
 	if err != nil {
 		return err
 	}
+	if o.Index != 0 {
+		defer a.keepOpen(o.Volume, to.Dir, replica)
+	}
+	if o.Recheck {
+		replica.Recheck()
+	}
 	if err := replica.WriteIndexUnless(ctx, index, o.Index); err != nil {
 		return err
 	}
 	endIndex()
-	if _, err := replica.Receive(ctx, body, mirror.ReceiveOptions{}); err != nil {
+	stats, err := replica.Receive(ctx, body, mirror.ReceiveOptions{})
+	if err != nil {
 		return err
 	}
+	defer releaseMemory(stats)
 	large, err := a.cloneIfShrinking(ctx, o, to, replica)
 	if err != nil {
 		return err

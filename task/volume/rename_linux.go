@@ -13,7 +13,6 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/atomicfile"
-	"shoal/task/volume/mirror"
 )
 
 // The jobs in this file change the role of a whole directory (volume, replica, set aside) by renaming it.
@@ -113,7 +112,7 @@ func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (
 		next.version = string(version)
 		return next, err
 	}
-	replica, err := mirror.Open(from.Dir)
+	replica, err := a.replicas.open(v.Name, from.Dir)
 	if err == nil {
 		next.version, err = replica.State().Version, replica.Check(ctx)
 	}

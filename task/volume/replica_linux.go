@@ -55,6 +55,7 @@ func (a *Agent) clearReplica(ctx context.Context, replica local, v api.JobVolume
 // dropCopy removes the replica of a volume, and any backup data that was downloaded for a restore of the volume.
 func (a *Agent) dropCopy(ctx context.Context, job api.VolumeJob) error {
 	v := job.Volumes[0]
+	a.replicas.remove(v.Name)
 	replica, ok, err := a.find(ctx, copyPrefix+v.Name)
 	if err == nil && ok && !job.Purge {
 		if err = replica.mayGiveUp(v.Data); err == nil {

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http/httputil"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -52,8 +53,11 @@ type offer struct {
 	Guarded bool `json:",omitempty"`
 	// EmptiedAt is when the volume was last found to have been emptied.
 	EmptiedAt time.Time `json:",omitzero"`
-	// Index is the checksum of the index that the sender expects. If it is right, the receiver need not send the index.
+	// Index identifies the files that a sender of continuous replication expects. If it is right, the receiver need not send the
+	// index. Releases before api.Version06 compute it in another way, so they exchange the whole index with later releases.
 	Index uint64 `json:",omitempty"`
+	// Recheck makes the receiver check all files of its replica even if Index is right.
+	Recheck bool `json:",omitempty"`
 }
 
 // receipt is the receiver's final message in the transfer of one volume.
@@ -68,10 +72,18 @@ type receipt struct {
 func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (api.JobResult, error) {
 	progress.Store(0)
 	if job.Continuous > 0 {
-		return a.sendContinuously(ctx, job, progress)
+		if r, err := a.sendContinuously(ctx, job, progress); a.streams.stopped.Err() == nil {
+			return r, err
+		}
+	} else {
+		a.streams.invalidate(job, nil)
+		defer a.streams.invalidate(job, nil)
+		if a.streams.stopped.Err() == nil {
+			return a.sendAll(ctx, newTransfer(job, progress))
+		}
 	}
-	defer a.streams.invalidate(job)
-	return a.sendAll(ctx, newTransfer(job, progress))
+	<-ctx.Done() // The daemon is stopping, and the leader would answer any result with another job.
+	return api.JobResult{}, ctx.Err()
 }
 
 func newTransfer(job api.VolumeJob, progress *atomic.Uint64) transfer {
@@ -97,6 +109,12 @@ func (a *Agent) sendAll(ctx context.Context, t transfer) (r api.JobResult, err e
 	read.set()
 	if t.job.Pause {
 		t.options.Pause = a.pauser(t.job.Volumes, t.pause, &read)
+		t.options.CheckPause = a.pauseCheck(t.job.Volumes, t.pause)
+		var gathered namedBarriers
+		t.options.Gather = func(ctx context.Context) error {
+			_, err := gathered.wait(ctx, "", len(t.job.Volumes), 0)
+			return err
+		}
 	}
 	var mu sync.Mutex
 	r.Bytes = map[string]uint64{}
@@ -131,7 +149,13 @@ type transfer struct {
 
 func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (stats mirror.Stats, err error) {
 	name := volume.Name
-	v, own, err := a.source(ctx, volume)
+	var v local
+	var own record
+	if t.stream != nil {
+		v, own, err = t.stream.volumes[name].asSource()
+	} else {
+		v, own, err = a.source(ctx, volume)
+	}
 	if err == nil && t.job.Final {
 		err = a.checkNotInUse(ctx, name)
 	}
@@ -169,6 +193,7 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 	out := &counted{ctx: ctx, w: w, transfer: t}
 	stats, sendErr := mirror.Send(ctx, out, index, v.Dir, t.options)
 	_ = w.Close()
+	releaseMemory(stats)
 	// If both sides have failed, prefer the receiver's error, unless it only repeats the sender's error.
 	var got receipt
 	if _, err = io.Copy(io.Discard, index); err == nil {
@@ -188,6 +213,14 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 		return stats, a.checkNotInUse(ctx, name)
 	}
 	return stats, nil
+}
+
+// releaseMemory returns the memory of a transfer of many files to the system. The small rounds that follow would keep it for minutes.
+func releaseMemory(stats mirror.Stats) {
+	const manyEdits = 50_000
+	if stats.Edits > manyEdits {
+		debug.FreeOSMemory()
+	}
 }
 
 // offeredLabels returns only the volume labels that the receiver needs, because an offer is limited to 4 KiB.

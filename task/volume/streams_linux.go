@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -10,6 +11,9 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/task"
+	"shoal/task/volume/fsevents"
 	"shoal/task/volume/mirror"
 	"shoal/task/volume/tree"
 	"shoal/task/volume/writes"
@@ -28,6 +32,10 @@ type streams struct {
 	interval     time.Duration // the shortest time between the starts of two rounds
 	longestPause time.Duration
 	watchers     writes.Pool
+	events       fsevents.Pool
+	// stopped is canceled when the daemon stops, so that the jobs make way for the last rounds.
+	stopped     context.Context
+	markStopped context.CancelFunc
 
 	mu  sync.Mutex
 	all map[streamKey]*stream
@@ -42,6 +50,9 @@ type stream struct {
 	budget *pauseBudget
 	// needsCheck is set if something else may have changed the replica.
 	needsCheck atomic.Bool
+	// isSuperseded is set if another transfer of one of the volumes has followed the last job. An activation needs the version
+	// of that transfer, which may belong to a move or to a larger group.
+	isSuperseded atomic.Bool
 
 	running   contextMutex // guards the following fields
 	volumes   map[string]*streamVolume
@@ -56,19 +67,24 @@ type stream struct {
 	longPauses          int    // the number of consecutive rounds that have reached the limit of a pause
 	slow                string // see api.ReplicationReport
 
+	lastJob     api.VolumeJob
+	lastWriters []task.VolumeUser // the containers of the last pause
+	repeats     int               // the number of consecutive rounds that were discarded for a reason that passes
+	disturbed   int               // the number of consecutive pauses during which a volume has changed
+
 	failedFallbacks int
 	fallbackRetryAt time.Time
 }
 
 // streamVolume is the state of one volume of a stream.
 type streamVolume struct {
+	local
 	history mirror.History
-	dir     string
-	record  record
+	seen    record
 	watcher *writes.Watcher
-	// untracked is the reason why there is no watcher.
-	untracked error
-	retryAt   time.Time
+	// untracked is the reason why there is no watcher. unlisted is the reason why the kernel does not report the changed files.
+	untracked, unlisted error
+	retryAt             time.Time
 }
 
 // acquire returns the stream of a job, and a function to call when the job has ended.
@@ -83,8 +99,9 @@ func (ss *streams) acquire(job api.VolumeJob) (*stream, func()) {
 	s := ss.all[key]
 	if s == nil {
 		s = &stream{budget: ss.budgetOf(key.volumes), running: newContextMutex(), volumes: map[string]*streamVolume{}}
+		s.lastJob = job
 		for _, name := range names {
-			s.volumes[name] = new(streamVolume)
+			s.volumes[name] = &streamVolume{local: local{name: name}}
 		}
 		s.expiry = time.AfterFunc(streamExpiry, func() { ss.expire(key) })
 		ss.all[key] = s
@@ -117,50 +134,86 @@ func (ss *streams) expire(key streamKey) {
 	}
 	delete(ss.all, key)
 	ss.mu.Unlock()
-	for _, v := range s.volumes {
-		ss.untrack(v)
-	}
+	ss.untrackAll(s)
 }
 
-// invalidate makes the streams check the replicas that a single transfer has written to.
-func (ss *streams) invalidate(job api.VolumeJob) {
+// stop makes all jobs end after their current round, and hands over the streams that need a last round.
+func (ss *streams) stop() map[streamKey]*stream {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	ss.markStopped()
+	all := map[streamKey]*stream{}
+	for key, s := range ss.all {
+		if !s.isSuperseded.Load() {
+			all[key] = s
+			delete(ss.all, key)
+		}
+	}
+	return all
+}
+
+// sleepUntil reports whether it has waited until a time. It returns early if the daemon stops.
+func (ss *streams) sleepUntil(ctx context.Context, due time.Time) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(ss.stopped, cancel)()
+	return notify.Sleep(ctx, time.Until(due)) && ss.stopped.Err() == nil
+}
+
+// invalidate makes the streams check the replicas that a job writes to. own is the job's stream, or nil.
+func (ss *streams) invalidate(job api.VolumeJob, own *stream) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	for key, s := range ss.all {
 		for _, v := range job.Volumes {
-			if key.to == job.To && s.volumes[v.Name] != nil {
+			if s != own && key.to == job.To && s.volumes[v.Name] != nil {
 				s.needsCheck.Store(true)
+				s.isSuperseded.Store(true)
 			}
 		}
 	}
 }
 
-// track starts to track the writes to a volume, or starts again after a failure.
+// track starts to track the changed files and the written ranges of a volume, or starts again after a failure.
 func (ss *streams) track(ctx context.Context, v *streamVolume, log *zap.Logger) {
 	if v.watcher != nil {
-		err := v.watcher.Sync()
-		if err == nil {
-			return
+		if err := v.watcher.Sync(); err != nil {
+			log.Info("restarting write tracking", zap.String("directory", v.Dir), zap.Error(err))
+			ss.untrackRanges(v)
 		}
-		log.Info("restarting write tracking", zap.String("directory", v.dir), zap.Error(err))
-		ss.untrack(v)
 	}
 	if time.Now().Before(v.retryAt) {
 		return
 	}
-	hasFailedBefore := v.untracked != nil
-	v.watcher, v.untracked = ss.watchers.Acquire(ctx, v.dir)
-	if v.untracked == nil {
-		v.history.Hashes = tree.NewHashCache(v.watcher)
-	} else if ctx.Err() == nil {
+	hasFailedBefore := cmp.Or(v.unlisted, v.untracked) != nil
+	v.unlisted = v.history.Baseline.Track(&ss.events, v.Dir)
+	if v.watcher == nil {
+		v.watcher, v.untracked = ss.watchers.Acquire(ctx, v.Dir)
+		if v.untracked == nil {
+			v.history.Hashes = tree.NewHashCache(v.watcher)
+		}
+	}
+	if err := cmp.Or(v.unlisted, v.untracked); err != nil && ctx.Err() == nil {
 		v.retryAt = time.Now().Add(trackingRetry)
 		if !hasFailedBefore {
-			log.Info("write tracking is not available", zap.String("directory", v.dir), zap.Error(v.untracked))
+			log.Info("write tracking is not available", zap.String("directory", v.Dir), zap.Error(err))
 		}
 	}
 }
 
+func (ss *streams) untrackAll(s *stream) {
+	for _, v := range s.volumes {
+		ss.untrack(v)
+	}
+}
+
 func (ss *streams) untrack(v *streamVolume) {
+	v.history.Baseline.Untrack()
+	ss.untrackRanges(v)
+}
+
+func (ss *streams) untrackRanges(v *streamVolume) {
+	v.retryAt = time.Time{}
 	if v.watcher != nil {
 		v.history.Hashes.Close()
 		v.history.Hashes = nil

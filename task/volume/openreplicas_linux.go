@@ -1,0 +1,77 @@
+package volume
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"shoal/task/volume/mirror"
+)
+
+// replicaExpiry is how long a replica stays open without a round. The replica of an idle volume does not expire.
+const replicaExpiry = verifyInterval + streamExpiry
+
+// openReplicas keeps the replicas of continuous replication open, so that a round does not read the whole index. Only the
+// holder of a volume's lock uses its replica.
+type openReplicas struct {
+	mu  sync.Mutex
+	all map[string]openReplica // by volume
+}
+
+type openReplica struct {
+	*mirror.Replica
+	dir    string
+	expiry *time.Timer
+}
+
+// remove forgets the open replica of a volume, and returns it.
+func (rs *openReplicas) remove(volume string) (openReplica, bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r, ok := rs.all[volume]
+	if ok {
+		r.expiry.Stop()
+		delete(rs.all, volume)
+	}
+	return r, ok
+}
+
+// open is like mirror.Open, but returns the replica of the last round if nothing else has changed it.
+func (rs *openReplicas) open(volume, dir string) (*mirror.Replica, error) {
+	if r, ok := rs.remove(volume); ok && r.dir == dir && r.IsCurrent() {
+		return r.Replica, nil
+	}
+	return mirror.Open(dir)
+}
+
+func (rs *openReplicas) volumes() []string {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return slices.Sorted(maps.Keys(rs.all))
+}
+
+// keepOpen saves a replica for the next round.
+func (a *Agent) keepOpen(volume, dir string, r *mirror.Replica) {
+	a.replicas.mu.Lock()
+	defer a.replicas.mu.Unlock()
+	expiry := time.AfterFunc(replicaExpiry, func() { a.closeReplica(context.Background(), volume) })
+	a.replicas.all[volume] = openReplica{Replica: r, dir: dir, expiry: expiry}
+}
+
+// closeReplica frees the memory of an open replica, and leaves an index that all releases can read.
+func (a *Agent) closeReplica(ctx context.Context, volume string) {
+	_, unlock, err := a.locks.take(ctx, volume, false)
+	if err != nil {
+		return
+	}
+	defer unlock()
+	if r, ok := a.replicas.remove(volume); ok {
+		if err := r.Compact(); err != nil {
+			a.Log.Warn("cannot compact the index of a volume replica", zap.String("volume", volume), zap.Error(err))
+		}
+	}
+}
