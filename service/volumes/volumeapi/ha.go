@@ -74,7 +74,7 @@ func haWarningsOf(v *store.View, s *api.Service) (out []string) {
 			continue
 		}
 		u.Follow()
-		for _, warning := range haWarnings(survey, u, s) {
+		for _, warning := range append(haWarnings(survey, u, s), survey.Nodes.LagWarnings(volumes.GroupOf(u))...) {
 			out = append(out, "volume "+m.Source+": "+warning)
 		}
 		if every := m.Labels[api.CopyEveryLabel]; every != "" && api.IsHA(m.Labels) {
