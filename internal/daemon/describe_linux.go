@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -31,6 +32,7 @@ type describer struct {
 	id          membership.Identity
 	state       func() *api.NodeState
 	features    []api.Feature
+	lag         func(context.Context) []api.Feature
 	hostNetwork hostnet.Network
 	machine     func() api.Machine
 	engine      *docker.Engine
@@ -89,6 +91,7 @@ func (d *describer) run(ctx context.Context) error {
 	h := session.Hello{Addr: d.id.AdvertiseAddr, DataPath: d.id.DataPathAddr, Networkless: d.networkless, Features: d.features}
 	h.Machine = d.machine()
 	known, looked, held := false, false, d.networkless != ""
+	hasAnswered := false
 	var probeAgain <-chan time.Time // nil while the engine answers
 	for {
 		select {
@@ -97,6 +100,11 @@ func (d *describer) run(ctx context.Context) error {
 		case w := <-words:
 			known = true
 			describeEngine(&h, w)
+			answers := h.EngineSilent == "" && h.EngineError == ""
+			if answers && !hasAnswered { // An engine that has restarted may use another disk.
+				h.Features = slices.Concat(d.features, d.lag(ctx))
+			}
+			hasAnswered = answers
 		case <-probeAgain:
 			probeAgain = nil
 		case <-d.engine.Volumes.Mounts.Changed:

@@ -253,6 +253,7 @@ func (a *assembly) member() *member {
 		renewer: a.renewer,
 		keeper:  a.keeper,
 		guard:   guard,
+		volumes: a.volumes,
 		work:    append(a.work(), a.serveNodes(facts)),
 	}
 	if a.manager != nil {
@@ -326,6 +327,7 @@ func (a *assembly) work() []func(context.Context) error {
 		state:       a.state.Load,
 		id:          a.id,
 		features:    a.features,
+		lag:         a.replicationLag,
 		machine:     a.platform.Machine,
 		hostNetwork: a.plan.Network,
 		engine:      a.engine,

@@ -15,6 +15,7 @@ import (
 	"shoal/internal/doctor/collect"
 	"shoal/internal/membership"
 	"shoal/task/stay"
+	"shoal/task/volume"
 )
 
 // member is a node in a cluster. It implements membership.Member.
@@ -28,6 +29,7 @@ type member struct {
 	keeper  *stay.Keeper  // nil while the manager is locked (autolock)
 	removed func() string // returns advice for the user if the node was removed from the cluster; nil while the manager is locked
 	guard   *cloneGuard   // nil while the manager is locked (autolock)
+	volumes *volume.Agent // nil while the manager is locked (autolock)
 	work    []func(context.Context) error
 }
 
@@ -62,6 +64,11 @@ func (m *member) Run(ctx context.Context) (err error) {
 func (m *member) runParts(ctx context.Context) error {
 	if err := m.startUnderlay(ctx); err != nil {
 		return err
+	}
+	if m.volumes != nil { // The last round needs a leader, so it comes before the leadership transfer.
+		var release func()
+		ctx, release = m.volumes.UntilReplicated(ctx)
+		defer release()
 	}
 	if m.manager != nil {
 		if err := m.renewer.SignOwnIfExpired(m.manager.clusterOnDisk); err != nil {

@@ -3,11 +3,15 @@ package daemon
 import (
 	"context"
 	"io"
+	"os"
+	"path/filepath"
+	"time"
 
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
 	"shoal/cluster/rpc"
+	"shoal/service/volumes"
 	"shoal/service/volumes/volumeapi"
 	"shoal/task/docker"
 	"shoal/task/volume"
@@ -31,4 +35,25 @@ func newVolumeAgent(engine *docker.Engine, p *peers, state func() *api.NodeState
 			return volumeapi.CopyPermitCall.Tell(ctx, p.client.ToLeader, want)
 		},
 	})
+}
+
+// replicationLag returns a feature if the kernel or the file system of the engine's volumes slows continuous replication down.
+func (a *assembly) replicationLag(ctx context.Context) []api.Feature {
+	if a.platform.Plane != nil { // A simulated host has no kernel of its own.
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	root, err := a.engine.AllVolumes.RootDir(ctx)
+	if err != nil {
+		return nil
+	}
+	dir := filepath.Join(root, "volumes")
+	if _, err := os.Stat(dir); err != nil {
+		return nil
+	}
+	if why := volume.WhyReplicationLags(dir); why != "" {
+		return []api.Feature{volumes.LagFeature(why)}
+	}
+	return nil
 }
