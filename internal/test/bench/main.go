@@ -32,13 +32,14 @@ func main() {
 		volumeRounds = flag.Int("volume-rounds", 1, "how often volumes are copied")
 		volumeParts  = flag.String("volume-parts", "large,small,limit,postgres", "what to measure of volumes")
 
-		replicationGB = flag.Float64("replication-gb", 1, "size of the database for replication; the disk needs three times that")
+		replicationGB    = flag.Float64("replication-gb", 1, "size of the database for replication; the disk needs three times that")
+		replicationFiles = flag.String("replication-files", "100000,1000000", "numbers of files for replicatedfiles")
 	)
 	flag.Parse()
 	l := &lab{
 		shoalPath: *shoal, manyName: *bed + "-many", rounds: *rounds,
 		volumeGB: *volumeGB, volumeRounds: max(*volumeRounds, 1), volumeParts: strings.Split(*volumeParts, ","),
-		replicationGB: *replicationGB,
+		replicationGB: *replicationGB, replicationFiles: *replicationFiles,
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -86,6 +87,7 @@ func experiments() []experiment {
 		{"writes", writes},
 		{"volumes", volumes},
 		{"replication", replication},
+		{"replicatedfiles", replicatedFiles},
 		{"points", restorePoints},
 		{"backups", backups},
 	}
@@ -111,7 +113,8 @@ type lab struct {
 	volumeRounds int
 	volumeParts  []string
 
-	replicationGB float64
+	replicationGB    float64
+	replicationFiles string
 }
 
 func (l *lab) measure(ctx context.Context, bedName, only string) (err error) {

@@ -13,7 +13,7 @@ import (
 	"shoal/internal/test/testbed"
 )
 
-// replicated is a database on a highly available volume.
+// replicated is a highly available volume, which may have a database.
 type replicated struct {
 	volume
 	db *database
@@ -24,6 +24,7 @@ type replicationPeriod struct {
 	rounds                            int
 	length, lag, paused, longestPause time.Duration
 	cpu                               time.Duration // of all daemons
+	memory                            float64       // the peak of the largest daemon, in MB
 }
 
 func (p replicationPeriod) String() string {
@@ -60,7 +61,10 @@ func (r *replicated) observe(ctx context.Context, load func() error) (p replicat
 	loadErr := <-ended
 	p.length = time.Since(begin)
 	pauses, logErr := r.pauses()
-	cpu, _, cpuErr := r.daemons()
+	cpu, peaks, cpuErr := r.daemons()
+	for _, peak := range peaks {
+		p.memory = max(p.memory, peak)
+	}
 	p.cpu = cpu - cpuBefore
 	for h, all := range pauses {
 		for _, length := range all[len(earlier[h]):] {
