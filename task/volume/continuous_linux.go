@@ -201,7 +201,7 @@ func (c *continuousJob) confirmPause(paused []task.VolumeUser) error {
 			continue
 		}
 		c.disturbed++
-		if c.disturbed > maxDisturbed {
+		if c.disturbed > maxDisturbed && !c.isEngineDown { // Without the engine, the writer may be a container that is not listed.
 			return nil
 		}
 		return fmt.Errorf("%w: volume %s has changed during the pause", errWritersChanged, name)
@@ -224,6 +224,9 @@ func (c *continuousJob) sendChanges(ctx context.Context) error {
 	}
 	t.pause.writers = c.writers
 	t.pause.confirm = c.confirmPause
+	if isFallback {
+		c.disturbed = max(c.disturbed, maxDisturbed-1) // A long pause is worth only one repetition.
+	}
 	t.pause.ended = func(length time.Duration) {
 		paused = length
 		if isFallback {
