@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"shoal/task/volume/tree"
@@ -79,10 +80,12 @@ func (u *update) selectAffected(edits []tree.File) {
 		}
 	}
 	add(tree.Root)
+	replaced := "/" // The paths with this prefix are added already. A deep tree must not be listed once for each level.
 	for i := range edits {
 		f := &edits[i]
 		add(f.Path)
-		if f.Kind != tree.Directory {
+		if f.Kind != tree.Directory && !strings.HasPrefix(f.Path, replaced) {
+			replaced = f.Path + "/"
 			add(u.base.Below(f.Path)...)
 		}
 		if f.Kind == tree.Hardlink {
