@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -93,22 +92,23 @@ func TestCancelBeforeTheSubmission(t *testing.T) {
 	s.succeed(3, wholeStack)
 }
 
-func TestRollbackOfASupersededClientKeepsTheWinner(t *testing.T) {
+func TestRollbackUndoesTheDeploymentThatHasWon(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.succeed(1, wholeStack)
-	loser := s.begin(2, wholeStack)
-	winner := s.begin(3, wholeStack)
-	if err := loser(); api.ReasonOf(err).Code != api.ReasonSuperseded {
-		t.Fatal(err)
+	for _, hasEnded := range []bool{false, true} {
+		s := newShop(t)
+		s.succeed(1, wholeStack)
+		loser := s.begin(2, wholeStack)
+		winner := s.begin(3, wholeStack)
+		if err := loser(); api.ReasonOf(err).Code != api.ReasonSuperseded {
+			t.Fatal(err)
+		}
+		if hasEnded {
+			s.addJobTask(swarm.TaskStateComplete)
+			s.must(winner())
+		}
+		s.must(s.undo())
+		s.wantImages("api=app:1 migrate=app:1 web=app:1")
 	}
-	if err := s.undo(); err == nil || !strings.Contains(err.Error(), "is not the one that has just failed") {
-		t.Errorf("a rollback while the winner runs: %v", err)
-	}
-	s.addJobTask(swarm.TaskStateComplete)
-	s.must(winner())
-	s.must(s.undo())
-	s.wantImages("api=app:3 migrate=app:3 web=app:3")
 }
 
 func TestCommandsSayWhatTheyLeaveUndone(t *testing.T) {

@@ -117,10 +117,8 @@ var unguardedWriters = map[string]string{
 	"service/stacks/releaseapi.numberDeployment":    mayDeploy,
 	"service/stacks/releaseapi.takeOver":            mayDeploy,
 	"service/stacks/releaseapi.update":              mayDeploy,
-
-	"service/stacks/releaseapi.noteOverlappingRefusal": mayDeploy,
-	"service/stacks/releaseapi.withOrigin":             mayDeploy,
-	"service/stacks/releaseapi.write":                  mayDeploy,
+	"service/stacks/releaseapi.withOrigin":          mayDeploy,
+	"service/stacks/releaseapi.write":               mayDeploy,
 
 	"service/stacks/variableapi.RecordSources": mayDeploy,
 }

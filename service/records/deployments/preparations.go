@@ -67,13 +67,6 @@ func (ps *Preparations) HasBetween(stack string, after, before uint64) bool {
 	return false
 }
 
-// ForgetIdle forgets a stack's deployments that have no open request, after a client has reported that it gives up.
-func (ps *Preparations) ForgetIdle(stack string) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	maps.DeleteFunc(ps.all, func(key preparationKey, p *preparation) bool { return key.stack == stack && len(p.requests) == 0 })
-}
-
 // Interrupt ends the open requests of a stack's deployments up to a number.
 func (ps *Preparations) Interrupt(stack string, upTo uint64) {
 	ps.mu.Lock()

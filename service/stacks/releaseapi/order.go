@@ -2,16 +2,12 @@ package releaseapi
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/records/deployments"
 	"shoal/service/records/releases"
 )
 
@@ -55,40 +51,6 @@ func takeOver(ctx context.Context, c *control.Control, stack string) error {
 		order.Winner = d.Number
 		return releases.Put(tx, order)
 	})
-}
-
-// noteOverlappingRefusal records that a command has failed while another deployment of the stack is in progress.
-func noteOverlappingRefusal(ctx context.Context, c *control.Control, stack string) error {
-	return c.Store.Update(ctx, func(tx *store.Tx) error {
-		winner := deployments.InProgress(&tx.View, stack)
-		if winner == nil {
-			return nil
-		}
-		order, _ := releases.OrderOf(&tx.View, stack)
-		order.RefusedDuring, order.RefusedAt = winner.Status.ID, c.Now().UTC()
-		return releases.Put(tx, order)
-	})
-}
-
-// reactionTime is how long after such a failure a rollback counts as a script's reaction to the failure. A later rollback
-// means the other deployment.
-const reactionTime = 30 * time.Second
-
-// withOverlappingRefusal returns the releases among which a rollback chooses, such that "up || stack rollback" does not undo
-// the deployment that has won against "up". It returns an error while that deployment is running.
-func (h history) withOverlappingRefusal(all []*api.StoredRelease, now time.Time) ([]*api.StoredRelease, error) {
-	order, _ := releases.OrderOf(h.view, h.stack)
-	winner := deployments.Last(h.view, h.stack)
-	if winner == nil || winner.Status.ID != order.RefusedDuring || now.Sub(order.RefusedAt) > reactionTime {
-		return all, nil
-	}
-	if s := winner.Status; !s.HasEnded() && s.RollbackTo == 0 && s.Source != api.SourceOneOff {
-		return nil, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s was not rolled back, because the deployment in progress "+
-			"is not the one that has just failed: to revert it, run 'shoal stack cancel %[1]s', or choose a release with --to", h.stack))
-	}
-	last := api.Clone(all[len(all)-1])
-	last.RefusedSince = true
-	return append(slices.Clone(all[:len(all)-1]), last), nil
 }
 
 // orderKeptFor is how long the order of deployments outlives a removed stack. A deployment that began before the removal

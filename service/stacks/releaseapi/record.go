@@ -137,12 +137,8 @@ func begin(ctx context.Context, c *control.Control, stack string, r api.Release)
 }
 
 // refused records a deployment that failed before it changed anything, so that the next rollback leaves the
-// stack as it is.
+// stack as it is. If another deployment is in progress, refused does nothing.
 func refused(ctx context.Context, c *control.Control, stack string, r api.Release) error {
-	c.Preparations.ForgetIdle(stack)
-	if err := noteOverlappingRefusal(ctx, c, stack); err != nil {
-		return err
-	}
 	if err := ifIdle(c, stack, func(h history) error { return h.catchUp(ctx, c, scaled|followed|changed) }); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func PlanRollback(ctx context.Context, c *control.Control, stack string, number 
 	}
 	v := c.View()
 	h := historyOf(v, stack)
-	to, err := h.target(number, c.Now())
+	to, err := h.target(number)
 	if err != nil {
 		return api.Rollback{}, err
 	}
@@ -179,7 +179,7 @@ func RollBack(ctx context.Context, c *control.Control, stack string, step api.Ro
 		return done, control.Invalid("the number of the release is missing")
 	}
 	v := c.View()
-	to, err := historyOf(v, stack).target(step.To, c.Now())
+	to, err := historyOf(v, stack).target(step.To)
 	if err != nil {
 		return done, err
 	}

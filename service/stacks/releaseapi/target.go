@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -94,7 +93,7 @@ func (h history) isOpenedByLeader() bool {
 }
 
 // target returns the release with the given number, or the default rollback target if the number is 0.
-func (h history) target(number uint64, now time.Time) (*api.StoredRelease, error) {
+func (h history) target(number uint64) (*api.StoredRelease, error) {
 	if len(h.ended) == 0 {
 		err := errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has no releases: see 'shoal stack ls'", h.stack))
 		return nil, api.WithReason(err, api.Reason{Code: api.ReasonNoReleases, Name: h.stack})
@@ -109,11 +108,7 @@ func (h history) target(number uint64, now time.Time) (*api.StoredRelease, error
 	if err != nil {
 		return nil, err
 	}
-	candidates, err := h.withOverlappingRefusal(releases.WithoutOneOffs(h.asIfSuperseded()), now)
-	if err != nil {
-		return nil, err
-	}
-	r, err := defaultTarget(candidates, func(r *api.StoredRelease) (changeKinds, error) {
+	r, err := defaultTarget(releases.WithoutOneOffs(h.asIfSuperseded()), func(r *api.StoredRelease) (changeKinds, error) {
 		was, err := releases.StateOf(h.view, r)
 		if err != nil {
 			return 0, err
