@@ -37,6 +37,18 @@ func TestRollbackIgnoresOneOffCommands(t *testing.T) {
 			s.must(s.deployer.RecordRefusal(s.t.Context(), "shop", nil))
 			s.must(s.deploy(web("2"), s.oneOff(), nil))
 		}, "web=app:2"},
+		"a deployment that fails without a change": {func(s shop) {
+			s.must(s.deploy(web("3"), s.oneOff(), nil))
+			for _, result := range []api.ReleaseResult{api.ReleaseDeploying, api.ReleaseFailed} {
+				_, err := s.deployer.Cluster.RecordRelease(s.t.Context(), "shop", api.Deployment{ID: "failing", Result: result})
+				s.must(err)
+			}
+		}, "web=app:2"},
+		"a success without a change": {func(s shop) {
+			s.must(s.deploy(`services: {db: {image: "db:1"}}`, s.oneOff(), nil))
+			s.must(s.deployer.RecordRefusal(s.t.Context(), "shop", nil))
+			s.must(s.deploy(web("2"), deploy.Options{}, nil))
+		}, "web=app:1"},
 		"a refused command": {func(s shop) {
 			if s.deploy(web("not a tag"), s.oneOff(), nil) == nil {
 				s.t.Error("the image was accepted")

@@ -216,9 +216,17 @@ func dataChanges(v *store.View, stack, deployment string) []change {
 // the result that defaultTarget needs to choose a rollback target.
 func (h history) endUnchanged(ctx context.Context, c *control.Control, r api.Release) error {
 	return h.update(ctx, c, func(tx *store.Tx) (err error) {
-		if last := releases.LastDeployed(h.ended); last != nil && r.Result != api.ReleaseUnfinished && r.Source != api.SourceOneOff {
+		last := releases.LastDeployed(h.ended)
+		hasOutcome := last != nil && r.Result != api.ReleaseUnfinished && r.Source != api.SourceOneOff
+		// The marks of "down" are on the newest release, which may come from a one-off command.
+		if last != nil && h.open != nil && r.Result != api.ReleaseUnfinished && (!hasOutcome || last != h.last()) {
+			if err := h.putMarks(tx, h.markedUp()); err != nil {
+				return err
+			}
+		}
+		if hasOutcome {
 			next := *last
-			if h.open != nil {
+			if h.open != nil && last == h.last() {
 				next = *h.markedUp()
 			}
 			if last.Result == api.ReleaseUnfinished && r.Result == api.ReleaseSucceeded && r.Source != "" && r.Source == last.Source {
