@@ -90,9 +90,19 @@ func (r *oneOff) deployedServices() []string {
 	return fullNames(filter(r.project.existing(r.selected), func(s *deployed) bool { return !s.isOnlyForRun() }))
 }
 
+func (r *oneOff) findKnownImages(ctx context.Context) error {
+	down, err := r.deployer.DownServices(ctx, r.project.Stack)
+	for _, last := range down {
+		r.knownImages = append(r.knownImages, last.TaskTemplate.ContainerSpec.Image)
+	}
+	for _, s := range r.project.services {
+		r.knownImages = append(r.knownImages, s.Spec.TaskTemplate.ContainerSpec.Image)
+	}
+	return err
+}
+
 // saveData makes a restore point if no service has had the command's image before.
 func (r *oneOff) saveData(ctx context.Context) error {
-	before := r.project.services
 	if err := r.project.refresh(ctx); err != nil {
 		return err
 	}
@@ -104,8 +114,7 @@ func (r *oneOff) saveData(ctx context.Context) error {
 			container = s.Spec.TaskTemplate.ContainerSpec
 		}
 	}
-	hasImage := func(s *deployed) bool { return s.Spec.TaskTemplate.ContainerSpec.Image == container.Image }
-	if container != nil && len(before) > 0 && !slices.ContainsFunc(before, hasImage) {
+	if container != nil && len(r.knownImages) > 0 && !slices.Contains(r.knownImages, container.Image) {
 		r.deployer.SaveBeforeCommand(ctx, r.project.Stack, specs)
 	}
 	return ctx.Err()
@@ -172,6 +181,8 @@ type oneOff struct {
 	key      string
 	options  api.RunOptions
 	deployer deploy.Deployer
+	// knownImages has the images of the services before the command, including the services that are down.
+	knownImages []string
 	// For an existing service, deployed is its container, and wanted is the container that the Compose files describe now.
 	deployed swarm.ContainerSpec
 	wanted   *swarm.ContainerSpec
@@ -179,6 +190,9 @@ type oneOff struct {
 
 func (r *oneOff) prepare(ctx context.Context, d stack.Deployment) error {
 	r.deployer = d.Deployer
+	if err := r.findKnownImages(ctx); err != nil {
+		return err
+	}
 	if err := r.completeOptions(ctx, d); err != nil {
 		return err
 	}

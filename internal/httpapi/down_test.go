@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -178,4 +179,27 @@ func TestNewIndexWithSameImage(t *testing.T) {
 		}
 		m.checkRuns(step.runs)
 	}
+}
+
+func TestMigrationAfterDownAsksForPoints(t *testing.T) {
+	u := newWikiUser(t)
+	u.run("wiki", "down", 0)
+	u.run("wiki", "compose pull", 0)
+	wantPoint := func() {
+		t.Helper()
+		if !slices.ContainsFunc(u.recorder.take(), func(w write) bool { return strings.HasSuffix(w.path, "/restore-points") }) {
+			t.Error("the command has not asked for a restore point")
+		}
+	}
+	u.prepareRun("wiki", "web migrate")
+	wantPoint()
+	u.run("wiki", "up", 0)
+	wantPoint()
+	u.runsImage(2)
+}
+
+// prepareRun runs "compose run" up to the start of its container, which fails without a terminal.
+func (u projectUser) prepareRun(dir, args string) {
+	u.Helper()
+	u.run(dir, "compose run --no-tty=false "+args, 1, "not a TTY")
 }

@@ -63,6 +63,9 @@ func (d *deployment) servicesWithImages(ctx context.Context) ([]swarm.Service, e
 		return services, err
 	}
 	down, err := d.DownServices(ctx, d.stack.Name)
+	for _, s := range services {
+		delete(down, s.Spec.Name) // A one-off command has already chosen the image.
+	}
 	for _, spec := range down {
 		services = append(services, swarm.Service{Spec: spec})
 	}
@@ -71,7 +74,10 @@ func (d *deployment) servicesWithImages(ctx context.Context) ([]swarm.Service, e
 
 // findReturning finds the services that the plan creates again after "down".
 func (p *planner) findReturning(ctx context.Context) error {
-	isMissing := func(s compose.Service) bool { return p.had[s.Spec.Name].ID == "" }
+	isMissing := func(s compose.Service) bool {
+		had := p.had[s.Spec.Name]
+		return had.ID == "" || api.IsOnlyForRun(had.Spec.Labels)
+	}
 	isProject := p.stack.Semantics == compose.ComposeSemantics || p.KeepImagesAfterDown
 	if !isProject || !slices.ContainsFunc(p.stack.Services, isMissing) {
 		return nil

@@ -23,10 +23,11 @@ func IsDown(v *store.View, stack string) bool {
 
 // DownServices returns the services that "down" or "compose rm" has removed from a stack, and that have not existed since.
 // They may be from several releases, because "up SERVICE" makes a release without the other services.
+// A service that was created again only for one-off commands is still down.
 func DownServices(v *store.View, stack string) (down []Service) {
 	isDecided := map[string]bool{}
 	for s := range v.Services.By(store.ByStack, stack) {
-		isDecided[s.Spec.Name] = true
+		isDecided[s.Spec.Name] = !api.IsOnlyForRun(s.Spec.Labels)
 	}
 	hasCandidate := func(r *api.StoredRelease) bool {
 		return slices.ContainsFunc(r.Down, func(name string) bool { return !isDecided[name] })
@@ -38,7 +39,11 @@ func DownServices(v *store.View, stack string) (down []Service) {
 			break // An earlier release may have an image that is older than the data.
 		}
 		for _, s := range state.Services {
-			if !isDecided[s.Name] && slices.Contains(newest.Down, s.Name) {
+			wasRemoved := slices.Contains(newest.Down, s.Name)
+			if !wasRemoved && api.IsOnlyForRun(s.Spec.Labels) {
+				continue
+			}
+			if !isDecided[s.Name] && wasRemoved {
 				down = append(down, s)
 			}
 			isDecided[s.Name] = true
