@@ -43,6 +43,7 @@ func rollbackFlags() flags.Set {
 		flags.Duration("timeout", "Stop waiting after this time, with exit code 4").WithDefault("none"),
 		flags.Var("to", "", "release", `Number of the release to roll back to, as shown by "stack history"`, releaseNumber).
 			WithDefault("the last release that worked before the current one"),
+		flags.Text("from-point", "", "ID of an older restore point of the release, made by a one-off command; needs --with-data"),
 		flags.Bool("with-data", "", "Also return the stack's volumes to the release's restore point; later writes are undone"),
 		command.YesFlag(),
 	}
@@ -66,6 +67,10 @@ func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error 
 	out := newPrinter(cli, in)
 	options := optionsOf(cli, in)
 	options.WithData = in.Bool("with-data")
+	options.FromPoint = in.Text("from-point")
+	if options.FromPoint != "" && !options.WithData {
+		return errors.New("--from-point needs --with-data")
+	}
 	return out.result(out.deployer().Rollback(ctx, in.Args[0], flags.Get[uint64](in.Set, "to"), options))
 }
 

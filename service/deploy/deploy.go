@@ -96,6 +96,8 @@ type Options struct {
 	RestorePoints api.PointPolicy
 	// WithData makes a rollback return the stack's data, too, from the restore point of the release.
 	WithData bool
+	// FromPoint is the ID of the point for WithData. The default is the release's newest point.
+	FromPoint string
 
 	// NoStartWarning omits the warning that the deployment starts a service that was stopped by hand.
 	NoStartWarning bool

@@ -20,15 +20,14 @@ func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollba
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(points, func(p api.PointStatus) bool { return p.Release == target.DataRelease })
-	if i < 0 {
-		return noPoint(d.stack.Name, target, points)
+	point, err := choosePoint(d.stack.Name, target, points, d.FromPoint)
+	if err != nil {
+		return err
 	}
-	point := points[i]
 	if point.Problem != "" {
 		return fmt.Errorf("the data of release %d of stack %s is not available, and nothing was changed: %s", point.Release, d.stack.Name, point.Problem)
 	}
-	hasOlder := slices.ContainsFunc(points[i+1:], func(p api.PointStatus) bool { return p.Release == target.To.Number })
+	hasOlder := slices.ContainsFunc(points, func(p api.PointStatus) bool { return p.Release == target.To.Number })
 	if hasOlder && point.Release != target.To.Number {
 		point.Warnings = append(point.Warnings, fmt.Sprintf("data is from release %d, and includes what the deployments after release %d have "+
 			"written: for the data from before them, add --to %[2]d", point.Release, target.To.Number))
@@ -36,6 +35,27 @@ func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollba
 	plan.point = point.ID
 	plan.addQuestions(undoQuestion(d.stack.Name, point, time.Now()))
 	return nil
+}
+
+// choosePoint returns the point with an ID, or the target's newest point if id is empty. Its warnings name the older points
+// of the same release, which one-off commands have made.
+func choosePoint(stack string, target api.Rollback, points []api.PointStatus, id string) (api.PointStatus, error) {
+	i := slices.IndexFunc(points, func(p api.PointStatus) bool { return p.Release == target.DataRelease && (id == "" || p.ID == id) })
+	switch {
+	case i < 0 && id != "":
+		return api.PointStatus{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+			"--from-point %q: the chosen release of stack %s has no such restore point, and nothing was changed", id, stack))
+	case i < 0:
+		return api.PointStatus{}, noPoint(stack, target, points)
+	}
+	point := points[i]
+	for _, older := range points[i+1:] {
+		if older.Release == point.Release {
+			point.Warnings = append(point.Warnings, fmt.Sprintf("data includes what a one-off command has written after %s: for the data "+
+				"from before it, add --to %d --from-point %s", older.Time.Local().Format(time.DateTime), older.Release, older.ID))
+		}
+	}
+	return point, nil
 }
 
 func noPoint(stack string, target api.Rollback, points []api.PointStatus) error {
@@ -49,7 +69,7 @@ func noPoint(stack string, target api.Rollback, points []api.PointStatus) error 
 	}
 	next := "roll back without --with-data, or restore a backup"
 	if len(numbers) > 0 {
-		next = "choose a release that has data with --to: " + strings.Join(numbers, ", ")
+		next = "choose a release that has data with --to: " + strings.Join(slices.Compact(numbers), ", ")
 	}
 	return errdefs.ErrFailedPrecondition.WithMessage(why + ", and nothing was changed: " + next)
 }

@@ -24,8 +24,8 @@ const (
 	listRetry   = 250 * time.Millisecond
 )
 
-// List returns the newest point of each release of a stack, the newest first. It asks the nodes, because they remove
-// points themselves when a disk gets full.
+// List returns the newest point of each release of a stack and the points of one-off commands, the newest first.
+// It asks the nodes, because they remove points themselves when a disk gets full.
 func List(ctx context.Context, c *control.Control, stack string) ([]api.PointStatus, error) {
 	if err := c.May(access.Read, access.Services, "", stack); err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func List(ctx context.Context, c *control.Control, stack string) ([]api.PointSta
 	held := askNodes(ctx, c, points)
 	for _, p := range slices.Backward(points) {
 		isListed := slices.ContainsFunc(all, func(s api.PointStatus) bool { return s.Release == p.Release })
-		if isListed || hasGivenWay(p, held) {
+		if isListed && !belongsToCommand(survey.View(), p) || hasGivenWay(p, held) {
 			continue
 		}
 		status := statusOf(p)

@@ -27,6 +27,14 @@ func mayMake(c *control.Control, stack string, r api.PointRequest) error {
 	return mayTakeStep(c, stack, r.Deployment)
 }
 
+// belongsToCommand reports whether a point was made for a one-off command, and is not adopted. An adoption counts once the
+// deployment has made a release, because a deployment that ends without a release is usually repeated.
+func belongsToCommand(v *store.View, p *api.RestorePoint) bool {
+	return p.OneOff && !slices.ContainsFunc(releases.Of(v, p.Stack), func(r *api.StoredRelease) bool {
+		return r.Release.ID == p.Deployment && r.Result != api.ReleaseDeploying && r.Source != api.SourceOneOff
+	})
+}
+
 // newestOneOffPoint returns the newest point of a stack if it belongs to a one-off command, and nil otherwise.
 func newestOneOffPoint(v *store.View, stack string) (newest *api.RestorePoint) {
 	for p := range v.RestorePoints.By(store.ByStack, stack) {
@@ -34,7 +42,7 @@ func newestOneOffPoint(v *store.View, stack string) (newest *api.RestorePoint) {
 			newest = p
 		}
 	}
-	if newest == nil || !newest.OneOff {
+	if newest == nil || !belongsToCommand(v, newest) {
 		return nil
 	}
 	return newest
@@ -63,7 +71,6 @@ func (m *maker) reuseOneOffPoint(ctx context.Context) error {
 		return nil
 	}
 	err := edit(ctx, m.c, p.ID, func(adopted *api.RestorePoint) {
-		adopted.OneOff = false
 		adopted.Deployment = m.point.Deployment
 		adopted.Release, adopted.ReleaseID = m.point.Release, m.point.ReleaseID
 		p = api.Clone(adopted)
@@ -102,10 +109,28 @@ func haveSameImages(v *store.View, earlier, later *api.StoredRelease) bool {
 	})
 }
 
-// isOutdatedOneOff reports whether no deployment has adopted the point of a one-off command, and a later point
-// is complete.
+// isOutdatedOneOff reports whether the point of a one-off command is no longer kept. Any such point may be the only one from
+// before a migration, so a later point does not replace it.
 func isOutdatedOneOff(v *store.View, p *api.RestorePoint) bool {
-	return p.OneOff && slices.ContainsFunc(madePoints(v, p.Stack), func(later *api.RestorePoint) bool {
-		return later.State == api.PointComplete && later.CreatedAt.After(p.CreatedAt)
-	})
+	if !belongsToCommand(v, p) {
+		return false
+	}
+	laterOfCommands, laterOthers, isFirst := 0, 0, true
+	for _, other := range madePoints(v, p.Stack) {
+		switch isOfCommand := belongsToCommand(v, other); {
+		case other.State != api.PointComplete || other.ID == p.ID:
+		case compareAge(other, p) < 0:
+			isFirst = isFirst && (!isOfCommand || other.Release != p.Release)
+		case isOfCommand:
+			laterOfCommands++
+			isFirst = isFirst && other.Release == p.Release
+		default:
+			laterOthers++
+		}
+	}
+	if p.State == api.PointReading {
+		return laterOfCommands+laterOthers > 0 // A former leader has left the point unfinished.
+	}
+	// The first point of the latest release with commands stays, however often a failed migration is repeated.
+	return laterOthers >= api.KeptPoints || laterOfCommands >= api.KeptPoints-1 && !isFirst
 }

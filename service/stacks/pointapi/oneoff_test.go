@@ -34,8 +34,11 @@ func TestCommandsShareAPointThatEvictsNoOther(t *testing.T) {
 	}
 	w.wantSurplus()
 	w.Now = func() time.Time { return time.Now().Add(adoptWithin) }
+	second := w.makeForCommand()
 	w.makeForCommand()
-	w.wantSurplus(first)
+	w.wantSurplus()
+	w.makeForCommand()
+	w.wantSurplus(second)
 }
 
 func TestDeploymentAdoptsThePointOfACommand(t *testing.T) {
@@ -48,9 +51,38 @@ func TestDeploymentAdoptsThePointOfACommand(t *testing.T) {
 		id := w.makeForCommand()
 		meanwhile(w)
 		made := w.make(api.PointsAuto).Point
+		release := api.Release{ID: "d", Number: 2, Result: api.ReleaseSucceeded}
+		w.Put(&api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: release})
 		got, _ := w.View().RestorePoints.Get(made.ID)
-		if (got.ID == id) != (name == "adopted") || got.OneOff || got.Deployment != "d" {
+		if (got.ID == id) != (name == "adopted") || belongsToCommand(w.View(), got) || got.Deployment != "d" {
 			t.Errorf("%s: the deployment has the point %+v", name, got)
 		}
 	}
+}
+
+func TestRepeatedDeploymentAdoptsThePointAgain(t *testing.T) {
+	w := newWorld(t)
+	id := w.makeForCommand()
+	w.make(api.PointsAuto)
+	if err := edit(t.Context(), w.Control, id, func(p *api.RestorePoint) { p.Deployment = "ended" }); err != nil {
+		t.Fatal(err)
+	}
+	if got := w.make(api.PointsAuto).Point; got.ID != id {
+		t.Errorf("the second attempt has the point %+v", got)
+	}
+}
+
+func TestPointOfACommandOutlivesALateDeployment(t *testing.T) {
+	w := newWorld(t)
+	id := w.makeForCommand()
+	w.held = append(w.held, api.NodePoint{ID: w.point(1).ID, Volume: "shop_data"})
+	w.wantSurplus()
+	if all, err := List(t.Context(), w.Control, "shop"); err != nil || len(all) != 2 || all[1].ID != id {
+		t.Errorf("got the points %+v: %v", all, err)
+	}
+	for release := uint64(2); release <= api.KeptPoints; release++ {
+		w.release(release, api.ReleaseSucceeded)
+		w.point(release)
+	}
+	w.wantSurplus(id)
 }

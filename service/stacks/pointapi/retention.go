@@ -56,7 +56,9 @@ func expendable(v *store.View, stack string) []*api.RestorePoint {
 
 // completePoints returns the points that count against the limits, which the point of a one-off command does not.
 func completePoints(v *store.View, stack string) []*api.RestorePoint {
-	return slices.DeleteFunc(madePoints(v, stack), func(p *api.RestorePoint) bool { return p.State != api.PointComplete || p.OneOff })
+	return slices.DeleteFunc(madePoints(v, stack), func(p *api.RestorePoint) bool {
+		return p.State != api.PointComplete || belongsToCommand(v, p)
+	})
 }
 
 // surplus returns the points of a stack that are to be removed.
