@@ -17,3 +17,9 @@ func TestChoosePoint(t *testing.T) {
 		}
 	}
 }
+
+func TestPointOfACommandNamesItsRelease(t *testing.T) {
+	if text := commandPointNotice("shop", &api.PointStatus{Release: 7}).Text; !strings.Contains(text, "rollback --to 7 --with-data shop") {
+		t.Error(text)
+	}
+}

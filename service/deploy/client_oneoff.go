@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -25,8 +26,14 @@ func (d Deployer) SaveBeforeCommand(ctx context.Context, stack string, specs []s
 	case result.Skipped != "":
 		d.warnOfSkippedPoint(result.Skipped)
 	case result.Point != nil:
-		d.emit(pointNotice(result.Point))
+		d.emit(commandPointNotice(stack, result.Point))
 	}
+}
+
+// commandPointNotice names the release, because a rollback without --to would also undo the last deployment.
+func commandPointNotice(stack string, p *api.PointStatus) Notice {
+	return Notice{Text: fmt.Sprintf("%s; to return to it, run 'shoal stack rollback --to %d --with-data %s'",
+		pointNotice(p).Text, p.Release, stack)}
 }
 
 // changesServices reports whether a plan changes a service that does not only exist for one-off commands.

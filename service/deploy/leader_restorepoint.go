@@ -92,6 +92,9 @@ func (d *execution) savePoint(ctx context.Context, plan *Plan) error {
 		result.Skipped = "a point cannot have " + strings.Join(result.LeftOut, ", ")
 	}
 	switch {
+	case result.Point != nil && request.Purpose == api.PointForOneOff:
+		d.savedPoint = result.Point.ID
+		d.emit(commandPointNotice(d.stack.Name, result.Point))
 	case result.Point != nil:
 		d.savedPoint = result.Point.ID
 		d.emit(pointNotice(result.Point))
