@@ -150,13 +150,15 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	if err == nil {
 		stack, err = files.load(ctx, claim.stack)
 	}
-	if err != nil && hooks.NoRelease {
-		return err
-	}
-	if err != nil {
+	loadFailure := func(err error) error {
+		if hooks.NoRelease {
+			return err
+		}
 		return reportUpFailure(ctx, cli, in, claim, err)
 	}
-	stack.Origin = claim.origin // An OCI artifact needs one, too, or the next "shoal up" would refuse its stack.
+	if err != nil {
+		return loadFailure(err)
+	}
 	if err := requireManager(ctx, cli); err != nil {
 		return err
 	}
@@ -166,10 +168,18 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	options.OneOff = hooks.OneOff
 	if (stack.IsPartial || hooks.IsPartial) && !hooks.DeploysNothing && !in.Bool("dry-run") {
 		waiting := newPrinter(cli, in)
-		if options.Number, err = waiting.deployer().AwaitTurn(ctx, stack.Name, options); err != nil {
+		turn, err := waiting.deployer().AwaitTurn(ctx, stack, options)
+		if err != nil {
 			return waiting.result(err)
 		}
+		options.Number = turn.Number
+		if turn.HasWaited { // The other deployment may have changed the cluster's variables.
+			if stack, err = files.load(ctx, claim.stack); err != nil {
+				return loadFailure(err)
+			}
+		}
 	}
+	stack.Origin = claim.origin // An OCI artifact needs one, too, or the next "shoal up" would refuse its stack.
 	if err := adaptToRunning(ctx, cli, in, stack); err != nil {
 		return reportUpFailure(ctx, cli, in, claim, err)
 	}

@@ -7,15 +7,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/service/compose"
 	"shoal/service/deploy"
 )
 
 // oneOff returns the options with which a one-off command starts its dependencies.
 func (s shop) oneOff() deploy.Options {
 	s.t.Helper()
-	number, err := s.deployer.AwaitTurn(s.t.Context(), "shop", deploy.Options{OneOff: true})
+	turn, err := s.deployer.AwaitTurn(s.t.Context(), &compose.Stack{Name: "shop"}, deploy.Options{OneOff: true})
 	s.must(err)
-	return deploy.Options{OneOff: true, Number: number}
+	return deploy.Options{OneOff: true, Number: turn.Number}
 }
 
 func (s shop) undo() error { return s.deployer.Rollback(s.t.Context(), "shop", 0, deploy.Options{}) }
@@ -74,7 +75,7 @@ func TestPartOfAProjectSupersedesNothing(t *testing.T) {
 	s.succeed(1, wholeStack)
 	early := s.oneOff()
 	result := s.begin(2, wholeStack)
-	_, err := s.deployer.AwaitTurn(t.Context(), "shop", deploy.Options{Timeout: time.Millisecond})
+	_, err := s.deployer.AwaitTurn(t.Context(), &compose.Stack{Name: "shop"}, deploy.Options{Timeout: time.Millisecond})
 	wantRollout(t, err, api.ReleaseTimedOut, "nothing was changed")
 	if err := s.deploy(part, deploy.Options{OneOff: true, Number: s.last().Number}, nil); api.ReasonOf(err).Code != api.ReasonStackBusy {
 		t.Errorf("during the deployment: %v", err)

@@ -29,6 +29,8 @@ type submission struct {
 	mounted []compose.MountedPath
 	// shown collects the events before the submission, for the deployment's log.
 	shown transcript
+	// hasWaited is as in Turn.
+	hasWaited bool
 }
 
 func (d Deployer) newSubmission(stack *compose.Stack, options Options) (*submission, error) {

@@ -68,19 +68,26 @@ func (d Deployer) isDeploying(ctx context.Context, stack string) bool {
 	return slices.ContainsFunc(all, func(s api.DeploymentStatus) bool { return !s.HasEnded() })
 }
 
-// AwaitTurn waits until the earlier deployments of a stack have ended, and returns the value for Options.Number. Deploy does
-// this itself for a part of a project, so only a caller that first reads the running services needs AwaitTurn. Only OneOff and
-// Timeout of the options apply.
-func (d Deployer) AwaitTurn(ctx context.Context, stack string, options Options) (uint64, error) {
-	run, err := d.newSubmission(&compose.Stack{Name: stack}, Options{OneOff: options.OneOff, Timeout: options.Timeout})
+// Turn is the result of AwaitTurn.
+type Turn struct {
+	// Number is the value for Options.Number.
+	Number uint64
+	// HasWaited is set if another deployment was in progress, so that values read from the cluster earlier may be outdated.
+	HasWaited bool
+}
+
+// AwaitTurn waits until the earlier deployments of a stack have ended. Deploy does this itself for a part of a project, so only
+// a caller that first reads the running services needs AwaitTurn. Only OneOff and Timeout of the options apply.
+func (d Deployer) AwaitTurn(ctx context.Context, stack *compose.Stack, options Options) (Turn, error) {
+	run, err := d.newSubmission(stack, Options{OneOff: options.OneOff, Timeout: options.Timeout})
 	if err != nil {
-		return 0, err
+		return Turn{}, err
 	}
 	run.takeNumber(ctx, api.ReleasePreparing)
 	if err := run.awaitTurn(ctx); err != nil {
-		return 0, run.refuse(ctx, err)
+		return Turn{}, run.refuse(ctx, err)
 	}
-	return run.Number, nil
+	return Turn{Number: run.Number, HasWaited: run.hasWaited}, nil
 }
 
 // awaitTurn waits for the earlier deployments of the stack. A part of a project cannot take their place, because it would
@@ -105,6 +112,7 @@ func (d *submission) awaitTurn(ctx context.Context) error {
 			return nil
 		}
 		if isFirst {
+			d.hasWaited = true
 			d.emit(waitingNotice(stack))
 		}
 		if d.Timeout > 0 && time.Since(began) >= d.Timeout {
