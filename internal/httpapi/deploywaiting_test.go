@@ -63,3 +63,11 @@ func TestWaitingCommandReadsVariablesAgain(t *testing.T) {
 		t.Errorf("the service has the variables %q", env)
 	}
 }
+
+func TestWaitingCommandFailsAfterDown(t *testing.T) {
+	u := newStuckProject(t)
+	if out := u.runWaiting("compose run worker", 1, "down"); !strings.Contains(out, "was removed while it waited") {
+		t.Error(out)
+	}
+	u.run("shop", "service ls", 0, "!shop_")
+}

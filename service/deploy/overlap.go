@@ -95,8 +95,15 @@ func (d Deployer) AwaitTurn(ctx context.Context, stack *compose.Stack, options O
 func (d *submission) awaitTurn(ctx context.Context) error {
 	stack := d.stack.Name
 	began, answered := time.Now(), time.Now()
+	var first stackOrder
+	if d.OneOff {
+		first.newest, _ = d.newestDeployment(ctx, stack) // The next request reports an error that lasts.
+	}
 	for isFirst := true; ; isFirst = false {
 		index, err := d.cluster.StackIndex(ctx, stack)
+		if isFirst {
+			first.winner = index.Winner
+		}
 		switch {
 		case errdefs.IsPermissionDenied(err):
 			return nil // A token for a preview environment has no rights before the preview exists.
@@ -107,7 +114,7 @@ func (d *submission) awaitTurn(ctx context.Context) error {
 			answered = time.Now()
 		case d.OneOff:
 			d.Number = index.Winner
-			return nil
+			return d.checkNotRemoved(ctx, first)
 		default:
 			return nil
 		}
@@ -123,6 +130,40 @@ func (d *submission) awaitTurn(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// stackOrder is what a client can see of the order of a stack's deployments.
+type stackOrder struct {
+	newest api.DeploymentStatus
+	winner uint64
+}
+
+// newestDeployment returns the zero value if a stack has no deployments.
+func (d Deployer) newestDeployment(ctx context.Context, stack string) (api.DeploymentStatus, error) {
+	all, err := d.Cluster.Deployments(ctx, stack)
+	if len(all) == 0 {
+		return api.DeploymentStatus{}, err
+	}
+	return all[0], err
+}
+
+// checkNotRemoved fails a one-off command if its stack was removed during its wait. The command has no number of its own that
+// the removal could supersede. Only a removal takes over a stack without leaving a deployment.
+func (d *submission) checkNotRemoved(ctx context.Context, before stackOrder) error {
+	if !d.hasWaited {
+		return nil
+	}
+	newest, err := d.newestDeployment(ctx, d.stack.Name)
+	if err != nil {
+		return err
+	}
+	isSame := newest.ID == before.newest.ID
+	isTakenOver := isSame && d.Number != before.winner
+	isDeleted := !isSame && newest.ID == ""
+	if isTakenOver || isDeleted || newest.Result == api.ReleaseSuperseded {
+		return errdefs.ErrConflict.WithMessage("the command was not run, because stack " + d.stack.Name + " was removed while it waited")
+	}
+	return nil
 }
 
 func waitingNotice(stack string) Notice {
