@@ -166,9 +166,13 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 		return err // The refusal is not recorded, because the stack's history belongs to the other project.
 	}
 	options.OneOff = hooks.OneOff
-	if (stack.IsPartial || hooks.IsPartial) && !hooks.DeploysNothing && !in.Bool("dry-run") {
+	if needsTurn(ctx, cli, in, stack, hooks) {
+		certain := stack
+		if hooks.IsPartial {
+			certain = &compose.Stack{Name: stack.Name} // Edit may leave out any service.
+		}
 		waiting := newPrinter(cli, in)
-		turn, err := waiting.deployer().AwaitTurn(ctx, stack, options)
+		turn, err := waiting.deployer().AwaitTurn(ctx, certain, options)
 		if err != nil {
 			return waiting.result(err)
 		}
@@ -218,6 +222,16 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 		return nil
 	}
 	return printEndpoints(ctx, cli, stack.Name)
+}
+
+// needsTurn reports whether a command deploys a part of a project, and so must wait for earlier deployments.
+func needsTurn(ctx context.Context, cli *command.CLI, in command.Input, stack *compose.Stack, hooks UpHooks) bool {
+	if hooks.OneOff && in.Bool("no-deps") && len(stack.Services) == 1 {
+		// A one-off command does not deploy its own service if that exists. The next request reports an error that lasts.
+		services, _ := stackServices(ctx, cli, stack.Name)
+		return !slices.ContainsFunc(services, func(s swarm.Service) bool { return stack.Has(s.Spec.Name) && !api.IsOnlyForRun(s.Spec.Labels) })
+	}
+	return (stack.IsPartial || hooks.IsPartial) && !hooks.DeploysNothing && !in.Bool("dry-run")
 }
 
 // reportUpFailure records in the stack's history that "shoal up" has failed before it changed anything, so that

@@ -71,3 +71,12 @@ func TestWaitingCommandFailsAfterDown(t *testing.T) {
 	}
 	u.run("shop", "service ls", 0, "!shop_")
 }
+
+func TestFixSupersedesAStuckDeployment(t *testing.T) {
+	u := newStuckProject(t)
+	u.prepareRun("shop", "--no-deps worker")
+	u.run("shop", "up --timeout 1ms --no-deps web", 4, "nothing was changed")
+	u.run("shop", "up --timeout 1ms migrate", 4, "nothing was changed")
+	u.run("shop", "up --timeout 5s web", 4, "!nothing was changed")
+	u.run("shop", "stack deployments shop", 0, "superseded")
+}

@@ -20,6 +20,10 @@ func (d Deployer) SaveBeforeCommand(ctx context.Context, stack string, specs []s
 	if index, err := d.Cluster.StackIndex(ctx, stack); err == nil && index.ClusterVersion < api.Version06 {
 		return
 	}
+	if d.isDeploying(ctx, stack) { // The data may already belong to the next release.
+		d.warn("no restore point was made for the command, because a deployment of stack " + stack + " is in progress")
+		return
+	}
 	switch result, err := d.Cluster.MakeRestorePoint(ctx, stack, api.PointRequest{Policy: policy, Purpose: api.PointForOneOff}); {
 	case err != nil:
 		d.warnOfSkippedPoint(d.explain(err))

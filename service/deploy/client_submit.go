@@ -105,15 +105,17 @@ func (d *submission) submit(ctx context.Context, plan *Plan) error {
 	if err != nil {
 		return err
 	}
+	mayWait := false
 	if d.stack.IsPartial || d.OneOff {
 		index, err := d.cluster.StackIndex(ctx, d.stack.Name)
 		if err != nil {
 			return err
 		}
-		request.Options.Partial = index.ClusterVersion >= api.Version06
+		mayWait = index.ClusterVersion >= api.Version06
 	}
 	began := time.Now()
 	for isFirst := true; ; isFirst = false {
+		request.Options.Partial = mayWait && !d.coversRunning(ctx)
 		err := d.send(ctx, request)
 		if d.Number != 0 && !d.OneOff && api.ReasonOf(err).Code == api.ReasonStackBusy {
 			if err := d.awaitTurn(ctx); err != nil {

@@ -55,7 +55,11 @@ type Waiting struct {
 }
 
 // Progress is the state of the services that were created or updated so far. It is sent at least when the state changes.
-type Progress struct{ Frame health.Frame }
+type Progress struct {
+	Frame health.Frame
+	// unfinished is set on the leader; see waiter.unfinished.
+	unfinished []string
+}
 
 // Detached is the event that reports that the client stopped waiting for the services because its context was
 // canceled. The cluster continues the deployment.

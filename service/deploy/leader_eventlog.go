@@ -23,13 +23,15 @@ type eventLogger struct {
 	journal Journal
 	secrets *redact.Redactor
 	frame   health.Frame // frame is the last one that was logged.
+	// unfinished was logged with that frame.
+	unfinished []string
 }
 
 func (l *eventLogger) log(event Event) {
 	entry := api.DeploymentEvent{Type: api.EventNotice, Text: event.String()}
 	switch e := event.(type) {
 	case Progress:
-		l.logProgress(e.Frame)
+		l.logProgress(e.Frame, e.unfinished)
 		return
 	case Warning:
 		entry.Type, entry.Text = api.EventWarning, l.secrets.Text(e.Text)
@@ -56,20 +58,21 @@ func (l *eventLogger) log(event Event) {
 // maxLoggedTasks limits the tasks in a progress event, which must fit into the log.
 const maxLoggedTasks = 100
 
-func (l *eventLogger) logProgress(frame health.Frame) {
+func (l *eventLogger) logProgress(frame health.Frame, unfinished []string) {
 	frame.Slots = frame.Slots[:min(len(frame.Slots), maxLoggedTasks)]
-	if slices.Equal(frame.Overall, l.frame.Overall) && slices.Equal(frame.Slots, l.frame.Slots) && frame.Note == l.frame.Note {
+	isSame := slices.Equal(frame.Overall, l.frame.Overall) && slices.Equal(frame.Slots, l.frame.Slots) && frame.Note == l.frame.Note
+	if isSame && slices.Equal(unfinished, l.unfinished) {
 		return
 	}
 	if lines := health.Changes(l.frame, frame); len(lines) > 0 {
 		l.journal.Log(api.DeploymentEvent{Type: api.EventTasks, Text: l.secrets.Text(strings.Join(lines, "\n"))})
 	}
-	l.frame = frame
+	l.frame, l.unfinished = frame, unfinished
 	progress := &api.DeploymentProgress{Services: frame.Overall, Note: l.secrets.Text(frame.Note)}
 	for _, s := range frame.Slots {
 		progress.Tasks = append(progress.Tasks, api.TaskProgress{Label: s.Label, State: s.State, Step: s.Step, Err: l.secrets.Text(s.Err)})
 	}
-	l.journal.Log(api.DeploymentEvent{Type: api.EventProgress, Progress: progress})
+	l.journal.Log(api.DeploymentEvent{Type: api.EventProgress, Progress: progress, Detail: strings.Join(unfinished, " ")})
 }
 
 // maxStoredError limits the total length of the texts in a stored error, which must fit into the log. maxErrorText

@@ -87,7 +87,7 @@ func (w *waiter) run(ctx context.Context) error {
 		if err := w.removePostponed(ctx); err != nil {
 			return err
 		}
-		w.emit(Progress{Frame: decide.Frame(w.Followers)})
+		w.emit(Progress{Frame: decide.Frame(w.Followers), unfinished: w.unfinished()})
 		if w.Finished() && !w.Recheck() {
 			w.warnOfTasks(ctx)
 			w.awaitOldTasks(ctx)

@@ -76,8 +76,9 @@ type Turn struct {
 	HasWaited bool
 }
 
-// AwaitTurn waits until the earlier deployments of a stack have ended. Deploy does this itself for a part of a project, so only
-// a caller that first reads the running services needs AwaitTurn. Only OneOff and Timeout of the options apply.
+// AwaitTurn waits until the earlier deployments have ended, or have only services left that stack has, too. Deploy does this
+// itself for a part of a project, so only a caller that first reads the running services needs AwaitTurn.
+// Only OneOff and Timeout of the options apply.
 func (d Deployer) AwaitTurn(ctx context.Context, stack *compose.Stack, options Options) (Turn, error) {
 	run, err := d.newSubmission(stack, Options{OneOff: options.OneOff, Timeout: options.Timeout})
 	if err != nil {
@@ -90,8 +91,8 @@ func (d Deployer) AwaitTurn(ctx context.Context, stack *compose.Stack, options O
 	return Turn{Number: run.Number, HasWaited: run.hasWaited}, nil
 }
 
-// awaitTurn waits for the earlier deployments of the stack. A part of a project cannot take their place, because it would
-// leave the other services on mixed versions. Its requests keep the deployment's place among those that wait.
+// awaitTurn waits for the earlier deployments of the stack. A part of a project cannot take their place if it would
+// leave other services on mixed versions. Its requests keep the deployment's place among those that wait.
 func (d *submission) awaitTurn(ctx context.Context) error {
 	stack := d.stack.Name
 	began, answered := time.Now(), time.Now()
@@ -110,7 +111,7 @@ func (d *submission) awaitTurn(ctx context.Context) error {
 		case isLeaderLost(err) && !isFirst && time.Since(answered) < leaderTimeout:
 		case err != nil:
 			return err
-		case index.Preparing || d.isDeploying(ctx, stack):
+		case index.Preparing || d.isDeploying(ctx, stack) && !d.coversRunning(ctx):
 			answered = time.Now()
 		case d.OneOff:
 			d.Number = index.Winner
