@@ -132,6 +132,7 @@ func runFolder(ctx context.Context, cli *command.CLI, in command.Input) error {
 	out, options := newPrinter(cli, in), optionsOf(cli, in)
 	options.Build.ReadFiles = true
 	options.Number = out.deployer().Announce(ctx, name)
+	defer out.deployer().KeepAlive(ctx, name, options.Number)()
 	if built, err = out.deployer().Build(ctx, built, options); err != nil {
 		return reportEarlyFailure(ctx, cli, name, err)
 	}

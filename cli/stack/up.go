@@ -177,6 +177,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 			return waiting.result(err)
 		}
 		options.Number = turn.Number
+		defer waiting.deployer().KeepAlive(ctx, stack.Name, turn.Number)()
 		if turn.HasWaited { // The other deployment may have changed the cluster's variables.
 			if stack, err = files.load(ctx, claim.stack); err != nil {
 				return loadFailure(err)

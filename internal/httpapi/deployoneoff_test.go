@@ -94,6 +94,7 @@ func TestCancelBeforeTheSubmission(t *testing.T) {
 	s.succeed(1, wholeStack)
 	err := s.deploy(migratingApp(2), wholeStack, func(e deploy.Event) {
 		if _, ok := e.(deploy.Applying); ok {
+			time.Sleep(4 * time.Second) // Without heartbeats, the leader forgets a client after three seconds.
 			_, err := s.deployer.Cancel(t.Context(), "shop", deploy.Options{})
 			s.must(err)
 		}

@@ -137,6 +137,7 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 	}
 	// A token that is limited to a stack may only announce the deployment of a preview environment once the preview exists.
 	run.takeNumber(ctx, api.ReleasePreparing)
+	defer d.KeepAlive(ctx, run.stack.Name, run.Number)()
 	if stack.IsPartial && options.Number == 0 && !options.OneOff {
 		if err := run.awaitTurn(ctx); err != nil {
 			return run.refuse(ctx, err)
@@ -179,6 +180,7 @@ func (d Deployer) Apply(ctx context.Context, plan *Plan) error {
 	}
 	run.isRollback = plan.release != 0
 	run.takeNumber(ctx, api.ReleasePreparing)
+	defer d.KeepAlive(ctx, run.stack.Name, run.Number)()
 	return run.launch(ctx, func() (*Plan, error) { return plan, nil })
 }
 

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
+	"shoal/cluster/client"
 	"shoal/cluster/lib/notify"
 	"shoal/service/compose"
 )
@@ -45,6 +47,34 @@ func (d *deployment) takeNumber(ctx context.Context, as api.ReleaseResult) {
 func (d *deployment) sendNumber() {
 	if d.Number != 0 && !d.OneOff {
 		d.condition.deployment.Store(new(fmt.Sprintf("%s=%d", d.stack.Name, d.Number)))
+	}
+}
+
+// heartbeatInterval must be well below the time after which deployments.Preparations forgets a client.
+const heartbeatInterval = time.Second
+
+// KeepAlive tells the leader that the deployment with a number from Announce or AwaitTurn is still being prepared, also while the
+// client hashes files or asks a question. It does so until the deployment is submitted, or stop is called.
+func (d Deployer) KeepAlive(ctx context.Context, stack string, number uint64) (stop func()) {
+	if number == 0 {
+		return func() {}
+	}
+	transport := &conditionalTransport{next: d.Cluster}
+	transport.deployment.Store(new(fmt.Sprintf("%s=%d", stack, number)))
+	cluster := client.New(placeholderURL, transport)
+	ctx, cancel := context.WithCancel(ctx)
+	var sending sync.WaitGroup
+	sending.Go(func() {
+		for notify.Sleep(ctx, heartbeatInterval) {
+			index, err := cluster.StackIndex(ctx, stack)
+			if errdefs.IsConflict(err) || err == nil && (index.Winner >= number || index.ClusterVersion < api.Version06) {
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		sending.Wait()
 	}
 }
 

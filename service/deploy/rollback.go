@@ -30,6 +30,7 @@ func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options
 	run.isRollback = true
 	// The announcement also brings the history up to date, which decides the default target.
 	run.takeNumber(ctx, api.ReleasePreparing)
+	defer d.KeepAlive(ctx, run.stack.Name, run.Number)()
 	return run.launch(ctx, func() (*Plan, error) { return run.planRollbackTo(ctx, to) })
 }
 
