@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	shoalcli "shoal/cli"
+	"shoal/cluster/endpoint"
 )
 
 var updateWrites = flag.Bool("update-writes", false, "record the requests of deployments in testdata/deploywrites.txt")
@@ -82,7 +83,8 @@ func (w *writeRecorder) record(r *http.Request) {
 	}
 	var body []byte
 	// The body of a submission is left out, because the leader's own requests show what it contains.
-	if r.Body != nil && !strings.HasSuffix(r.URL.Path, "/deployments") {
+	// The body of a one-off command does not end before the response.
+	if r.Body != nil && !strings.HasSuffix(r.URL.Path, "/deployments") && r.Header.Get("Content-Type") != endpoint.MediaExec {
 		body, _ = io.ReadAll(r.Body)
 		r.Body = io.NopCloser(bytes.NewReader(body))
 	}

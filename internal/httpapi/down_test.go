@@ -198,8 +198,8 @@ func TestMigrationAfterDownAsksForPoints(t *testing.T) {
 	u.runsImage(2)
 }
 
-// prepareRun runs "compose run" up to the start of its container, which fails without a terminal.
+// prepareRun runs "compose run" up to the start of its container, which the cluster refuses.
 func (u projectUser) prepareRun(dir, args string) {
 	u.Helper()
-	u.run(dir, "compose run --no-tty=false "+args, 1, "not a TTY")
+	u.run(dir, "compose run -w relative "+args, 1, "must be an absolute path")
 }

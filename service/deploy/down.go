@@ -94,7 +94,7 @@ func (p *planner) findReturning(ctx context.Context) error {
 
 // lastSpec returns the spec that a service has, or had before "down". It is empty for a new service.
 func (p *Plan) lastSpec(name string, had swarm.Service) swarm.ServiceSpec {
-	if spec, returns := p.returning[name]; returns {
+	if spec, returns := p.returning[name]; returns && had.ID == "" {
 		return spec
 	}
 	return had.Spec
