@@ -179,6 +179,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 		options.Number = turn.Number
 		defer waiting.deployer().KeepAlive(ctx, stack.Name, turn.Number)()
 		if turn.HasWaited { // The other deployment may have changed the cluster's variables.
+			project.ForgetCluster()
 			if stack, err = files.load(ctx, claim.stack); err != nil {
 				return loadFailure(err)
 			}

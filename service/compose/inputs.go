@@ -41,6 +41,7 @@ type inputs struct {
 
 	// connect sets the following fields, once the stack's name is known. cluster is empty if there is no cluster.
 	isConnected bool
+	unconnected *inputs // unconnected is the state before connect.
 	cluster     ClusterInputs
 	dir         string
 	folder      string // folder identifies dir among the folders of all machines.
@@ -90,6 +91,7 @@ func (s *inputs) connect(in Input) {
 	if s == nil || s.isConnected {
 		return
 	}
+	s.unconnected = new(*s)
 	s.isConnected = true
 	if cluster := in.Cluster(in.Name); cluster != nil {
 		s.cluster = *cluster
@@ -122,6 +124,15 @@ func (s *inputs) connect(in Input) {
 	}
 	s.hasMissingFile = s.hasMissingFile || len(missing) > 0
 	s.variableFiles = append(missing, s.variableFiles...)
+}
+
+// ForgetCluster makes the next Load ask the cluster for its variables and env files again.
+func (d *Discovery) ForgetCluster() {
+	if s := d.disk.inputs; s != nil && s.isConnected {
+		*s = *s.unconnected
+		// The texts of this machine stay, because an env file may be a pipe.
+		maps.DeleteFunc(s.envTexts, func(_ string, f *envText) bool { return !f.isLocal })
+	}
 }
 
 // key returns the name of a file in api.ComposeSources.

@@ -3,7 +3,6 @@ package compose
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -21,7 +20,7 @@ func LoadForDisplay(ctx context.Context, in Input) (*Project, *strings.Replacer,
 	if err != nil {
 		return nil, nil, err
 	}
-	l := &displayLoader{in: in, unread: *in.Discovery.disk.inputs, answers: map[string]api.InputValues{}}
+	l := &displayLoader{in: in, answers: map[string]api.InputValues{}}
 	local, localErr := l.load(ctx, nil)
 	if local == nil || local.hasInputs() {
 		l.cluster = in.Cluster(in.Name)
@@ -54,9 +53,7 @@ func (p *Project) hasInputs() bool {
 // displayLoader loads one project several times, with different variables as placeholders. All results share their
 // inputs, so only the last result can be used.
 type displayLoader struct {
-	in Input
-	// unread is the state of the inputs before the first load.
-	unread  inputs
+	in      Input
 	cluster *ClusterInputs
 	// names lists the variables that the cluster has provided. A placeholder has the index of its variable.
 	names []string
@@ -90,9 +87,7 @@ func (l *displayLoader) loadWithPlaceholders(ctx context.Context) (*Project, err
 
 func (l *displayLoader) load(ctx context.Context, isHidden func(name string) bool) (*Project, error) {
 	in, state := l.in, l.in.Discovery.disk.inputs
-	*state = l.unread
-	// The texts of this machine stay, because an env file may be a pipe.
-	maps.DeleteFunc(state.envTexts, func(_ string, f *envText) bool { return !f.isLocal })
+	in.Discovery.ForgetCluster()
 	if l.cluster == nil {
 		in.Cluster = func(string) *ClusterInputs { return nil }
 		return Load(ctx, in)
