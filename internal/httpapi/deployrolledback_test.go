@@ -17,6 +17,7 @@ import (
 
 // movingTag is a cluster whose engine resolves every tag to the image that was pushed last. Images are numbered.
 type movingTag struct {
+	recorder *writeRecorder
 	*harness
 	test   *testing.T
 	pushed atomic.Int32
@@ -52,7 +53,7 @@ func newMovingTag(t *testing.T) *movingTag {
 	})
 	m.harness = newHarness(t, engine.host)
 	m.found()
-	runDeployments(t, m.node, m.handler, &writeRecorder{})
+	m.recorder = m.startRecording()
 	m.pushed.Store(1)
 	if _, err := m.deploy("image: app", deploy.Options{}); err != nil {
 		t.Fatal(err)

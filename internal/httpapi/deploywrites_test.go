@@ -56,6 +56,12 @@ func recordWrites(t *testing.T) (*harness, *writeRecorder) {
 	t.Cleanup(engine.Close)
 	h := newHarness(t, "tcp://"+engine.Listener.Addr().String())
 	h.found()
+	return h, h.startRecording()
+}
+
+// startRecording runs deployments, and serves the API on the socket of the returned recorder, too.
+func (h *harness) startRecording() *writeRecorder {
+	t := h.t
 	recorder := &writeRecorder{socket: h.socket + "2"}
 	h.runner = runDeployments(t, h.node, h.handler, recorder)
 	listener, err := net.Listen("unix", recorder.socket)
@@ -73,7 +79,7 @@ func recordWrites(t *testing.T) (*harness, *writeRecorder) {
 		cancel()
 		serving.Wait()
 	})
-	return h, recorder
+	return recorder
 }
 
 func (w *writeRecorder) record(r *http.Request) {

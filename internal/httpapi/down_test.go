@@ -34,7 +34,7 @@ func newWikiUser(t *testing.T) wikiUser {
 	m := newMovingTag(t)
 	u := wikiUser{registry: m, facts: &controltest.Facts{VolumePaths: map[string][]string{"wiki:latest@" + numberedDigest(1): {"/state"}}}}
 	m.node.Control().Facts = u.facts
-	u.projectUser = projectUser{T: t, harness: m.harness, recorder: &writeRecorder{socket: m.socket}, store: m.node.store, root: t.TempDir()}
+	u.projectUser = projectUser{T: t, harness: m.harness, recorder: m.recorder, store: m.node.store, root: t.TempDir()}
 	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "DOCKER_CONFIG"} {
 		t.Setenv(name, t.TempDir())
 	}
@@ -193,7 +193,7 @@ func TestMigrationAfterDownAsksForPoints(t *testing.T) {
 	}
 	u.prepareRun("wiki", "web migrate")
 	wantPoint()
-	u.run("wiki", "up", 0)
+	u.run("wiki", "up --timeout 1s", 4) // The fake orchestrator never completes the start of a stopped service.
 	wantPoint()
 	u.runsImage(2)
 }
