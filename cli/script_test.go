@@ -229,6 +229,7 @@ func miniDaemon(ctx context.Context, c DaemonConfig) error {
 // defaultAnswers has the responses to the requests of every deployment, for scripts that have no file for them. The keys
 // are patterns for filepath.Match.
 var defaultAnswers = map[string]string{
+	"GET /shoal/stacks/*/down":        "[]",
 	"POST /shoal/objects/preview":     "[]",
 	"POST /shoal/stacks/*/releases":   "{}",
 	"GET /shoal/stacks/*/deployments": "[]",
