@@ -210,6 +210,8 @@ type DeploymentProgress struct {
 	Services []string       `json:",omitempty"`
 	Tasks    []TaskProgress `json:",omitempty"`
 	Note     string         `json:",omitempty"`
+	// Unfinished names the services that the deployment still has to change, remove or wait for.
+	Unfinished []string `json:",omitempty"`
 }
 
 // TaskProgress is the state of one task on its way to running.

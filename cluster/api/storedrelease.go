@@ -60,9 +60,6 @@ type DeploymentOrder struct {
 	Winner uint64 `json:",omitempty"`
 	// Canceled is the value that Last had when a user canceled the deployments that were not submitted yet.
 	Canceled uint64 `json:",omitempty"`
-	// RefusedDuring is the ID of the deployment that was in progress when another command last failed, at RefusedAt.
-	RefusedDuring string    `json:",omitempty"`
-	RefusedAt     time.Time `json:",omitzero"`
 }
 
 // Kind implements Object.

@@ -68,11 +68,11 @@ func (l *eventLogger) logProgress(frame health.Frame, unfinished []string) {
 		l.journal.Log(api.DeploymentEvent{Type: api.EventTasks, Text: l.secrets.Text(strings.Join(lines, "\n"))})
 	}
 	l.frame, l.unfinished = frame, unfinished
-	progress := &api.DeploymentProgress{Services: frame.Overall, Note: l.secrets.Text(frame.Note)}
+	progress := &api.DeploymentProgress{Services: frame.Overall, Note: l.secrets.Text(frame.Note), Unfinished: unfinished}
 	for _, s := range frame.Slots {
 		progress.Tasks = append(progress.Tasks, api.TaskProgress{Label: s.Label, State: s.State, Step: s.Step, Err: l.secrets.Text(s.Err)})
 	}
-	l.journal.Log(api.DeploymentEvent{Type: api.EventProgress, Progress: progress, Detail: strings.Join(unfinished, " ")})
+	l.journal.Log(api.DeploymentEvent{Type: api.EventProgress, Progress: progress})
 }
 
 // maxStoredError limits the total length of the texts in a stored error, which must fit into the log. maxErrorText

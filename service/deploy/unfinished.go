@@ -3,7 +3,6 @@ package deploy
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
@@ -43,10 +42,10 @@ func (d *submission) coversRunning(ctx context.Context) bool {
 		return false
 	}
 	update, err := d.Cluster.DeploymentEvents(ctx, running.ID, endpoint.DeploymentEventsParams{})
-	i := slices.IndexFunc(update.Events, func(e api.DeploymentEvent) bool { return e.Type == api.EventProgress })
+	i := slices.IndexFunc(update.Events, func(e api.DeploymentEvent) bool { return e.Progress != nil })
 	if err != nil || i < 0 {
 		return false
 	}
-	unfinished := strings.Fields(update.Events[i].Detail)
+	unfinished := update.Events[i].Progress.Unfinished
 	return len(unfinished) > 0 && !slices.ContainsFunc(unfinished, func(name string) bool { return !d.stack.Has(name) })
 }
