@@ -8,6 +8,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/compose"
+	"shoal/service/health"
 	"shoal/service/rules/specs"
 	"shoal/service/rules/writers"
 )
@@ -41,17 +42,25 @@ func (r Revert) isDatabase(spec *swarm.ServiceSpec, peers []*swarm.ServiceSpec) 
 	stores := r.servicesWith(func(other *swarm.ServiceSpec) bool {
 		return r.dependsOn(spec, other) && isOtherProgram(other) && hasOwnData(other, nil)
 	})
-	// An app keeps its records in another service. The members of a replicated database may need one, too, such as etcd.
-	isReplicated := len(peers) > 1 && !slices.ContainsFunc(peers, func(peer *swarm.ServiceSpec) bool { return !r.isAloneOnData(peer, peers) })
-	isSiteWithWorkers := len(peers) > 1 && (api.RoutesHTTP(spec.Labels) || api.TraefikRoutes(spec.Labels))
-	if (len(stores) > 0 || isSiteWithWorkers) && !isReplicated {
+	isRouted := api.RoutesHTTP(spec.Labels) || api.TraefikRoutes(spec.Labels)
+	// Workers run an app's image beside it. Helpers, such as a backup tool, depend on the service instead.
+	hasWorkers := slices.ContainsFunc(peers, func(peer *swarm.ServiceSpec) bool { return peer.Name != spec.Name && !r.dependsOn(peer, spec) })
+	isAlone := r.isAloneOnData(spec, peers)
+	switch {
+	case isRouted && hasWorkers:
 		return false
+	case len(stores) > 0 && hasWorkers: // The members of a replicated database each have their own data, and may need etcd.
+		return !slices.ContainsFunc(peers, func(peer *swarm.ServiceSpec) bool { return !r.isAloneOnData(peer, peers) })
+	case len(stores) > 0: // Usually, this is an app that keeps its records in another service.
+		return len(clients) > 0 && !isRouted && !isBuilt(spec)
+	case isBuilt(spec):
+		isNoProxy := func(client *swarm.ServiceSpec) bool { return isBuilt(client) || !health.IsServer(*client) }
+		return len(clients) > 0 && isAlone || slices.ContainsFunc(clients, isNoProxy)
 	}
-	if spec.Labels[api.BuildInputsLabel] != "" {
-		return len(clients) > 0 && r.isAloneOnData(spec, peers)
-	}
-	return len(clients) > 0 || r.isAloneOnData(spec, peers) // Many files have no depends_on.
+	return len(clients) > 0 || isAlone // Many files have no depends_on.
 }
+
+func isBuilt(spec *swarm.ServiceSpec) bool { return spec.Labels[api.BuildInputsLabel] != "" }
 
 // isAloneOnData reports whether a service has data that its peers do not write, apart from helpers that depend on it.
 func (r Revert) isAloneOnData(spec *swarm.ServiceSpec, peers []*swarm.ServiceSpec) bool {

@@ -14,7 +14,7 @@ import (
 )
 
 // revertOf returns the revert of an update of all images. A service is described as "NAME IMAGE FACT...". A fact is
-// "/VOLUME", ">DEPENDENCY", "built", "failed" (and rolled back), or "crashed" (after the deployment's success).
+// "/VOLUME", ">DEPENDENCY", "built", "public", "failed" (and rolled back), or "crashed" (after the deployment's success).
 func revertOf(services ...string) Revert {
 	r := Revert{
 		Checkpoint: &Checkpoint{Target: RevertTarget{IsWholeStack: true}, Failure: &api.DeploymentError{}},
@@ -35,6 +35,9 @@ func revertOf(services ...string) Revert {
 			}
 			if slices.Contains(facts, "built") {
 				spec.Labels = map[string]string{api.BuildInputsLabel: "inputs"}
+			}
+			if slices.Contains(facts, "public") {
+				spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80}}}
 			}
 			return spec
 		}
@@ -75,10 +78,11 @@ func TestWhichServicesKeepTheirNewImage(t *testing.T) {
 		"a database that crashes later":    {revertOf("db pg /data crashed", "web app"), "db"},
 		"a backup with the same image":     {revertOf("db pg /data", "dump pg failed"), "db"},
 		"a backup with the same data":      {revertOf("db pg /data", "copy restic /data failed"), "db"},
-		"a built database with its backup": {revertOf("db pg built /data", "dump pg built /data >db failed", "web app >db"), "db"},
+		"a built database with its backup": {revertOf("db pg built /data", "dump pg built /data failed", "web app >db"), "db"},
 		"a helper on the same data":        {revertOf("db pg /data", "dump pg /data >db failed"), "db"},
 		"a replicated database":            {revertOf("a pg /a >etcd", "b pg /b >etcd failed", "etcd etcd /etcd"), "a etcd"},
-		"an app behind a proxy":            {revertOf("web app built /uploads", "worker app built /uploads failed", "proxy nginx >web"), ""},
+		"an app behind a proxy":            {revertOf("web app built /uploads", "worker app built /uploads failed", "proxy nginx public >web"), ""},
+		"a database that needs a store":    {revertOf("db pg /data >s3", "s3 minio /s3", "copy restic /data failed", "web app >db"), "db s3"},
 		"a pulled app":                     {revertOf("db pg /data", "web app /uploads >db", "worker app failed"), "db"},
 	} {
 		kept, _ := test.revert.keptServices()
