@@ -65,7 +65,10 @@ func isMigrationJob(stack *compose.Stack, spec *swarm.ServiceSpec) bool {
 	}
 	isAwaited := slices.ContainsFunc(stack.Services, func(s compose.Service) bool { return slices.ContainsFunc(s.After, waitsForJob) })
 	// A Compose service becomes a job when another service waits for it. The new stack may no longer say so.
-	isWhole := !stack.IsPartial && len(stack.Services) > 0
 	staysJob := slices.ContainsFunc(stack.Services, func(s compose.Service) bool { return s.Spec.Name == spec.Name && api.Job(s.Spec.Mode) })
-	return isAwaited || isWhole && api.HasComposeRules(spec.Labels) && !staysJob
+	mayHaveBeenAwaited := !staysJob && len(stack.Services) > 0
+	if stack.IsPartial { // A part of a project may have the job without the services that wait for it.
+		mayHaveBeenAwaited = staysJob
+	}
+	return isAwaited || api.HasComposeRules(spec.Labels) && mayHaveBeenAwaited
 }
