@@ -19,7 +19,8 @@ func TestChoosePoint(t *testing.T) {
 }
 
 func TestPointOfACommandNamesItsRelease(t *testing.T) {
-	if text := commandPointNotice("shop", &api.PointStatus{Release: 7}).Text; !strings.Contains(text, "rollback --to 7 --with-data shop") {
+	text := commandPointNotice("shop", &api.PointStatus{ID: "p1", Release: 7}).Text
+	if !strings.Contains(text, "rollback --to 7 --with-data --from-point p1 shop") {
 		t.Error(text)
 	}
 }

@@ -36,8 +36,8 @@ func (d Deployer) SaveBeforeCommand(ctx context.Context, stack string, specs []s
 
 // commandPointNotice names the release, because a rollback without --to would also undo the last deployment.
 func commandPointNotice(stack string, p *api.PointStatus) Notice {
-	return Notice{Text: fmt.Sprintf("%s; to return to it, run 'shoal stack rollback --to %d --with-data %s'",
-		pointNotice(p).Text, p.Release, stack)}
+	return Notice{Text: fmt.Sprintf("%s; to return to it, run 'shoal stack rollback --to %d --with-data --from-point %s %s'",
+		pointNotice(p).Text, p.Release, p.ID, stack)}
 }
 
 // changesServices reports whether a plan changes a service that does not only exist for one-off commands.
