@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
 	"shoal/service/deploy"
 	"shoal/service/records/deployments"
@@ -119,4 +120,22 @@ func TestRevertUndoesOnlyTheVariablesOfItsCommand(t *testing.T) {
 	u.run("shop", "up --pull never", 0)
 	crashWeb()
 	u.run("shop", "env ls --reveal", 0, "second-host", "pending")
+}
+
+func TestRollbackWithDataKeepsTheWritesAfterAnEarlierRevert(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	wantData := func(release uint64) {
+		t.Helper()
+		plan, err := s.deployer.Cluster.PlanStackRollback(t.Context(), "shop", endpoint.StackRollbackParams{To: "0"})
+		if err != nil || plan.DataRelease != release {
+			t.Errorf("the data is from release %d, want %d: %v", plan.DataRelease, release, err)
+		}
+	}
+	s.succeed(1, wholeStack)
+	s.succeed(2, wholeStack)
+	wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "job shop_migrate was not rolled back")
+	wantData(1)
+	s.succeed(4, wholeStack)
+	wantData(3)
 }

@@ -51,11 +51,19 @@ func defaultTarget(ended []*api.StoredRelease, differs func(*api.StoredRelease) 
 // 0 if the target is the newest release.
 func (h history) lastRunOf(target *api.StoredRelease, state *releases.State) uint64 {
 	all := releases.WithoutOneOffs(h.asIfSuperseded())
-	for _, r := range slices.Backward(all[:len(all)-1]) {
+	for i, r := range slices.Backward(all[:len(all)-1]) {
 		if r.Number <= target.Number {
 			break
 		}
-		if was, err := releases.StateOf(h.view, r); err == nil && kindsOf(compare(h.stack, state, was))&(followed|changed) == 0 {
+		was, err := releases.StateOf(h.view, r)
+		if err != nil || all[i+1].Release.ID == r.Release.ID+api.RevertSuffix {
+			continue
+		}
+		wanted := state
+		if r.Result == api.ReleaseRolledBack { // A revert leaves completed jobs as they are.
+			wanted, was = withoutJobs(state), withoutJobs(was)
+		}
+		if kindsOf(compare(h.stack, wanted, was))&(followed|changed) == 0 {
 			return r.Number
 		}
 	}
@@ -63,6 +71,12 @@ func (h history) lastRunOf(target *api.StoredRelease, state *releases.State) uin
 		return 0
 	}
 	return target.Number
+}
+
+func withoutJobs(state *releases.State) *releases.State {
+	rest := *state
+	rest.Services = slices.DeleteFunc(slices.Clone(state.Services), func(s releases.Service) bool { return api.Job(s.Spec.Mode) })
+	return &rest
 }
 
 // asIfSuperseded returns the releases as a rollback finds them that supersedes the deployment in progress: that deployment
