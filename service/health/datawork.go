@@ -27,6 +27,6 @@ func DescribeDataWork(spec *swarm.ServiceSpec) (why, choices string) {
 	why = fmt.Sprintf("service %s is not ready yet, but its new image has written to its data, so it gets %.0f minutes to start",
 		spec.Name, DataWorkLimit(spec).Minutes())
 	choices = fmt.Sprintf("for more time, run 'shoal service update -d --label-add shoal.start-timeout=1h %s'; "+
-		"to give up, run 'shoal stack cancel %s'", spec.Name, spec.Labels[api.StackLabel])
+		"to cancel, run 'shoal stack cancel %s', or 'shoal stack rollback --with-data %[2]s' to undo its writes, too", spec.Name, spec.Labels[api.StackLabel])
 	return why, choices
 }

@@ -2,6 +2,7 @@ package orchestrator
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -18,6 +19,7 @@ import (
 func (p *startPlanner) mayConvertData(s *slot, t *task) bool {
 	spec := &p.revision(t).Spec
 	isUpdate := p.updating() && p.rollout.Kind == api.RolloutUpdate && t.Revision == p.service.Revision && t.Attempts == 0
+	isUpdate = isUpdate && !strings.HasSuffix(p.rollout.Release, api.RevertSuffix) // A revert brings an old image.
 	hasData := api.WritesMounts(spec) || len(api.ProjectFileMounts(spec)) > 0
 	if !isUpdate || !hasData || !api.HasComposeRules(spec.Labels) || p.service.Settings().StartTimeout > 0 || len(s.wanted()) > 1 {
 		return false

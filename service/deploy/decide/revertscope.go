@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
 	"shoal/service/compose"
 	"shoal/service/health"
@@ -86,6 +88,10 @@ func (r Revert) keptServices() (kept, notes []string) {
 		seen, isChanged := r.Observed[name]
 		if !isChanged {
 			continue
+		}
+		if slices.ContainsFunc(seen.Tasks, func(t swarm.Task) bool { return seen.Task(t).WorksOnData() }) {
+			notes = append(notes, fmt.Sprintf("service %s was stopped while it may have been converting its data: "+
+				"'shoal stack rollback --with-data %s' returns to the restore point", name, r.Stack))
 		}
 		// With its old spec, the job would run a second time in the next deployment.
 		if health.JobCompleted(seen) && !r.wasRestored(s) && revertsJob(r.Whole, name) {

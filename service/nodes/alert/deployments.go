@@ -22,7 +22,9 @@ func (f facts) slowStartConditions(s *api.Service) []condition {
 	for t := range f.view.Tasks.By(store.ByService, s.ID) {
 		if t.Data().MayConvert && health.StoredTask(t).WorksOnData() {
 			why, choices := health.DescribeDataWork(&s.Spec)
-			return []condition{{Alert: alert(kindSlowStart, s.Spec.Name, why, choices, "service logs "+s.Spec.Name), grace: slowStartGrace}}
+			c := condition{Alert: alert(kindSlowStart, s.Spec.Name, why, "", "service logs "+s.Spec.Name), grace: slowStartGrace}
+			c.Reason = choices // The commands must not be shortened.
+			return []condition{c}
 		}
 	}
 	return nil
