@@ -1,10 +1,12 @@
 package compose
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"io/fs"
 	"os"
+	"sync"
 
 	"shoal/cluster/lib/bounded"
 	"shoal/service/compose/encrypted"
@@ -37,11 +39,13 @@ type disk struct {
 	inputs    *inputs           // inputs is nil without Input.Cluster.
 	keysFlag  string            // keysFlag is the name of the flag that supplies decryption keys.
 	warn      func(text string) // warn may be nil.
+	// streams has the content of the pipes that were read, by path, because a project can be loaded twice. It may be nil.
+	streams *sync.Map
 }
 
 func (in Input) disk() disk {
 	return disk{
-		none: in.Alone, artifacts: in.Artifacts,
+		none: in.Alone, artifacts: in.Artifacts, streams: new(sync.Map),
 		keys: in.Keys, keysFlag: cmp.Or(in.KeysFlag, "--decrypt"), decrypted: newDecrypted(in), inputs: newInputs(in),
 	}
 }
@@ -63,7 +67,17 @@ func (d disk) readFile(path string) ([]byte, error) {
 	if name := unpacked(path); name != path {
 		return readPacked(d.artifacts, name)
 	}
-	return bounded.ReadFile(path, maxFile)
+	if d.streams == nil || !d.isStream(path) {
+		return bounded.ReadFile(path, maxFile)
+	}
+	if data, wasRead := d.streams.Load(path); wasRead {
+		return bytes.Clone(data.([]byte)), nil
+	}
+	data, err := bounded.ReadFile(path, maxFile)
+	if err == nil {
+		d.streams.Store(path, bytes.Clone(data))
+	}
+	return data, err
 }
 
 // size returns the maximum number of bytes that the read method would return, or 0 if the size is unknown. It
