@@ -91,6 +91,10 @@ func haWarnings(survey *volumes.Survey, u *volumes.Use, reader *api.Service) (ou
 	if !api.IsHA(u.Labels) || len(u.Users) == 0 {
 		return nil
 	}
+	if u.State == api.VolumeShared {
+		out = append(out, fmt.Sprintf("%s does not keep the writers on one node, because the volume has no home node: "+
+			"if only one task may write at a time, add the service label %s=true", api.HALabel, api.ExclusiveLabel))
+	}
 	g := volumes.GroupOf(u)
 	if managers := countManagers(survey.View()); managers < minHAManagers {
 		out = append(out, fmt.Sprintf("%s lowers availability with fewer than %d managers, and the swarm has %d: "+

@@ -127,3 +127,13 @@ func TestReplicaOfALostNodeIsNotInSync(t *testing.T) {
 		t.Errorf("the lag is %s, want the age of the replica", lag)
 	}
 }
+
+func TestHAOnSharedStorageWarns(t *testing.T) {
+	w := newWorld(t)
+	db := w.Create(controltest.Spec("db", mounts("data", haLabel)))
+	w.follow()
+	w.editVolume("data", func(v *api.Volume) { v.State, v.Home = api.VolumeShared, "" })
+	if got := strings.Join(volumeapi.Warnings(w.View(), db), "\n"); !strings.Contains(got, "does not keep the writers on one node") {
+		t.Errorf("the warnings are:\n%s", got)
+	}
+}
