@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
 )
 
@@ -21,5 +23,40 @@ func TestFailedDeployment(t *testing.T) {
 		w.expect(time.Minute, "+deployment shop")
 		end(api.DeploymentStatus{Result: api.ReleaseSucceeded})
 		w.expect(5*time.Minute, "-deployment shop")
+	})
+}
+
+// putWeb stores the service shop_web of a Compose project, and returns a task for it.
+func (w *world) putWeb() *api.Task {
+	s := &api.Service{Meta: api.Meta{ID: api.NewID()}, Revision: "v2"}
+	s.Spec.Name, s.Spec.Labels = "shop_web", map[string]string{api.StackLabel: "shop", api.ComposeLabel: "true"}
+	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{}
+	w.Put(s)
+	return &api.Task{Meta: api.Meta{ID: api.NewID()}, ServiceID: s.ID, Revision: s.Revision, Slot: 1, NodeID: "node1"}
+}
+
+func TestSlowStartOnData(t *testing.T) {
+	inWorld(t, func(w *world) {
+		task := w.putWeb()
+		task.DesiredState = swarm.TaskStateRunning
+		task.SetData(api.TaskData{MayConvert: true})
+		task.SetStatus(swarm.TaskStatus{State: swarm.TaskStateStarting, Err: "late"}, &api.Reason{Code: api.ReasonWorksOnData})
+		w.Put(task)
+		w.expect(slowStartGrace / 2)
+		w.expect(2*slowStartGrace, "+slow-start shop_web")
+	})
+}
+
+func TestSingleCrashAfterADeployment(t *testing.T) {
+	inWorld(t, func(w *world) {
+		task := w.putWeb()
+		status := api.DeploymentStatus{ID: "d1", Stack: "shop", Phase: api.DeploymentWatching, Result: api.ReleaseSucceeded, EndedAt: time.Now()}
+		w.Put(&api.StoredDeployment{Meta: api.Meta{ID: status.ID}, Status: status, Watched: map[string]string{task.ServiceID: task.Revision}})
+		w.expect(time.Minute)
+		task.DesiredState = swarm.TaskStateShutdown
+		task.Status = swarm.TaskStatus{State: swarm.TaskStateFailed, Timestamp: time.Now(), ContainerStatus: &swarm.ContainerStatus{}}
+		w.Put(task)
+		w.expect(time.Minute, "+deployment shop")
+		w.expect(10*time.Minute, "-deployment shop")
 	})
 }
