@@ -220,11 +220,10 @@ func (u *upRun) applyFlags(ctx context.Context, toDeploy *compose.Stack) error {
 
 // warnOfKeptReplicas warns if --no-recreate keeps a number of replicas, which Docker Compose would change.
 func (u *upRun) warnOfKeptReplicas(toDeploy *compose.Stack) {
-	if !u.in.Changed("scale") {
-		return
-	}
 	for _, s := range toDeploy.Services {
-		if had := u.before(s); had != nil && api.Replicas(had.Spec.Mode) != api.Replicas(s.Spec.Mode) {
+		mode := s.Spec.Mode.Replicated
+		isSet := mode != nil && mode.Replicas != nil && s.Spec.Labels[api.AutoscaleLabel] == ""
+		if had := u.before(s); had != nil && isSet && api.Replicas(had.Spec.Mode) != api.Replicas(s.Spec.Mode) {
 			u.cli.Warnf(`--no-recreate keeps the number of replicas of %s: to change only that, run "shoal service scale %s=%d"`,
 				had.key, s.Spec.Name, api.Replicas(s.Spec.Mode))
 		}

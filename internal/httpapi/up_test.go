@@ -155,6 +155,15 @@ func TestUpFromRegistry(t *testing.T) {
 	u.run("shop", up, 0, "Creating service staging_web")
 }
 
+func TestNoRecreateNamesTheReplicasThatItKeeps(t *testing.T) {
+	const file = "services: {web: {image: 'app:1', " + idle + "}}"
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": file})
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "compose up -d --no-recreate", 0, "!keeps the number")
+	u.write("shop/compose.yaml", strings.Replace(file, "replicas: 0", "replicas: 2", 1))
+	u.run("shop", "compose up -d --no-recreate", 0, "shoal service scale shop_web=2")
+}
+
 func TestUpSelectsServices(t *testing.T) {
 	const services = "services:\n  web: {image: 'app:1', " + idle + "}\n  debug: {image: 'app:1', " + idle + ", profiles: [debug]}\n"
 	u := newProjectUser(t, map[string]string{
