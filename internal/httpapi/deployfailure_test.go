@@ -44,12 +44,16 @@ func TestNextDeploymentWaitsForAMigration(t *testing.T) {
 		"a user cancels": func(s shop, result <-chan error) {
 			_, err := s.deployer.Cancel(s.t.Context(), "shop", deploy.Options{})
 			s.must(err)
-			<-result
+			if err := <-result; api.ReasonOf(err).Code != api.ReasonCanceled {
+				s.t.Errorf("the waiting deployment has ended with %v", err)
+			}
 			s.wantImages("api=app:1 migrate=app:1 web=app:1")
 		},
 		"a user rolls back": func(s shop, result <-chan error) {
 			s.must(s.deployer.Rollback(s.t.Context(), "shop", 0, deploy.Options{}))
-			<-result
+			if err := <-result; api.ReasonOf(err).Code != api.ReasonSuperseded {
+				s.t.Errorf("the waiting deployment has ended with %v", err)
+			}
 			s.wantImages("api=app:1 migrate=app:1 web=app:1")
 		},
 	} {
