@@ -43,7 +43,7 @@ func (o *outcome) advise(s *stack, services []*api.Service) string {
 		return o.adviseOnLabels(data)
 	case first.ID != services[0].ID || api.HasExclusiveLabel(&first.Spec):
 		return ""
-	case api.WritesMounts(&first.Spec):
+	case api.WritesMounts(&withoutLogs(first).Spec):
 		return "" // Another replica would be a second writer, and a move would leave the files behind.
 	case e.wanted > 1:
 		return fmt.Sprintf(`spread the replicas with "shoal rebalance %s"`, first.Spec.Name)
