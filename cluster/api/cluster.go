@@ -64,6 +64,9 @@ type Cluster struct {
 	ExtraTokens []JoinToken `json:",omitempty"`
 	// BackupAt is the time of the last cluster backup that a client verified as complete.
 	BackupAt time.Time `json:",omitzero"`
+	// RestoredAt has the time of each restore that has led to this cluster, oldest first. A restored cluster has the ID of
+	// the original, so only these times tell their backups apart.
+	RestoredAt []time.Time `json:",omitempty"`
 	// Maintenance is the latest upgrade or reboot of nodes.
 	Maintenance *Maintenance `json:",omitempty"`
 	// Since is the object version of the last change that a user made to the cluster object, if the managers

@@ -62,6 +62,9 @@ type FullBackupRequest struct {
 	Verify   bool      `json:",omitempty"` // Verify reads all new snapshots back.
 	Limit    uint64    `json:",omitempty"` // Limit is the maximum transfer rate of each node, in bytes per second.
 	TakeOver bool      `json:",omitempty"` // TakeOver allows a target that another cluster has written to.
+	// ReadBackLimit is the maximum number of bytes that a backup reads back without Verify. A negative number means no
+	// limit. If it is nil, the limit of the last backup at the target applies.
+	ReadBackLimit *int64 `json:",omitempty"`
 }
 
 // FullBackupTarget records the full backups of the cluster at one target.
@@ -92,6 +95,8 @@ type FullBackupRun struct {
 	Request   FullBackupRequest
 	Since     time.Time
 	Scheduled bool `json:",omitempty"`
+	// HasExplicitKeep is true if the user has given a retention for this run. On a full target, it has no exceptions.
+	HasExplicitKeep bool `json:",omitempty"`
 }
 
 // FullBackupOutcome is the result of a FullBackupRun.
@@ -103,6 +108,8 @@ type FullBackupOutcome struct {
 	Error  string      `json:",omitempty"`
 	// Damage describes the damaged data that was found when a part of the earlier backups was read back.
 	Damage string `json:",omitempty"`
+	// ReadBackProblem says why the earlier backups could not be read back.
+	ReadBackProblem string `json:",omitempty"`
 	// Shrunk names the data that has become far smaller, for which an earlier backup is kept.
 	Shrunk       []string `json:",omitempty"`
 	PruneProblem string   `json:",omitempty"`
@@ -126,6 +133,13 @@ type FullBackup struct {
 	Added   uint64 // Added is the number of bytes that this backup added to the target.
 	// Missing has a sentence for each thing that should be in the backup, but is not.
 	Missing []string `json:",omitempty"`
+	// History names the backups of one cluster. A restored cluster begins a new history, at RestoredAt.
+	History    string    `json:",omitempty"`
+	RestoredAt time.Time `json:",omitzero"`
+	// Manager is the hostname of the leader that has saved the backup.
+	Manager string `json:",omitempty"`
+	// Own is true if the backup is in the history of the cluster that lists it.
+	Own bool `json:",omitempty"`
 }
 
 // Progress describes the current step of a backup or a restore.
@@ -177,6 +191,8 @@ type RestoreRequest struct {
 	// Backup is the ID of the backup. If it is empty, the last backup up to At is used, or else the latest backup.
 	Backup string    `json:",omitempty"`
 	At     time.Time `json:",omitzero"`
+	// History limits the choice to one history; see FullBackup.History.
+	History string `json:",omitempty"`
 	// Stack restores only this stack, into the running cluster. As gives it another name, and isolates it.
 	Stack string `json:",omitempty"`
 	As    string `json:",omitempty"`

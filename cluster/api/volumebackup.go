@@ -259,4 +259,7 @@ type VolumeSnapshot struct {
 	HostPath string `json:",omitempty"`
 	// File is the name of the only file in the backup, if the host path is not a directory.
 	File string `json:",omitempty"`
+	// History is as in FullBackup. OtherHistory is true if a restore takes the backup only by its ID.
+	History      string `json:",omitempty"`
+	OtherHistory bool   `json:",omitempty"`
 }

@@ -111,6 +111,8 @@ type VolumeJob struct {
 	Source    string      `json:",omitempty"` // the name that the volume had when it was backed up
 	Snapshot  string      `json:",omitempty"`
 	TakeOver  bool        `json:",omitempty"`
+	// History describes the cluster's history of backups. It is empty below Version06.
+	History string `json:",omitempty"`
 	// ConfirmPrune confirms that the volume is meant to have less data or different data than in earlier
 	// backups. Partial allows a restore to skip damaged files.
 	ConfirmPrune bool `json:",omitempty"`
@@ -250,4 +252,9 @@ type RepositoryReport struct {
 	Removed      []string `json:",omitempty"` // the IDs of the removed backups
 	Freed        uint64   `json:",omitempty"` // the number of bytes that were freed
 	Incomplete   bool     `json:",omitempty"` // true if the last backup skipped some files
+	// Full is set if a member of a group was not saved, probably because the target is full.
+	Full bool `json:",omitempty"`
+	// Origin and Emptied change between two backups if the volume was created again, or was emptied.
+	Origin  string `json:",omitempty"`
+	Emptied string `json:",omitempty"`
 }
