@@ -95,6 +95,7 @@ var ClusterSettings = []Setting{
 	{Label: PrivateSourceLabel, Flag: "--http-private-source", Since: Version05},
 	{Label: DomainLabel, Flag: "--domain", Since: Version05},
 	{Label: OfflineSecretsLabel, Flag: "--offline-secrets", Since: Version05},
+	{Label: APIPortLabel, Flag: "--api-port", Since: Version06},
 }
 
 // Name returns what messages call the setting.
