@@ -117,6 +117,8 @@ func (s *invocation) commandGroup(name, usage string, leaves []command.Spec) *cl
 
 // newCommand returns the urfave/cli command for a command.Spec.
 func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
+	name := strings.TrimPrefix(parent+" "+l.Name, "shoal ")
+	l = withWaitTimeout(name, l)
 	c := &cli.Command{
 		Name: l.Name, Aliases: l.Aliases, Usage: l.Usage, ArgsUsage: l.Args, Hidden: l.Hidden,
 		HelpName: parent + " " + l.Name, HideHelp: true, Flags: asFlags(l.Flags),
@@ -141,12 +143,12 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 		if l.Flags.Bool("no-trunc") || l.Flags.Changed("format") {
 			s.TableWidth = 0
 		}
-		if slices.Contains(staleCommands, strings.TrimPrefix(path, "shoal ")) {
+		if slices.Contains(staleCommands, name) {
 			if err := s.AllowStale(); err != nil {
 				return err
 			}
 		}
-		if isAboutOneDaemon(strings.TrimPrefix(path, "shoal ")) {
+		if isAboutOneDaemon(name) {
 			s.StayAtHost()
 		}
 		in := command.Input{Set: l.Flags.Inherit(s.inherited[c]), Args: args}

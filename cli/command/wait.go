@@ -1,6 +1,12 @@
 package command
 
-import "shoal/service/rollout/manage"
+import (
+	"strconv"
+	"time"
+
+	"shoal/cli/flags"
+	"shoal/service/rollout/manage"
+)
 
 // All commands that wait for something use the same timing as the wait for a service to converge: the polling
 // interval, and how long the daemon may be unreachable.
@@ -8,6 +14,20 @@ const (
 	PollEvery      = manage.PollEvery
 	UnreachableFor = manage.UnreachableFor
 )
+
+// WaitTimeoutFlag returns --wait-timeout.
+func WaitTimeoutFlag() *flags.Flag {
+	const usage = "Stop waiting after this duration or number of seconds, with exit code 4"
+	return flags.Var("wait-timeout", "", "duration", usage, SecondsOrDuration).WithDefault("none")
+}
+
+// SecondsOrDuration parses a timeout. Docker Compose takes a number of seconds, and the stack commands take a duration.
+func SecondsOrDuration(text string) (time.Duration, error) {
+	if _, err := strconv.ParseUint(text, 10, 64); err == nil {
+		text += "s"
+	}
+	return flags.ParseDuration(text)
+}
 
 // Manage returns the API client for changing services and nodes. The client prints any warnings to the user.
 func (c *CLI) Manage() (manage.Client, error) {

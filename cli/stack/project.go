@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -39,26 +38,17 @@ func SelectionFlags() flags.Set {
 // projectFlags returns the flags that "shoal up" and "shoal down" share, and more.
 func projectFlags(more ...*flags.Flag) flags.Set {
 	return slices.Concat(SelectionFlags(), waitingFlags(), more,
-		flags.Set{flags.Var("timeout", "", "duration", "Same as --wait-timeout", secondsOrDuration)})
+		flags.Set{flags.Var("timeout", "", "duration", "Same as --wait-timeout", command.SecondsOrDuration)})
 }
 
 func waitingFlags() flags.Set {
 	return flags.Set{
 		flags.Bool("quiet", "q", "Suppress progress output"),
-		flags.Var("wait-timeout", "", "duration", "Stop waiting after this duration or number of seconds, with exit code 4", secondsOrDuration).
-			WithDefault("none"),
+		command.WaitTimeoutFlag(),
 	}
 }
 
 func projectName(name string) (string, error) { return name, compose.CheckProjectName(name) }
-
-// secondsOrDuration parses a timeout. Docker Compose takes a number of seconds, and the stack commands take a duration.
-func secondsOrDuration(text string) (time.Duration, error) {
-	if _, err := strconv.ParseUint(text, 10, 64); err == nil {
-		text += "s"
-	}
-	return flags.ParseDuration(text)
-}
 
 // waitTimeout returns how long "shoal up" or "shoal down" may wait, or 0 for no limit.
 func waitTimeout(in command.Input) time.Duration {
