@@ -306,15 +306,22 @@ setup: ## install missing tools for building and testing
 	@scripts/setup.sh
 
 install: build ## install the binary, the systemd unit and shell completion
-	install -D -m 0755 bin/shoal '$(DESTDIR)$(BINDIR)/shoal'
 	install -d '$(DESTDIR)$(UNITDIR)' '$(DESTDIR)$(BASHDIR)' '$(DESTDIR)$(ZSHDIR)' '$(DESTDIR)$(FISHDIR)'
+	umask 022 && mkdir -p '$(DESTDIR)$(BINDIR)' '$(DESTDIR)$(SYSDIR)'
+	install -m 0755 bin/shoal '$(DESTDIR)$(BINDIR)/shoal'
 	sed 's|@BINDIR@|$(BINDIR)|' packaging/shoal.service >'$(DESTDIR)$(UNITDIR)/shoal.service'
-	install -D -m 0644 packaging/sysctl.conf '$(DESTDIR)$(SYSDIR)/60-shoal.conf'
+	install -m 0644 packaging/sysctl.conf '$(DESTDIR)$(SYSDIR)/60-shoal.conf'
 	bin/shoal completion bash >'$(DESTDIR)$(BASHDIR)/shoal'
 	bin/shoal completion zsh >'$(DESTDIR)$(ZSHDIR)/_shoal'
 	bin/shoal completion fish >'$(DESTDIR)$(FISHDIR)/shoal.fish'
 	bin/shoal man '$(DESTDIR)$(MANDIR)'
 	@DESTDIR='$(DESTDIR)' scripts/service.sh start
+
+.PHONY: install-client
+
+# Without a PREFIX from the user, the script chooses one that needs no root.
+install-client: build ## install only the command, without root, on Linux or macOS (PREFIX=directory)
+	@DESTDIR='$(DESTDIR)' scripts/install-client.sh '$(OUT)' '$(if $(filter file,$(origin PREFIX)),,$(PREFIX))'
 
 # RELEASE_URL is where the files of this release are published. The project has no such address yet.
 RELEASE_URL ?=
