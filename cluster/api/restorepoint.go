@@ -129,6 +129,9 @@ const (
 	PointForUndo       PointPurpose = "undo"    // The point has the data that the deployment is about to replace.
 	PointForPreview    PointPurpose = "preview" // The point has data of the original stack, and only fills the preview.
 	PointForOneOff     PointPurpose = "one-off" // A one-off command runs a new image. It needs Version06, and no Deployment.
+	// PointForBuild makes no point. The nodes begin to read the data during a build, so that the deployment's point takes
+	// less time. It needs Version06, and no Deployment.
+	PointForBuild PointPurpose = "build"
 )
 
 // PointResult is the answer to a PointRequest. Point and Skipped are empty if the stack has no data.

@@ -34,6 +34,9 @@ type TrashEntry struct {
 	Hostnames []DataHostname `json:",omitempty"`
 	// ScheduledTo has the target URLs of the volume's backup schedules. Their credentials are never stored in the trash.
 	ScheduledTo []string `json:",omitempty"`
+	// SetAside is true for data that a restore, a failover or a conflict has replaced. It has an ExpiresAt only if it
+	// equals the data that replaced it.
+	SetAside bool `json:",omitempty"`
 }
 
 // Undelete is a request to restore a volume from data that is in the trash or was set aside.
@@ -41,6 +44,8 @@ type Undelete struct {
 	To string `json:",omitempty"` // To is the volume to restore into. It defaults to the volume that the data belonged to.
 	// Force allows restoring into a volume that already has data. The existing data is then set aside.
 	Force bool `json:",omitempty"`
+	// DryRun checks the request and returns what it would replace, but changes nothing.
+	DryRun bool `json:",omitempty"`
 }
 
 // parseTrashTime parses the value of TrashLabel, which is how long deleted volume data is kept in the trash.

@@ -208,6 +208,8 @@ type FormerHome struct {
 	// Aside is the name of the Docker volume that now holds the old data. It is empty until the node has set
 	// the data aside.
 	Aside string `json:",omitempty"`
+	// ReplacedBy is the fingerprint of the volume replica that a failover has promoted in place of this data.
+	ReplacedBy string `json:",omitempty"`
 }
 
 // FormerHostnames are the hostnames under which the data of a FormerHome was written. They are not part of FormerHome,

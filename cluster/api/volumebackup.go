@@ -224,6 +224,8 @@ type BackupRequest struct {
 	Partial      bool `json:",omitempty"`
 	// Remove has the IDs of the backups to remove.
 	Remove []string `json:",omitempty"`
+	// DryRun checks a restore and returns what it would replace, but changes nothing. Backups and removals refuse it.
+	DryRun bool `json:",omitempty"`
 }
 
 // BackupsRemoved is the response to a request that removes backups.

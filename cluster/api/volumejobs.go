@@ -37,6 +37,8 @@ type VolumeFacts struct {
 	// Digest identifies the names and contents of the files in a host path. It is empty if the path is large or unreadable.
 	// A missing path has the digest of an empty directory.
 	Digest string `json:",omitempty"`
+	// ExpiresAt is set for data that was set aside and equals the data that replaced it.
+	ExpiresAt time.Time `json:",omitzero"`
 }
 
 // NodeVolumes is a node's response to a query about volumes.
@@ -132,6 +134,13 @@ type VolumeJob struct {
 	PointBytes uint64 `json:",omitempty"`
 	// PointPause, if set, replaces the node's limit for the pause of a restore point.
 	PointPause time.Duration `json:",omitempty"`
+	// PointDelay is how long the node waits between reading and storing a point, so that new tasks get the processors.
+	PointDelay time.Duration `json:",omitempty"`
+	// PointOfReplaced says that a restore is about to replace the volumes, and that nothing writes to them until then. The
+	// node may then answer at once, and read the replaced data afterwards.
+	PointOfReplaced bool `json:",omitempty"`
+	// ReplacedBy is FormerHome.ReplacedBy, for JobSetAside.
+	ReplacedBy string `json:",omitempty"`
 }
 
 // JobVolume is a volume that a VolumeJob operates on.
@@ -175,6 +184,7 @@ const (
 	JobBackUpImage  JobKind = "backup-image"  // back up the image whose ID is the volume's name
 	JobRestoreImage JobKind = "restore-image" // put an image from a backup into the node's content store
 	JobListPoints   JobKind = "list-points"   // list the restore points of volumes, after the job's Point was stored or has failed
+	JobPreparePoint JobKind = "prepare-point" // start the first pass of the next restore point; needs Version06
 	JobRemovePoint  JobKind = "remove-point"  // remove the job's Point of the volumes
 )
 
@@ -196,6 +206,8 @@ type JobResult struct {
 	Paused time.Duration `json:",omitempty"`
 	// Data is the identity of the volume's data after JobIdentify.
 	Data DataIdentity `json:",omitzero"`
+	// Fingerprints identifies the content of each volume replica that an activation has promoted, by volume name.
+	Fingerprints map[string]string `json:",omitempty"`
 	// Aside lists the volumes whose data was set aside under another name.
 	Aside     []string         `json:",omitempty"`
 	Snapshots []VolumeSnapshot `json:",omitempty"` // the backups that the job saved, restored or listed

@@ -108,6 +108,8 @@ type VolumeMove struct {
 	// Force allows a failover even though the volume's home node (primary) has not failed. It also allows a
 	// move that loses the data in an anonymous volume created for the image (ImageVolume), or that leaves a host path behind.
 	Force bool `json:",omitempty"`
+	// DryRun checks a failover and returns what it would replace, but changes nothing. A move refuses it.
+	DryRun bool `json:",omitempty"`
 }
 
 // VolumeChange changes the settings of a volume.
@@ -124,6 +126,8 @@ type VolumeChange struct {
 	ScheduleTarget string `json:",omitempty"`
 	// Trust allows services with any privileges to use what the tasks of limited roles have written to project files.
 	Trust bool `json:",omitempty"`
+	// DryRun checks a change with a Home, but changes nothing.
+	DryRun bool `json:",omitempty"`
 }
 
 // Started is the response to a request that starts a volume operation.
@@ -132,6 +136,17 @@ type Started struct {
 	Volumes  []string
 	Node     string   `json:",omitempty"`
 	Warnings []string `json:",omitempty"`
+	// Replacements has each volume to which a restore, an undelete or a failover gives other data.
+	Replacements []VolumeReplacement `json:",omitempty"`
+}
+
+// VolumeReplacement says which data a volume gets, and where the data is that it has now.
+type VolumeReplacement struct {
+	Volume string
+	// With describes the new data, such as "backup 3-1f2e".
+	With string
+	// OldNode is the name of the node that sets the present data aside. It is empty if the volume has no data.
+	OldNode string `json:",omitempty"`
 }
 
 // ProblemCode returns the code of the volume's problem.

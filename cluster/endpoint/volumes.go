@@ -117,6 +117,15 @@ var (
 		RunsOn:      Leader,
 		AllowsStale: true,
 	})
+	AllTrash = declare[None, None, []api.TrashEntry](Spec{
+		Name:        "AllTrash",
+		Summary:     "lists the trash, and the volume data that was set aside when it was replaced",
+		Method:      http.MethodGet,
+		Path:        "/shoal/trash/all",
+		Rights:      Rights{Rule: Admin},
+		RunsOn:      Leader,
+		AllowsStale: true,
+	})
 	UndeleteVolume = declare[None, api.Undelete, api.Started](Spec{
 		Name:    "UndeleteVolume",
 		Summary: "starts to recover volume data from the trash",
