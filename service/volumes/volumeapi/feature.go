@@ -28,6 +28,7 @@ func Feature(controller *volumes.Controller) feature.Feature {
 			feature.Handle(endpoint.RemoveVolume, handleRemove),
 			feature.Act(endpoint.ConfirmVolume, Confirm),
 			feature.Handle(endpoint.Trash, handleTrash),
+			feature.Handle(endpoint.AllTrash, handleAllTrash),
 			feature.SubmitFor(endpoint.UndeleteVolume, Undelete),
 			feature.Act(endpoint.RemoveFromTrash, RemoveFromTrash),
 		},
@@ -59,6 +60,10 @@ func handleRemove(ctx context.Context, c *control.Control, in feature.Query[endp
 
 func handleTrash(ctx context.Context, c *control.Control, _ feature.Path) ([]api.TrashEntry, error) {
 	return Trash(ctx, c), nil
+}
+
+func handleAllTrash(ctx context.Context, c *control.Control, _ feature.Path) ([]api.TrashEntry, error) {
+	return AllTrash(ctx, c), nil
 }
 
 // CopyPermitCall is the RPC with which a node asks the leader whether another node may write to its replica

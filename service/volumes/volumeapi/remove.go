@@ -36,6 +36,9 @@ type removal struct {
 }
 
 func remove(ctx context.Context, c *control.Control, name string, how removal) error {
+	if isSetAside(c.View(), name) && !how.keepData {
+		return removeSetAside(ctx, c, name, how.force)
+	}
 	return c.Update(ctx, func(tx *store.Tx) error {
 		survey := volumes.NewSurvey(&tx.View)
 		u, err := find(c, survey, name)

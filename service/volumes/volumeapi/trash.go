@@ -17,19 +17,33 @@ import (
 
 // Trash returns the deleted volume data in the trash of all nodes that respond, oldest first.
 func Trash(ctx context.Context, c *control.Control) []api.TrashEntry {
+	return trashIn(c.View(), askInventories(ctx, c))
+}
+
+func askInventories(ctx context.Context, c *control.Control) api.VolumeAnswers {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
+	return c.Volumes.InspectVolumes(ctx, nil, false)
+}
+
+func trashIn(v *store.View, inventories api.VolumeAnswers) []api.TrashEntry {
 	all := []api.TrashEntry{}
-	for nodeID, found := range c.Volumes.InspectVolumes(ctx, nil, false) {
+	for nodeID, found := range inventories {
 		for _, entry := range found.Trash {
-			entry.NodeID, entry.Node = nodeID, control.NodeName(c.View(), nodeID)
+			entry.NodeID, entry.Node = nodeID, control.NodeName(v, nodeID)
 			all = append(all, entry)
 		}
 	}
-	slices.SortFunc(all, func(a, b api.TrashEntry) int {
-		return cmp.Or(a.DeletedAt.Compare(b.DeletedAt), strings.Compare(a.Name, b.Name))
-	})
+	slices.SortFunc(all, compareEntries)
 	return all
+}
+
+func compareEntries(a, b api.TrashEntry) int {
+	return cmp.Or(a.DeletedAt.Compare(b.DeletedAt), strings.Compare(a.Name, b.Name), strings.Compare(a.Node, b.Node))
+}
+
+func notInTrash(name string) error {
+	return errdefs.ErrNotFound.WithMessage(name + ` is not in the trash of any node that is up: "shoal volume ls --trash --all" lists the trash`)
 }
 
 func findInTrash(ctx context.Context, c *control.Control, name string) (api.TrashEntry, error) {
@@ -42,10 +56,10 @@ func findInTrash(ctx context.Context, c *control.Control, name string) (api.Tras
 			ofVolume = append(ofVolume, entry.Name)
 		}
 	}
-	text := fmt.Sprintf("%s is not in the trash of any node that is up: \"shoal volume ls --trash\" lists the trash", name)
-	if len(ofVolume) > 0 {
-		text = fmt.Sprintf("%s is the name of a volume: use the name of its data in the trash, such as %s", name, ofVolume[len(ofVolume)-1])
+	if len(ofVolume) == 0 {
+		return api.TrashEntry{}, notInTrash(name)
 	}
+	text := fmt.Sprintf("%s is the name of a volume: use the name of its data in the trash, such as %s", name, ofVolume[len(ofVolume)-1])
 	return api.TrashEntry{}, errdefs.ErrNotFound.WithMessage(text)
 }
 
@@ -68,6 +82,12 @@ func findDeleted(ctx context.Context, c *control.Control, name string) (api.Tras
 			}
 		}
 	}
+	if len(aside) == 0 && isSetAside(c.View(), name) { // The volume was removed.
+		var err error
+		if aside, err = findSetAside(ctx, c, name); err != nil {
+			return api.TrashEntry{}, err
+		}
+	}
 	if len(aside) == 0 {
 		return findInTrash(ctx, c, name)
 	}
@@ -83,13 +103,20 @@ func findDeleted(ctx context.Context, c *control.Control, name string) (api.Tras
 	return api.TrashEntry{}, refuse("node %s no longer has data in volume %s", aside[0].Node, name)
 }
 
-// RemoveFromTrash permanently deletes volume data that is in the trash.
+// RemoveFromTrash permanently deletes volume data that is in the trash or was set aside.
 func RemoveFromTrash(ctx context.Context, c *control.Control, name string) error {
+	if isSetAside(c.View(), name) {
+		return removeSetAside(ctx, c, name, false)
+	}
 	entry, err := findInTrash(ctx, c, name)
 	if err != nil {
 		return err
 	}
-	job := api.VolumeJob{Kind: api.JobDelete, Volumes: []api.JobVolume{{Name: name}}, Purge: true}
+	return purge(ctx, c, entry)
+}
+
+func purge(ctx context.Context, c *control.Control, entry api.TrashEntry) error {
+	job := api.VolumeJob{Kind: api.JobDelete, Volumes: []api.JobVolume{{Name: entry.Name}}, Purge: true}
 	if _, err := c.Volumes.RunVolumeJob(ctx, entry.NodeID, job, func(uint64) {}); err != nil {
 		return refuse("%v", err)
 	}
