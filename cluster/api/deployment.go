@@ -14,8 +14,8 @@ const MaxDeploymentRequest = 64 << 20
 // RevertSuffix turns the ID of a deployment into the ID of the release that reverts the deployment.
 const RevertSuffix = "-revert"
 
-// DeploymentRequest asks the leader to deploy a stack. Exactly one of Stack, RollbackTo and Images is set. A request may
-// contain secrets, so the API never returns it.
+// DeploymentRequest asks the leader to deploy a stack. Exactly one of Stack, RollbackTo, Backup and Images is set. A request
+// may contain secrets, so the API never returns it.
 type DeploymentRequest struct {
 	// ID is chosen by the client, and becomes the ID of the release, too. Sending a request with the same ID again has no effect.
 	ID string
@@ -26,6 +26,8 @@ type DeploymentRequest struct {
 	Stack json.RawMessage `json:",omitempty"`
 	// RollbackTo is the number of the release to return to.
 	RollbackTo uint64 `json:",omitempty"`
+	// Backup is the ID of the full backup that the stack is restored from. Only the cluster submits such requests.
+	Backup string `json:",omitempty"`
 	// Images has new images for existing services, by the service's name. Only the cluster submits such requests.
 	// After has the dependencies between these services.
 	Images map[string]string       `json:",omitempty"`
@@ -108,6 +110,8 @@ type DeploymentStatus struct {
 	Checkout  Checkout `json:",omitzero"`
 	// RollbackTo is set if a user has requested a rollback to this release.
 	RollbackTo uint64 `json:",omitempty"`
+	// Backup is set if the deployment restores the stack from this full backup. Other deployments wait for it.
+	Backup string `json:",omitempty"`
 
 	Phase DeploymentPhase
 	// Result is ReleaseDeploying until the deployment has ended.

@@ -84,6 +84,8 @@ type FullBackupTarget struct {
 	CompleteAt time.Time `json:",omitzero"`
 	// Data has the time of the newest snapshot of each volume and host path, by name.
 	Data map[string]time.Time `json:",omitempty"`
+	// Verification is nil if no restore from the target was rehearsed.
+	Verification *Verification `json:",omitempty"`
 }
 
 // Kind implements Object.
@@ -159,6 +161,8 @@ type FullBackupStatus struct {
 	RunID      string             `json:",omitempty"` // RunID is set while a backup is in progress.
 	Progress   Progress           `json:",omitzero"`
 	Outcome    *FullBackupOutcome `json:",omitempty"`
+	// Verification is nil if no restore from the target was rehearsed.
+	Verification *VerificationStatus `json:",omitempty"`
 }
 
 // Status returns the target's status, without the progress of a backup.
@@ -171,6 +175,7 @@ func (t *FullBackupTarget) Status() FullBackupStatus {
 		CompleteAt: t.CompleteAt,
 		Outcome:    t.Outcome,
 	}
+	s.Verification = t.Verification.Status()
 	if t.Run != nil {
 		s.RunID = t.Run.ID
 	}
@@ -209,6 +214,12 @@ type Restore struct {
 	// Request names its backup by ID. It has no credentials once the restore has ended.
 	Request RestoreRequest
 	Status  RestoreStatus
+	// Who has requested the restore of a stack.
+	Who string `json:",omitempty"`
+	// IsSubmitted is set together with the submission of the deployment that restores a stack. Both have the same ID.
+	IsSubmitted bool `json:",omitempty"`
+	// Verification is set if the restore makes the temporary copy of a verification. It has what is known of the result.
+	Verification *StackVerification `json:",omitempty"`
 }
 
 // Kind implements Object.
@@ -238,6 +249,8 @@ type RestoreStatus struct {
 	// Notes describe what was done differently than in the backup. Problems describe what was not restored, or does not serve.
 	Notes    []string `json:",omitempty"`
 	Problems []string `json:",omitempty"`
+	// Volumes is the data that the restore of a stack writes.
+	Volumes []RestoredVolume `json:",omitempty"`
 	// Stacks are the stacks that the restore has started.
 	Stacks  []string  `json:",omitempty"`
 	EndedAt time.Time `json:",omitzero"`

@@ -36,3 +36,8 @@ const (
 	AllowSchedules Allowance = "schedules"
 	AllowOutbound  Allowance = "outbound"
 )
+
+// StackIsolation marks a stack as an isolated copy. The leader applies it to every service of the stack.
+type StackIsolation struct {
+	Allowed []Allowance `json:",omitempty"`
+}

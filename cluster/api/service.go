@@ -82,8 +82,10 @@ type Service struct {
 	Homes []string `json:",omitempty"`
 	// Hold is set while the service's tasks must not be updated to the current revision yet.
 	Hold *Hold `json:",omitempty"`
-	// AwaitsRestore keeps new tasks from starting while a restore has not got to the service yet.
+	// AwaitsRestore keeps new tasks from starting while the restore of the cluster has not got to the service yet.
 	AwaitsRestore bool `json:",omitempty"`
+	// RestoredBy is the ID of the restore of a stack, if that restore has made the last change to the spec.
+	RestoredBy string `json:",omitempty"`
 	// Unprepared lists the IDs of revisions that never ran, because the command that had to run before their
 	// rollout did not succeed.
 	Unprepared []string `json:",omitempty"`

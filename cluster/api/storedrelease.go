@@ -45,6 +45,8 @@ type StackOrigin struct {
 	Meta
 	Stack  string
 	Origin Origin
+	// Isolation is set if the stack has a copy of the data of another stack.
+	Isolation *StackIsolation `json:",omitempty"`
 }
 
 // Kind implements Object.

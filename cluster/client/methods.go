@@ -125,6 +125,21 @@ func (c *Client) RestoreStatus(ctx context.Context, id string) (api.RestoreStatu
 	return Call(ctx, c, endpoint.RestoreStatus, id, endpoint.None{}, endpoint.None{})
 }
 
+// PlanRestore returns what StartRestore would do.
+func (c *Client) PlanRestore(ctx context.Context, request api.RestoreRequest) (api.RestorePlan, error) {
+	return Call(ctx, c, endpoint.PlanRestore, "", endpoint.None{}, request)
+}
+
+// PlanClusterRestore returns what RestoreCluster would do.
+func (c *Client) PlanClusterRestore(ctx context.Context, request api.RestoreRequest) (api.RestorePlan, error) {
+	return Call(ctx, c, endpoint.PlanClusterRestore, "", endpoint.None{}, request)
+}
+
+// VerifyBackup starts to restore each stack of a full backup as a temporary copy, and can set a schedule.
+func (c *Client) VerifyBackup(ctx context.Context, request api.VerifyRequest) (api.Started, error) {
+	return Call(ctx, c, endpoint.VerifyBackup, "", endpoint.None{}, request)
+}
+
 // Reconnect gives this node the address of a manager, after it has lost contact with all managers.
 func (c *Client) Reconnect(ctx context.Context, request endpoint.ReconnectRequest) error {
 	_, err := Call(ctx, c, endpoint.Reconnect, "", endpoint.None{}, request)
