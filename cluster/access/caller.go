@@ -18,6 +18,9 @@ const (
 	Certificate Means = "certificate" // Certificate means a client certificate from the cluster's own certificate authority (CA).
 	Token       Means = "token"
 	Login       Means = "login" // Login means that an OpenID Connect provider authenticated the caller.
+	// Branch stands for the files of a git branch, which the leader deploys as a preview environment. The ID is the preview's
+	// stack. No client can authenticate in this way.
+	Branch Means = "branch"
 )
 
 // Caller identifies the sender of a request. The zero value stands for the cluster itself.

@@ -182,6 +182,9 @@ func (g *Grant) May(v Verb, k Kind, stack string) bool {
 	if g == nil {
 		return true
 	}
+	if k == Variables {
+		stack = strings.TrimSuffix(stack, api.AllPreviews) // The variables for the previews of a stack belong to that stack.
+	}
 	of := api.Stack{Name: stack, PreviewOf: g.previews[stack]}
 	return slices.ContainsFunc(g.Rules, func(r api.Rule) bool {
 		return covers(r.Verbs, string(v)) && covers(r.Kinds, string(k)) && reaches(v, k, r.Stacks, of) && reaches(v, k, g.Stacks, of)

@@ -147,7 +147,12 @@ type BuildRequest struct {
 	Bases []ImageCopy `json:",omitempty"`
 	// Limit is set by the leader, based on the caller's permissions. It is nil if the build is unrestricted.
 	Limit *BuildLimit `json:",omitempty"`
+	// ForPreview is set by the leader for the builds of preview environments, which must not delay other builds.
+	ForPreview bool `json:",omitempty"`
 }
+
+// PlannedBuildTag stands for the tag of an image in a dry run. No build can get this tag.
+const PlannedBuildTag = "to-be-built"
 
 // NewBuildTag returns a random tag for a build.
 func NewBuildTag() string {

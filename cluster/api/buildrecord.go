@@ -50,7 +50,11 @@ type BuildRecord struct {
 	// different image since that build.
 	Tag      string
 	Receipts []BuildReceipt
+	// Options is a hash of the build arguments and the target. Releases before 0.6.0 did not record it.
+	Options string
 }
+
+const buildOptionsWord = "options="
 
 // BuildRecordOf parses the BuildInputsLabel of a service. It skips malformed receipts, because they cannot
 // prove anything.
@@ -59,6 +63,9 @@ func BuildRecordOf(labels map[string]string) (r BuildRecord) {
 	r.Inputs, rest, _ = strings.Cut(labels[BuildInputsLabel], " ")
 	r.Tag, rest, _ = strings.Cut(rest, " ")
 	for word := range strings.FieldsSeq(rest) {
+		if hash, ok := strings.CutPrefix(word, buildOptionsWord); ok {
+			r.Options = hash
+		}
 		if parts := strings.Split(word, ","); len(parts) == 3 {
 			r.Receipts = append(r.Receipts, BuildReceipt{Platform: parts[0], ID: parts[1], Signature: parts[2]})
 		}
@@ -75,6 +82,9 @@ func (r BuildRecord) String() string {
 	words := []string{r.Inputs, r.Tag}
 	for _, receipt := range r.Receipts {
 		words = append(words, receipt.Platform+","+receipt.ID+","+receipt.Signature)
+	}
+	if r.Options != "" {
+		words = append(words, buildOptionsWord+r.Options)
 	}
 	return strings.Join(words, " ")
 }

@@ -35,6 +35,12 @@ type GitStack struct {
 	// LostImages lists images that no available node has. The leader sets it after asking the nodes about
 	// images that are in no registry.
 	LostImages []LostImage `json:",omitempty"`
+	// Waiting is the newest commit while its checks have not succeeded. Passed is the last commit whose checks have.
+	Waiting *GitWait `json:",omitempty"`
+	Passed  string   `json:",omitempty"`
+	// Branches lists the branches that match PreviewBranches, by name. BranchProblem is the reason why it is not up to date.
+	Branches      []GitBranch `json:",omitempty"`
+	BranchProblem string      `json:",omitempty"`
 }
 
 // Kind implements Object.
@@ -84,6 +90,16 @@ type GitSpec struct {
 	Timeout      time.Duration `json:",omitempty"` // 0 for DefaultGitTimeout
 	// Compose selects the semantics of Docker Compose instead of those of Swarm.
 	Compose bool `json:",omitempty"`
+	// WaitForChecks names the checks that must succeed on the git server before a commit is deployed.
+	WaitForChecks []string `json:",omitempty"`
+
+	// PreviewBranches has patterns for the branches that get a preview environment. PreviewAllow lists the privileges of
+	// these previews, and PreviewTTL is their TTL, or 0 for the default.
+	PreviewBranches []string      `json:",omitempty"`
+	PreviewAllow    []string      `json:",omitempty"`
+	PreviewTTL      time.Duration `json:",omitempty"`
+	// PreviewOf is set by the leader if the stack is the preview of a branch. It names the original stack.
+	PreviewOf string `json:",omitempty"`
 }
 
 // DefaultGitTimeout is how long services may take to converge after a commit is deployed, by default.
@@ -204,6 +220,10 @@ type GitFetch struct {
 	Have string
 	// ForBuild is true if the repository is for a build. Errors then give advice for builds instead of naming flags.
 	ForBuild bool `json:",omitempty"`
+	// Branches has patterns for the branches that the response lists.
+	Branches []string `json:",omitempty"`
+	// OwnRepositoryOnly withholds the credentials from submodules, and from a Git LFS server that the commit names.
+	OwnRepositoryOnly bool `json:",omitempty"`
 }
 
 // GitCommit describes the commit that a git ref points to. It is the response to a GitFetch request.
@@ -216,6 +236,8 @@ type GitCommit struct {
 	Refused string `json:",omitempty"`
 	// Unfetched lists the submodules and Git LFS files that could not be fetched.
 	Unfetched []GitUnfetched `json:",omitempty"`
+	// Branches has the commit of each branch that matches GitFetch.Branches, other than the branch of the ref itself.
+	Branches map[string]string `json:",omitempty"`
 }
 
 // GitUnfetched is a submodule or Git LFS file that could not be fetched. A dangling symlink takes its place.

@@ -43,6 +43,8 @@ type PolicySpec struct {
 	// Scanner is the URL from which scan reports are requested. It is empty if reports are uploaded to the
 	// cluster instead.
 	Scanner string `json:",omitempty"`
+	// ScanBuilds sends the images that the cluster builds to the scanner, which cannot pull them.
+	ScanBuilds bool `json:",omitempty"`
 	// Require lists conditions that the service's spec must satisfy.
 	Require []Requirement `json:",omitempty"`
 }

@@ -36,7 +36,12 @@ type Variable struct {
 	Author Author `json:",omitzero"`
 	// FromGitFlag is true if --env or --set of "stack deploy --git" has set the variable. The next such command replaces it.
 	FromGitFlag bool `json:",omitempty"`
+	// Generated is true if any random value would do, so that each preview environment can get a value of its own.
+	Generated bool `json:",omitempty"`
 }
+
+// AllPreviews follows the name of a stack in the name under which the variables for all its preview environments are stored.
+const AllPreviews = PreviewSeparator + "*"
 
 // CheckVariableName returns an error unless a stack can have a variable of this name.
 func CheckVariableName(name string) error {
@@ -120,7 +125,7 @@ const (
 // VariableChange is a request to change the variables of a stack.
 type VariableChange struct {
 	Set map[string]secret.Value `json:",omitempty"`
-	// Generate names the variables that get a random value, unless they have a value.
+	// Generate names the variables that get a random value, unless they have a value. All of them are marked as generated.
 	Generate []string `json:",omitempty"`
 	Remove   []string `json:",omitempty"`
 	// NoDeploy only stores the change, so that it takes effect in the next deployment.
