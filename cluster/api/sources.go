@@ -58,6 +58,11 @@ type ComposeSources struct {
 	Variables []Variable `json:",omitempty"`
 	// Author has provided Texts and Env. The leader sets it.
 	Author Author `json:",omitzero"`
+
+	// Warnings holds the warnings about the files. ShownWarnings has the IDs of the warnings about services that this
+	// deployment or an earlier one has shown. The next deployment repeats neither.
+	Warnings      []string `json:",omitempty"`
+	ShownWarnings []string `json:",omitempty"`
 }
 
 // Needs reports whether the result of the Compose files may depend on a variable.

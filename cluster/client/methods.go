@@ -785,6 +785,16 @@ func (c *Client) DryRunSources(ctx context.Context, name string, request api.Com
 	return Call(ctx, c, endpoint.DryRunSources, name, endpoint.None{}, request)
 }
 
+// DeployedValues lists the values of env files and variables that are in the specs of a stack, and that a dry run hides.
+func (c *Client) DeployedValues(ctx context.Context, name string) (endpoint.PrivateValues, error) {
+	return Call(ctx, c, endpoint.DeployedValues, name, endpoint.None{}, endpoint.None{})
+}
+
+// StandingWarnings lists the warnings about Compose projects whose causes still exist.
+func (c *Client) StandingWarnings(ctx context.Context, params endpoint.WarningParams) ([]endpoint.StandingWarning, error) {
+	return Call(ctx, c, endpoint.StandingWarnings, "", params, endpoint.None{})
+}
+
 // ManualChanges lists the fields of a stack's services that were last changed outside a deployment.
 func (c *Client) ManualChanges(ctx context.Context, name string) ([]api.ManualChange, error) {
 	return Call(ctx, c, endpoint.ManualChanges, name, endpoint.None{}, endpoint.None{})

@@ -5,6 +5,7 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 )
 
 // The endpoints for the variables of stacks, and for what a deployment needs to know about earlier deployments.
@@ -58,6 +59,14 @@ var (
 		Rights:  May(access.Update, access.Services),
 		RunsOn:  Leader,
 	})
+	DeployedValues = declare[None, None, PrivateValues](Spec{
+		Name:    "DeployedValues",
+		Summary: "lists the values of env files and variables that are in the specs of a stack, and that a dry run hides",
+		Method:  http.MethodGet,
+		Path:    "/shoal/stacks/{name}/deployed-values",
+		Rights:  May(access.Update, access.Services),
+		RunsOn:  Leader,
+	})
 	ManualChanges = declare[None, None, []api.ManualChange](Spec{
 		Name:    "ManualChanges",
 		Summary: "lists the fields of a stack's services that were last changed outside a deployment",
@@ -67,6 +76,9 @@ var (
 		RunsOn:  Leader,
 	})
 )
+
+// PrivateValues holds values that are in the specs of services, but must not appear in a dry run.
+type PrivateValues struct{ Values []secret.Value }
 
 // EnvFileChange names the variables to which an env file gives other values than the last deployment did.
 type EnvFileChange struct {

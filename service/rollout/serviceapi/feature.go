@@ -23,6 +23,7 @@ func Feature(newRegistries func() Registries) feature.Feature {
 		Endpoints: []feature.Handler{
 			feature.Handle(endpoint.Explain, handleExplain),
 			feature.Handle(endpoint.Overview, handleOverview),
+			feature.Handle(endpoint.StandingWarnings, handleStandingWarnings),
 			feature.Handle(endpoint.Usage, handleUsage),
 			feature.Handle(endpoint.UsageHistory, handleUsageHistory),
 			feature.Handle(endpoint.DiskUsage, handleDisk),

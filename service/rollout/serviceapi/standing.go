@@ -1,0 +1,80 @@
+package serviceapi
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/store"
+	"shoal/service/control"
+	"shoal/service/control/feature"
+	"shoal/service/networks/routeapi"
+	"shoal/service/rules/standing"
+	"shoal/service/volumes/volumeapi"
+)
+
+// handleStandingWarnings lists the stored warnings about the files of projects. It evaluates the services again, so that
+// their warnings disappear with the cause. Violations of policies are left out, because each deployment must repeat them.
+func handleStandingWarnings(
+	_ context.Context, c *control.Control, in feature.Query[endpoint.WarningParams],
+) ([]endpoint.StandingWarning, error) {
+	v := c.View()
+	routes := routeapi.Compile(c, v)
+	all := []endpoint.StandingWarning{}
+	for project := range v.StackSources.All() {
+		isWanted := project.Sources.Compose && (in.Params.Stack == "" || in.Params.Stack == project.Stack)
+		if !isWanted || c.May(access.Read, access.Services, "", project.Stack) != nil {
+			continue
+		}
+		services := slices.Collect(v.Services.By(store.ByStack, project.Stack))
+		if len(services) == 0 {
+			continue
+		}
+		for _, text := range project.Sources.Warnings {
+			all = append(all, endpoint.StandingWarning{Stack: project.Stack, Text: text})
+		}
+		for _, s := range services {
+			for _, text := range append(api.NoteTexts(routes.Warnings(s)), plannedWarnings(v, s)...) {
+				wasShown := slices.Contains(project.Sources.ShownWarnings, standing.ID(standing.About(s.Spec.Name, text)))
+				all = append(all, endpoint.StandingWarning{Stack: project.Stack, Service: s.Spec.Name, Text: text, IsNew: !wasShown})
+			}
+			for _, text := range unplannedWarnings(v, s) {
+				all = append(all, endpoint.StandingWarning{Stack: project.Stack, Service: s.Spec.Name, Text: text})
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b endpoint.StandingWarning) int {
+		return cmp.Or(cmp.Compare(a.Stack, b.Stack), cmp.Compare(a.Service, b.Service))
+	})
+	return all, nil
+}
+
+// plannedWarnings returns the standing warnings that a dry run has, too. A deployment records which of them it has shown.
+func plannedWarnings(v *store.View, s *api.Service) []string {
+	warnings := slices.Concat(
+		absentClients(v, s),
+		volumeapi.Warnings(v, s),
+		routeapi.UnreadLabelWarnings(v, s),
+		emptyVolumeWarnings(&s.Spec),
+		secretVariableWarnings(&s.Spec),
+	)
+	if !asksForRoutes(s.Spec.Labels) {
+		return warnings
+	}
+	if owner := routeapi.WebPortOwner(v); owner != nil {
+		warnings = append(warnings, api.OwnRouter(owner.Spec.Name, owner.WebPorts()[0]))
+	}
+	return warnings
+}
+
+// unplannedWarnings returns the standing warnings that were in the response when the service got its spec.
+func unplannedWarnings(v *store.View, s *api.Service) []string {
+	warnings := slices.Concat(misplacedSettings(s), scrapeProblems(v, s), preferProblems(v, s), sharedNodes(v, s))
+	if s.Spec.TaskTemplate.Placement != nil {
+		warnings = append(warnings, uselessPreferences(s)...)
+	}
+	return warnings
+}

@@ -1,0 +1,33 @@
+// Package standing recognizes a warning that an earlier deployment has shown. The leader and its clients both use it.
+package standing
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
+
+	"shoal/cluster/lib/lazyregexp"
+)
+
+// incidental matches the parts of a warning that change while its cause stays: the line in a file, and the number of
+// replicas that share a volume.
+var incidental = lazyregexp.New(`^(\S+):\d+: |^(service \S+: )\d+ replicas `)
+
+// ID identifies the cause of a warning. For a warning about a service, text is the result of About.
+func ID(text string) string {
+	sum := sha256.Sum256([]byte(incidental().ReplaceAllString(text, "$1$2 ")))
+	return hex.EncodeToString(sum[:8])
+}
+
+// About returns a warning with the name of its service in front. A warning about a volume that several services share gets
+// no name, so that it appears once.
+func About(service, text string) string {
+	if service == "" || strings.Contains(text, SharedVolume) {
+		return text
+	}
+	prefix := "service " + service + ": "
+	return prefix + strings.TrimPrefix(text, prefix)
+}
+
+// SharedVolume is part of the warning about a volume that several services of one stack write.
+const SharedVolume = " is written by several services at the same time"
