@@ -869,6 +869,11 @@ func (c *Client) Trash(ctx context.Context) ([]api.TrashEntry, error) {
 	return Call(ctx, c, endpoint.Trash, "", endpoint.None{}, endpoint.None{})
 }
 
+// AllTrash lists the trash, and the volume data that was set aside when it was replaced.
+func (c *Client) AllTrash(ctx context.Context) ([]api.TrashEntry, error) {
+	return Call(ctx, c, endpoint.AllTrash, "", endpoint.None{}, endpoint.None{})
+}
+
 // UndeleteVolume starts to recover volume data from the trash.
 func (c *Client) UndeleteVolume(ctx context.Context, name string, request api.Undelete) (api.Started, error) {
 	return Call(ctx, c, endpoint.UndeleteVolume, name, endpoint.None{}, request)
