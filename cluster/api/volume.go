@@ -350,6 +350,8 @@ type VolumeOutcome struct {
 	Text   string
 	// ImpliedBackup is the ID of the backup that was restored, if the operation was Implied.
 	ImpliedBackup string `json:",omitempty"`
+	// SavedBackup is the ID of the backup that was saved.
+	SavedBackup string `json:",omitempty"`
 	// PartialGroup is true if a backup could not save all members of the volume's group.
 	PartialGroup bool `json:",omitempty"`
 }
