@@ -131,6 +131,9 @@ func (s DeploymentStatus) HasEnded() bool {
 	return s.Phase == DeploymentWatching || s.Phase == DeploymentFinished
 }
 
+// GoesBack reports whether the deployment returns the stack to an earlier release, or to a backup.
+func (s DeploymentStatus) GoesBack() bool { return s.RollbackTo != 0 || s.Backup != "" }
+
 // HasFailed reports whether the deployment has ended without success, other than by being superseded.
 func (s DeploymentStatus) HasFailed() bool {
 	return s.HasEnded() && s.Result != ReleaseSucceeded && s.Result != ReleaseConverging && s.Result != ReleaseSuperseded

@@ -84,7 +84,7 @@ type Service struct {
 	Hold *Hold `json:",omitempty"`
 	// AwaitsRestore keeps new tasks from starting while the restore of the cluster has not got to the service yet.
 	AwaitsRestore bool `json:",omitempty"`
-	// RestoredBy is the ID of the restore of a stack, if that restore has made the last change to the spec.
+	// RestoredBy is the ID of the last restore of the stack that has written this service.
 	RestoredBy string `json:",omitempty"`
 	// Unprepared lists the IDs of revisions that never ran, because the command that had to run before their
 	// rollout did not succeed.

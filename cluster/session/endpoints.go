@@ -363,7 +363,7 @@ func headOf(s *api.Service, v *store.View, hasBackends bool) (head []byte, to au
 		e.Recovery = recoveryOf(s.ID, v)
 	}
 	if len(e.HTTP) > 0 {
-		addSite(e, s, v)
+		addSite(e, s, v, hasBackends)
 	}
 	if s.RouteChange != nil {
 		e.FormerHTTPPort = s.RouteChange.FormerPort

@@ -6,12 +6,16 @@ import (
 )
 
 // addSite adds to an endpoint what the built-in reverse proxy needs besides the service's labels and tasks.
-func addSite(e *api.Endpoint, s *api.Service, v *store.View) {
+func addSite(e *api.Endpoint, s *api.Service, v *store.View, hasBackends bool) {
 	if r, ok := v.Revisions.Get(s.Revision); ok {
 		e.Revision = r.Number
 	}
 	e.Maintenance = s.Maintenance
-	if isBeingRestored := s.AwaitsRestore || s.Spec.Labels[api.RestoringDataLabel] != ""; isBeingRestored && e.Maintenance == nil {
+	isStopped := s.AwaitsRestore || s.Spec.Labels[api.RestoringDataLabel] != ""
+	// A service that has scaled to zero needs the request that wakes it.
+	hasReplicas := !s.Settings().Stopped && (api.Global(s.Spec.Mode) || api.Replicas(s.Spec.Mode) > 0)
+	isStarting := hasReplicas && !hasBackends && v.IsBeingRestored(s)
+	if (isStopped || isStarting) && e.Maintenance == nil {
 		e.Maintenance = &api.HTTPMaintenance{}
 	}
 	pages := api.HTTPPages{Error: pageOf(s, api.ErrorPageLabel, v), Maintenance: pageOf(s, api.MaintenancePageLabel, v)}
