@@ -152,6 +152,9 @@ func (d *deployment) plan(ctx context.Context, inputs planInputs) (*Plan, error)
 		return nil, err
 	}
 	p.planInputs = inputs
+	if err := p.anticipateIsolation(); err != nil {
+		return nil, err
+	}
 	if err := p.listObjects(ctx); err != nil {
 		return nil, err
 	}

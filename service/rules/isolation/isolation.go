@@ -55,12 +55,15 @@ func Allowed(labels map[string]string) (allowed []api.Allowance, isIsolated bool
 func Isolate(spec *swarm.ServiceSpec, allowed []api.Allowance, isOwnNetwork func(target string) bool) (notes []string, err error) {
 	Undo(spec)
 	s := isolator{spec: spec, record: record{Allowed: slices.Compact(slices.Sorted(slices.Values(allowed))), Labels: map[string]string{}}}
-	if slices.ContainsFunc(api.PredefinedOf(&spec.TaskTemplate), func(n *api.Network) bool { return n.ID == api.HostNetwork }) {
+	isOnHost := slices.ContainsFunc(api.PredefinedOf(&spec.TaskTemplate), func(n *api.Network) bool { return n.ID == api.HostNetwork })
+	if isOnHost && (!slices.Contains(allowed, api.AllowOutbound) || !slices.Contains(allowed, api.AllowPorts)) {
 		return nil, fmt.Errorf("service %s cannot be isolated, because it uses the host network", spec.Name)
 	}
-	// A copy stays with the images that belong to its data.
-	delete(spec.Labels, api.FollowLabel)
-	delete(spec.Labels, api.FollowEveryLabel)
+	// A copy stays with the images that belong to its data, until a user has lifted all restrictions.
+	if len(s.Allowed) < len(All()) {
+		delete(spec.Labels, api.FollowLabel)
+		delete(spec.Labels, api.FollowEveryLabel)
+	}
 	if !slices.Contains(allowed, api.AllowRoutes) {
 		s.withholdRoutes()
 	}
@@ -154,8 +157,12 @@ func (s *isolator) withholdPorts() {
 	s.note("publishes no ports")
 }
 
+func (s *isolator) hasSchedule() bool {
+	return s.spec.Labels[api.ScheduleLabel] != "" || s.spec.Labels["swarm.cronjob.schedule"] != ""
+}
+
 func (s *isolator) withholdSchedule() {
-	if s.spec.Labels[api.ScheduleLabel] != "" || s.spec.Labels["swarm.cronjob.schedule"] != "" {
+	if s.hasSchedule() {
 		s.set(api.StoppedLabel, "true")
 		s.note("is stopped, because it has a schedule")
 	}

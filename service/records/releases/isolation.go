@@ -1,0 +1,61 @@
+package releases
+
+import (
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/rules/isolation"
+)
+
+// IsolationOf returns the isolation of a stack, or nil if the stack is no copy of real data. The isolation lasts as long as
+// the stack has services or volumes.
+func IsolationOf(v *store.View, stack string) *api.StackIsolation {
+	if stack == "" {
+		return nil
+	}
+	if stored := StoredIsolation(v, stack); stored != nil && hasServicesOrVolumes(v, stack) {
+		return stored
+	}
+	// A leader before api.Version06 has marked only the services.
+	var labels []map[string]string
+	for s := range v.Services.By(store.ByStack, stack) {
+		labels = append(labels, s.Spec.Labels)
+		if s.Spec.Labels[api.IsolationLabel] == "" {
+			break
+		}
+	}
+	marked := isolation.OfServices(labels)
+	if p, isPreview := v.StackPreviews.One(store.ByName, stack); marked == nil && isPreview && p.HasData {
+		return &api.StackIsolation{}
+	}
+	return marked
+}
+
+// StoredIsolation returns the last value of PutIsolation, which may belong to an earlier stack with this name.
+func StoredIsolation(v *store.View, stack string) *api.StackIsolation {
+	if origin, exists := v.StackOrigins.One(store.ByName, stack); exists {
+		return origin.Isolation
+	}
+	return nil
+}
+
+// PutIsolation stores the isolation of a stack. nil removes it.
+func PutIsolation(tx *store.Tx, stack string, to *api.StackIsolation) error {
+	origin := storedOrigin(&tx.View, stack)
+	if origin.Isolation == nil && to == nil {
+		return nil
+	}
+	origin.Isolation = to
+	return Put(tx, origin)
+}
+
+func hasServicesOrVolumes(v *store.View, stack string) bool {
+	if _, exists := v.Services.One(store.ByStack, stack); exists {
+		return true
+	}
+	for volume := range v.Volumes.All() {
+		if volume.Labels[api.StackLabel] == stack && volume.State != api.VolumeRemoving && volume.Type != api.DataHostPath {
+			return true
+		}
+	}
+	return false
+}
