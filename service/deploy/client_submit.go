@@ -54,6 +54,9 @@ func (d *submission) launch(ctx context.Context, makePlan func() (*Plan, error))
 	if err := d.repeatAnnouncement(ctx); err != nil {
 		return d.refuse(ctx, err)
 	}
+	if err := d.awaitRestore(ctx); err != nil {
+		return d.refuse(ctx, err)
+	}
 	plan, err := d.acceptedPlan(ctx, makePlan)
 	if err == nil {
 		err = d.prepare(ctx, plan)

@@ -175,6 +175,9 @@ type applied struct {
 
 // applyService performs one step of the deployment plan on a service.
 func (a *applier) applyService(ctx context.Context, op Operation) (applied, error) {
+	if a.backup != nil {
+		return a.restoreFromBackup(ctx, op)
+	}
 	if a.release != 0 {
 		return a.restoreService(ctx, op)
 	}

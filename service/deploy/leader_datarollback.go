@@ -39,9 +39,51 @@ func (d *execution) rollBackData(ctx context.Context) error {
 	return d.replaceData(ctx, api.PointRestore{Point: d.request.Options.FromPoint}, d.savePresentData)
 }
 
-// replaceData is where the downtime for replacing data begins. beforeCommit runs while the services are stopped.
+// dataSource gives a stack other data: that of a restore point, or of a backup. The methods are as in Backup.
+type dataSource interface {
+	Prepare(context.Context) error
+	Commit(context.Context) error
+	Cancel(context.Context) error
+}
+
+// pointSource is the dataSource for a restore point.
+type pointSource struct {
+	*execution
+	restore api.PointRestore
+}
+
+func (p pointSource) Prepare(ctx context.Context) error {
+	p.emit(Notice{Text: "Reading the restore point while the services keep running"})
+	p.restore.Step = api.RestorePrepare
+	if err := p.wrote(p.send(ctx)); err != nil {
+		return fmt.Errorf("failed to read the restore point: %w", err)
+	}
+	return nil
+}
+
+func (p pointSource) Commit(ctx context.Context) error {
+	p.restore.Step = api.RestoreCommit
+	return p.send(ctx)
+}
+
+func (p pointSource) Cancel(ctx context.Context) error {
+	p.restore.Step = api.RestoreCancel
+	return p.send(ctx)
+}
+
+func (p pointSource) send(ctx context.Context) error {
+	p.restore.Deployment = p.id
+	return p.cluster.RestoreFromPoint(ctx, p.stack.Name, p.restore)
+}
+
+// replaceData is replaceDataFrom for a restore point.
 func (d *execution) replaceData(ctx context.Context, restore api.PointRestore, beforeCommit func(context.Context) error) error {
-	err := d.prepareAndCommit(ctx, restore, beforeCommit)
+	return d.replaceDataFrom(ctx, pointSource{d, restore}, beforeCommit)
+}
+
+// replaceDataFrom is where the downtime for replacing data begins. beforeCommit runs while the services are stopped.
+func (d *execution) replaceDataFrom(ctx context.Context, source dataSource, beforeCommit func(context.Context) error) error {
+	err := d.prepareAndCommit(ctx, source, beforeCommit)
 	if err == nil {
 		d.checkpoint.Data.IsReplaced = true
 		return d.save(ctx)
@@ -59,14 +101,11 @@ func (d *execution) replaceData(ctx context.Context, restore api.PointRestore, b
 	}
 }
 
-func (d *execution) prepareAndCommit(ctx context.Context, restore api.PointRestore, beforeCommit func(context.Context) error) error {
+func (d *execution) prepareAndCommit(ctx context.Context, source dataSource, beforeCommit func(context.Context) error) error {
 	progress := &d.checkpoint.Data
-	restore.Deployment = d.id
 	if !progress.IsPrepared {
-		d.emit(Notice{Text: "Reading the restore point while the services keep running"})
-		restore.Step = api.RestorePrepare
-		if err := d.wrote(d.cluster.RestoreFromPoint(ctx, d.stack.Name, restore)); err != nil {
-			return fmt.Errorf("failed to read the restore point: %w", err)
+		if err := source.Prepare(ctx); err != nil {
+			return err
 		}
 		progress.IsPrepared = true
 		if err := d.save(ctx); err != nil {
@@ -86,8 +125,7 @@ func (d *execution) prepareAndCommit(ctx context.Context, restore api.PointResto
 		}
 	}
 	d.emit(Notice{Text: "Replacing the data of stack " + d.stack.Name})
-	restore.Step = api.RestoreCommit
-	if err := d.cluster.RestoreFromPoint(ctx, d.stack.Name, restore); err != nil {
+	if err := source.Commit(ctx); err != nil {
 		return fmt.Errorf("failed to replace the data: %w", err)
 	}
 	return nil
@@ -103,7 +141,7 @@ func (d *execution) stopForData(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, s := range services {
+	for _, s := range routedFirst(services) {
 		// Starting a job again would run it, which only a preview wants for its new data.
 		if isStopped(s.Spec.Labels) || hasEnded(s, tasks) && !d.copiesData() {
 			continue
@@ -124,6 +162,19 @@ func (d *execution) stopForData(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// routedFirst orders services so that visitors get the maintenance page before a database stops.
+func routedFirst(services []swarm.Service) []swarm.Service {
+	var routed, others []swarm.Service
+	for _, s := range services {
+		if api.RoutesHTTP(s.Spec.Labels) {
+			routed = append(routed, s)
+		} else {
+			others = append(others, s)
+		}
+	}
+	return append(routed, others...)
 }
 
 // hasEnded reports whether a service is a job that will start no further task.
@@ -154,7 +205,11 @@ func (d *execution) savePresentData(ctx context.Context) error {
 
 // keepData ends the replacement of data, and starts the stopped services again. It fails if some data was already replaced.
 func (d *execution) keepData(ctx context.Context) error {
-	if err := d.cluster.RestoreFromPoint(ctx, d.stack.Name, api.PointRestore{Deployment: d.id, Step: api.RestoreCancel}); err != nil {
+	var source dataSource = pointSource{execution: d}
+	if d.backup != nil {
+		source = d.backup
+	}
+	if err := source.Cancel(ctx); err != nil {
 		return err
 	}
 	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
@@ -175,13 +230,16 @@ func (d *execution) keepData(ctx context.Context) error {
 // mayAbort prepares the cancellation of a deployment, and reports whether it is still possible. Once data was replaced,
 // only the code that belongs to that data may start.
 func (d *execution) mayAbort(ctx context.Context) (bool, error) {
-	if !d.restoresData() && !d.copiesData() || d.checkpoint.Failure != nil {
+	if !d.restoresData() && !d.copiesData() && d.backup == nil || d.checkpoint.Failure != nil {
 		return true, nil
 	}
-	err := d.keepData(ctx)
-	if errdefs.IsFailedPrecondition(err) || d.checkpoint.Data.IsReplaced {
-		d.warn("the deployment can no longer be canceled, because it has replaced the data")
-		return false, nil
+	if !d.checkpoint.Data.IsReplaced {
+		if err := d.keepData(ctx); !errdefs.IsFailedPrecondition(err) {
+			return true, err
+		}
 	}
-	return true, err
+	d.warn("the deployment can no longer be canceled, because it has replaced the data")
+	// Other deployments wait for a restore, so a canceled restore no longer waits for its services.
+	d.Detach = d.Detach || d.backup != nil
+	return false, nil
 }

@@ -57,7 +57,8 @@ func (d *execution) recordFailure(ctx context.Context, failure error) error {
 		advice = report.rollback
 	}
 	isCanceled := api.ReasonOf(failure).Code == api.ReasonCanceled
-	if isCanceled || d.policy != api.RollbackNever && !advice.IsUnwanted {
+	// A restore can only be canceled before it has changed anything.
+	if isCanceled && d.backup == nil || d.policy != api.RollbackNever && !advice.IsUnwanted {
 		target, err := d.findRevertTarget(ctx)
 		if d.isInterrupted(ctx, err) {
 			return fmt.Errorf("%w: %w", errRepeat, err)

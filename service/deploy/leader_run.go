@@ -22,6 +22,8 @@ type Job struct {
 	Stack   string
 	Request api.DeploymentRequest
 	Journal Journal
+	// Backup is set if the request restores a backup.
+	Backup Backup
 	// Checkpoint is the last value that was passed to Journal.Save, if any.
 	Checkpoint []byte
 	// Elapsed is the time since the deployment was submitted.
@@ -59,6 +61,8 @@ type execution struct {
 	policy api.RollbackPolicy
 	// rollbackTo is the release that a rollback returns to, or 0.
 	rollbackTo uint64
+	// backup is nil unless the deployment restores the stack from a backup.
+	backup Backup
 	// request is nil for a revert.
 	request       *api.DeploymentRequest
 	journal       Journal
@@ -150,6 +154,9 @@ func (d *execution) isInterrupted(ctx context.Context, err error) bool {
 }
 
 func (d *execution) planAndApply(ctx context.Context) (err error) {
+	if d.backup != nil {
+		return d.restoreBackup(ctx)
+	}
 	if d.rollbackTo == 0 && !d.start.Recorded && !d.checkpoint.Data.IsPrepared {
 		if err := d.awaitMigrations(ctx); err != nil {
 			return err
@@ -209,6 +216,7 @@ func (d Deployer) executionOf(job Job) (*execution, error) {
 		deployment:       shared,
 		policy:           request.Options.Rollback,
 		rollbackTo:       request.RollbackTo,
+		backup:           job.Backup,
 		request:          request,
 		journal:          job.Journal,
 		isLastAttempt:    job.IsLastAttempt,

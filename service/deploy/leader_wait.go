@@ -139,6 +139,9 @@ func (w *waiter) applyReady(ctx context.Context) error {
 		change := health.Change{Changed: done.changed, Rollout: done.rollout, Before: done.before, FailedBefore: w.ended}
 		f := decide.NewFollower(step.Service, done.id, change)
 		f.UnplacedBefore = w.start.Unplaced[done.id]
+		if w.backup != nil {
+			f.FollowRestore()
+		}
 		w.Followers = append(w.Followers, f)
 	}
 	for _, step := range w.Pending {

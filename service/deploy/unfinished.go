@@ -38,7 +38,7 @@ func (d *submission) coversRunning(ctx context.Context) bool {
 		return false
 	}
 	running, err := d.newestDeployment(ctx, d.stack.Name)
-	if err != nil || running.Phase != api.DeploymentRunning || running.RollbackTo != 0 {
+	if err != nil || running.Phase != api.DeploymentRunning || running.GoesBack() {
 		return false
 	}
 	update, err := d.Cluster.DeploymentEvents(ctx, running.ID, endpoint.DeploymentEventsParams{})

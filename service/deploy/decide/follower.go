@@ -39,6 +39,9 @@ type Follower struct {
 	early        earlyFailure
 	// changesData is set while a task migrates or converts data, and hasWorkedOnData once a conversion was seen.
 	changesData, hasWorkedOnData bool
+	// isRestored is set by FollowRestore. firstFailed is when such a service would otherwise have failed.
+	isRestored  bool
+	firstFailed time.Time
 }
 
 // NewFollower returns the follower of a service that a deployment has just written, or has found unchanged.
@@ -57,6 +60,7 @@ func (f *Follower) Observe(o health.Observation, now time.Time) {
 	f.spec = o.Service.Spec
 	f.hasReadyTask = slices.ContainsFunc(o.Tasks, func(t swarm.Task) bool { return o.Task(t).Serves() })
 	f.Rollout.Observe(f.withoutUnplaced(o), now)
+	f.excuseRestored(o, now)
 	u := o.Update()
 	f.Update = u
 	f.LastRollout = o.Rollouts.Current().ID

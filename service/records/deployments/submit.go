@@ -31,6 +31,8 @@ type Submission struct {
 	Now       time.Time
 	// MayOnlyCreate is set if the submitter may not update the stack's services, and so may not stop their deployments.
 	MayOnlyCreate bool
+	// Also, if set, makes further changes in the transaction that stores the deployment.
+	Also func(*store.Tx) error
 }
 
 // Submit stores a deployment. In the same transaction, the deployment takes over the stack from earlier ones, so that an
@@ -59,17 +61,20 @@ func Submit(ctx context.Context, s *store.Store, sub Submission) (status api.Dep
 		if next.Number, err = sub.takeOver(tx); err != nil {
 			return err
 		}
-		if last := Last(&tx.View, sub.Stack); last != nil && sub.Request.RollbackTo == 0 {
+		if last := Last(&tx.View, sub.Stack); last != nil && !next.Status.GoesBack() {
 			next.Earlier = Watches(&tx.View, last, sub.Now)
 		}
 		if next.Sequence, err = sub.endEarlier(tx); err != nil {
 			return err
 		}
-		if last := Last(&tx.View, sub.Stack); last != nil && (sub.Request.RollbackTo != 0 || sub.MayOnlyCreate) {
+		if last := Last(&tx.View, sub.Stack); last != nil && (next.Status.GoesBack() || sub.MayOnlyCreate) {
 			next.Rollback = last.Rollback // Neither submission may reset the policy of the stack.
 		}
 		for _, chunk := range chunks {
 			err = errors.Join(err, tx.Put(api.Clone(chunk)))
+		}
+		if sub.Also != nil {
+			err = errors.Join(err, sub.Also(tx))
 		}
 		status = next.Status
 		return errors.Join(err, tx.Put(next))
@@ -97,7 +102,7 @@ func (sub Submission) objects() (*api.StoredDeployment, []*api.Chunk, error) {
 		Meta: api.Meta{ID: api.NewID()},
 		Status: api.DeploymentStatus{
 			ID: r.ID, Stack: sub.Stack, Time: sub.Now.UTC(), Who: sub.Who, Source: r.Source, Checkout: r.Checkout, RollbackTo: r.RollbackTo,
-			Phase: api.DeploymentRunning, Result: api.ReleaseDeploying,
+			Backup: r.Backup, Phase: api.DeploymentRunning, Result: api.ReleaseDeploying,
 		},
 		Submitter:   sub.Submitter,
 		Rollback:    r.Options.Rollback,
@@ -155,6 +160,9 @@ func (sub Submission) endEarlier(tx *store.Tx) (sequence uint64, err error) {
 
 // mustWaitFor reports whether the submission may not take the place of an earlier deployment.
 func (sub Submission) mustWaitFor(earlier *api.StoredDeployment) bool {
+	if sub.Request.Backup != "" || earlier.Status.Backup != "" {
+		return !earlier.Status.HasEnded() // Half a restore would leave code and data that do not belong together.
+	}
 	if sub.MayOnlyCreate {
 		// The watch after a success counts, too, because its revert needs the rights of the earlier submitter.
 		isOwn := earlier.CanceledBy == nil && isSameCaller(earlier.Submitter.Requester, sub.Submitter.Requester)

@@ -87,6 +87,8 @@ func validate(r *api.DeploymentRequest) error {
 		return control.Invalid("ID %.50q of the deployment: must have 1 to 40 letters and digits", r.ID)
 	case len(r.Images) > 0 || len(r.After) > 0:
 		return control.Invalid("Images and After of a deployment are only for automatic image updates: send a Stack")
+	case r.Backup != "":
+		return control.Invalid("Backup %.50q of the deployment: only the cluster sets it: use POST /shoal/restores", r.Backup)
 	case len(r.Stack) > 0 == (r.RollbackTo != 0):
 		return control.Invalid("a deployment needs either Stack or RollbackTo")
 	case r.Options.FromPoint != "" && r.RollbackTo == 0, r.Options.CopyData && r.RollbackTo != 0:

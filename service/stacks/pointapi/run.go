@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/lib/reconcile"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/volumes/volumeapi"
 )
 
 // retryAfter is the delay before a failed write to the store is repeated.
@@ -71,8 +72,9 @@ func removeIfUnchanged(ctx context.Context, c *control.Control, p *api.RestorePo
 
 // endRestore drops what a deployment has prepared and not used, for example because a later one has superseded it.
 func endRestore(ctx context.Context, c *control.Control, p *api.RestorePoint) error {
-	if v := c.View(); hasBegun(v, p.ReadBy) && !isCommitted(v, p.ReadBy) {
-		if err := cancelRestore(ctx, c, p.ReadBy); err != nil {
+	restoration := volumeapi.Restoration{ID: p.ReadBy}
+	if v := c.View(); hasBegun(v, p.ReadBy) && !restoration.IsCommitted(v) {
+		if err := restoration.Withdraw(ctx, c); err != nil {
 			return err
 		}
 	}

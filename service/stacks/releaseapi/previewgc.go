@@ -139,17 +139,9 @@ func removeParts(ctx context.Context, c *control.Control, p *api.StackPreview) (
 			left = errors.Join(left, err)
 		}
 	}
-	left = deploy.RemoveInOrder(stackObjects(c.View(), p.Stack), func(o deploy.Object) error {
-		switch o.Kind {
-		case api.KindService:
-			return serviceapi.Remove(ctx, c, o.ID)
-		case api.KindNetwork:
-			return networkapi.Remove(ctx, c, o.ID)
-		}
-		return secrets.Remove(ctx, c, o.Kind, o.ID)
-	})
-	if hasTasks(c.View(), p.Stack) {
-		return errors.Join(left, errors.New("tasks have not stopped"))
+	hasTasks, left := RemoveObjects(ctx, c, p.Stack)
+	if hasTasks {
+		return left
 	}
 	homed := volumesOf(c.View(), p)
 	for _, vol := range homed {
@@ -162,6 +154,24 @@ func removeParts(ctx context.Context, c *control.Control, p *api.StackPreview) (
 		note(deleteLocalVolumes(ctx, c, p))
 	}
 	return left
+}
+
+// RemoveObjects makes one attempt to remove the services, secrets, configs and networks of a stack. It reports whether tasks
+// still run, which may use the stack's volumes. The error says what is left.
+func RemoveObjects(ctx context.Context, c *control.Control, stack string) (isRunning bool, left error) {
+	left = deploy.RemoveInOrder(stackObjects(c.View(), stack), func(o deploy.Object) error {
+		switch o.Kind {
+		case api.KindService:
+			return serviceapi.Remove(ctx, c, o.ID)
+		case api.KindNetwork:
+			return networkapi.Remove(ctx, c, o.ID)
+		}
+		return secrets.Remove(ctx, c, o.Kind, o.ID)
+	})
+	if hasTasks(c.View(), stack) {
+		return true, errors.Join(left, errors.New("tasks have not stopped"))
+	}
+	return false, left
 }
 
 // stackObjects returns the services, secrets, configs and networks of a stack.

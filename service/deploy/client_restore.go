@@ -1,0 +1,33 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+)
+
+// awaitRestore waits while the stack is being restored from a backup, because a plan depends on the restored services.
+func (d *submission) awaitRestore(ctx context.Context) error {
+	stack, began := d.stack.Name, time.Now()
+	for isFirst := true; ; isFirst = false {
+		// After an error, the leader still refuses a submission during a restore.
+		newest, _ := d.newestDeployment(ctx, stack)
+		if newest.Backup == "" || newest.HasEnded() {
+			return nil
+		}
+		if isFirst {
+			d.emit(Notice{Text: fmt.Sprintf("Waiting until stack %s is restored from backup %s; 'shoal stack cancel %[1]s' ends the restore",
+				stack, newest.Backup)})
+		}
+		if d.Timeout > 0 && !d.Unattended && time.Since(began) >= d.Timeout {
+			text := fmt.Sprintf("nothing was changed, because stack %s is still being restored after %s", stack, d.Timeout)
+			return &RolloutError{Result: api.ReleaseTimedOut, Next: text}
+		}
+		if !notify.Sleep(ctx, retryInterval) {
+			return ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,38 @@
+package decide
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/health"
+)
+
+// restoreGrace is how long a restored service may keep failing. A database may have to recover its data first, and its
+// clients need not declare that they depend on it.
+const restoreGrace = 2 * time.Minute
+
+// FollowRestore makes the follower accept what is normal after the restore of a backup: failures for a while, and replicas
+// without a node in a cluster that has become smaller.
+func (f *Follower) FollowRestore() {
+	f.isRestored = true
+	f.UnplacedBefore = math.MaxInt
+}
+
+// excuseRestored takes back the failure of a restored service for as long as its tasks may still recover.
+func (f *Follower) excuseRestored(o health.Observation, now time.Time) {
+	if !f.isRestored || !f.Done() || f.Result == health.Succeeded {
+		return
+	}
+	if f.firstFailed.IsZero() {
+		f.firstFailed = now
+	}
+	isTrying := slices.ContainsFunc(o.Tasks, func(t swarm.Task) bool { return !api.Terminal(t.Status.State) })
+	isRestarted := f.Failure != nil && now.Sub(f.Failure.Status.Timestamp).Abs() < stableAfter
+	if (isTrying || isRestarted) && now.Sub(f.firstFailed) < restoreGrace {
+		f.Result, f.Why = health.Pending, ""
+	}
+}

@@ -1,0 +1,87 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"shoal/cluster/api"
+)
+
+// The restore of a stack is a rollback with data whose release and snapshots come from a full backup.
+
+// Backup is the stack in a full backup, as the leader passes it to Run. Each method can be repeated, also by a new leader.
+type Backup interface {
+	// Prepare downloads the data and the images, and checks the services, while the stack keeps running.
+	Prepare(context.Context) error
+	// Commit replaces the stack's data, secrets, configs and variables.
+	Commit(context.Context) error
+	// Cancel drops what Prepare has downloaded. It returns a failed precondition if some data was already replaced.
+	Cancel(context.Context) error
+	// Release returns the services to restore, and the services to remove before that.
+	Release(context.Context) (api.Rollback, error)
+	// RestoreService creates a service of the release, or replaces the stopped service with that name.
+	RestoreService(ctx context.Context, name string) (id string, err error)
+}
+
+// restoreBackup replaces the data of a stack, and then starts the services that belong to that data.
+func (d *execution) restoreBackup(ctx context.Context) error {
+	if !d.checkpoint.Data.IsReplaced {
+		if err := d.replaceDataFrom(ctx, d.backup, func(context.Context) error { return nil }); err != nil {
+			return err
+		}
+	}
+	plan, err := d.planBackup(ctx)
+	if err != nil {
+		return partlyRestored(d.stack.Name, err)
+	}
+	return d.apply(ctx, plan)
+}
+
+func partlyRestored(stack string, err error) error {
+	return fmt.Errorf("%w; stack %s has the data of the backup, but its services may be only partly replaced", err, stack)
+}
+
+func (d *execution) planBackup(ctx context.Context) (*Plan, error) {
+	release, err := d.backup.Release(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p, err := d.newPlanner(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range release.Remove {
+		if had, exists := p.had[name]; exists {
+			p.removeService(had)
+			delete(p.had, name)
+		}
+	}
+	d.stack.Services = releasedServices(d.stack.Name, release.Services)
+	if _, err := p.planReleasedServices(release.Services); err != nil {
+		return nil, err
+	}
+	// A service starts even if its dependency fails, because no other version of it could run on the restored data.
+	for _, op := range p.result.operations {
+		if op.service == nil {
+			continue
+		}
+		op.service.After = slices.Clone(op.service.After)
+		for i := range op.service.After {
+			op.service.After[i].Optional = true
+		}
+		if d.Detach {
+			op.service.After = nil // The operations are already in a possible order.
+		}
+	}
+	return p.result, nil
+}
+
+func (a *applier) restoreFromBackup(ctx context.Context, op Operation) (applied, error) {
+	a.emit(Notice{Text: "Restoring service " + op.Name})
+	id, err := a.backup.RestoreService(ctx, op.Name)
+	if err != nil {
+		return applied{}, partlyRestored(a.stack.Name, fmt.Errorf("failed to restore service %s: %w", op.Name, err))
+	}
+	return applied{id: id, changed: true}, nil
+}
