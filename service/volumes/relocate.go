@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -262,7 +263,7 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		}
 		text := fmt.Sprintf("moved from %s to %s, %s sent", p.Nodes.Name(op.From), p.Nodes.Name(op.To), size(op.Sent))
 		if op.Kind != api.OperationMove {
-			text = fmt.Sprintf("is on %s: %s", p.Nodes.Name(op.To), v.Notice)
+			text = fmt.Sprintf("is on %s: %s", p.Nodes.Name(op.To), cmp.Or(v.Notice, "the data of a restore point"))
 			for i := range v.Copies {
 				if v.Copies[i].AwaitsConfirmation() {
 					v.Copies[i].Shrunk, v.Copies[i].Problem = false, ""

@@ -59,7 +59,10 @@ func (p *planner) downloadMember(g Group, u *Use, member api.JobVolume) bool {
 	next := api.Clone(op)
 	next.Downloaded = true
 	next.Sent = from.Bytes
-	next.Notice = restoreNotice(from, r.Missing)
+	// Tasks show the notice as a warning. A restore point is restored only by a deployment that has asked for that data.
+	if op.Backup == nil || !op.Backup.IsForPoints() || r.Missing != "" {
+		next.Notice = restoreNotice(from, r.Missing)
+	}
 	next.Incomplete = r.Missing != ""
 	if len(next.Hostnames) == 0 {
 		next.Hostnames = from.Hostnames
