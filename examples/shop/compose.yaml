@@ -55,8 +55,8 @@ services:
 volumes:                             # each is replicated to a second node
   data:
     labels: {shoal.copies: "2"}
-  uploads:
-    labels: {shoal.copies: "2"}
+  uploads:                           # several containers may write to it
+    labels: {shoal.copies: "2", shoal.overlap: "true"}
 
 secrets:
   db_password:

@@ -78,8 +78,8 @@ func (a *attacher) decideExistingVolume(p *projectPath) error {
 	keep := api.Choice{Answer: api.AnswerSkip, Text: "Keep the volume as it is"}
 	switch {
 	case p.copies && a.answers[p.name] != api.AnswerCopy:
-		a.warnAt(p, `%s is not copied, because its volume already exists: to replace the volume, run "shoal down" and `+
-			`"shoal volume rm %s"; to keep it, write %s`, p.name, p.volume, p.choice(asVolume))
+		a.warnAt(p, `%s is not copied, because its volume already exists: to replace the volume, run "shoal down -p %s" and `+
+			`"shoal volume rm %s"; to keep it, write %s`, p.name, a.stack, p.volume, p.choice(asVolume))
 		return nil
 	case p.chosen || p.content == projectdir.Unreadable || isAnswered && p.written:
 		return nil

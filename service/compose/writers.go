@@ -7,8 +7,8 @@ import (
 	"shoal/service/rules/writers"
 )
 
-// checkWriters reports replicas that write to one volume, with their position in the file. It also marks a service with
-// container_name, so that commands accept that name, and the leader refuses the other ways to scale a writer.
+// checkWriters refuses replicas of a service with container_name that write to one volume. It also marks such a
+// service, so that commands accept that name, and the leader refuses the other ways to scale a writer.
 func (c converter) checkWriters(s *Service, config types.ServiceConfig) error {
 	if config.ContainerName != "" && (api.Replicas(s.Spec.Mode) < 2 || len(api.WrittenVolumes("", &s.Spec, 1)) > 0) {
 		s.Spec.Labels[api.ContainerNameLabel] = config.ContainerName
@@ -16,11 +16,6 @@ func (c converter) checkWriters(s *Service, config types.ServiceConfig) error {
 	path := "services." + s.Key
 	if why := writers.Refusal(&s.Spec, api.Replicas(s.Spec.Mode)); why != "" {
 		return c.checker.errorAt(path+".container_name", "%s", why)
-	}
-	for _, m := range api.VolumeMounts("", &s.Spec, 1) {
-		if text := writers.Warning(&s.Spec, m, nil); text != "" {
-			c.warn(path, "%s", text)
-		}
 	}
 	return nil
 }

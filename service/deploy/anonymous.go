@@ -99,7 +99,7 @@ func (p *planner) chooseAnonymousVolumes(ctx context.Context, op Operation) (war
 		p.generations[v.Prefix] = last.Generation
 		if name != "" && isOwn {
 			warnings = append(warnings, fmt.Sprintf("%s has the files of the earlier volume %s, and not those of the image: "+
-				`"shoal up --renew-anon-volumes %s" gives the service new anonymous volumes`, m.Target, name, op.service.Key))
+				`to give the service new anonymous volumes, add "--renew-anon-volumes %s" to your up command`, m.Target, name, op.service.Key))
 		}
 	}
 	op.service.Spec = p.withGenerations(op.service.Spec)

@@ -113,7 +113,7 @@ func (p *planner) imageAfterDown(ctx context.Context, service *compose.Service, 
 		return warnings
 	}
 	return append(warnings, fmt.Sprintf(`service %s keeps the image that it had before "down", although the tag %s has moved: `+
-		`to upgrade, run "shoal up --pull always"`, last.Name, imageOf(&written)))
+		`to upgrade, add "--pull always" to your up command`, last.Name, imageOf(&written)))
 }
 
 // returnsToData reports whether the plan creates a service again that has written data before "down".

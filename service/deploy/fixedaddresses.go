@@ -72,7 +72,7 @@ func (p *planner) whyNotAt(ctx context.Context, s *compose.Service, name string,
 		return why + " of network " + name, nil
 	}
 	if holder := p.holderOf(ctx, has.ID, addr, s.Spec.Name); holder != "" {
-		return holder + ` has it; "shoal down" and "shoal up" assign all addresses again`, nil
+		return holder + ` has it; to assign all addresses again, run "shoal down -p ` + p.stack.Name + `", and deploy again`, nil
 	}
 	return "", nil
 }

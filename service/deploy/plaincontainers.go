@@ -151,7 +151,8 @@ func (p *planner) askAboutAnonymousVolumes(ctx context.Context) {
 				continue // The service has run before, and returns to its own data.
 			}
 			text := fmt.Sprintf(`service %s starts with a new volume at %s, and not with the anonymous volume of Docker Compose's `+
-				`container %s: to keep that data, run "docker stop %[3]s", declare a volume with "{external: true, name: %s}", and mount it at %[2]s`,
+				`container %s: to keep that data, run "docker stop %[3]s", declare a volume with "{external: true, name: %s}", and mount it at %[2]s, `+
+				`in a file that only this stack uses`,
 				spec.Name, m.Destination, containerName(c), m.Name)
 			p.result.addQuestions(api.Question{Kind: api.QuestionReplaceData, Subject: m.Name, Text: text})
 		}

@@ -34,15 +34,13 @@ func Describe(m api.VolumeMount) string {
 
 // HowToAllow says how to allow several writers for the data of a mount.
 func HowToAllow(m api.VolumeMount) string {
-	if dir := m.Labels[api.ProjectPathLabel]; dir != "" && m.Type == api.DataVolume {
-		return fmt.Sprintf(`declare a volume with "{name: %s, driver_opts: {o: bind, device: %s}, labels: [%s=true]}"`,
-			m.Name, dir, api.VolumeOverlapLabel)
-	}
-	// A Compose file cannot give labels to an external volume.
-	if m.Type == api.DataVolume && (len(m.Labels) > 0 || m.PerSlot) || m.Driver {
+	// A Compose file cannot give labels to an external volume. For the volume of a relative path, the file would need the
+	// volume's full name, and every other stack that is deployed from that file would then write to the same volume.
+	isDeclared := m.Type == api.DataVolume && (len(m.Labels) > 0 || m.PerSlot) || m.Driver
+	if isDeclared && m.Labels[api.ProjectPathLabel] == "" {
 		return "give the volume the label " + api.VolumeOverlapLabel + "=true"
 	}
-	return fmt.Sprintf(`run "shoal volume update --label-add %s=true %s"`, api.VolumeOverlapLabel, m.Name)
+	return fmt.Sprintf(`run "shoal volume update --label-add %s=true %s" after the deployment`, api.VolumeOverlapLabel, m.Name)
 }
 
 // Refusal returns the reason why a service cannot have a number of replicas, or "". Docker Compose refuses to scale any

@@ -17,6 +17,8 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/orchestrator"
+	"shoal/service/rules/standing"
+	"shoal/service/rules/writers"
 	"shoal/service/volumes"
 )
 
@@ -166,8 +168,8 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 			out = append(out, fmt.Sprintf("volume %s has a home node, so all replicas run on that node and share the volume: "+
 				"put {{.Task.Slot}} in its name to get one volume per replica, or give it the label %s=false to get one volume per node", m.Name, api.HomeLabel))
 		}
-		if others := otherWriters(v, s, m.Name); len(others) > 0 && !m.ReadOnly && !s.Settings().Stopped {
-			out = append(out, fmt.Sprintf("volume %s is also written by %s: they run on the same node, and at the same time", m.Name, strings.Join(others, ", ")))
+		if !m.ReadOnly && !s.Settings().Stopped {
+			out = append(out, sharingWarnings(v, s, m, vol)...)
 		}
 	}
 	out = slices.Concat(out, secondWriterWarnings(v, s), startFirstWarnings(v, s), haWarningsOf(v, s))
@@ -201,6 +203,23 @@ func downHomeNotes(v *store.View, s *api.Service) (out []string) {
 	return out
 }
 
+// sharingWarnings returns the warning about other services that write to a service's volume. All services of a stack get the
+// same text, so that a deployment prints it once. The stored volume may be nil.
+func sharingWarnings(v *store.View, s *api.Service, m api.VolumeMount, stored *api.Volume) []string {
+	others := otherWriters(v, s, m.Name)
+	switch {
+	case len(others) == 0:
+		return nil
+	case s.Spec.Labels[api.StackLabel] == "" || slices.Contains(others, serviceOfOtherStack):
+		return []string{fmt.Sprintf("volume %s is also written by %s: they run on the same node, and at the same time", m.Name, strings.Join(others, ", "))}
+	case m.AllowsOverlap(stored):
+		return nil
+	}
+	return []string{"volume " + m.Name + standing.SharedVolume + ", on one node: if that is safe, " + writers.HowToAllow(m)}
+}
+
+const serviceOfOtherStack = "a service of another stack"
+
 func otherWriters(v *store.View, s *api.Service, name string) (names []string) {
 	for other := range v.Services.By(store.ByVolume, name) {
 		writes := func(m api.VolumeMount) bool { return m.Name == name && !m.ReadOnly && m.RunsOnHomeNode() }
@@ -217,7 +236,7 @@ func otherWriters(v *store.View, s *api.Service, name string) (names []string) {
 // hidden. If "to" is nil, the name is always shown.
 func serviceName(s, to *api.Service) string {
 	if to != nil && s.Spec.Labels[api.StackLabel] != to.Spec.Labels[api.StackLabel] {
-		return "a service of another stack"
+		return serviceOfOtherStack
 	}
 	return "service " + s.Spec.Name
 }

@@ -82,6 +82,8 @@ func writingReplicas(v *store.View, s *api.Service) (questions []api.Question) {
 		vol, _ := v.Volumes.One(store.ByName, m.Name)
 		// The replicas of a local volume without a home node usually rely on each node having its own volume.
 		isShared := m.Driver && !m.Local || orchestrator.HasHome(v, s, m, vol)
+		// Docker Compose has one node, so its replicas always share an external volume.
+		isShared = isShared || m.Type == api.DataVolume && len(m.Labels) == 0 && api.HasComposeRules(s.Spec.Labels)
 		if text := writers.Warning(&s.Spec, m, vol); text != "" && isShared {
 			text = "service " + s.Spec.Name + ": " + text
 			q := api.Question{Kind: api.QuestionSecondWriter, Subject: s.Spec.Name + " " + m.Name, Text: text}
