@@ -34,6 +34,8 @@ type watcher struct {
 	*deployment
 	// status is the last one that the leader has reported.
 	status api.DeploymentStatus
+	// after is the position of the last event to skip, if any.
+	after string
 }
 
 // Deployments returns the last deployments of a stack, the newest first.
@@ -66,6 +68,7 @@ func (d Deployer) Cancel(ctx context.Context, stack string, options Options) (ap
 	if err != nil {
 		return api.DeploymentStatus{}, err
 	}
+	earlier := d.logSoFar(ctx, stack)
 	status, err := d.Cluster.CancelDeployment(ctx, stack)
 	if err == nil && status.HasEnded() {
 		d.emit(Notice{Text: "Canceled the deployment of stack " + stack + " during its build or upload: no service was changed"})
@@ -76,7 +79,10 @@ func (d Deployer) Cancel(ctx context.Context, stack string, options Options) (ap
 	}
 	run.id = status.ID
 	w := &watcher{deployment: run}
-	isRollingBack := false
+	if n := len(earlier.Events); n > 0 && earlier.Status.ID == status.ID {
+		w.after = strconv.FormatUint(earlier.Events[n-1].Position, 10)
+	}
+	isRollingBack := status.Phase == api.DeploymentRollingBack
 	err = w.watch(ctx, func(e api.DeploymentEvent) (stop bool) {
 		isRollingBack = isRollingBack || e.Type == api.EventNotice
 		if isRollingBack {
@@ -89,6 +95,19 @@ func (d Deployer) Cancel(ctx context.Context, stack string, options Options) (ap
 		return w.status, nil
 	}
 	return w.status, err
+}
+
+// logSoFar returns the log of a stack's newest deployment. It is empty after an error, which must not prevent a cancellation.
+func (d Deployer) logSoFar(ctx context.Context, stack string) api.DeploymentUpdate {
+	all, err := d.Cluster.Deployments(ctx, stack)
+	if err != nil || len(all) == 0 {
+		return api.DeploymentUpdate{}
+	}
+	update, err := d.Cluster.DeploymentEvents(ctx, all[0].ID, endpoint.DeploymentEventsParams{})
+	if err != nil {
+		return api.DeploymentUpdate{}
+	}
+	return update
 }
 
 // awaitSubmitted reports the events of the deployment that this client has submitted, and returns its result.
@@ -142,7 +161,7 @@ func (d *watcher) emitUnlessLogged(e api.DeploymentEvent) {
 
 // watch passes each event of the deployment to handle, until that returns true or the deployment has ended.
 func (d *watcher) watch(ctx context.Context, handle func(api.DeploymentEvent) (stop bool)) error {
-	params := endpoint.DeploymentEventsParams{Wait: true}
+	params := endpoint.DeploymentEventsParams{Wait: true, After: d.after}
 	answered := time.Now()
 	for {
 		update, err := d.Cluster.DeploymentEvents(ctx, d.id, params)
