@@ -49,6 +49,11 @@ func Render(ctx context.Context, root string, job api.RenderJob) (_ *Stack, err 
 		return nil, err
 	}
 	next.Sources.Dir = job.Sources.Dir
+	// The sandbox does not have all files of the project, so it can only tell which warnings the new variables resolve.
+	isResolved := func(text string) bool {
+		return len(earlier) > 0 && slices.Contains(earlier[0].Sources.Warnings, text) && !slices.Contains(next.Sources.Warnings, text)
+	}
+	next.Sources.Warnings = slices.DeleteFunc(slices.Clone(job.Sources.Warnings), isResolved)
 	for i, f := range next.Sources.EnvFiles {
 		next.Sources.EnvFiles[i].OptionalFrom = senderOf(job.Sources.EnvFiles, f.Path)
 	}
@@ -116,5 +121,9 @@ func renderWith(ctx context.Context, dir string, job api.RenderJob, variables []
 	if err != nil {
 		return nil, err
 	}
-	return project.Stack(job.Stack)
+	stack, err := project.Stack(job.Stack)
+	if err == nil {
+		stack.Sources.Warnings = project.Warnings
+	}
+	return stack, err
 }

@@ -71,9 +71,13 @@ func CopyBuiltImage(to *swarm.ServiceSpec, from swarm.ServiceSpec) {
 }
 
 // imageBuilder has nodes build the images of a stack, and puts the images into the stack's specs.
-type imageBuilder struct{ *deployment }
+type imageBuilder struct {
+	*deployment
+	// beforeBuilding, if it is not nil, is called before the first image is built.
+	beforeBuilding func(context.Context, []*imageBuild) error
+}
 
-func (d *deployment) builder() *imageBuilder { return &imageBuilder{d} }
+func (d *deployment) builder() *imageBuilder { return &imageBuilder{deployment: d} }
 
 // imageBuild describes the image build for one service.
 type imageBuild struct {
@@ -274,6 +278,12 @@ func (d *imageBuilder) setImages(ctx context.Context, isDryRun bool, build func(
 		if len(group) == 0 {
 			continue
 		}
+		if before := d.beforeBuilding; before != nil && !slices.ContainsFunc(group, (*imageBuild).current) {
+			d.beforeBuilding = nil
+			if err := before(ctx, builds); err != nil {
+				return err
+			}
+		}
 		if err := setImageOfGroup(group, build, reused); err != nil {
 			return err
 		}
@@ -324,7 +334,7 @@ func (d *imageBuilder) askBuildPlans(ctx context.Context, builds []*imageBuild) 
 			return d.stack.ErrorAt("build", name, "service %s cannot be built: %s", name, d.explain(err))
 		}
 		if len(b.plan.Skipped) > 0 {
-			d.warn(fmt.Sprintf("%s is not built for %s: no node could run an image for that platform", name, strings.Join(b.plan.Skipped, ", ")))
+			d.warnOfFiles(fmt.Sprintf("%s is not built for %s: no node could run an image for that platform", name, strings.Join(b.plan.Skipped, ", ")))
 		}
 		for _, s := range services {
 			if s.Spec.Name == name {

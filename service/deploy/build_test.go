@@ -30,7 +30,7 @@ func TestBuildWithoutFiles(t *testing.T) {
 			}
 			var warnings strings.Builder
 			stack.Source = source
-			d := &imageBuilder{&deployment{Deployer: Deployer{OnEvent: func(e Event) { fmt.Fprintln(&warnings, e) }}, stack: stack}}
+			d := &imageBuilder{deployment: &deployment{Deployer: Deployer{OnEvent: func(e Event) { fmt.Fprintln(&warnings, e) }}, stack: stack}}
 			builds, err := d.wantedBuilds()
 			got := "warning: " + warnings.String()
 			if err != nil {
@@ -66,7 +66,7 @@ func TestNoBuildSaysWhyThereIsNoImage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := &imageBuilder{&deployment{stack: stack}}
+		d := &imageBuilder{deployment: &deployment{stack: stack}}
 		if got := fmt.Sprint(d.keepEarlierBuilds([]*imageBuild{d.newBuild(&stack.Services[0])}, services)); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}

@@ -66,7 +66,7 @@ func TestImageAfterBuild(t *testing.T) {
 				t.Fatal(err)
 			}
 			leader := &buildLeader{}
-			d := &imageBuilder{&deployment{cluster: client.New(placeholderURL, leader)}}
+			d := &imageBuilder{deployment: &deployment{cluster: client.New(placeholderURL, leader)}}
 			b := &imageBuild{
 				Build: &compose.Build{}, subject: api.BuildSubject{Stack: "shop", Service: "shop_web"}, files: files, inputs: "hash",
 				spec: specWithBuild(""), had: specWithBuild("shoal.internal/shop/web:present"), plan: api.BuildPlan{Platforms: platforms, IDs: c.present},

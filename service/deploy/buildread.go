@@ -71,7 +71,7 @@ func (r *buildReader) visit(ctx context.Context, b *imageBuild, users []string) 
 	case b.Refused != nil:
 		return b.Refused
 	}
-	r.warn(b.Warnings...)
+	r.warnOfFiles(b.Warnings...)
 	err := r.read(ctx, b)
 	if _, unreachable := errors.AsType[fetchError](err); unreachable && r.isDryRun && ctx.Err() == nil {
 		r.warn(fmt.Sprintf("the build of service %s is not checked: %v", name, err))
@@ -178,7 +178,7 @@ func (r *buildReader) files(ctx context.Context, b *imageBuild, dir contextDir, 
 		files.UseGitModes()
 	}
 	if files.Bytes > largeContext {
-		r.warn(fmt.Sprintf("the build context of %s is %s in size, most of it in %s: use %s to exclude files that the image does not need",
+		r.warnOfFiles(fmt.Sprintf("the build context of %s is %s in size, most of it in %s: use %s to exclude files that the image does not need",
 			b.spec.Name, units.BytesSize(float64(files.Bytes)), files.Largest(), ignoreFile))
 	}
 	name := b.spec.Name

@@ -23,7 +23,7 @@ func (d *imageBuilder) wantedBuilds() (builds []*imageBuild, wrong error) {
 		switch name := s.Spec.Name; {
 		case s.Build == nil:
 		case !d.usesBuildSection(s):
-			d.warn(s.Build.Ignored)
+			d.warnOfFiles(s.Build.Ignored)
 		case d.Options.Build.ReadFiles || d.Options.Build.Never:
 			builds = append(builds, d.newBuild(s))
 		case s.Spec.Labels[compose.LabelImage] != "" && !d.Options.Build.All:
@@ -138,7 +138,7 @@ func (d *imageBuilder) buildsOfUsers(builds []*imageBuild) (users []*imageBuild)
 		switch {
 		case owner == nil || isBuilt:
 		case s.Spec.Labels[api.FollowLabel] != "":
-			d.warn(fmt.Sprintf("service %s runs image %s from its registry, not the build of %s, because it has the label %s",
+			d.warnOfFiles(fmt.Sprintf("service %s runs image %s from its registry, not the build of %s, because it has the label %s",
 				s.Spec.Name, name, owner.spec.Name, api.FollowLabel))
 		default:
 			d.warnIfAmbiguous(builds, owner, name, s.Spec.Name)
@@ -155,7 +155,7 @@ func (d *imageBuilder) buildsOfUsers(builds []*imageBuild) (users []*imageBuild)
 func (d *imageBuilder) warnIfAmbiguous(builds []*imageBuild, chosen *imageBuild, name, user string) {
 	for _, other := range builds {
 		if slices.Contains(other.names, name) && !other.sameRecipe(chosen) {
-			d.warn(fmt.Sprintf("services %s and %s build different images named %s, and %s gets the build of %[1]s: give them different names",
+			d.warnOfFiles(fmt.Sprintf("services %s and %s build different images named %s, and %s gets the build of %[1]s: give them different names",
 				chosen.spec.Name, other.spec.Name, name, user))
 			return
 		}

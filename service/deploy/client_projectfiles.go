@@ -45,7 +45,7 @@ func (d *submission) attachFiles(ctx context.Context, deployed compose.Deployed)
 	deployed.HasContentStore = content.Available
 	mounted, warnings, err := d.stack.AttachFiles(deployed)
 	d.mounted = mounted
-	d.warn(warnings...)
+	d.warnOfFiles(warnings...)
 	if err != nil {
 		return err
 	}

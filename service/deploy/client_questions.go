@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"shoal/cluster/api"
+	"shoal/service/compose"
 )
 
 // ErrDeclined is the error with which Deployer.Ask cancels a change.
@@ -40,7 +41,7 @@ func (d Deployer) askOrWarn(ctx context.Context, q api.Question) (api.Answer, er
 // confirmPlan asks the questions of a plan. A deployment may plan twice, but asks each question once.
 func (d *submission) confirmPlan(ctx context.Context, plan *Plan) error {
 	for _, q := range plan.Questions {
-		if slices.Contains(d.confirmed, q.ID()) || d.Ask == nil && d.wasWarnedAtLoad(q.Text) {
+		if slices.Contains(d.confirmed, q.ID()) {
 			continue
 		}
 		if err := d.Confirm(ctx, q); err != nil {
@@ -49,6 +50,53 @@ func (d *submission) confirmPlan(ctx context.Context, plan *Plan) error {
 		d.confirmed = append(d.confirmed, q.ID())
 	}
 	return nil
+}
+
+// askingBuilder returns a builder that asks the questions of the plan before its first build, so that the user need not
+// watch the build. Questions that depend on the new images still come afterwards.
+func (d *submission) askingBuilder() *imageBuilder {
+	builder := d.builder()
+	if d.Ask != nil {
+		builder.beforeBuilding = d.askAhead
+	}
+	return builder
+}
+
+// askAhead plans a copy of the stack with placeholders for the images that do not exist yet, and asks its questions.
+func (d *submission) askAhead(ctx context.Context, builds []*imageBuild) (err error) {
+	ahead := *d.deployment
+	ahead.OnEvent = nil
+	if ahead.stack, err = cloneStack(d.stack); err != nil {
+		return err
+	}
+	for _, group := range buildGroups(builds) {
+		image := api.BuildRepository(d.stack.Name, serviceToBuild(group).spec.Name) + plannedTag
+		for _, b := range group {
+			i := slices.IndexFunc(ahead.stack.Services, func(s compose.Service) bool { return s.Spec.Name == b.spec.Name })
+			if i >= 0 && b.spec.Labels[api.BuildInputsLabel] == "" {
+				planned := *b
+				planned.spec = &ahead.stack.Services[i].Spec
+				planned.use(image, b.recipe, nil)
+			}
+		}
+	}
+	plan, err := ahead.plan(ctx, planInputs{mounted: d.mounted})
+	if err != nil || plan.Refused() != nil {
+		return nil // The placeholders may be the cause. If not, the real plan has the same error.
+	}
+	return d.confirmPlan(ctx, plan)
+}
+
+// withAnswers returns a Deployer that does not ask questions again that the user has confirmed.
+func (d Deployer) withAnswers(confirmed []api.Question) Deployer {
+	ask := d.Ask
+	d.Ask = func(ctx context.Context, q api.Question) (api.Answer, error) {
+		if slices.ContainsFunc(confirmed, func(had api.Question) bool { return had.ID() == q.ID() }) {
+			return api.AnswerYes, nil
+		}
+		return ask(ctx, q)
+	}
+	return d
 }
 
 // addQuestions adds the questions that the plan does not have yet.

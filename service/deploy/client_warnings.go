@@ -2,11 +2,8 @@ package deploy
 
 import (
 	"slices"
-	"strings"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/rules/writers"
+	"shoal/service/rules/standing"
 )
 
 // Warnings returns the cluster's warnings about a change. A dry run and a deployment both print this list.
@@ -25,14 +22,15 @@ func (c Change) Warnings() []string {
 // warnOfPlan reports all warnings of a plan.
 func (d *submission) warnOfPlan(plan *Plan) {
 	d.warn(plan.warnings...)
+	var texts []string
 	for _, c := range plan.Changes {
-		prefix := "service " + c.Name + ": "
-		for _, text := range c.Warnings() {
-			if !d.wasWarnedAtLoad(text) {
-				d.warn(prefix + strings.TrimPrefix(text, prefix))
+		for _, warning := range c.Warnings() {
+			if text := standing.About(c.Name, warning); !slices.Contains(texts, text) {
+				texts = append(texts, text)
 			}
 		}
 	}
+	d.warn(texts...)
 }
 
 // warnedOf returns the warnings that the user has got for a plan, by the name of their service.
@@ -45,13 +43,4 @@ func (p *Plan) warnedOf() map[string][]string {
 		warned[c.Name] = append(warned[c.Name], c.Warnings()...)
 	}
 	return warned
-}
-
-// wasWarnedAtLoad reports whether a text of the leader repeats a warning that package compose has given for the files.
-func (d *submission) wasWarnedAtLoad(text string) bool {
-	return d.stack.Semantics == compose.ComposeSemantics && slices.ContainsFunc(d.stack.Services, func(s compose.Service) bool {
-		return slices.ContainsFunc(api.VolumeMounts("", &s.Spec, 1), func(m api.VolumeMount) bool {
-			return text == "service "+s.Spec.Name+": "+writers.Warning(&s.Spec, m, nil)
-		})
-	})
 }

@@ -99,6 +99,9 @@ type Options struct {
 	// FromPoint is the ID of the point for WithData. The default is the release's newest point.
 	FromPoint string
 
+	// OnlyNewWarnings omits the warnings about a Compose project that an earlier deployment has shown; see KnownWarnings.
+	// The deployment's log still has them.
+	OnlyNewWarnings bool
 	// NoStartWarning omits the warning that the deployment starts a service that was stopped by hand.
 	NoStartWarning bool
 	// NoGitWarning omits the warning that the stack is deployed from git, and that the next commit overwrites it.
@@ -129,6 +132,7 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 	if err := run.begin(ctx); err != nil {
 		return err
 	}
+	run.readKnownWarnings(ctx)
 	if err := run.announceFiles(ctx); err != nil {
 		return run.refuse(ctx, err)
 	}
@@ -144,7 +148,7 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 		}
 	}
 	// Record the failure of an image build, too. Otherwise a rollback after the failure would undo the previous release.
-	if err := cmp.Or(run.builder().build(ctx), ctx.Err()); err != nil {
+	if err := cmp.Or(run.askingBuilder().build(ctx), ctx.Err()); err != nil {
 		return run.refuse(ctx, err)
 	}
 	if err := run.renewPreview(ctx); err != nil {
@@ -179,6 +183,7 @@ func (d Deployer) Apply(ctx context.Context, plan *Plan) error {
 		return d.RecordRefusal(ctx, plan.Stack, err)
 	}
 	run.isRollback = plan.release != 0
+	run.readKnownWarnings(ctx)
 	run.takeNumber(ctx, api.ReleasePreparing)
 	defer d.KeepAlive(ctx, run.stack.Name, run.Number)()
 	return run.launch(ctx, func() (*Plan, error) { return plan, nil })
@@ -198,6 +203,11 @@ type deployment struct {
 	stack *compose.Stack
 	// id identifies the deployment and its release.
 	id string
+	// fileWarnings collects the arguments of warnOfFiles.
+	fileWarnings []string
+	// known has the warnings to omit. lastWritten names the object of the leader's last step.
+	known       KnownWarnings
+	lastWritten string
 }
 
 func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deployment, error) {

@@ -27,7 +27,7 @@ func (p *planner) warnOfChangedVariables(ctx context.Context) {
 	if len(sources.EnvFiles)+len(sources.Uses) == 0 {
 		return
 	}
-	sources.Texts, sources.Artifacts = nil, nil
+	sources.Texts, sources.Artifacts, sources.Warnings = nil, nil, nil
 	changes, _ := p.cluster.DryRunSources(ctx, p.stack.Name, sources)
 	for _, c := range changes {
 		text := fmt.Sprintf("the file %s changes %s", c.Path, strings.Join(c.Variables, ", "))

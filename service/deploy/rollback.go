@@ -17,8 +17,8 @@ import (
 )
 
 // Rollback returns a stack's services, secrets and configs to an earlier release, and waits like Deploy. If to is 0, it
-// returns to the release that worked last before the current one. Only WithData, FromPoint, Detach, Timeout, IfIndex and
-// NoGitWarning of the options apply.
+// returns to the release that worked last before the current one. Only WithData, FromPoint, Detach, Timeout, IfIndex,
+// OnlyNewWarnings and NoGitWarning of the options apply.
 func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options Options) error {
 	run, err := d.newSubmission(&compose.Stack{Name: stack}, options)
 	if err != nil {
@@ -28,6 +28,7 @@ func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options
 		return err
 	}
 	run.isRollback = true
+	run.readKnownWarnings(ctx)
 	// The announcement also brings the history up to date, which decides the default target.
 	run.takeNumber(ctx, api.ReleasePreparing)
 	defer d.KeepAlive(ctx, run.stack.Name, run.Number)()
@@ -62,7 +63,7 @@ func (d Deployer) PlanRollback(ctx context.Context, stack string, to uint64, opt
 		return nil, err
 	}
 	plan.Index = index.Index
-	return plan, nil
+	return plan, run.hideDeployedValues(ctx, plan)
 }
 
 // rollbackTarget asks the leader how the stack differs from a release.

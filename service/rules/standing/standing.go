@@ -9,9 +9,9 @@ import (
 	"shoal/cluster/lib/lazyregexp"
 )
 
-// incidental matches the parts of a warning that change while its cause stays: the line in a file, and the number of
-// replicas that share a volume.
-var incidental = lazyregexp.New(`^(\S+):\d+: |^(service \S+: )\d+ replicas `)
+// incidental matches the parts of a warning that change while its cause stays: the line in a file, the number of
+// replicas that share a volume, and the size of a build context.
+var incidental = lazyregexp.New(`^(\S+):\d+: |^(service \S+: )\d+ replicas | is \S+ in size`)
 
 // ID identifies the cause of a warning. For a warning about a service, text is the result of About.
 func ID(text string) string {

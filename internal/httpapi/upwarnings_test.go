@@ -1,0 +1,96 @@
+package httpapi
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+)
+
+const (
+	upOffline = "up --pull never --wait-timeout 60"
+	quickly   = "deploy: {update_config: {monitor: 1ms}}"
+)
+
+// sharingProject has two services that write to the same data.
+func sharingProject(source string) string {
+	return `services:
+  web:
+    image: "app:${TAG:-1}"
+    volumes: ["` + source + `:/uploads"]
+    deploy: {replicas: 2, update_config: {monitor: 1ms}}
+  worker: {image: "app:${TAG:-1}", command: work, volumes: ["` + source + `:/uploads"], ` + quickly + `}
+`
+}
+
+func (u projectUser) standingWarnings() (texts []string) {
+	u.Helper()
+	all, err := client.NewUnix(u.recorder.socket).StandingWarnings(u.Context(), endpoint.WarningParams{})
+	if err != nil {
+		u.Fatal(err)
+	}
+	for _, w := range all {
+		texts = append(texts, w.Text)
+	}
+	return texts
+}
+
+func TestSharingIsReportedWhenItBegins(t *testing.T) {
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": sharingProject("uploads") + "volumes: {uploads: {}}"})
+	const replicas, services = "replicas write to the volume shop_uploads", "volume shop_uploads is written by several services"
+	first := u.output("shop", upOffline, 0)
+	if strings.Count(first, replicas) != 1 || strings.Count(first, services) != 1 {
+		t.Fatalf("want each warning once:\n%s", first)
+	}
+	for _, command := range []string{upOffline, upOffline + " --force-recreate", upOffline + " --scale web=3", "env set TAG=2", "stack rollback shop"} {
+		u.run("shop", command, 0, "!shop_uploads")
+	}
+	u.run("shop", upOffline+" --dry-run", 0, replicas, services)
+	u.run("shop", upOffline+" --scale web=1", 0, "!shop_uploads")
+	u.run("shop", upOffline, 0, replicas, "!"+services)
+	u.run("shop", upOffline+" --dry-run", 0, replicas, services)
+}
+
+func TestWarningsAboutFilesAppearOnce(t *testing.T) {
+	project := func(environment string) string {
+		return "name: shop\nservices:\n  web: {image: 'app:1', environment: {" + environment + "}, " + idle + "}"
+	}
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": project("A: $ONE"), "ci/compose.yaml": "\n\n" + project("A: $ONE, B: $TWO")})
+	u.run("shop", upOffline, 0, "ONE is not set")
+	u.run("shop", upOffline, 0, "!ONE")
+	u.run("ci", upOffline, 0, "!ONE", "TWO is not set")
+	u.run("ci", upOffline+" --dry-run", 0, "ONE is not set", "TWO is not set")
+	u.run("ci", "stack deploy --compose --resolve-image never shop", 0, "ONE is not set")
+
+	u.run("ci", "env set ONE=1", 0)
+	if got := u.standingWarnings(); len(got) != 1 || !strings.Contains(got[0], "TWO is not set") {
+		t.Errorf("the standing warnings are %q, want only the one about TWO", got)
+	}
+	u.run("shop", upOffline, 0)
+	if diff := cmp.Diff([]string(nil), u.standingWarnings()); diff != "" {
+		t.Errorf("standing warnings after the fix (-want +got):\n%s", diff)
+	}
+	u.run("ci", upOffline, 0, "TWO is not set")
+}
+
+func TestDryRunHidesTheValuesOfAnotherCheckout(t *testing.T) {
+	const project = `name: shop
+services:
+  web:
+    image: "app:${TAG}"
+    command: serve --password ${PASSWORD}
+    environment: {URL: "db://app:${PASSWORD}@db", MODE: slow}
+    ` + idle
+	u := newProjectUser(t, map[string]string{
+		"own/compose.yaml": project, "own/.env": "PASSWORD=hunter-two\nTAG=v1.2.3",
+		"other/compose.yaml": strings.Replace(project, "slow", "fast", 1), "other/.env": "PASSWORD=for-tests\nTAG=v1.2.4",
+	})
+	u.run("own", upOffline, 0)
+	u.run("other", upOffline+" --dry-run", 0, "!hunter-two", "db://app:[redacted]@db", "slow > fast", "app:v1.2.3 > app:v1.2.4")
+	u.run("other", upOffline+" --dry-run --format json", 0, "!hunter-two", "[redacted]")
+	u.run("other", "stack plan --compose --resolve-image never shop", 0, "!hunter-two", "[redacted]")
+	u.run("other", "env set --dry-run PASSWORD=rotated", 0, "!hunter-two", "[redacted]")
+}

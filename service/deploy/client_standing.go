@@ -1,0 +1,118 @@
+package deploy
+
+import (
+	"context"
+	"slices"
+
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/rules/standing"
+)
+
+// A standing warning is about the state of a project, and not about one change. The cluster records with the sources of a
+// deployment which of these warnings were shown, so that Options.OnlyNewWarnings works from any checkout.
+
+// KnownWarnings holds the warnings about a stack that an earlier deployment has shown, and whose causes still exist.
+type KnownWarnings struct {
+	ids map[string]bool
+	// ofFiles and ofServices have the form of api.ComposeSources.Warnings and ShownWarnings.
+	ofFiles, ofServices []string
+}
+
+// KnownWarnings asks the cluster for the warnings that the user has seen. If the request fails, as with a leader before
+// api.Version06, every warning is new.
+func (d Deployer) KnownWarnings(ctx context.Context, stack string) KnownWarnings {
+	known := KnownWarnings{ids: map[string]bool{}}
+	all, err := d.Cluster.StandingWarnings(ctx, endpoint.WarningParams{Stack: stack})
+	if err != nil {
+		return known
+	}
+	for _, w := range all {
+		if w.IsNew {
+			continue
+		}
+		id := standing.ID(standing.About(w.Service, w.Text))
+		known.ids[id] = true
+		if w.Service == "" {
+			known.ofFiles = append(known.ofFiles, w.Text)
+		} else {
+			known.ofServices = append(known.ofServices, id)
+		}
+	}
+	return known
+}
+
+// Has reports whether a warning is known.
+func (k KnownWarnings) Has(text string) bool { return k.ids[standing.ID(text)] }
+
+func (d *submission) readKnownWarnings(ctx context.Context) {
+	if d.OnlyNewWarnings {
+		d.known = d.KnownWarnings(ctx, d.stack.Name)
+	}
+}
+
+// isKnown reports whether an event is a warning that the user has seen. It must get all events in order, because a warning
+// in the response to a write does not name its service.
+func (d *submission) isKnown(event Event) bool {
+	switch e := event.(type) {
+	case Writing:
+		d.lastWritten = e.Operation.Name
+	case ServiceUnchanged:
+		d.lastWritten = e.Name
+	case Warning:
+		return d.known.Has(e.Text) || d.known.Has(d.Decrypted.Text(e.Text)) || d.known.Has(standing.About(d.lastWritten, e.Text))
+	}
+	return false
+}
+
+// warnOfFiles reports warnings that apply until the project's files change.
+func (d *deployment) warnOfFiles(warnings ...string) {
+	d.fileWarnings = append(d.fileWarnings, warnings...)
+	d.warn(warnings...)
+}
+
+// maxRecordedWarnings limits each list of warnings in the sources, in bytes. Further warnings are shown each time.
+const maxRecordedWarnings = 8 << 10
+
+// withWarnings returns the sources of the deployment with the warnings that the user has seen by now.
+func (d *submission) withWarnings(sources api.ComposeSources, plan *Plan) *api.ComposeSources {
+	ofFiles := slices.Concat(sources.Warnings, d.fileWarnings)
+	if d.stack.IsPartial && d.Options.Build.ReadFiles {
+		ofFiles = append(ofFiles, d.known.ofFiles...) // The files of the other services were not checked.
+	}
+	for i, text := range ofFiles {
+		ofFiles[i] = d.Decrypted.Text(text)
+	}
+	ofServices := slices.Clone(d.known.ofServices)
+	for _, c := range plan.Changes {
+		if c.Preview == nil {
+			continue
+		}
+		texts := c.Warnings()
+		for _, q := range plan.Questions {
+			if q.Kind == api.QuestionSecondWriter {
+				texts = append(texts, q.Text)
+			}
+		}
+		for _, text := range texts {
+			ofServices = append(ofServices, standing.ID(standing.About(c.Name, text)))
+		}
+	}
+	sources.Warnings, sources.ShownWarnings = recordable(ofFiles), recordable(ofServices)
+	return &sources
+}
+
+// recordable returns the distinct texts that fit into the sources, sorted.
+func recordable(texts []string) (kept []string) {
+	room := maxRecordedWarnings
+	seen := map[string]bool{}
+	for _, text := range texts {
+		if id := standing.ID(text); !seen[id] && len(text) <= room {
+			seen[id] = true
+			room -= len(text)
+			kept = append(kept, text)
+		}
+	}
+	slices.Sort(kept)
+	return kept
+}

@@ -1,0 +1,58 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/lib/secret"
+	"shoal/cluster/lib/secret/redact"
+)
+
+// hideDeployedValues redacts from the differences of a plan the values that the running services have got from env files
+// and variables. These values may come from another checkout, so the client cannot tell by itself that they are private.
+func (d *deployment) hideDeployedValues(ctx context.Context, plan *Plan) error {
+	if !slices.ContainsFunc(plan.Changes, func(c Change) bool { return len(c.Differences) > 0 }) {
+		return nil
+	}
+	private, err := d.cluster.DeployedValues(ctx, d.stack.Name)
+	switch {
+	case errdefs.IsNotFound(err), errdefs.IsPermissionDenied(err):
+		// A leader before api.Version06 does not have the endpoint, and some roles may not call it.
+		hideOldEnvironment(plan)
+		return nil
+	case err != nil:
+		return fmt.Errorf("cannot tell which values the dry run must hide: %w", err)
+	}
+	var secrets redact.Redactor
+	secrets.AddPublic(d.stack.Name)
+	secrets.Add(private.Values...)
+	editDifferences(plan, func(_, values string) string { return secrets.Text(values) })
+	return nil
+}
+
+// hideOldEnvironment hides all values of environment variables that a plan changes or removes.
+func hideOldEnvironment(plan *Plan) {
+	editDifferences(plan, func(field, values string) string {
+		isVariable := strings.Contains(field, " environment") || strings.Contains(field, ".Env[")
+		if isVariable && !strings.HasPrefix(field, "+") {
+			return secret.Placeholder
+		}
+		return values
+	})
+}
+
+// editDifferences replaces the values in each difference of a plan. field begins with the sign of the difference.
+func editDifferences(plan *Plan, edit func(field, values string) string) {
+	for _, c := range plan.Changes {
+		for _, list := range [][]string{c.Differences, c.fileDifferences} {
+			for i, text := range list {
+				field, values, _ := strings.Cut(text, ": ")
+				list[i] = field + ": " + edit(field, values)
+			}
+		}
+	}
+}
