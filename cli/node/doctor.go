@@ -41,6 +41,7 @@ func (examine Examine) run(ctx context.Context, cli *command.CLI, in command.Inp
 		return err
 	}
 	if !in.Bool("quiet") && doctor.CanForecast(findings) {
+		findings = append(findings, checkServices(ctx, cli, findings)...)
 		findings = append(findings, forecast(ctx, cli)...)
 	}
 	switch {
@@ -77,6 +78,21 @@ func forecast(ctx context.Context, cli *command.CLI) []doctor.Finding {
 		return nil
 	}
 	return doctor.OfForecasts(all, err)
+}
+
+// checkServices asks the leader about the services that the user may read. The forecast reports a leader that does not answer.
+func checkServices(ctx context.Context, cli *command.CLI, earlier []doctor.Finding) []doctor.Finding {
+	ctx, cancel := context.WithTimeout(ctx, forecastTimeout)
+	defer cancel()
+	overview, err := cli.Cluster().Overview(ctx, endpoint.ServiceFilter{})
+	if err != nil {
+		return nil
+	}
+	warnings, err := cli.Cluster().StandingWarnings(ctx, endpoint.WarningParams{})
+	if err != nil {
+		warnings = nil // A leader before api.Version06 does not have the endpoint.
+	}
+	return doctor.OfServices(overview.Services, warnings, earlier)
 }
 
 // printFindings groups findings by check, in the daemon's order.

@@ -324,7 +324,7 @@ func (f *findings) raft(m *Member) {
 		f.warn(CheckRaft, "log", fmt.Sprintf("this manager is %d entries behind the leader (%d of %d)", at-applied, applied, at),
 			"if the lag does not decrease, check the disk's write time above, and the network connection to the leader")
 	default:
-		f.ok(CheckRaft, "log", fmt.Sprintf("the raft log is applied up to entry %d of %d; %d managers vote", applied, max(m.Raft.Last, at), m.Raft.Voters))
+		f.ok(CheckRaft, "log", fmt.Sprintf("the raft log is applied up to entry %d of %d; voting managers: %d", applied, max(m.Raft.Last, at), m.Raft.Voters))
 	}
 	f.quorum(m)
 }
