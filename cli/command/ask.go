@@ -2,10 +2,12 @@ package command
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"shoal/cli/flags"
 	"shoal/cluster/api"
@@ -27,12 +29,32 @@ func (c *CLI) Asker(in Input) func(context.Context, api.Question) (api.Answer, e
 		return nil
 	}
 	return func(ctx context.Context, q api.Question) (api.Answer, error) {
+		timeout := answerTimeout(in)
+		if timeout > 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, timeout)
+			defer cancel()
+		}
 		answer, err := Interruptible(ctx, func() (api.Answer, error) { return ask(c.In, outputs[terminal], q) })
+		if errors.Is(err, context.DeadlineExceeded) {
+			const text = "\nthe question was not answered within %s, so nothing was changed: add --yes to continue without questions"
+			return "", ExitError{Code: ExitTimedOut, Msg: fmt.Sprintf(text, timeout)}
+		}
 		if ctx.Err() != nil {
 			return "", deploy.ErrDeclined
 		}
 		return answer, err
 	}
+}
+
+// answerTimeout returns how long a command may wait for an answer, or 0 for no limit.
+func answerTimeout(in Input) time.Duration {
+	for _, name := range []string{"wait-timeout", "timeout"} {
+		if timeout, isDuration := flags.Get[any](in.Set, name).(time.Duration); isDuration && in.Changed(name) {
+			return timeout
+		}
+	}
+	return 0
 }
 
 // AskOrWarn asks the user each question once, or else prints it as a marked warning. It returns an error if the user cancels.

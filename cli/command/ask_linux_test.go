@@ -12,6 +12,7 @@ import (
 )
 
 func TestQuestionsNeedATerminalAndNoYes(t *testing.T) {
+	t.Setenv("CI", "")
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)

@@ -42,9 +42,9 @@ func IsTerminal(w io.Writer) bool {
 	return terminal
 }
 
-// ShowsColor reports whether w writes to a terminal, and neither NO_COLOR nor TERM=dumb turns colors off.
+// ShowsColor reports whether w writes to a terminal, and none of NO_COLOR, TERM=dumb and CI turns colors off.
 func ShowsColor(w io.Writer) bool {
 	// The classic Windows console, which sets neither variable, prints escape sequences as text.
 	classicConsole := runtime.GOOS == "windows" && os.Getenv("TERM") == "" && os.Getenv("WT_SESSION") == ""
-	return os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" && !classicConsole && IsTerminal(w)
+	return os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" && !classicConsole && IsInteractive(w)
 }

@@ -37,7 +37,7 @@ func PrintError(w io.Writer, text string) {
 // printMarked colors the mark that text starts with, in upper or lower case. If text has none, it gets the first mark.
 func printMarked(w io.Writer, text string, color Color, marks ...string) {
 	body := strings.TrimLeft(text, " \n")
-	if body == "" || !IsTerminal(w) {
+	if body == "" || !IsInteractive(w) {
 		fmt.Fprint(w, text)
 		return
 	}

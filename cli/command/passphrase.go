@@ -28,8 +28,11 @@ func PassphraseFlag() *flags.Flag {
 		" or prompted for")
 }
 
-// AtTerminal reports whether stdin is a terminal, so that the user can be prompted.
-func (c *CLI) AtTerminal() bool {
+// AtTerminal reports whether a user can be prompted: stdin is a terminal, and not that of a CI job.
+func (c *CLI) AtTerminal() bool { return c.ReadsTerminal() && !InCI() }
+
+// ReadsTerminal reports whether stdin is a terminal.
+func (c *CLI) ReadsTerminal() bool {
 	f, ok := c.In.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }

@@ -32,7 +32,7 @@ func passesInput(in command.Input) bool { return in.Bool("interactive") || !in.C
 // wantsTTY is false for piped input or output, whose bytes a terminal would change.
 func wantsTTY(cli *command.CLI, in command.Input) bool {
 	isDeclined := in.Bool("no-tty") || in.Bool("no-TTY") || in.Changed("tty") && !in.Bool("tty")
-	return !isDeclined && command.IsTerminal(cli.Out) && (cli.AtTerminal() || !passesInput(in))
+	return !isDeclined && command.IsTerminal(cli.Out) && (cli.ReadsTerminal() || !passesInput(in))
 }
 
 // variables returns the values of a flag as NAME=VALUE. A name alone takes its value from the environment, if it has one.

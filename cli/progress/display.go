@@ -1,6 +1,6 @@
 // Package progress shows the progress of a service while it converges. Package health turns the observed
 // state of the service into progress snapshots (frames), and this package formats the frames as lines for a
-// terminal or a log. Only the types Display, Drain and Rotation write output.
+// terminal or a log. Only the types Block, Display, Drain and Rotation write output.
 package progress
 
 import (
@@ -11,6 +11,7 @@ import (
 
 	"github.com/moby/term"
 
+	"shoal/cli/command"
 	"shoal/cluster/lib/visible"
 	"shoal/service/health"
 )
@@ -31,7 +32,7 @@ type Display struct {
 func NewDisplay(out io.Writer) *Display {
 	out = visible.Raw(out) // Repainting the screen needs unfiltered escape codes.
 	fd, tty := term.GetFdInfo(out)
-	return &Display{out: out, fd: fd, tty: tty}
+	return &Display{out: out, fd: fd, tty: tty && !command.InCI()}
 }
 
 // Show updates the display.

@@ -20,7 +20,7 @@ func PrintList(ctx context.Context, cli *command.CLI, in command.Input, listed [
 	services := withRunReasons(ctx, cli, listed)
 	table, how := Table(services), command.ListFormat(in, "{{.ID}}")
 	runsNothing := func(s api.ServiceWithReason) bool { return s.ServiceStatus != nil && s.ServiceStatus.RunningTasks == 0 }
-	if how == "" && command.IsTerminal(cli.Out) && slices.ContainsFunc(services, runsNothing) {
+	if how == "" && command.IsInteractive(cli.Out) && slices.ContainsFunc(services, runsNothing) {
 		overview, _ := cli.Cluster().Overview(ctx, endpoint.ServiceFilter{}) // Without an answer, the numbers stay.
 		idle := map[string]api.IdleState{}
 		for _, o := range overview.Services {

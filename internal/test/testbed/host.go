@@ -167,6 +167,9 @@ func (h *Host) environment() []string {
 		if strings.HasPrefix(name, "DOCKER_") || strings.HasPrefix(name, "SHOAL_") || name == "PATH" || name == "GOGC" {
 			continue
 		}
+		if name == "CI" { // Tests that give a command a terminal expect its questions.
+			continue
+		}
 		// Unpacked Debian packages have no bytecode. Without a cache, Ansible and firewalld would be compiled at each start.
 		if strings.HasPrefix(kv, "PYTHONDONTWRITEBYTECODE=") {
 			continue
