@@ -22,7 +22,7 @@ func Flags() flags.Set {
 	return append(stack.SelectionFlags(),
 		flags.Var("ansi", "", "string", `When to print colors ("never", "always", "auto")`, flags.OneOf([]string{"never", "always", "auto"})),
 		flags.Bool("dry-run", "", `Show what "up", "create" or "scale" would change, and change nothing`),
-		flags.Var("progress", "", "string", `With "quiet", print no progress; "auto", "tty" and "plain" are the default output`,
+		flags.Var("progress", "", "string", `How to show progress: "auto" or "tty", "plain" with every step, or "quiet"`,
 			flags.OneOf([]string{"auto", "tty", "plain", "quiet"})),
 		ignoredValue("parallel", ""), ignored("compatibility"), ignored("all-resources"), ignored("verbose"), ignored("no-ansi"),
 	)

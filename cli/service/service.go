@@ -71,7 +71,8 @@ func Commands() []command.Spec {
 		},
 		{
 			Name: "rollback", Args: "SERVICE", Usage: "Revert changes to a service's configuration",
-			Flags: append(waitFlags(), flags.Text("to", "", "Roll back to this revision (number or name) instead of the previous revision")),
+			Flags: append(waitFlags(), command.ResultFormatFlag(),
+				flags.Text("to", "", "Roll back to this revision (number or name) instead of the previous revision")),
 			Arity: command.One, Run: runRollback,
 			Examples: rollbackExamples,
 		},
@@ -262,7 +263,22 @@ func runScale(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return errors.Join(failed...)
 }
 
+// rollbackResult is what --format prints for the rollback of a service.
+type rollbackResult struct{ Service, Result, Error string }
+
 func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error {
+	return cli.WithResult(in, func() error { return rollBack(ctx, cli, in) }, func(err error) any {
+		switch {
+		case errors.Is(err, command.ErrInterrupted), err == nil && in.Bool("detach"):
+			return rollbackResult{Service: in.Args[0], Result: "converging"}
+		case err != nil:
+			return rollbackResult{Service: in.Args[0], Result: "failed", Error: cli.Explain(err)}
+		}
+		return rollbackResult{Service: in.Args[0], Result: "succeeded"}
+	})
+}
+
+func rollBack(ctx context.Context, cli *command.CLI, in command.Input) error {
 	m, err := cli.Manage()
 	if err != nil {
 		return err

@@ -116,9 +116,10 @@ func runCancel(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	out := newPrinter(cli, in)
+	out.useScreen(in, in.Args[0])
 	status, err := out.deployer().Cancel(ctx, in.Args[0], deploy.Options{Detach: in.Bool("detach")})
 	if err == nil && in.Bool("detach") && !status.HasEnded() {
 		fmt.Fprintf(cli.Out, "Canceling deployment %s of stack %s\n", status.ID, status.Stack)
 	}
-	return out.result(err)
+	return out.finish(ctx, err)
 }

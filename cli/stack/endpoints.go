@@ -19,8 +19,8 @@ import (
 )
 
 // printEndpoints prints where the services of a stack can be reached. The deployment has succeeded by then, so a
-// failed request is only a warning.
-func printEndpoints(ctx context.Context, cli *command.CLI, stack string) error {
+// failed request is only a warning. state is the result of printer.stackState.
+func printEndpoints(ctx context.Context, cli *command.CLI, stack, state string) error {
 	services, err := stackServices(ctx, cli, stack)
 	if err != nil {
 		warn(cli, "cannot list the ports of the services: "+cli.Explain(err))
@@ -37,7 +37,7 @@ func printEndpoints(ctx context.Context, cli *command.CLI, stack string) error {
 			checked[s.Spec.Name] = ports
 		}
 	}
-	return cli.PrintMarked(endpointsPage(stack, services, routes, checked, nodeAddress(ctx, cli)).String())
+	return cli.PrintMarked(endpointsPage(stack, state, services, routes, checked, nodeAddress(ctx, cli)).String())
 }
 
 // nodeAddress returns the IP address at which clients reach the node that answers the command, as far as the user's
@@ -53,7 +53,9 @@ func nodeAddress(ctx context.Context, cli *command.CLI) string {
 
 // endpointsPage lists the routes and published ports of services. checked has the state of the ports by service name, as
 // far as it is known. node is the IP address of one node.
-func endpointsPage(stack string, services []swarm.Service, routes []api.HTTPRoute, checked map[string]deploy.Ports, node string) *format.Page {
+func endpointsPage(
+	stack, state string, services []swarm.Service, routes []api.HTTPRoute, checked map[string]deploy.Ports, node string,
+) *format.Page {
 	slices.SortFunc(services, func(a, b swarm.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
 	var lines, closed []string
 	isInMaintenance := false
@@ -80,11 +82,11 @@ func endpointsPage(stack string, services []swarm.Service, routes []api.HTTPRout
 	var page format.Page
 	switch {
 	case len(lines) > 0:
-		page.Line("Stack %s is up, and can be reached at:", stack)
+		page.Line("Stack %s is %s, and can be reached at:", stack, state)
 	case len(closed) > 0:
-		page.Line("Stack %s is up.", stack)
+		page.Line("Stack %s is %s.", stack, state)
 	default:
-		page.Line("Stack %s is up. It has no published ports and no routes.", stack)
+		page.Line("Stack %s is %s. It has no published ports and no routes.", stack, state)
 	}
 	for _, line := range lines {
 		page.Line("  %s", line)

@@ -70,6 +70,7 @@ func envChangeFlags(more ...*flags.Flag) flags.Set {
 		flags.Bool("detach", "d", "Exit immediately instead of waiting for the services to converge"),
 		flags.Bool("dry-run", "", "Show what would change, and change nothing"),
 		flags.Bool("no-deploy", "", "Only store the change, so that the next deployment applies it"),
+		progressFlag(),
 		flags.Bool("quiet", "q", "Suppress progress output"),
 		flags.Duration("timeout", "Stop waiting after this time, with exit code 4").WithDefault("none"),
 		command.YesFlag(),

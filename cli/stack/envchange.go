@@ -54,7 +54,7 @@ func runEnvSet(ctx context.Context, cli *command.CLI, in command.Input) error {
 func readValue(cli *command.CLI, name string) (secret.Value, error) {
 	var value []byte
 	var err error
-	if cli.AtTerminal() {
+	if cli.ReadsTerminal() {
 		value, err = cli.AskHidden("Value of " + name + ": ")
 	} else if value, err = cli.ReadFrom("-"); err == nil {
 		value, err = compose.Text("stdin", value)
@@ -118,9 +118,11 @@ func changeVariables(ctx context.Context, cli *command.CLI, in command.Input, st
 		out.show(e)
 	}
 	options := deploy.Options{Detach: in.Bool("detach"), Timeout: flags.Get[time.Duration](in.Set, "timeout")}
+	options.OnlyNewWarnings = true
+	out.useScreen(in, stack)
 	result, err := deployer.ChangeVariables(ctx, stack, change, options)
-	if err != nil || result.Git == nil || options.Detach {
-		return out.result(err)
+	if err := out.finishWithEndpoints(ctx, err); err != nil || result.Git == nil || options.Detach {
+		return err
 	}
 	return awaitCommit(ctx, cli, *result.Git, out.quiet)
 }

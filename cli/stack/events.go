@@ -30,6 +30,10 @@ type printer struct {
 	// ask is nil if the user cannot be asked.
 	ask func(context.Context, api.Question) (api.Answer, error)
 
+	// screen is nil unless the deployment is shown in the layout for terminals. outcome may be nil without finish.
+	screen  *screen
+	outcome *outcome
+
 	// display shows the progress of tasks. It is reset to nil when a line of text is printed, and created
 	// again for the next progress update.
 	display *progress.Display
@@ -40,7 +44,7 @@ type printer struct {
 }
 
 func newPrinter(cli *command.CLI, in command.Input) *printer {
-	return &printer{cli: cli, quiet: in.Bool("quiet"), detach: in.Bool("detach"), ask: cli.Asker(in)}
+	return &printer{cli: cli, quiet: in.Bool("quiet"), detach: in.Bool("detach"), ask: cli.Asker(in), outcome: &outcome{}}
 }
 
 // deployer returns an object that deploys stacks (Deployer) and that sends its deployment events to this
@@ -50,6 +54,20 @@ func (p *printer) deployer() deploy.Deployer {
 }
 
 func (p *printer) show(event deploy.Event) {
+	if p.outcome != nil {
+		p.outcome.record(event)
+	}
+	if e, ok := event.(deploy.PathMounted); ok && e.IsNewVolume {
+		p.newVolumes = append(p.newVolumes, e.Path)
+	}
+	if p.screen != nil {
+		p.screen.show(event, p.printEvent)
+		return
+	}
+	p.printEvent(event)
+}
+
+func (p *printer) printEvent(event deploy.Event) {
 	if _, ok := event.(deploy.Detached); ok {
 		p.err = command.ErrInterrupted
 	}
@@ -64,11 +82,6 @@ func (p *printer) show(event deploy.Event) {
 		p.display = nil // Restart the progress display below the warning.
 	case deploy.BuildOutdated:
 		warn(p.cli, e.String())
-	case deploy.PathMounted:
-		if e.IsNewVolume {
-			p.newVolumes = append(p.newVolumes, e.Path)
-		}
-		p.printLine(p.cli.Out, e)
 	case deploy.RemovalFailed:
 		command.PrintError(p.cli.Err, e.String())
 		p.display = nil
@@ -160,7 +173,7 @@ func (p *printer) result(err error) error {
 	return command.ExitError{Code: code, Msg: rollout.Error()}
 }
 
-// keptOutput is the number of bytes from the end of the build output that are shown if a --quiet build fails.
+// keptOutput is the number of bytes from the end of the build output that are shown if a build with hidden output fails.
 const keptOutput = 64 << 10
 
 // tail is a writer that keeps only the last keptOutput bytes written to it.

@@ -100,6 +100,8 @@ type stackFiles struct {
 	source string
 	// confirm gets the questions about values from the cluster. If it is nil, they become warnings.
 	confirm func([]api.Question) error
+	// onlyNewWarnings is as in deploy.Options.
+	onlyNewWarnings bool
 	// clusterErr is the reason why the cluster could not be asked for its values.
 	clusterErr error
 	// project and outline are set by load.
@@ -266,7 +268,7 @@ func (f *stackFiles) load(ctx context.Context, name string) (*compose.Stack, err
 	if f.clusterErr != nil && err == nil && stack.Refused() == nil {
 		return nil, cmp.Or(requireManager(ctx, f.cli), f.clusterErr)
 	}
-	warn(f.cli, project.Warnings...)
+	f.warnOfFiles(ctx, stack, project.Warnings)
 	if err == nil {
 		err = f.confirmInputs(ctx, project)
 	}

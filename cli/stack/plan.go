@@ -51,6 +51,7 @@ func showPlan(
 	if err != nil {
 		return err
 	}
+	warnOfUnchanged(ctx, cli, p)
 	p.Redact(cli.Decrypted)
 	if in.Changed("format") {
 		err = format.One(cli.Out, in.Text("format"), p)

@@ -26,11 +26,11 @@ func TestEndpointsPage(t *testing.T) {
 		{Service: "blog_web", HTTP: true, Rule: "Host(`blog.test`)"},
 	}
 	checked := map[string]deploy.Ports{"shop_web": {Running: 1, Closed: map[uint32]string{80: "closed 80"}}, "shop_db": {}}
-	text := endpointsPage("shop", services, nil, checked, "192.0.2.1").String()
+	text := endpointsPage("shop", "up", services, nil, checked, "192.0.2.1").String()
 	if strings.Contains(text, "can be reached") || !strings.Contains(text, "web: closed 80") || !strings.Contains(text, "db: no task is running") {
 		t.Errorf("closed ports must be listed as such:\n%s", text)
 	}
-	text = endpointsPage("shop", services, routes, nil, "192.0.2.1").String()
+	text = endpointsPage("shop", "up", services, routes, nil, "192.0.2.1").String()
 	for _, want := range []string{"db: 127.0.0.1:5432", "web: https://a.test\n", "web: https://b.test/api\n", "web: 192.0.2.1:8080 -> 80/tcp"} {
 		if !strings.Contains(text, want) || strings.Contains(text, "blog") {
 			t.Errorf("want %q and no other stack in:\n%s", want, text)

@@ -39,6 +39,8 @@ func releaseCommands() []command.Spec {
 func rollbackFlags() flags.Set {
 	return flags.Set{
 		flags.Bool("detach", "d", "Exit immediately instead of waiting for the stack services to converge"),
+		command.ResultFormatFlag(),
+		progressFlag(),
 		flags.Bool("quiet", "q", "Suppress progress output"),
 		flags.Duration("timeout", "Stop waiting after this time, with exit code 4").WithDefault("none"),
 		flags.Var("to", "", "release", `Number of the release to roll back to, as shown by "stack history"`, releaseNumber).
@@ -71,7 +73,12 @@ func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error 
 	if options.FromPoint != "" && !options.WithData {
 		return errors.New("--from-point needs --with-data")
 	}
-	return out.result(out.deployer().Rollback(ctx, in.Args[0], flags.Get[uint64](in.Set, "to"), options))
+	options.OnlyNewWarnings = true
+	return withOutcome(ctx, cli, in, func(o *outcome) error {
+		o.Stack, out.outcome = in.Args[0], o
+		out.useScreen(in, o.Stack)
+		return out.finishWithEndpoints(ctx, out.deployer().Rollback(ctx, o.Stack, flags.Get[uint64](in.Set, "to"), options))
+	})
 }
 
 func runHistory(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -87,6 +94,9 @@ func runHistory(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	// Restore points need a quorum, and the history is also useful without them.
 	points, _ := cli.Cluster().RestorePoints(ctx, in.Args[0])
+	if command.IsInteractive(cli.Out) && !in.AnyChanged("format", "no-trunc") {
+		return cli.PrintTable(timelineTable(in.Args[0], releases, points), "")
+	}
 	return cli.PrintTable(historyTable(releases, points, in.Bool("no-trunc")), in.Text("format"))
 }
 

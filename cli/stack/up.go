@@ -1,9 +1,9 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,7 +23,9 @@ func UpCommand() command.Spec {
 	return command.Spec{
 		Name: "up", Args: "[SERVICE...]", Usage: "Build and deploy the Compose project in this folder, and wait until it runs",
 		Arity: command.AnyNumber, Run: hidingDecrypted(runUp, withFormat),
-		Flags: projectFlags(append(deploymentFlags(),
+		Flags: projectFlags(append(deploymentFlags().Without("format"),
+			flags.Text("format", "", `Print the result, or the plan of --dry-run, as "json" or with a Go template`),
+			progressFlag(),
 			flags.Bool("build", "", "Build images even if their files have not changed, to use changed base images"),
 			flags.Bool("detach", "d", "Accepted as in docker compose: services always run in the background"),
 			flags.Bool("wait", "", "Accepted as in docker compose: the command always waits for the services"),
@@ -86,11 +88,11 @@ func selectionOf(in command.Input) compose.Selection {
 	return selection
 }
 
-func checkUpFlags(in command.Input) error {
+func checkUpFlags(in command.Input, hooks UpHooks) error {
 	switch {
 	case in.Bool("no-build") && (in.Bool("build") || in.Bool("no-cache")):
 		return errors.New("--no-build cannot be used with --build or --no-cache")
-	case in.Changed("format") && !in.Bool("dry-run"):
+	case in.Changed("format") && !in.Bool("dry-run") && hooks.outcome == nil:
 		return errors.New("--format needs --dry-run")
 	}
 	return nil
@@ -124,15 +126,18 @@ type UpHooks struct {
 	// StopsLater is set if the command ends an interrupted deployment itself. StartsStopped is set if the user expects that
 	// stopped services start. Each hides the message about that.
 	StopsLater, StartsStopped bool
+
+	// outcome receives the result for --format.
+	outcome *outcome
 }
 
 func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return Up(ctx, cli, in, UpHooks{})
+	return withOutcome(ctx, cli, in, func(o *outcome) error { return Up(ctx, cli, in, UpHooks{outcome: o}) })
 }
 
 // Up builds and deploys a project, and waits until it runs. The arguments name services.
 func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) error {
-	if err := checkUpFlags(in); err != nil {
+	if err := checkUpFlags(in, hooks); err != nil {
 		return err
 	}
 	files, err := findProject(ctx, cli, in, true)
@@ -141,7 +146,10 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	}
 	project := files.input.Discovery
 	claim := claimOf(project, in)
+	result := cmp.Or(hooks.outcome, &outcome{})
+	result.Stack = claim.stack
 	files.input.Selection = selectionOf(in)
+	files.onlyNewWarnings = !in.Bool("dry-run")
 	var stack *compose.Stack
 	var options deploy.Options
 	if err == nil {
@@ -193,6 +201,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	options.RenewAnonymousVolumes = servicesToRenew(in, stack)
 	out := &printer{
 		cli: cli, quiet: in.Bool("quiet"), detach: hooks.NoProgress, ask: cli.Asker(in), warnsOfOrphans: true, applying: hooks.Applying,
+		outcome: result,
 	}
 	out.hidesDetached, options.NoStartWarning = hooks.StopsLater, hooks.StartsStopped
 	prepared, err := usePrepared(ctx, cli, in, stack)
@@ -211,19 +220,17 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 			return upPlanPage(plan)
 		})
 	}
-	if !out.quiet {
-		fmt.Fprintf(cli.Out, "Deploying stack %s from %s\n", stack.Name, strings.Join(project.Files, ", "))
-	}
-	out.printNotes(stack)
+	out.useScreen(in, stack.Name)
+	out.announce(stack, project.Files)
 	out.isOnNode = func() bool { return options.Preview == nil && cli.LocalNode(ctx) != "" }
-	if err := out.result(out.deployer().Deploy(ctx, stack, options)); err != nil {
+	if err := out.finish(ctx, out.deployer().Deploy(ctx, stack, options)); err != nil {
 		return err
 	}
 	prepared.deployed(cli, in, stack)
 	if out.quiet || hooks.NoEndpoints || ctx.Err() != nil {
 		return nil
 	}
-	return printEndpoints(ctx, cli, stack.Name)
+	return printEndpoints(ctx, cli, stack.Name, out.stackState())
 }
 
 // needsTurn reports whether a command deploys a part of a project, and so must wait for earlier deployments.
@@ -259,6 +266,7 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 		Decrypted: files.cli.Decrypted,
 	}
 	options.KeepImagesAfterDown = true
+	options.OnlyNewWarnings = true
 	options.Build.Always = in.Bool("build")
 	switch in.Text("pull") {
 	case "always":

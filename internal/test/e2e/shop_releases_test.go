@@ -15,7 +15,7 @@ func (o *shopOwner) deployOnOneServer(t *testing.T) error {
 	testbed.Must(t, o.servers[0].Shoal("swarm", "init"))
 	o.edit(t, "app/Dockerfile", "CMD", "LABEL "+shopVersionLabel+"=0\nCMD")
 	o.must(t, "shoal env set --generate DB_PASSWORD")
-	if err := o.release(t); err != nil {
+	if err := errors.Join(o.releaseAtTerminal(t, 20), o.upAtTerminal(t, 3)); err != nil {
 		return err
 	}
 	if !o.customer.roots.AppendCertsFromPEM([]byte(testbed.Must(t, o.shell("shoal http ca")))) {
@@ -51,7 +51,7 @@ func (o *shopOwner) addMigration(t *testing.T, statement string) (undo func()) {
 func (o *shopOwner) releaseNewColumn(t *testing.T) error {
 	o.addMigration(t, "ALTER TABLE orders ADD COLUMN IF NOT EXISTS placed timestamptz")
 	o.edit(t, "app/web", "(upload) VALUES ('$name')", "(upload, placed) VALUES ('$name', now())")
-	return o.release(t)
+	return o.releaseAtTerminal(t, 12)
 }
 
 func (o *shopOwner) releaseFailingMigration(t *testing.T) error {

@@ -1,0 +1,53 @@
+package stack
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"shoal/cluster/api"
+)
+
+func TestTimelineHasOneRowForEachCommand(t *testing.T) {
+	const newImage = ": image shoal.internal/shop/web:0123456789ab -> shoal.internal/shop/web:ba9876543210"
+	both := []string{"web" + newImage, "worker" + newImage}
+	history := []api.Release{
+		{ID: "a", Result: api.ReleaseSucceeded, Changes: []string{"+web", "+worker"}},
+		{ID: "b", Result: api.ReleaseSucceeded, Changes: both},
+		{ID: "c", Result: api.ReleaseFailed, Changes: both, Problem: "task shop_worker.1 failed: exit 1; skipped: shop_web"},
+		{ID: "c" + api.RevertSuffix, Result: api.ReleaseRolledBack, RollbackTo: 2, Changes: both},
+		{ID: "d", Result: api.ReleaseRolledBack, Changes: []string{"web (rolled back): command"}, Problem: "unhealthy"},
+		{ID: "e", Result: api.ReleaseCanceled, Changes: both},
+		{ID: "e" + api.RevertSuffix, Result: api.ReleaseRolledBack, RollbackTo: 5, Changes: both},
+		{ID: "f", Result: api.ReleaseFailed, Changes: both, Problem: "paused"},
+		{ID: "g", Result: api.ReleaseFailed, Changes: both, Problem: "exit 1"},
+		{ID: "g" + api.RevertSuffix, Result: api.ReleaseRolledBack, RollbackTo: 8, Changes: both},
+		{ID: "h", Result: api.ReleaseFailed, Changes: both, Problem: "exit 1"},
+		{ID: "h" + api.RevertSuffix, Result: api.ReleaseFailed, RollbackTo: 10, Changes: both},
+		{ID: "i", Result: api.ReleaseSucceeded, RollbackTo: 1, Changes: both},
+	}
+	for i := range history {
+		history[i].Number = uint64(i + 1)
+	}
+	slices.Reverse(history)
+	var got []string
+	for _, row := range timelineTable("shop", history, nil).Rows {
+		got = append(got, fmt.Sprint(row["Release"], " ", row["Story"]))
+	}
+	want := []string{
+		"13 (now) rolled back to release 1: web, worker (build)",
+		"11-12 failed, and its rollback did not succeed: exit 1",
+		"9-10 failed, back to the state after the failed release 8: exit 1",
+		"8 failed: paused",
+		"6-7 canceled, back to release 2: web, worker (build)",
+		"5 failed, back to release 2: unhealthy",
+		"3-4 failed, back to release 2: task worker.1 failed: exit 1",
+		"2 deployed: web, worker (build)",
+		"1 deployed: +web, +worker",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("rows (-want +got):\n%s", diff)
+	}
+}

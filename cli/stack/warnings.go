@@ -1,0 +1,49 @@
+package stack
+
+import (
+	"context"
+	"slices"
+
+	"shoal/cli/command"
+	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
+	"shoal/service/compose"
+	"shoal/service/deploy"
+	"shoal/service/rules/standing"
+)
+
+// warnOfFiles prints the warnings about a project's files, and adds them to what its deployment records. stack is nil if the
+// files have an error, which a known warning may explain.
+func (f *stackFiles) warnOfFiles(ctx context.Context, stack *compose.Stack, warnings []string) {
+	var known deploy.KnownWarnings
+	if stack != nil && stack.Sources != nil && stack.Sources.Compose && len(warnings) > 0 {
+		stack.Sources.Warnings = warnings
+		if f.onlyNewWarnings {
+			known = deploy.Deployer{Cluster: f.cli.Cluster()}.KnownWarnings(ctx, stack.Name)
+		}
+	}
+	for _, text := range warnings {
+		if !known.Has(f.cli.Decrypted.Text(text)) {
+			warn(f.cli, text)
+		}
+	}
+}
+
+// warnOfUnchanged prints the standing warnings of the services that a plan leaves as they are. The plan has those of the others.
+func warnOfUnchanged(ctx context.Context, cli *command.CLI, plan *deploy.Plan) {
+	all, err := cli.Cluster().StandingWarnings(ctx, endpoint.WarningParams{Stack: plan.Stack})
+	if err != nil {
+		return // A leader before api.Version06 has no such list, and its deployments print all warnings.
+	}
+	var texts []string
+	for _, w := range all {
+		isUnchanged := func(c deploy.Change) bool {
+			return c.Kind == string(api.KindService) && c.Name == w.Service && c.Action == deploy.Unchanged
+		}
+		text := cli.Decrypted.Text(standing.About(w.Service, w.Text))
+		if slices.ContainsFunc(plan.Changes, isUnchanged) && !slices.Contains(texts, text) {
+			texts = append(texts, text)
+		}
+	}
+	warn(cli, texts...)
+}
