@@ -8,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/progress"
 	"shoal/cluster/api"
 	"shoal/service/compose"
 	"shoal/service/health"
@@ -154,7 +153,7 @@ func TestRollbackReason(t *testing.T) {
 		running := swarm.Task{ID: "a", Slot: 1, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
 		for second := range 10 {
 			f.Observe(health.Observation{Service: service, Tasks: []swarm.Task{running}}, now.Add(time.Duration(second)*time.Second))
-			for _, line := range progress.Screen(Frame([]*Follower{f}), 200, 50) {
+			for _, line := range health.Changes(health.Frame{}, Frame([]*Follower{f})) {
 				if strings.Contains(line, "exit 1") {
 					t.Errorf("%s: the progress says %q", state, line)
 				}
