@@ -18,7 +18,7 @@ var StandingWarnings = declare[WarningParams, None, []StandingWarning](Spec{
 
 // WarningParams are the parameters of StandingWarnings.
 type WarningParams struct {
-	// Stack is the name of a stack. Empty means all stacks that the caller may read.
+	// Stack is the name of a stack. Empty means all stacks that the caller may read, other than previews.
 	Stack string `query:"stack"`
 }
 

@@ -63,7 +63,7 @@ func (d *submission) beginPreview(ctx context.Context) error {
 	if err := d.isolatePreview(ctx, c, made.HasData); err != nil {
 		return err
 	}
-	d.warn(c.notes...)
+	d.warnOfFiles(c.notes...)
 	d.emit(PreviewStarted{Preview: made, Hosts: c.hosts})
 	return nil
 }

@@ -31,6 +31,9 @@ type submission struct {
 	shown transcript
 	// hasWaited is as in Turn.
 	hasWaited bool
+	// known has the warnings to omit. lastWritten names the object of the leader's last step.
+	known       KnownWarnings
+	lastWritten string
 }
 
 func (d Deployer) newSubmission(stack *compose.Stack, options Options) (*submission, error) {
@@ -41,7 +44,9 @@ func (d Deployer) newSubmission(stack *compose.Stack, options Options) (*submiss
 	s := &submission{deployment: shared, policy: rollbackPolicy(stack, options)}
 	s.OnEvent = func(e Event) {
 		s.shown.add(e)
-		d.emit(e)
+		if !s.isKnown(e) {
+			d.emit(e)
+		}
 	}
 	if p := options.Preview; p != nil {
 		s.asPreview = &stackPreview{of: p.Of, name: p.Name, ttl: p.TTL, withData: p.WithData, allowed: options.Allow}
@@ -197,6 +202,9 @@ func (d *submission) requestFor(plan *Plan) (request api.DeploymentRequest, err 
 		}
 	}
 	stack := plan.pinnedStack()
+	if stack.Sources != nil && stack.Sources.Compose {
+		stack.Sources = d.withWarnings(*stack.Sources, plan)
+	}
 	if d.OneOff {
 		request.Source = api.SourceOneOff
 		if len(plan.existing) > 0 && !plan.changesServices() {

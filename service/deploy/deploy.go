@@ -205,9 +205,6 @@ type deployment struct {
 	id string
 	// fileWarnings collects the arguments of warnOfFiles.
 	fileWarnings []string
-	// known has the warnings to omit. lastWritten names the object of the leader's last step.
-	known       KnownWarnings
-	lastWritten string
 }
 
 func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deployment, error) {

@@ -43,7 +43,8 @@ func (d *execution) conclude(ctx context.Context, release *openRelease, err erro
 		if report, ok := errors.AsType[*RolloutError](revertErr); ok {
 			report.Next = decide.WaysOut(d.stack.Name, d.hasRestorePoint(ctx))
 		}
-		return outcome, withFailedRevert(err, fmt.Sprintf("the rollback of stack %s to release %d has failed, too:\n%v", d.stack.Name, target.Release, revertErr))
+		state := d.describeRelease(ctx, target.Release)
+		return outcome, withFailedRevert(err, fmt.Sprintf("the rollback of stack %s to %s has failed, too:\n%v", d.stack.Name, state, revertErr))
 	case done.isChanged:
 		outcome.ReturnedTo = target.Release
 	}
@@ -133,7 +134,8 @@ func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (don
 	if scope.IsEmpty() && !back.start.Recorded {
 		return done, d.restoreSources(ctx, back, target.Release)
 	}
-	d.emit(Notice{Text: fmt.Sprintf("Rolling back stack %s to release %d", d.stack.Name, target.Release)})
+	state := d.describeRelease(ctx, target.Release)
+	d.emit(Notice{Text: fmt.Sprintf("Rolling back stack %s to %s", d.stack.Name, state)})
 	release := back.beginRelease(ctx)
 	release.report.After = scope.After
 	back.stack.Unselected = scope.Untouched
@@ -148,8 +150,17 @@ func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (don
 		return done, cmp.Or(err, ctx.Err())
 	}
 	done.isChanged = true
-	done.notes = slices.Insert(done.notes, 0, fmt.Sprintf("stack %s was rolled back to release %d", d.stack.Name, target.Release))
+	done.notes = slices.Insert(done.notes, 0, fmt.Sprintf("stack %s was rolled back to %s", d.stack.Name, state))
 	return done, release.end(ctx, err)
+}
+
+// describeRelease names the target of a revert for people. The target itself may be the record of an earlier failure.
+func (d *execution) describeRelease(ctx context.Context, number uint64) string {
+	history, err := d.cluster.Releases(ctx, d.stack.Name)
+	if err != nil {
+		return fmt.Sprintf("release %d", number)
+	}
+	return decide.DescribeState(history, number)
 }
 
 // RollsBack reports whether a policy returns a stack to the previous release if the service with this spec fails.

@@ -61,6 +61,9 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 	if err != nil {
 		return nil, err
 	}
+	if err := run.hideDeployedValues(ctx, plan); err != nil {
+		return nil, err
+	}
 	plan.Index, plan.Notes = index.Index, slices.Concat(stack.Notes, plan.Notes)
 	plan.describePaths(run.mounted)
 	plan.addQuestions(open...)

@@ -25,8 +25,8 @@ func handleStandingWarnings(
 	routes := routeapi.Compile(c, v)
 	all := []endpoint.StandingWarning{}
 	for project := range v.StackSources.All() {
-		isWanted := project.Sources.Compose && (in.Params.Stack == "" || in.Params.Stack == project.Stack)
-		if !isWanted || c.May(access.Read, access.Services, "", project.Stack) != nil {
+		isWanted := in.Params.Stack == project.Stack || in.Params.Stack == "" && v.Stack(project.Stack).PreviewOf == ""
+		if !isWanted || !project.Sources.Compose || c.May(access.Read, access.Services, "", project.Stack) != nil {
 			continue
 		}
 		services := slices.Collect(v.Services.By(store.ByStack, project.Stack))
