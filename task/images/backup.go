@@ -22,7 +22,9 @@ func (s *Source) Export(ctx context.Context, id string) (description string, blo
 	done = func() {}
 	if isStored {
 		blobs, err = s.store.requested(image, Request{ID: id, Converted: image.Info.Converted})
-	} else {
+	}
+	// Release 0.5.0 has stored images without checking them.
+	if !isStored || err == nil && checkComplete(image.Info, blobs) != nil {
 		image, blobs, done, err = s.exportFromEngine(ctx, id)
 	}
 	if err != nil {
@@ -48,6 +50,10 @@ func (s *Source) exportFromEngine(ctx context.Context, id string) (image storedI
 		return image, nil, nil, err
 	}
 	blobs = append(texts, blobs...)
+	if err := checkComplete(image.Info, blobs); err != nil {
+		done()
+		return image, nil, nil, err
+	}
 	image.Volumes = described.Volumes
 	for _, b := range blobs {
 		image.Blobs = append(image.Blobs, api.Blob{Digest: b.Digest, Size: b.Size})

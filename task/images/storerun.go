@@ -109,6 +109,9 @@ func (s *Store) store(ctx context.Context, source *Source, id string) error {
 		defer done()
 		blobs = append(blobs, read...)
 	}
+	if err := checkComplete(info, blobs); err != nil {
+		return err
+	}
 	added, err := s.putAll(ctx, blobs)
 	if err != nil {
 		return err
