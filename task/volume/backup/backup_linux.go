@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -127,7 +126,8 @@ func (b *backup) loadParent(ctx context.Context) ([]tree.File, error) {
 	if err == nil {
 		m, err = b.readManifest(ctx, b.index, parent)
 	}
-	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNoSnapshot) {
+	// A target that refuses downloads may still accept the new backup.
+	if err != nil && ctx.Err() == nil {
 		b.meter.stats.Warnings = append(b.meter.stats.Warnings, "all files are read again: "+err.Error())
 		return nil, nil
 	} else if err != nil {
