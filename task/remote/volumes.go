@@ -12,7 +12,9 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/backuprules"
 	"shoal/cluster/session"
+	"shoal/cluster/store"
 )
 
 // volumesCall asks a node for the state of the given volumes in its Docker engine. volumeJobCall tells a node
@@ -95,6 +97,21 @@ func (n *Node) volumeJob(ctx context.Context, job api.VolumeJob, w io.Writer) er
 	}
 }
 
+// withHistory tells a job at a backup target which of the backups there are the cluster's own.
+func withHistory(job api.VolumeJob, v *store.View) (api.VolumeJob, error) {
+	if job.Backup == nil || job.Backup.IsForPoints() {
+		return job, nil
+	}
+	history := backuprules.HistoryOf(v.Cluster())
+	// The backups of an older node count as those of the original cluster, so a restored cluster would overlook them.
+	if len(history.RestoredAt) > 0 && v.ClusterVersion() < api.Version06 {
+		return job, nil
+	}
+	raw, err := json.Marshal(history)
+	job.History = string(raw)
+	return job, err
+}
+
 // RunVolumeJob implements control.VolumeNodes.
 func (n *Nodes) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJob, progress func(uint64)) (api.JobResult, error) {
 	name := nodeID
@@ -102,6 +119,10 @@ func (n *Nodes) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJ
 		name = node.Description.Hostname
 	}
 	lost := errdefs.ErrUnavailable.WithMessage("the leader has no connection to node " + name)
+	job, err := withHistory(job, n.Store.View())
+	if err != nil {
+		return api.JobResult{}, err
+	}
 	out, err := volumeJobCall.Call(ctx, n.Sessions, nodeID, job)
 	if err != nil {
 		return api.JobResult{}, lost

@@ -3,6 +3,7 @@ package volume
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -92,6 +93,12 @@ func (a *Agent) openRepository(
 		MustExist:  !saves,
 		TakeOver:   job.TakeOver,
 		Requesters: requesters,
+		Every:      job.Backup.Every,
+	}
+	if job.History != "" {
+		if err := json.Unmarshal([]byte(job.History), &options.History); err != nil {
+			return nil, fmt.Errorf("read the history %q of the job: %w", job.History, err)
+		}
 	}
 	if spellings := job.Backup.Spellings; len(spellings) > 0 {
 		options.Passphrase = spellings[0]

@@ -193,6 +193,8 @@ func (a *Agent) finishBackup(ctx context.Context, m *backupMember) error {
 	if plan.IsDirectory() {
 		m.old.report.Storage = storageOf(plan.Target.URL, m.source.dir)
 	}
+	m.old.report.Origin = m.saved.Labels[backup.OriginLabel]
+	m.old.report.Emptied = m.saved.Labels[backup.EmptiedLabel]
 	m.old.report.Incomplete = len(m.stats.Skipped)+len(m.source.skipped) > 0
 	m.warnings = append(m.warnings, m.old.warnings...)
 	return nil
@@ -200,7 +202,7 @@ func (a *Agent) finishBackup(ctx context.Context, m *backupMember) error {
 
 func (m *backupMember) result() api.MemberResult {
 	if m.err != nil {
-		return api.MemberResult{Name: m.Name, Error: m.err.Error()}
+		return api.MemberResult{Name: m.Name, Error: m.err.Error(), Repository: api.RepositoryReport{Full: backup.MayBeFull(m.err)}}
 	}
 	return api.MemberResult{Name: m.Name, Snapshot: backup.Listing{}.Describe(m.saved), Repository: m.old.report, Warnings: m.warnings}
 }

@@ -3,8 +3,8 @@ package volume
 import (
 	"testing"
 
+	"shoal/cluster/lib/shrink"
 	"shoal/internal/test/golden"
-	"shoal/task/volume/shrink"
 )
 
 func TestFormats(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/atomicfile"
+	"shoal/cluster/lib/shrink"
 	"shoal/task/volume/mirror"
-	"shoal/task/volume/shrink"
 )
 
 // A transfer that makes a volume replica far smaller first puts the replica's data into the trash.

@@ -154,20 +154,17 @@ func mergeListings(survey *volumes.Survey, all []listing) []api.VolumeSnapshot {
 }
 
 // holderOf returns the backup with the given ID and the first node that has it. If id is empty, it looks for
-// the newest backup.
+// the newest backup in the cluster's history.
 func holderOf(all []listing, id string) (nodeID string, found api.VolumeSnapshot) {
 	for _, l := range all {
-		if len(l.snapshots) == 0 {
-			continue
-		}
-		last := l.snapshots[len(l.snapshots)-1]
+		own := slices.DeleteFunc(slices.Clone(l.snapshots), func(s api.VolumeSnapshot) bool { return s.OtherHistory })
 		i := slices.IndexFunc(l.snapshots, func(s api.VolumeSnapshot) bool { return s.ID == id })
 		switch {
 		case i >= 0:
 			return l.nodeID, l.snapshots[i]
-		case id == "" && (nodeID == "" || last.At.After(found.At)):
+		case id == "" && len(own) > 0 && (nodeID == "" || own[len(own)-1].At.After(found.At)):
 			nodeID = l.nodeID
-			found = last
+			found = own[len(own)-1]
 		}
 	}
 	return nodeID, found

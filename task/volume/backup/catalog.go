@@ -41,5 +41,5 @@ func openInCluster(ctx context.Context, store Store, o Options) (*Repository, er
 	if err != nil {
 		return nil, err
 	}
-	return openWithKeys(ctx, cluster, Options{Volume: o.Volume, Passphrase: catalog.DataKey(), RandomKey: true, ClusterID: o.ClusterID})
+	return openWithKeys(ctx, cluster, Options{Volume: o.Volume, Passphrase: catalog.DataKey(), RandomKey: true, ClusterID: o.ClusterID, History: o.History})
 }

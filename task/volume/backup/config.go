@@ -107,12 +107,21 @@ func (r *Repository) readConfig(ctx context.Context) (c config, _ error) {
 	return c, nil
 }
 
-func (r *Repository) checkOwner(c config) error {
+// owner returns the ID of the cluster that may write to the repository.
+func (r *Repository) owner(c config) (string, error) {
 	owner, err := r.keys.open(configName, c.Owner)
 	if err != nil {
-		return r.damaged(configName, "fails authentication")
+		return "", r.damaged(configName, "fails authentication")
 	}
-	if string(owner) != r.options.ClusterID {
+	return string(owner), nil
+}
+
+func (r *Repository) checkOwner(c config) error {
+	owner, err := r.owner(c)
+	if err != nil {
+		return err
+	}
+	if owner != r.options.ClusterID {
 		return fmt.Errorf("%w: cluster %s writes %s", ErrOtherCluster, owner, r.options.Volume)
 	}
 	return nil

@@ -76,7 +76,7 @@ func (r *Repository) MakeRoom(ctx context.Context, keep int, o ReadOptions) (Pru
 	if err := r.checkRemoval(ctx); err != nil {
 		return Pruned{}, err
 	}
-	for _, s := range slices.Backward(list.Snapshots) {
+	for _, s := range slices.Backward(list.histories.owned(list.Snapshots)) {
 		_, _, err := r.Verify(ctx, s.ID, o)
 		if err == nil {
 			return r.pruneBefore(ctx, keep, s.ID)

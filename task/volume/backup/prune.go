@@ -7,6 +7,10 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/backuprules"
 )
 
 // maxSmallIndexes is the number of small index objects, one per backup, that may accumulate before Prune merges them.
@@ -19,7 +23,7 @@ type Pruned struct {
 }
 
 // Prune removes all snapshots that are older than the newest keep intact snapshots, and then removes the data
-// that no snapshot needs. It also keeps the snapshots in Listing.Held.
+// that no snapshot needs. It also keeps the snapshots in Listing.Held, and those of other histories.
 //
 // If a backup or restore is running, or if Prune cannot determine which data a remaining snapshot needs,
 // Prune removes only the snapshots and returns ErrBusy or ErrDamaged. Use target.WithLimit to limit the bandwidth.
@@ -38,29 +42,42 @@ func (r *Repository) pruneBefore(ctx context.Context, keep int, oldest string) (
 		if err != nil {
 			return nil, err
 		}
+		var candidates []backuprules.Backup
 		foreign := r.ofOtherRequesters(list.Snapshots)
-		expired := names.ids
-		for len(expired) > 0 && (keep > 0 || slices.Contains(expired, oldest)) {
-			last := len(expired) - 1
-			isWhole, err := c.keep(ctx, expired[last])
-			if err != nil {
-				return nil, err
-			}
-			if isWhole && !foreign[expired[last]] {
-				keep--
-			}
-			expired = expired[:last]
-		}
-		var removed []string
-		for _, id := range expired {
-			if !list.isHeld(id) && !foreign[id] && !r.isHeldByGroup(list, id) {
-				removed = append(removed, id)
-			} else if _, err := c.keep(ctx, id); err != nil {
+		for _, s := range list.Snapshots {
+			b := list.histories.describe(s)
+			b.IsHeld = list.isHeld(s.ID) || r.isHeldByGroup(list, s.ID) || oldest != "" && sequence(s.ID) >= sequence(oldest)
+			if !foreign[s.ID] {
+				candidates = append(candidates, b)
+			} else if _, err := c.keep(ctx, s.ID); err != nil {
 				return nil, err
 			}
 		}
-		return removed, nil
+		policy := backuprules.Policy{Keep: api.Retention{Last: keep}, History: r.options.History, Now: time.Now(), TakeOver: r.options.TakeOver}
+		return c.applyPolicy(ctx, policy, candidates)
 	})
+}
+
+// applyPolicy protects the snapshots that a policy keeps, and returns the IDs of the others. It reads only the kept
+// snapshots, so it asks the policy again whenever one of them turns out to be damaged.
+func (c *pruner) applyPolicy(ctx context.Context, policy backuprules.Policy, all []backuprules.Backup) (removed []string, _ error) {
+	isKept := policy.Kept(all)
+	for i, b := range slices.Backward(all) {
+		if !isKept[b.ID] {
+			removed = append(removed, b.ID)
+			continue
+		}
+		isWhole, err := c.keep(ctx, b.ID)
+		if err != nil {
+			return nil, err
+		}
+		if !isWhole {
+			all[i].Quality = backuprules.Damaged
+			isKept = policy.Kept(all)
+		}
+	}
+	slices.Reverse(removed)
+	return removed, nil
 }
 
 // snapshotSelector is a function that returns the IDs of the snapshots to remove. It must call pruner.keep for all

@@ -11,7 +11,9 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
+	"shoal/cluster/lib/backuprules"
 	"shoal/cluster/lib/secret"
 	"shoal/task/volume/target"
 )
@@ -67,6 +69,10 @@ type Options struct {
 	MustExist        bool // if Write is set: do not create the repository if it does not exist
 	// Requesters limits Prune to the snapshots that were made for these volumes; see RequesterLabel. The default is Volume.
 	Requesters []string
+	// History is the history of the cluster. If it is zero, Prune treats all snapshots as the cluster's own, as it does
+	// with TakeOver. New snapshots record it together with Every, the interval of their schedule.
+	History backuprules.History
+	Every   time.Duration
 
 	// RandomKey says that Passphrase cannot be guessed. A new repository then opens without a slow key derivation.
 	RandomKey bool

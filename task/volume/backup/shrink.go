@@ -10,7 +10,7 @@ import (
 	"github.com/docker/go-units"
 
 	"shoal/cluster/api"
-	"shoal/task/volume/shrink"
+	"shoal/cluster/lib/shrink"
 )
 
 // These snapshot labels show that a volume has started over between two snapshots.
@@ -23,11 +23,6 @@ const (
 
 // confirmedSuffix is appended to a snapshot's ID to form the name of the empty marker object that Confirm writes.
 const confirmedSuffix = ".confirmed"
-
-// comparedSnapshots is the number of earlier snapshots that the size of a snapshot is compared with. A slow
-// deletion of data is spread over several snapshots, so the difference between two consecutive snapshots may
-// be too small to detect.
-const comparedSnapshots = 3
 
 // hold exempts the last snapshot before a volume shrank from pruning. It is stored as the name of an empty object,
 // because the small snapshot that caused it is pruned as usual.
@@ -52,34 +47,23 @@ func parseHold(name string) (hold, bool) {
 
 func (s Snapshot) size() api.DataSize { return api.DataSize{Files: int64(s.Files), Bytes: s.Bytes} }
 
-// isOfOtherVolume reports whether the volume was removed and created again between two snapshots.
-func isOfOtherVolume(s, earlier Snapshot) bool {
-	now, before := s.Labels[OriginLabel], earlier.Labels[OriginLabel]
-	return now != "" && before != "" && now != before
-}
-
-func wasEmptied(s, earlier Snapshot) bool {
-	return s.Labels[EmptiedLabel] != "" && s.Labels[EmptiedLabel] != earlier.Labels[EmptiedLabel]
+func (s Snapshot) sample() shrink.Sample {
+	return shrink.Sample{Size: s.size(), Origin: s.Labels[OriginLabel], Emptied: s.Labels[EmptiedLabel]}
 }
 
 // findShrinks returns a new hold for each snapshot that is the last large one before a far smaller one, by snapshot ID.
 func findShrinks(all []Snapshot) map[string]hold {
-	found := map[string]hold{}
-	var compared []Snapshot
+	var ids []string
+	var series []shrink.Sample
 	for _, s := range all {
-		if s.Damaged {
-			continue
+		if !s.Damaged {
+			ids = append(ids, s.ID)
+			series = append(series, s.sample())
 		}
-		for _, earlier := range slices.Backward(compared) {
-			startedOver := isOfOtherVolume(s, earlier) || wasEmptied(s, earlier)
-			if event, hasShrunk := shrink.Between(earlier.size(), s.size(), startedOver); hasShrunk {
-				found[earlier.ID] = hold{id: earlier.ID, after: event.After}
-				compared = nil
-				break
-			}
-		}
-		compared = append(compared, s)
-		compared = compared[max(0, len(compared)-comparedSnapshots):]
+	}
+	found := map[string]hold{}
+	for _, drop := range shrink.Find(series) {
+		found[ids[drop.Large]] = hold{id: ids[drop.Large], after: drop.After}
 	}
 	return found
 }
@@ -126,9 +110,9 @@ func (l Listing) describeShrink(s Snapshot) string {
 		case s.Damaged || sequence(held.ID) >= sequence(s.ID):
 		case s.size().IsFarSmallerThan(held.size()):
 			return fmt.Sprintf("backup %s (%s) is far smaller than %s (%s)", s.ID, sizeOf(s), earlier, sizeOf(held))
-		case isOfOtherVolume(s, held):
+		case s.sample().IsOtherVolume(held.sample()):
 			return fmt.Sprintf("backup %s is of a new volume with the same name as the volume in %s", s.ID, earlier)
-		case wasEmptied(s, held):
+		case s.sample().HasStartedOver(held.sample()):
 			return fmt.Sprintf("backup %s is of a volume that was emptied after %s", s.ID, earlier)
 		}
 	}
@@ -176,6 +160,7 @@ func (r *Repository) Confirm(ctx context.Context) error {
 	if err != nil || len(list.Held) == 0 {
 		return err
 	}
-	last := list.Snapshots[len(list.Snapshots)-1]
+	own := list.histories.owned(list.Snapshots)
+	last := own[len(own)-1]
 	return r.putMark(ctx, snapshotPath(last.ID+confirmedSuffix))
 }

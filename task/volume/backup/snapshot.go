@@ -9,17 +9,17 @@ import (
 	"io/fs"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/backuprules"
 	"shoal/task/volume/tree"
 )
 
-// Latest can be used in place of a snapshot ID to select the most recent snapshot.
+// Latest can be used in place of a snapshot ID to select the most recent snapshot of the cluster's history.
 const Latest = "latest"
 
 // Snapshot describes a volume at one point in time.
@@ -47,9 +47,8 @@ const idRandomSize = 4
 
 // sequence returns the sequence number in a snapshot ID, or 0 if the string is not a valid snapshot ID.
 func sequence(id string) uint64 {
-	number, random, _ := strings.Cut(id, "-")
-	if n, err := strconv.ParseUint(number, 10, 63); err == nil && isName(random, idRandomSize) {
-		return n
+	if _, random, _ := strings.Cut(id, "-"); isName(random, idRandomSize) {
+		return backuprules.Sequence(id)
 	}
 	return 0
 }
@@ -101,14 +100,11 @@ func (r *Repository) unknownSnapshot(id string) error {
 // readRecord reads the record of the snapshot with the given ID. The ID may be the constant Latest.
 func (r *Repository) readRecord(ctx context.Context, id string) (s record, _ error) {
 	if id == Latest {
-		names, err := r.listSnapshotFolder(ctx)
+		latest, err := r.latestID(ctx)
 		if err != nil {
 			return s, err
 		}
-		if len(names.ids) == 0 {
-			return s, fmt.Errorf("%w: no backup of %s has finished yet", ErrNoSnapshot, r.options.Volume)
-		}
-		id = names.ids[len(names.ids)-1]
+		id = latest
 	}
 	unknown := r.unknownSnapshot(id)
 	if sequence(id) == 0 {
@@ -129,6 +125,11 @@ func (r *Repository) readRecord(ctx context.Context, id string) (s record, _ err
 
 // commit writes the record of a snapshot after all of its chunks have been stored.
 func (r *Repository) commit(ctx context.Context, l *lock, s record) error {
+	labels, err := r.withWriter(s.Labels)
+	if err != nil {
+		return err
+	}
+	s.Labels = labels
 	plain, err := json.Marshal(s)
 	if err != nil {
 		return err
@@ -155,6 +156,10 @@ type Listing struct {
 	// Held lists the snapshots that Prune keeps in addition, because the volume shrank after them.
 	Held  []Snapshot
 	holds []hold
+	// Ambiguity is set if several clusters were saving snapshots at the end, and none of them is the reader.
+	Ambiguity error
+	histories histories
+	chosen    backuprules.History
 }
 
 // List returns the snapshots of the repository.
@@ -188,8 +193,11 @@ func (r *Repository) readListing(ctx context.Context, names snapshotNames) (List
 		return Listing{}, err
 	}
 	all = slices.DeleteFunc(all, func(s Snapshot) bool { return s.ID == "" })
-	holds, held := findHolds(all, names, time.Now())
-	return Listing{Snapshots: all, Held: held, holds: holds}, nil
+	owner, err := r.owner(r.config)
+	list := Listing{Snapshots: all, histories: histories{own: r.options.History, owner: owner}}
+	list.chosen, list.Ambiguity = list.histories.choose(all)
+	list.holds, list.Held = findHolds(list.histories.owned(all), names, time.Now())
+	return list, err
 }
 
 // Snapshots returns the snapshots, oldest first.
@@ -201,7 +209,7 @@ func (r *Repository) Snapshots(ctx context.Context) ([]Snapshot, error) {
 // Find returns the snapshot with an ID, which may be Latest. It returns the zero value if there is none.
 func (l Listing) Find(id string) Snapshot {
 	for _, s := range slices.Backward(l.Snapshots) {
-		if s.ID == id || id == Latest {
+		if s.ID == id || id == Latest && l.isChosen(s) {
 			return s
 		}
 	}
@@ -224,7 +232,12 @@ func (l Listing) Describe(s Snapshot) api.VolumeSnapshot {
 // DescribeAll converts all snapshots to their API representation.
 func (l Listing) DescribeAll() (all []api.VolumeSnapshot) {
 	for _, s := range l.Snapshots {
-		all = append(all, l.Describe(s))
+		described := l.Describe(s)
+		if !s.Damaged {
+			described.History = l.histories.describe(s).History.Name()
+		}
+		described.OtherHistory = l.needsChoice() || !l.isChosen(s)
+		all = append(all, described)
 	}
 	return all
 }
