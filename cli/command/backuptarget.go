@@ -23,7 +23,7 @@ func BackupTargetFlags(more ...*flags.Flag) flags.Set {
 			`Public host key of an SSH target, such as "ssh-ed25519 AAAA..." (by default, the first key that the host presents is trusted)`,
 		),
 		flags.Text("s3-endpoint", "", "URL of an S3 server (default $AWS_ENDPOINT_URL, or the AWS endpoint)"),
-		flags.Text("s3-region", "", "Region of an S3 bucket (default $AWS_REGION, or us-east-1)"),
+		flags.Text("s3-region", "", "Region of an S3 bucket (default $AWS_REGION, or the region that the server names)"),
 		flags.Var(
 			"s3-addressing",
 			"",

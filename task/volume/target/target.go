@@ -57,9 +57,15 @@ func (t *Target) locate(name string) string {
 }
 
 // Open connects to a backup target, and checks that its directory or bucket exists. Open never creates the
-// directory or bucket, so that a mistyped path or a missing mount does not fill up the wrong disk.
+// directory or bucket, so that a mistyped path or a missing mount does not fill up the wrong disk. If an S3 server
+// names another region for the bucket, Open uses that region.
 func Open(ctx context.Context, c Config) (*Target, error) {
-	return open(ctx, c, stallTimeout, defaultRetries())
+	t, err := open(ctx, c, stallTimeout, defaultRetries())
+	if answer, ok := errors.AsType[*s3Error](err); ok && answer.Region != "" {
+		c.S3Region = answer.Region
+		return open(ctx, c, stallTimeout, defaultRetries())
+	}
+	return t, err
 }
 
 func open(ctx context.Context, c Config, dialer stallDialer, retries retryPolicy) (*Target, error) {
@@ -78,6 +84,14 @@ func open(ctx context.Context, c Config, dialer stallDialer, retries retryPolicy
 func (t *Target) HostKey() string {
 	if s, ok := t.backend.(*sshHost); ok {
 		return s.authorizedKey()
+	}
+	return ""
+}
+
+// Region returns the region of the bucket for Config.S3Region, or "" for other targets.
+func (t *Target) Region() string {
+	if s, ok := t.backend.(*s3); ok {
+		return s.region
 	}
 	return ""
 }
