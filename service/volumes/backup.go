@@ -8,12 +8,9 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/backuprules"
 	"shoal/cluster/lib/format"
 )
-
-// backupRetry is the initial delay before a failed scheduled backup is retried, and backupRetryMax is the
-// maximum delay. The delays are long because each attempt may pause the service.
-const backupRetry, backupRetryMax = 15 * time.Minute, 2 * time.Hour
 
 // noSnapshot is the error text for a node's result that names no backup. This should never happen, but
 // without the check such a result would crash one leader after another.
@@ -113,9 +110,8 @@ func (p *planner) isBackupDue(b *api.VolumeBackup) bool {
 	if b.Plan.Every == 0 {
 		return false
 	}
-	// Waiting as long as the backup is already overdue doubles the retry delay after each failure.
-	late := b.FailedAt.Sub(b.DueFrom.Add(b.Plan.Every))
-	return p.due(b.DueFrom, b.Plan.Every) && p.due(b.FailedAt, min(b.Plan.Every, max(backupRetry, late), backupRetryMax))
+	next := backuprules.Schedule{Every: b.Plan.Every, DueFrom: b.DueFrom, FailedAt: b.FailedAt}.Next(p.now)
+	return p.due(p.now, next.Sub(p.now))
 }
 
 func lastAttempt(b *api.VolumeBackup) time.Time {
@@ -164,6 +160,7 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	u.Bytes = saved.Bytes
 	u.end(text, false, p.now)
 	u.SetOutcomeNotes(append(notes, api.NewNotes(api.ReasonMemberMissing, missing...)...))
+	u.Outcome.SavedBackup = saved.ID
 	u.Outcome.PartialGroup = len(missing) > 0
 }
 

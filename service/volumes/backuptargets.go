@@ -5,11 +5,8 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/backuprules"
 )
-
-// maxUnscheduled limits how many backup targets without a schedule are stored for a volume, with their
-// credentials, in addition to the default target.
-const maxUnscheduled = 4
 
 // setBackups stores the records of all backup targets of a volume. The first target with a schedule, or else
 // the first target, becomes the default target.
@@ -25,7 +22,7 @@ func (u *Use) setBackups(all []api.VolumeBackup) {
 			v.Backup = &b
 		case b.Plan.Every > 0:
 			v.OtherBackups = append(v.OtherBackups, b)
-		case unscheduled < maxUnscheduled:
+		case unscheduled < backuprules.MaxUnscheduled:
 			v.OtherBackups = append(v.OtherBackups, b)
 			unscheduled++
 		}

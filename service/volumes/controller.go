@@ -168,6 +168,12 @@ func (u *Use) Put(tx *store.Tx) error {
 	return tx.Put(v)
 }
 
+// awaitsClusterRestore reports whether a restored manager has yet to find out which data it must download. Until then, it
+// is the home node of volumes that its disk has never had.
+func awaitsClusterRestore(v *store.View) bool {
+	return slices.ContainsFunc(slices.Collect(v.Restores.All()), func(r *api.Restore) bool { return r.Status.Phase == api.RestoreNodes })
+}
+
 // report logs the changes to a volume that operators may need to look up later, such as failovers and data loss.
 func (c *Controller) report(p *planner, u *Use) {
 	if u.stored == nil {
@@ -182,7 +188,7 @@ func (c *Controller) report(p *planner, u *Use) {
 			zap.String("data", op.Notice),
 		)
 	}
-	if u.Lost != "" && u.stored.Lost == "" {
+	if u.Lost != "" && u.stored.Lost == "" && !awaitsClusterRestore(p.view) {
 		log.Error("volume has lost its data", zap.String("node", p.Nodes.Name(u.Home)), zap.String("why", u.Lost))
 	}
 	if len(u.Conflict) > 0 && len(u.stored.Conflict) == 0 {

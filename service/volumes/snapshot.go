@@ -232,6 +232,8 @@ func (s *Saved) fill(r api.JobResult, isFirst bool) {
 		s.Repository = *cmp.Or(r.Repository, &api.RepositoryReport{})
 	case isFirst || i < 0:
 		s.Err = errors.New(noSnapshot)
+	case r.With[i].Repository.Full:
+		s.Err = api.WithCode(errors.New(r.With[i].Error), api.ReasonTargetFull)
 	case r.With[i].Error != "":
 		s.Err = errors.New(r.With[i].Error)
 	default:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/backuprules"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
 	"shoal/service/control"
@@ -15,12 +16,6 @@ import (
 )
 
 const (
-	// minPassphrase is the minimum length in bytes of the passphrase for a volume backup. Cluster backups
-	// have the same minimum.
-	minPassphrase = 8
-	// minBackupEvery is the shortest allowed backup interval. It prevents a mistyped time unit from keeping a
-	// node constantly busy with backups.
-	minBackupEvery = 10 * time.Second
 	// maxCredential limits the size of each string in a backup plan, because plans are kept in the cluster
 	// state. For comparison, a bundle of all public root certificates has 220 kB.
 	maxCredential = 64 << 10
@@ -64,8 +59,8 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 	case api.HasPassword(t.URL):
 		return nil, control.Invalid("the target's URL contains a password, which would appear in lists and logs: " +
 			"use a key for SSH, or an access key for S3")
-	case r.Every != 0 && r.Every < minBackupEvery:
-		return nil, control.Invalid("--every %s: must be %s or more, such as 1d", r.Every, minBackupEvery)
+	case r.Every != 0 && r.Every < backuprules.MinEvery:
+		return nil, control.Invalid("--every %s: must be %s or more, such as 1d", r.Every, backuprules.MinEvery)
 	case len(r.Spellings) > maxSpellings || slices.ContainsFunc(r.Spellings, func(s secret.Value) bool { return s.IsZero() || len(s.Reveal()) > maxCredential }):
 		return nil, control.Invalid("Spellings: must be at most %d passphrases of 1 byte to %d KiB", maxSpellings, maxCredential>>10)
 	case r.Scope != "" && r.Scope != api.ScopeGroup && r.Scope != api.ScopeVolume:
@@ -96,9 +91,9 @@ func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRe
 		switch {
 		case err != nil:
 			return nil, err
-		case len(plan.Passphrase.Reveal()) < minPassphrase && r.Target.URL != "":
+		case len(plan.Passphrase.Reveal()) < backuprules.MinPassphrase && r.Target.URL != "":
 			return nil, control.Invalid("the passphrase is too short, and anyone who guesses it can read the backup: "+
-				"use %d characters or more", minPassphrase)
+				"use %d characters or more", backuprules.MinPassphrase)
 		case !u.Created:
 			return nil, refuse("volume %s has no data yet: no task has run with it", name)
 		case !survey.Nodes.Up(u.Home):

@@ -5,13 +5,10 @@ import (
 	"strings"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/backuprules"
 	"shoal/service/control"
 	"shoal/service/volumes"
 )
-
-// maxSchedules limits the number of backup schedules per volume. Each schedule includes credentials, which
-// are stored again with every change of the volume.
-const maxSchedules = 8
 
 // checkSchedule returns an error if the backup schedule in a plan cannot be added to a volume. Otherwise it
 // returns warnings that say which existing schedules are replaced or kept.
@@ -33,7 +30,7 @@ func checkSchedule(u *volumes.Use, plan *api.BackupPlan) (warnings []string, _ e
 		return warnings, nil
 	}
 	end := fmt.Sprintf(`"shoal volume backup --every 0 %s %s"`, u.Name, others[0])
-	if len(others) >= maxSchedules {
+	if len(others) >= backuprules.MaxSchedules {
 		return nil, refuse("volume %s already has %d schedules, which is the limit: end one, for example with %s", u.Name, len(others), end)
 	}
 	return append(warnings, fmt.Sprintf("volume %s is still backed up to %s as well; %s ends a schedule", u.Name, strings.Join(others, " and "), end)), nil
