@@ -78,6 +78,7 @@ func backupFlags() flags.Set {
 		onlyFlag(),
 		excludeFlag(),
 		takeOverFlag(),
+		command.ResultFormatFlag(),
 		limitFlag(), detachFlag(),
 	)
 }
@@ -189,8 +190,13 @@ func endSchedule(ctx context.Context, cli *command.CLI, in command.Input) error 
 }
 
 func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
+	return cli.WithBackupResult(in, func(result *command.BackupResult) error { return saveBackup(ctx, cli, in, result) })
+}
+
+func saveBackup(ctx context.Context, cli *command.CLI, in command.Input, result *command.BackupResult) error {
 	name, every := in.Args[0], flags.Get[time.Duration](in.Set, "every")
 	if in.Changed("every") && every == 0 {
+		result.Status = command.BackupUnscheduled
 		return endSchedule(ctx, cli, in)
 	}
 	keep := flags.Get[uint64](in.Set, "keep")
@@ -203,7 +209,18 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	r.Every, r.Keep, r.Verify, r.TakeOver, r.Limit = every, int(keep), in.Bool("verify"), in.Bool("take-over"), flags.Get[uint64](in.Set, "limit")
 	r.ConfirmPrune = in.Bool("confirm-prune")
-	return startWithPassphrase(ctx, cli, cli.Cluster().BackUpVolume, name, r, in.Bool("detach"))
+	started, err := cli.Cluster().BackUpVolume(ctx, name, r)
+	if err != nil {
+		return err
+	}
+	result.Status = command.BackupRunning
+	result.Target = r.Target.URL
+	result.Warnings = started.Warnings
+	started = markWarnings(cli, started)
+	if in.Bool("detach") {
+		return follow(ctx, cli, started, true)
+	}
+	return awaitBackup(ctx, cli, started, result)
 }
 
 func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {

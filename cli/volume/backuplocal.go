@@ -94,11 +94,14 @@ func listLocally(ctx context.Context, name string, plan api.BackupPlan) (all []a
 	return all, err
 }
 
-// warnIfShrunk warns if a backup is far smaller than earlier ones.
-func warnIfShrunk(ctx context.Context, cli *command.CLI, repository *backup.Repository, s backup.Snapshot) {
+// warnAboutChoice warns if a backup is far smaller than earlier ones, or may be from the wrong cluster.
+func warnAboutChoice(ctx context.Context, cli *command.CLI, repository *backup.Repository, s backup.Snapshot) {
 	list, err := repository.List(ctx)
 	if err != nil {
 		cli.Warnf("cannot compare the backup with earlier ones: %v", err)
+	}
+	if list.Ambiguity != nil {
+		cli.Warnf("%v; --backup chooses a backup.", list.Ambiguity)
 	}
 	if shrunk := list.Describe(s).Shrunk; shrunk != "" {
 		cli.Warnf("%s; use --backup to choose another backup.", shrunk)
@@ -120,7 +123,7 @@ func runBackupFiles(ctx context.Context, cli *command.CLI, in command.Input) err
 		if err != nil {
 			return err
 		}
-		warnIfShrunk(ctx, cli, repository, s)
+		warnAboutChoice(ctx, cli, repository, s)
 		if err := cli.PrintTable(fileTable(files), command.ListFormat(in, "{{.Path}}")); err != nil {
 			return err
 		}
@@ -222,7 +225,7 @@ func runBackupExtract(ctx context.Context, cli *command.CLI, in command.Input) e
 		}
 		s := done.Snapshot
 		fmt.Fprintf(cli.Out, "Extracted %s (%s) from backup %s of %s to %s.\n", countFiles(done.Files), size(uint64(done.Stats.Processed)), s.ID, utc(s.Time), dir)
-		warnIfShrunk(ctx, cli, repository, s)
+		warnAboutChoice(ctx, cli, repository, s)
 		cli.Warn(extractionWarnings(done))
 		return incomplete(s, done.Stats.Damage)
 	})

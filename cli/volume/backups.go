@@ -121,14 +121,21 @@ func unlistedBackups(s api.VolumeStatus, url string, listed []api.VolumeSnapshot
 
 func backupTable(all []api.VolumeSnapshot) format.Table {
 	t := format.Table{
-		Headers: map[string]string{"ID": "ID", "Time": "TIME", "Size": "SIZE", "Files": "FILES", "Added": "ADDED", "Node": "NODE"},
+		Headers: map[string]string{"ID": "ID", "Time": "TIME", "Size": "SIZE", "Files": "FILES", "Added": "ADDED", "Node": "NODE", "History": "HISTORY"},
 		Default: "{{.ID}}\t{{.Time}}\t{{.Size}}\t{{.Files}}\t{{.Added}}",
 	}
 	if slices.ContainsFunc(all, func(s api.VolumeSnapshot) bool { return len(s.Nodes) > 0 }) {
 		t.Default += "\t{{.Node}}"
 	}
+	if slices.ContainsFunc(all, func(s api.VolumeSnapshot) bool { return s.OtherHistory }) {
+		t.Default += "\t{{.History}}"
+	}
 	for _, s := range all {
 		row := format.Row{"ID": s.ID, "Time": utc(s.At), "Size": size(s.Bytes), "Files": s.Files, "Added": size(s.Added), "Node": strings.Join(s.Nodes, ",")}
+		row["History"] = s.History
+		if s.OtherHistory {
+			row["History"] = s.History + " (another cluster)"
+		}
 		intact := func(value any) any { return format.If(!s.At.IsZero(), value) }
 		row["Raw"] = format.Raw{"CreatedAt": format.Timestamp(s.At), "SizeBytes": intact(s.Bytes), "Files": intact(s.Files), "AddedBytes": intact(s.Added)}
 		if s.At.IsZero() {
