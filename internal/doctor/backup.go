@@ -43,6 +43,9 @@ func (f *findings) fullBackups(s api.FullBackupStatus, now time.Time) {
 	if o.Damage != "" {
 		f.warn(CheckBackup, s.Target, "has damaged data: "+oneLine(o.Damage), `check its disk, then run "shoal backup save --all --verify `+s.Target+`"`)
 	}
+	if o.ReadBackProblem != "" {
+		f.warn(CheckBackup, s.Target, "cannot be read back, so a restore may fail: "+oneLine(o.ReadBackProblem), again)
+	}
 	if o.PruneProblem != "" {
 		f.warn(CheckBackup, s.Target, "old backups cannot be removed: "+oneLine(o.PruneProblem), again)
 	}

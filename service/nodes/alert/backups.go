@@ -89,6 +89,8 @@ func (f facts) fullBackupConditions(s api.FullBackupStatus) (all []condition) {
 	}
 	if o.Damage != "" {
 		add(kindBackupDamaged, "the backups at "+s.Target+" have damaged data", o.Damage)
+	} else if o.ReadBackProblem != "" {
+		add(kindBackupDamaged, "the backups at "+s.Target+" cannot be read back", o.ReadBackProblem)
 	}
 	if len(o.Shrunk) > 0 {
 		add(kindBackupShrunk, "volumes may have lost data, so an old backup is kept at "+s.Target, "far smaller: "+strings.Join(o.Shrunk, ", "))
