@@ -44,6 +44,8 @@ type Config struct {
 	// AwaitProxies, if it is not nil, returns when the nodes can answer challenges. The first route of a cluster starts
 	// both the proxies and an order, and a failed validation delays the certificate by minutes.
 	AwaitProxies func(context.Context)
+	// ForeignRecords, if it is not nil, describes the DNS records of a name that may not lead to the cluster, or returns "".
+	ForeignRecords func(ctx context.Context, name string) string
 }
 
 // Manager obtains, renews and serves the cluster's HTTPS certificates.

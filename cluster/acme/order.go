@@ -86,6 +86,7 @@ func (m *Manager) order(ctx context.Context, cache *certmagic.Cache, do plan, ho
 			a.Tried, a.Allowed, a.Problem = now, now.Add(issuer.retryAfter), problem
 			a.Next = later(all.Next, a.Allowed)
 		} else {
+			problem += m.recordsHint(ctx, how, name)
 			a.fail(now, m.pauses, issuer.retryAfter, problem)
 		}
 		m.cfg.Log.Warn("cannot get a certificate; retrying", zap.String("name", name), zap.Time("next", a.Next), zap.String("problem", problem), zap.Error(err))
@@ -99,6 +100,17 @@ func (m *Manager) order(ctx context.Context, cache *certmagic.Cache, do plan, ho
 	}
 	m.mu.Unlock()
 	m.saveOrWarn(ctx, name)
+}
+
+// recordsHint returns an addition to the problem of an order for which the CA may have contacted the wrong server.
+func (m *Manager) recordsHint(ctx context.Context, how validation, name string) string {
+	if m.cfg.ForeignRecords == nil || how.challenge == acme.ChallengeTypeDNS01 {
+		return ""
+	}
+	if records := m.cfg.ForeignRecords(ctx, name); records != "" {
+		return "; " + records
+	}
+	return ""
 }
 
 func (m *Manager) saveOrWarn(ctx context.Context, name string) {

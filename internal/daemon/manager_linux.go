@@ -143,7 +143,8 @@ func (m *manager) newFeatureParts(nodeID string, platform Platform, log *zap.Log
 			DNS:      &dns01.Client{Network: platform.Network, Nodes: m.nodes, Log: log.Named("certificates")},
 			Log:      log.Named("certificates"),
 
-			AwaitProxies: func(ctx context.Context) { routeapi.AwaitProxies(ctx, m.control) },
+			AwaitProxies:   func(ctx context.Context) { routeapi.AwaitProxies(ctx, m.control) },
+			ForeignRecords: func(ctx context.Context, name string) string { return routeapi.ForeignRecords(ctx, m.control, name) },
 		}),
 		AuditKeeper: audit.NewCompactor(m.store, log),
 		AuditSender: audit.NewSender(m.store, log),
