@@ -13,7 +13,7 @@ type Patroni struct{ Debian }
 
 // MakePatroni downloads and unpacks the packages. The result is cached for the next test.
 func MakePatroni(ctx context.Context) (Patroni, error) {
-	packages := []string{"postgresql", "patroni", "python3-etcd", "etcd-server", "haproxy", "curl", "dash", "busybox-static"}
+	packages := []string{"postgresql-15", "libc-bin", "patroni", "python3-etcd", "etcd-server", "haproxy", "curl", "dash", "busybox-static"}
 	debian, err := unpack(ctx, patroniScript, packages)
 	return Patroni{debian}, err
 }

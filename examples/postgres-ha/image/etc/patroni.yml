@@ -13,7 +13,7 @@ etcd:
 bootstrap:
   # After the first start, change these settings with patronictl edit-config.
   dcs:
-    ttl: 15                        # seconds until a lost primary is replaced
+    ttl: 20                        # seconds until a lost primary is replaced
     loop_wait: 2
     retry_timeout: 6
     synchronous_mode: true         # only a standby that has every commit is promoted
@@ -27,6 +27,7 @@ bootstrap:
         wal_sender_timeout: 10s
   initdb:
     - encoding: UTF8
+    - locale: C.UTF-8
     - data-checksums
 
 postgresql:
