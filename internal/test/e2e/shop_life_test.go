@@ -38,7 +38,7 @@ var shopSteps = []shopStep{
 	{name: "preview", run: (*shopOwner).deployPreview, workaround: (*shopOwner).deployPreviewWithPassword, isZeroDowntime: true},
 	{name: "lost-server", run: (*shopOwner).loseFirstServer},
 	{name: "returned-server", run: (*shopOwner).bringBackFirstServer},
-	{name: "retired-server", run: (*shopOwner).retireFirstServer, workaround: (*shopOwner).removeFirstServerWithNewLogin},
+	{name: "retired-server", run: (*shopOwner).retireFirstServer},
 	{name: "rollback-with-data", run: (*shopOwner).rollBackWithData},
 	{name: "restore", run: (*shopOwner).loseEverythingAndRestore},
 }

@@ -156,8 +156,3 @@ func (o *shopOwner) retireFirstServer(t *testing.T) error {
 	o.awaitServices(t)
 	return o.expect(t, 0, "shoal --context prod node rm h1")
 }
-
-func (o *shopOwner) removeFirstServerWithNewLogin(t *testing.T) error {
-	o.logIn(t)
-	return o.expect(t, 0, "shoal --context prod node rm h1")
-}
