@@ -43,6 +43,12 @@ func Make(ctx context.Context, c *control.Control, stack string, r api.PointRequ
 	if err := m.choose(stack); err != nil {
 		return api.PointResult{}, err
 	}
+	if r.Purpose == api.PointForBuild {
+		if err := m.startFirstPass(ctx); err != nil {
+			return api.PointResult{Skipped: err.Error()}, ctx.Err()
+		}
+		return api.PointResult{}, nil
+	}
 	if earlier, exists := c.View().RestorePoints.One(store.ByName, r.Deployment); exists {
 		m.point = api.Clone(earlier)
 	} else if len(m.chosen.volumes) == 0 {
@@ -97,7 +103,7 @@ func (m *maker) choose(stack string) error {
 	last := releases.LastDeployed(ended)
 	m.point.Release, m.point.ReleaseID = last.Number, last.Release.ID
 	switch m.request.Purpose {
-	case api.PointForDeployment, api.PointForOneOff:
+	case api.PointForDeployment, api.PointForOneOff, api.PointForBuild:
 		m.point.OneOff = m.request.Purpose == api.PointForOneOff
 		m.chosen = chooseForStack(m.survey, stack, m.request.Policy)
 	case api.PointForUndo:
@@ -107,7 +113,7 @@ func (m *maker) choose(stack string) error {
 			}
 		}
 	default:
-		return control.Invalid("Purpose %.50q: must be undo, preview, one-off or empty", m.request.Purpose)
+		return control.Invalid("Purpose %.50q: must be undo, preview, one-off, build or empty", m.request.Purpose)
 	}
 	return nil
 }
@@ -118,11 +124,7 @@ func (m *maker) make(ctx context.Context) error {
 			return err
 		}
 	}
-	// A rollback need not wait, because the data that it replaces stays in the trash.
-	hasNoTrash := func(u *volumes.Use) bool { return u.Settings().Trash < time.Hour }
-	mayGoOn := m.request.Purpose == api.PointForUndo && !slices.ContainsFunc(m.chosen.volumes, hasNoTrash)
-	isDurable := m.request.Policy == api.PointsAlways && !mayGoOn
-	if m.point.State == api.PointRemoving || isDurable {
+	if m.point.State == api.PointRemoving || m.waitsUntilStored() {
 		_, err := awaitComplete(ctx, m.c, m.point.ID)
 		return err
 	}
@@ -266,6 +268,10 @@ func (m *maker) snapshot(ctx context.Context) error {
 				if part.NodeID == nodeID {
 					job.PointBytes += part.Bytes
 				}
+			}
+			if !m.waitsUntilStored() {
+				job.PointDelay = storeDelay(job.PointBytes)
+				job.PointOfReplaced = m.isAboutToBeReplaced()
 			}
 		},
 	})

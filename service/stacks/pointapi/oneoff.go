@@ -21,7 +21,7 @@ import (
 const adoptWithin = time.Hour
 
 func mayMake(c *control.Control, stack string, r api.PointRequest) error {
-	if r.Purpose == api.PointForOneOff {
+	if r.Purpose == api.PointForOneOff || r.Purpose == api.PointForBuild {
 		return c.May(access.Update, access.Services, "", stack)
 	}
 	return mayTakeStep(c, stack, r.Deployment)

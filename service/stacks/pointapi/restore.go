@@ -200,6 +200,9 @@ func cancelRestore(ctx context.Context, cluster *control.Control, deployment str
 	if isCommitted(cluster.View(), deployment) {
 		return refuse("data was already replaced")
 	}
+	if err := dropUnfinishedPoint(ctx, cluster, deployment); err != nil {
+		return err
+	}
 	if err := (volumeapi.Restoration{ID: deployment}).Cancel(ctx, cluster); err != nil {
 		return fmt.Errorf("cancel the restore: %w", err)
 	}
