@@ -75,6 +75,8 @@ type imageBuilder struct {
 	*deployment
 	// beforeBuilding, if it is not nil, is called before the first image is built.
 	beforeBuilding func(context.Context, []*imageBuild) error
+	// beforeRebuild, if set, is called before each build for a service that is already deployed.
+	beforeRebuild func()
 }
 
 func (d *deployment) builder() *imageBuilder { return &imageBuilder{deployment: d} }
@@ -195,6 +197,9 @@ func runsPlannedBuild(spec *swarm.ServiceSpec, plan api.BuildPlan) bool {
 // use them.
 func (d *imageBuilder) build(ctx context.Context) error {
 	return d.setImages(ctx, false, func(b *imageBuild) error {
+		if b.deployed != nil && d.beforeRebuild != nil {
+			d.beforeRebuild()
+		}
 		if err := d.buildImage(ctx, b); err != nil {
 			return fmt.Errorf("failed to build service %s: %w", b.spec.Name, err)
 		}

@@ -148,7 +148,7 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 		}
 	}
 	// Record the failure of an image build, too. Otherwise a rollback after the failure would undo the previous release.
-	if err := cmp.Or(run.askingBuilder().build(ctx), ctx.Err()); err != nil {
+	if err := cmp.Or(run.buildImages(ctx), ctx.Err()); err != nil {
 		return run.refuse(ctx, err)
 	}
 	if err := run.renewPreview(ctx); err != nil {

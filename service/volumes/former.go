@@ -64,6 +64,17 @@ func (g Group) chooseAsideTime() {
 	}
 }
 
+// noteReplacements records what has replaced the data that a former home node has yet to set aside.
+func (g Group) noteReplacements(nodeID string, fingerprints map[string]string) {
+	for _, u := range g {
+		for i, h := range u.Former {
+			if h.NodeID == nodeID && h.Aside == "" && !h.Moved {
+				u.Edit().Former[i].ReplacedBy = fingerprints[u.Name]
+			}
+		}
+	}
+}
+
 // hasAside reports whether a node may have data of the volume that was set aside under the name for a time.
 func (u *Use) hasAside(nodeID string, until time.Time) bool {
 	return slices.ContainsFunc(u.Former, func(h api.FormerHome) bool { return h.NodeID == nodeID && h.Aside == api.AsideName(u.Name, until) })

@@ -208,6 +208,7 @@ func (p *planner) activate(g Group, op *api.VolumeOperation) {
 			return
 		}
 		if r.err == nil {
+			g.noteReplacements(op.From, r.Fingerprints)
 			p.arrived(g, op, r.Aside)
 			return
 		}

@@ -73,7 +73,7 @@ func (p *planner) tidyFormer(u *Use, g Group, h api.FormerHome) (next api.Former
 		return h, !answered || f.Exists
 	case p.homeUnavailable(u) || slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return atWork(t, h.NodeID) }):
 	case !h.Moved:
-		r := p.runCleanupJob(u, h.NodeID, api.VolumeJob{Kind: api.JobSetAside, Until: h.Until}, stamp(h.Until))
+		r := p.runCleanupJob(u, h.NodeID, api.VolumeJob{Kind: api.JobSetAside, Until: h.Until, ReplacedBy: h.ReplacedBy}, stamp(h.Until))
 		if r != nil {
 			next.Aside = api.AsideName(u.Name, h.Until)
 		}

@@ -17,6 +17,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/task"
+	"shoal/task/reclaim"
 )
 
 // Engine is the container engine that stores the volumes. An error of kind errdefs.ErrUnavailable means that
@@ -55,6 +56,8 @@ type Config struct {
 	// AdoptFiles turns a folder of written project files into a volume of the Engine.
 	AdoptFiles func(folder, volume string) error
 	Images     Images
+	// Reclaimer, if set, frees caches for a new restore point. It gets its sources from Reclaimable.
+	Reclaimer *reclaim.Reclaimer
 }
 
 // Agent runs jobs on the volumes of one engine.
@@ -75,6 +78,8 @@ type Agent struct {
 
 	trashing     sync.RWMutex // read-locked while volume data is being moved to the trash
 	trashChanged notify.Chan
+	trash        atomic.Pointer[[]trashed] // the entries at the last look
+	asideChanged notify.Chan
 	usedPercent  func(dir string) float64
 
 	// commandLocks has a lock for each volume whose backup commands are in effect.
@@ -89,6 +94,8 @@ func New(c Config) *Agent {
 	a := &Agent{Config: c, pausing: newContextMutex(), opening: newContextMutex(), trashChanged: notify.NewChan(), usedPercent: usedPercent}
 	a.points = points{background: make(chan func(context.Context)), changed: notify.NewChan(), saves: map[*pointSave]bool{}}
 	a.spaceAt = spaceAt
+	a.asideChanged = notify.NewChan()
+	a.trash.Store(new([]trashed))
 	a.streams = streams{interval: roundInterval, longestPause: shortPause, all: map[streamKey]*stream{}}
 	a.streams.stopped, a.streams.markStopped = context.WithCancel(context.Background())
 	a.replicas.all = map[string]openReplica{}
@@ -163,6 +170,7 @@ func (a *Agent) runJob(ctx context.Context, job api.VolumeJob, progress *atomic.
 		return a.convertToReplica(ctx, job)
 	case api.JobSetAside:
 		if r.Aside, err = a.setAside(ctx, v, job.Until); err == nil {
+			a.noteReplacement(ctx, v, job.Until, job.ReplacedBy)
 			a.removeEmpty(ctx, v.Name)
 		}
 		return r, err

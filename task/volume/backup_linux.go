@@ -194,5 +194,8 @@ func (a *Agent) stageVolume(ctx context.Context, name, version string, read snap
 	if _, err := read(data); err != nil {
 		return err
 	}
+	if err := a.fingerprintIfSimilar(ctx, name, to, data); err != nil {
+		a.Log.Info("cannot compare the backup with the volume", zap.String("volume", name), zap.Error(err))
+	}
 	return atomicfile.Write(filepath.Join(to.Dir, versionFile), []byte(version), 0o600)
 }

@@ -34,6 +34,9 @@ type groupCapture struct {
 	pauseLimit time.Duration // 0 means maxPause.
 	// onCaptured, if set, may get a preliminary result once all members have been read.
 	onCaptured func(api.JobResult)
+	// beforeStoring, if set, delays each member between reading and storing, provided that onCaptured gets a result.
+	beforeStoring func()
+	firstPasses   map[string]*tree.FirstPass // by volume name
 }
 
 // save stores the snapshots, and sets the error of each member that has none. If the group is too large for the target
@@ -121,13 +124,13 @@ func (c *groupCapture) announcer(members []*backupMember) func(pause time.Durati
 	if c.onCaptured == nil || len(members) < len(c.wanted) || slices.ContainsFunc(members, hasAfter) {
 		return nil
 	}
-	early := api.JobResult{Snapshots: []api.VolumeSnapshot{{}}}
-	for _, m := range members[1:] {
-		early.With = append(early.With, api.MemberResult{Name: m.Name})
-	}
+	early := preliminaryResult(members)
 	var mu sync.Mutex
 	left := len(members)
 	return func(pause time.Duration) {
+		if c.beforeStoring != nil {
+			defer c.beforeStoring()
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		early.Paused = max(early.Paused, pause)
@@ -137,6 +140,15 @@ func (c *groupCapture) announcer(members []*backupMember) func(pause time.Durati
 			c.onCaptured(early)
 		}
 	}
+}
+
+// preliminaryResult is the result for members whose snapshots are yet to be stored.
+func preliminaryResult(members []*backupMember) api.JobResult {
+	early := api.JobResult{Snapshots: []api.VolumeSnapshot{{}}}
+	for _, m := range members[1:] {
+		early.With = append(early.With, api.MemberResult{Name: m.Name})
+	}
+	return early
 }
 
 func (c *groupCapture) optionsFor(m *backupMember, momentID string, group []string) backup.BackupOptions {
@@ -166,6 +178,7 @@ func (c *groupCapture) optionsFor(m *backupMember, momentID string, group []stri
 		File:       m.source.file,
 		SpoolDir:   m.source.spoolDir,
 		StoreLater: c.storeLater,
+		FirstPass:  c.firstPasses[m.Name],
 		Node:       c.agent.hostname(),
 		Labels:     labels,
 		Progress:   func(s backup.Stats) { c.progress.Add(uint64(s.Transferred - counted.Swap(s.Transferred))) },

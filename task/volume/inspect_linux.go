@@ -93,6 +93,7 @@ func (a *Agent) inspect(ctx context.Context, name string, measureUntil time.Time
 	found, err := a.Engine.Volume(ctx, name)
 	if err == nil {
 		f = local{found, name}.facts()
+		f.ExpiresAt = local{found, name}.expiry()
 	} else if !errdefs.IsNotFound(err) {
 		return f, err
 	}

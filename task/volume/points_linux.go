@@ -18,6 +18,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/task/volume/backup"
 	"shoal/task/volume/target"
+	"shoal/task/volume/tree"
 )
 
 // A restore point is a set of backups in repositories on the node itself. The label pointLabel of a backup names its point.
@@ -35,6 +36,9 @@ type points struct {
 	repositories locks
 	// inUse is read-locked while api.PointsVolume must not be removed.
 	inUse sync.RWMutex
+	// dir is the directory of api.PointsVolume, or "" if the node has no points.
+	dir         atomic.Pointer[string]
+	firstPasses firstPasses
 
 	mu sync.Mutex
 	// saves has the points that are being stored, and those that have failed, until they are removed.
@@ -54,10 +58,40 @@ type pointSave struct {
 	done     chan struct{}
 	result   api.JobResult
 	err      error
+	// endDelay closes delayEnded, which ends api.VolumeJob.PointDelay early.
+	delayEnded chan struct{}
+	endDelay   func()
+	// replaced gets the new place of each volume's data when a restore replaces that data.
+	replaced map[string]chan local
+}
+
+func newPointSave(job api.VolumeJob) *pointSave {
+	save := &pointSave{
+		point:      job.Point,
+		volumes:    namesOf(job),
+		captured:   make(chan api.JobResult, 1),
+		done:       make(chan struct{}),
+		delayEnded: make(chan struct{}),
+		replaced:   map[string]chan local{},
+	}
+	save.endDelay = sync.OnceFunc(func() { close(save.delayEnded) })
+	for _, name := range save.volumes {
+		save.replaced[name] = make(chan local, 1)
+	}
+	return save
+}
+
+func (s *pointSave) delay(ctx context.Context, longest time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-s.delayEnded:
+	case <-time.After(longest):
+	}
 }
 
 func isPointJob(job api.VolumeJob) bool {
-	return job.Kind == api.JobListPoints || job.Kind == api.JobRemovePoint || job.Backup != nil && job.Backup.IsForPoints()
+	kinds := []api.JobKind{api.JobListPoints, api.JobRemovePoint, api.JobPreparePoint}
+	return slices.Contains(kinds, job.Kind) || job.Backup != nil && job.Backup.IsForPoints()
 }
 
 // runPointJob runs a job on the node's own repositories.
@@ -66,7 +100,15 @@ func (a *Agent) runPointJob(ctx context.Context, job api.VolumeJob, progress *at
 	a.points.inUse.RLock()
 	defer a.points.changed.Notify()
 	defer a.points.inUse.RUnlock()
+	// A deployment lists the points when it ends, and any other job may have to wait for the repository.
+	for _, save := range a.points.savesOf("", namesOf(job)) {
+		if save.point != job.Point {
+			save.endDelay()
+		}
+	}
 	switch job.Kind {
+	case api.JobPreparePoint:
+		return r, a.startFirstPasses(ctx, job)
 	case api.JobListPoints:
 		return a.listPoints(ctx, job.Point, namesOf(job))
 	case api.JobRemovePoint:
@@ -97,7 +139,7 @@ func namesOf(job api.VolumeJob) (names []string) {
 // savePoint returns as soon as the volumes may change. Compressing their changes takes much longer than reading them, and
 // continues afterwards, also if the leader changes.
 func (a *Agent) savePoint(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (api.JobResult, error) {
-	save := &pointSave{point: job.Point, volumes: namesOf(job), captured: make(chan api.JobResult, 1), done: make(chan struct{})}
+	save := newPointSave(job)
 	// An earlier attempt has read the volumes at another moment.
 	if err := a.removePoint(ctx, job.Point, save.volumes); err != nil {
 		return api.JobResult{}, err
@@ -141,24 +183,34 @@ func (a *Agent) savePoint(ctx context.Context, job api.VolumeJob, progress *atom
 }
 
 func (a *Agent) storePoint(ctx context.Context, job api.VolumeJob, save *pointSave, progress *atomic.Uint64) (r api.JobResult, err error) {
-	unlock, err := a.points.repositories.takeAll(ctx, save.volumes)
-	if err != nil {
-		return r, err
-	}
-	defer unlock()
 	v, err := a.create(ctx, api.PointsVolume, nil)
 	if err != nil {
 		return r, err
 	}
 	a.points.changed.Notify()
+	a.Reclaimer.MakeRoom(ctx, v.Dir, func() bool { return a.spaceAt(v.Dir).fits(job.PointBytes) })
+	capture := &groupCapture{agent: a, progress: progress, point: job.Point, pauseLimit: job.PointPause}
+	if members := a.toReadAfterReplacement(ctx, job); members != nil && a.spaceAt(v.Dir).fits(job.PointBytes) {
+		return preliminaryResult(members), a.storeReplaced(ctx, save, members, capture)
+	}
+	capture.firstPasses = map[string]*tree.FirstPass{}
+	for _, name := range save.volumes {
+		capture.firstPasses[name] = a.points.firstPasses.take(ctx, name)
+		defer capture.firstPasses[name].Close()
+	}
+	unlock, err := a.points.repositories.takeAll(ctx, save.volumes)
+	if err != nil {
+		return r, err
+	}
+	defer unlock()
 	space := a.spaceAt(v.Dir)
 	if !space.fits(job.PointBytes) {
 		return r, space.tooSmallFor(job.PointBytes)
 	}
-	capture := &groupCapture{agent: a, progress: progress, point: job.Point, pauseLimit: job.PointPause}
 	// The spool then needs as much space as the repository, but only for a short time.
 	capture.storeLater = job.PointBytes > 0 && space.fits(2*job.PointBytes)
 	capture.onCaptured = func(early api.JobResult) { save.captured <- early }
+	capture.beforeStoring = func() { save.delay(ctx, job.PointDelay) }
 	r, err = a.backUp(ctx, job, capture)
 	for _, m := range r.With {
 		if m.Error != "" && err == nil {

@@ -12,6 +12,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/internal/test/testenv"
+	"shoal/task/reclaim"
 )
 
 // pointNode has the volumes "data" and "log", which belong to one group.
@@ -28,9 +29,15 @@ func newPointNode(t *testing.T) *pointNode {
 	n := &pointNode{engine: e, agent: a}
 	n.setSpace(func() diskSpace { return diskSpace{size: 1 << 30, free: 1 << 29} })
 	a.spaceAt = func(string) diskSpace { return (*n.space.Load())() }
+	a.Reclaimer = reclaim.New(func(dir string) (api.FileSystem, uint64, error) {
+		space := a.spaceAt(dir)
+		return api.FileSystem{Dir: dir, Size: space.size, Used: space.size - space.free, Free: space.free}, 1, nil
+	}, a.Log)
+	a.Reclaimer.Add(a.Reclaimable()...)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = a.RunPoints(ctx) })
+	running.Go(func() { _ = a.Reclaimer.Run(ctx) })
 	t.Cleanup(func() { cancel(); running.Wait() })
 	return n
 }
@@ -144,4 +151,42 @@ func TestDamagedRepositoryDoesNotPreventPoints(t *testing.T) {
 	}
 	must(t, n.save("b", "two"))
 	n.has("b two")
+}
+
+func TestPointHasTheWritesAfterItsFirstPass(t *testing.T) {
+	testenv.Need(t, testenv.Root)
+	n := newPointNode(t)
+	for _, point := range []string{"a", "b"} {
+		n.put("data", "data during the build")
+		n.put("log", "log "+point)
+		_, err := run(t, n.agent, api.VolumeJob{Kind: api.JobPreparePoint, PointBytes: 1000}, "data", "log")
+		must(t, err)
+		if pending := len(n.agent.points.firstPasses.list()); pending != 2 {
+			t.Fatalf("%d volumes have a first pass, want 2", pending)
+		}
+		must(t, n.save(point, point))
+		eventually(t, "the point has taken the first passes", func() bool { return len(n.agent.points.firstPasses.list()) == 0 })
+	}
+	n.has("a a", "b b")
+}
+
+func TestPointOfReplacedDataIsReadFromTheTrash(t *testing.T) {
+	testenv.Need(t, testenv.Root)
+	n := newPointNode(t)
+	job := api.VolumeJob{Kind: api.JobBackup, Backup: api.PointsPlan(), Pause: true, Point: "undo", PointOfReplaced: true, PointDelay: time.Hour}
+	job.With = []api.BackupMember{{Volume: api.JobVolume{Name: "log"}, Plan: *job.Backup}}
+	for _, name := range []string{"data", "log"} {
+		n.put(name, name+" not read yet")
+		n.putCopy(name, "1", name+" restored")
+	}
+	_, err := run(t, n.agent, job, "data")
+	must(t, err)
+	n.put("data", "data replaced")
+	n.put("log", "log replaced")
+	_, err = run(t, n.agent, api.VolumeJob{Kind: api.JobActivate, Discard: true, Until: occasion}, "data", "log")
+	must(t, err)
+	n.list("data") // This ends the delay.
+	_, err = run(t, n.agent, api.VolumeJob{Kind: api.JobListPoints, Point: "undo"}, "data", "log")
+	must(t, err)
+	n.has("undo replaced")
 }

@@ -15,20 +15,15 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/poll"
+	"shoal/task/reclaim"
 	"shoal/task/volume/backup"
 )
 
 // Restore points give way before a disk fills. Each node decides that itself, so that it works without a leader, too.
 
-const (
-	// Restore points leave a tenth of their disk free, or maxPointReserve of a large disk.
-	maxPointReserve = 10_000_000_000
-	// pointCheckEvery is how often a node with restore points looks at its free space.
-	pointCheckEvery = 5 * time.Second
-	// restoreGrace is how long points stay after a restore has read one. The space that a rollback takes for one volume
-	// must not cost it the point of the next volume.
-	restoreGrace = 30 * time.Second
-)
+// restoreGrace is how long points stay after a restore has read one. The space that a rollback takes for one volume
+// must not cost it the point of the next volume.
+const restoreGrace = 30 * time.Second
 
 // diskSpace is the size of a file system and its free space, in bytes.
 type diskSpace struct{ size, free uint64 }
@@ -42,7 +37,7 @@ func spaceAt(dir string) diskSpace {
 	return diskSpace{size: usable * uint64(disk.Bsize), free: disk.Bavail * uint64(disk.Bsize)}
 }
 
-func (s diskSpace) reserve() uint64 { return min(s.size/10, maxPointReserve) }
+func (s diskSpace) reserve() uint64 { return reclaim.Reserve(s.size) }
 
 func (s diskSpace) fits(bytes uint64) bool { return s.free >= bytes+s.reserve() }
 
@@ -71,12 +66,11 @@ func (p *points) isRestoring() bool {
 	return p.restores > 0 || time.Since(p.lastRestore) < restoreGrace
 }
 
-// RunPoints stores restore points in the background, and removes them when the disk gets full, until ctx is canceled. It
-// is idle while the node has no points.
+// RunPoints stores restore points in the background until ctx is canceled.
 func (a *Agent) RunPoints(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { a.watchPointSpace(ctx) })
+	running.Go(func() { a.watchPointsVolume(ctx) })
 	for {
 		select {
 		case <-ctx.Done():
@@ -87,43 +81,30 @@ func (a *Agent) RunPoints(ctx context.Context) error {
 	}
 }
 
-func (a *Agent) watchPointSpace(ctx context.Context) {
+func (a *Agent) watchPointsVolume(ctx context.Context) {
 	for {
-		dir, err := a.tidyPoints(ctx)
-		if err != nil {
+		var retry <-chan time.Time
+		if dir, err := a.tidyPoints(ctx); err != nil {
 			a.Log.Debug("cannot look at the restore points", zap.Error(err))
+			retry = poll.Next(trashRetry)
+		} else {
+			a.points.dir.Store(&dir)
+			a.Reclaimer.Wake()
 		}
-		for isDue := false; !isDue; {
-			var check <-chan time.Time
-			switch {
-			case err != nil:
-				check = poll.Next(trashRetry)
-			case dir != "":
-				check = poll.Next(pointCheckEvery)
-			}
-			select {
-			case <-ctx.Done():
-				return
-			case <-a.points.changed:
-				isDue = true
-			case <-check:
-				isDue = err != nil || !a.spaceAt(dir).fits(0)
-			}
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.points.changed:
+		case <-retry:
 		}
 	}
 }
 
-// tidyPoints removes points while the disk is too full, and api.PointsVolume once it is empty. It returns the volume's
-// directory if the volume remains.
+// tidyPoints removes api.PointsVolume once it is empty. It returns the volume's directory if the volume remains.
 func (a *Agent) tidyPoints(ctx context.Context) (dir string, _ error) {
 	v, exists, err := a.find(ctx, api.PointsVolume)
 	if err != nil || !exists {
 		return "", err
-	}
-	for isLeft := true; isLeft && !a.spaceAt(v.Dir).fits(0) && !a.points.isRestoring(); {
-		if isLeft, err = a.giveWay(ctx, v.Dir); err != nil {
-			return v.Dir, err
-		}
 	}
 	if !a.points.inUse.TryLock() {
 		return v.Dir, nil

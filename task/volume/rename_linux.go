@@ -30,6 +30,8 @@ type arrival struct {
 	// comes from.
 	dir     string
 	version string
+	// fingerprint identifies the content, or is empty if it is not known.
+	fingerprint string
 }
 
 // activate turns replicas, or a restored backup, into the data of volumes. The existing data of these volumes
@@ -70,12 +72,15 @@ func (a *Agent) activate(ctx context.Context, job api.VolumeJob) (r api.JobResul
 	if r.Aside, err = a.activateHostPaths(hostPaths, job.Until); err != nil {
 		return r, err
 	}
+	r.Fingerprints = map[string]string{}
 	for _, v := range job.Volumes {
 		i := slices.IndexFunc(due, func(d arrival) bool { return d.Name == v.Name })
 		if i >= 0 {
 			if err := a.replace(ctx, due[i], job.Until, job.Discard); err != nil {
 				return r, fmt.Errorf("replace the data of volume %s: %w", v.Name, err)
 			}
+			r.Fingerprints[v.Name] = due[i].fingerprint
+			a.noteReplacement(ctx, v, job.Until, due[i].fingerprint)
 		}
 		if _, ok, err := a.find(ctx, api.AsideName(v.Name, job.Until)); err != nil {
 			return r, err
@@ -110,6 +115,8 @@ func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (
 	if job.Restored {
 		version, err := os.ReadFile(filepath.Join(from.Dir, versionFile))
 		next.version = string(version)
+		fingerprint, _ := os.ReadFile(from.beside(fingerprintFile)) // Most restores have no such file.
+		next.fingerprint = string(fingerprint)
 		return next, err
 	}
 	replica, err := a.replicas.open(v.Name, from.Dir)
@@ -119,6 +126,7 @@ func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (
 	if err != nil {
 		return next, fmt.Errorf("the copy of volume %s cannot be used: %w", v.Name, err)
 	}
+	next.fingerprint = replica.Fingerprint()
 	// A leader on release 0.3.0 assigns no data identity. The data still needs an identity that supersedes
 	// the identity of its source.
 	if r, _ := from.record(); v.Data.IsUnset() && !r.Data.IsUnset() {
@@ -161,7 +169,13 @@ func (a *Agent) discard(ctx context.Context, v api.JobVolume) error {
 	if err != nil || !ok || !own.hasData() {
 		return err
 	}
-	return a.toTrash(ctx, v, "a restore has replaced the data", own.Dir, own.moveDataTo)
+	a.trashing.RLock()
+	defer a.trashing.RUnlock()
+	to, err := a.fillTrash(ctx, v, "a restore has replaced the data", own.Dir, own.moveDataTo)
+	if err == nil {
+		a.points.noteReplaced(v.Name, to)
+	}
+	return err
 }
 
 // finishArrival stores the identity of the data that has just become the volume.
@@ -220,6 +234,7 @@ func (a *Agent) setAside(ctx context.Context, v api.JobVolume, until time.Time) 
 			a.removeEmpty(ctx, name) // otherwise the empty volume would be listed as having the data
 			return nil, fmt.Errorf("set the data of volume %s aside: %w", v.Name, err)
 		}
+		a.points.noteReplaced(v.Name, to)
 	}
 	if _, ok, err = a.find(ctx, name); ok {
 		aside = []string{v.Name}

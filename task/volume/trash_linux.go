@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -23,7 +24,7 @@ import (
 // empties its own trash, so that a full disk is freed even while the cluster has no leader.
 
 const (
-	// trashCheckEvery is how often a node with data in the trash checks whether its disk is full.
+	// trashCheckEvery is how often a node with data in the trash checks whether an entry has expired.
 	trashCheckEvery = 5 * time.Second
 	// trashRetry is the delay before a retry after the engine failed to list its volumes or to remove a volume.
 	trashRetry = 30 * time.Second
@@ -101,23 +102,31 @@ func trashAmong(all []task.Volume) (trash []trashed) {
 	return trash
 }
 
-// isDue reports whether a volume in the trash should be deleted now. A trash volume without a metadata file
+// hasExpired reports whether a volume in the trash should be deleted on any disk. A trash volume without a metadata file
 // has no expiry time.
-func (t trashed) isDue(now time.Time, usedPercent float64) bool {
-	switch {
-	case t.empty, usedPercent > diskFull:
-		return true
-	case usedPercent > diskLow && now.Sub(t.DeletedAt) >= shortTrashTime:
-		return true
-	}
-	return !t.ExpiresAt.IsZero() && !now.Before(t.ExpiresAt)
+func (t trashed) hasExpired(now time.Time) bool {
+	return t.empty || !t.ExpiresAt.IsZero() && !now.Before(t.ExpiresAt)
 }
 
-// RunTrash deletes data in the trash when it expires or when the disk is full, until ctx is canceled. It is
-// idle while the trash is empty.
+// isDue reports whether the disk is too full to keep a volume in the trash.
+func (t trashed) isDue(now time.Time, usedPercent float64) bool {
+	return usedPercent > diskFull || usedPercent > diskLow && now.Sub(t.DeletedAt) >= shortTrashTime
+}
+
+// root returns the directory that has the volume. It still exists after the volume has been removed.
+func (t trashed) root() string { return filepath.Dir(filepath.Dir(t.dir)) }
+
+// RunTrash deletes data in the trash when it expires, until ctx is canceled. It is idle while the trash is empty.
 func (a *Agent) RunTrash(ctx context.Context) error {
+	var comparing sync.WaitGroup
+	defer comparing.Wait()
+	comparing.Go(func() { a.runComparisons(ctx) })
 	for {
-		trash, err := a.emptyTrash(ctx, time.Now())
+		now := time.Now()
+		trash, err := a.emptyTrash(ctx, func(t trashed) bool { return t.hasExpired(now) })
+		if len(trash) > 0 {
+			a.Reclaimer.Wake()
+		}
 		if err != nil {
 			a.Log.Debug("cannot empty the trash", zap.Error(err))
 			if !notify.Sleep(ctx, trashRetry) {
@@ -131,7 +140,7 @@ func (a *Agent) RunTrash(ctx context.Context) error {
 	}
 }
 
-// awaitTrash waits until the trash has changed or an entry is due for deletion. It returns false when ctx is
+// awaitTrash waits until the trash has changed or an entry has expired. It returns false when ctx is
 // canceled.
 func (a *Agent) awaitTrash(ctx context.Context, trash []trashed) bool {
 	for {
@@ -145,8 +154,7 @@ func (a *Agent) awaitTrash(ctx context.Context, trash []trashed) bool {
 		case <-a.trashChanged:
 			return true
 		case now := <-check:
-			used := a.usedPercent(trash[0].dir)
-			if slices.ContainsFunc(trash, func(t trashed) bool { return t.isDue(now, used) }) {
+			if slices.ContainsFunc(trash, func(t trashed) bool { return t.hasExpired(now) }) {
 				return true
 			}
 		}
@@ -154,7 +162,7 @@ func (a *Agent) awaitTrash(ctx context.Context, trash []trashed) bool {
 }
 
 // emptyTrash deletes the trash entries that are due, oldest first, and returns the remaining entries.
-func (a *Agent) emptyTrash(ctx context.Context, now time.Time) (rest []trashed, failed error) {
+func (a *Agent) emptyTrash(ctx context.Context, isDue func(trashed) bool) (rest []trashed, failed error) {
 	// Hold the lock, so that a trash volume that is being filled is not mistaken for an empty one.
 	a.trashing.Lock()
 	all, err := a.Engine.Volumes(ctx)
@@ -163,18 +171,20 @@ func (a *Agent) emptyTrash(ctx context.Context, now time.Time) (rest []trashed, 
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range trash {
+	for _, t := range slices.Concat(redundantAmong(all), trash) {
 		used := a.usedPercent(t.dir)
-		if !t.isDue(now, used) {
+		if !isDue(t) {
 			rest = append(rest, t)
 			continue
 		}
 		if err := a.deleteFromTrash(ctx, t); err != nil {
+			rest = append(rest, t)
 			failed = err // a container may be using this volume, which must not block the deletion of the others
 		} else if !t.empty {
 			a.Log.Info("data deleted from the trash", zap.String("name", t.Name), zap.Int("disk-used-percent", int(used)))
 		}
 	}
+	a.trash.Store(&rest)
 	return rest, failed
 }
 
@@ -184,6 +194,11 @@ func (a *Agent) deleteFromTrash(ctx context.Context, t trashed) error {
 		return err
 	}
 	defer unlock()
+	if t.SetAside {
+		if err := a.checkStillRedundant(ctx, t.Name); err != nil {
+			return err
+		}
+	}
 	return a.Engine.RemoveVolume(ctx, t.Name)
 }
 

@@ -77,7 +77,8 @@ func TestTrashIsEmptied(t *testing.T) {
 	e.put("users", "data")
 	left := func(after time.Duration, want string) {
 		t.Helper()
-		rest, err := a.emptyTrash(t.Context(), time.Now().Add(after))
+		now := time.Now().Add(after)
+		rest, err := a.emptyTrash(t.Context(), func(t trashed) bool { return t.hasExpired(now) || t.isDue(now, a.usedPercent(t.dir)) })
 		must(t, err)
 		var names []string
 		for _, entry := range rest {

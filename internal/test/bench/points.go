@@ -24,7 +24,10 @@ const (
 
 	maxPointPause   = 500 * time.Millisecond
 	maxPointCost    = 2 * time.Second
-	maxDataRollback = 15 * time.Second
+	maxDataRollback = 12 * time.Second
+
+	// pointDockerfile stands for a short build of an application.
+	pointDockerfile = "FROM %s\nRUN sleep 5; echo %d >/build\n"
 
 	pointStack = "points"
 	// pointProject has a database, and an application whose image changes. SIGINT is the stop signal of the public image.
@@ -37,7 +40,7 @@ const (
     ports: ["5432:5432"]
     volumes: ["data:/var/lib/postgresql/data"]
   web:
-    image: %s
+    %s
     ports: ["8080:80"]
     depends_on: [db]
 volumes:
@@ -69,6 +72,8 @@ type pointApp struct {
 	db      *database
 	file    string
 	version int
+	// builds makes a deployment build its image.
+	builds bool
 }
 
 func newPointApp(ctx context.Context, m *many, dir string) (*pointApp, error) {
@@ -96,7 +101,15 @@ func (a *pointApp) shoal(ctx context.Context, args ...string) error {
 func (a *pointApp) deploy(ctx context.Context, policy api.PointPolicy) error {
 	image := []string{testbed.WebV1, testbed.WebV2}[a.version%2]
 	a.version++
-	if err := os.WriteFile(a.file, fmt.Appendf(nil, pointProject, testbed.Postgres, pgPassword, image), 0o644); err != nil {
+	source := "image: " + image
+	if a.builds {
+		source = "build: ."
+		dockerfile := fmt.Appendf(nil, pointDockerfile, image, time.Now().UnixNano())
+		if err := os.WriteFile(filepath.Join(filepath.Dir(a.file), "Dockerfile"), dockerfile, 0o644); err != nil {
+			return err
+		}
+	}
+	if err := os.WriteFile(a.file, fmt.Appendf(nil, pointProject, testbed.Postgres, pgPassword, source), 0o644); err != nil {
 		return err
 	}
 	return a.shoal(ctx, "up", "--project-name", pointStack, "--file", a.file, "--pull", "never", "--restore-point", string(policy))
@@ -117,6 +130,15 @@ func (a *pointApp) timeDeployment(policy api.PointPolicy) measurement {
 		}
 		point, err := a.newestPoint(ctx, began)
 		return []float64{took, milliseconds(gap), milliseconds(point.Paused)}, err
+	}
+}
+
+// timeBuild is like timeDeployment, but builds the image.
+func (a *pointApp) timeBuild(policy api.PointPolicy) measurement {
+	return func(ctx context.Context) ([]float64, error) {
+		a.builds = true
+		defer func() { a.builds = false }()
+		return a.timeDeployment(policy)(ctx)
 	}
 }
 
@@ -192,6 +214,8 @@ func (a *pointApp) compare(ctx context.Context, rounds int) error {
 	deployments := []*subject{
 		{name: "without a restore point", measure: a.timeDeployment(api.PointsNever)},
 		{name: "with a restore point", measure: a.timeDeployment(api.PointsAuto)},
+		{name: "a build, without a restore point", measure: a.timeBuild(api.PointsNever)},
+		{name: "a build, with a restore point", measure: a.timeBuild(api.PointsAuto)},
 	}
 	if err := countTurns(ctx, rounds, deployments); err != nil {
 		return err
@@ -213,6 +237,7 @@ func (a *pointApp) compare(ctx context.Context, rounds int) error {
 	fmt.Printf("With the first point, the deployment took %s ms, and the pause %s ms.\n", digits(first[0]), digits(first[2]))
 	reportTarget("the longest pause", slices.Max(deployments[1].column(2)), maxPointPause)
 	reportTarget("a point adds", median(deployments[1].column(0))-median(deployments[0].column(0)), maxPointCost)
+	reportTarget("after a build, a point adds", median(deployments[3].column(0))-median(deployments[2].column(0)), maxPointCost)
 	reportTarget("a rollback with data", median(rollbacks[0].column(0)), maxDataRollback)
 	return nil
 }

@@ -26,7 +26,8 @@ type BackupOptions struct {
 	Labels   map[string]string
 	// File limits the backup to the entry of this name in the directory.
 	File string
-	// StoreLater and Captured are as in tree.Options.
+	// FirstPass, StoreLater and Captured are as in tree.Options.
+	FirstPass  *tree.FirstPass
 	StoreLater bool
 	Captured   func(pause time.Duration)
 	// BeforeCommit is called when all data has been sent. If it returns an error, no snapshot is stored.
@@ -59,6 +60,16 @@ func (r *Repository) Backup(ctx context.Context, dir string, o BackupOptions) (S
 		return Snapshot{}, b.meter.stats, err
 	}
 	return b.record.Snapshot, b.meter.stats, nil
+}
+
+// KnownFiles returns the files with which the next backup compares its directory.
+func (r *Repository) KnownFiles(ctx context.Context) ([]tree.File, error) {
+	index, err := r.loadIndex(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b := &backup{Repository: r, index: index, chunks: map[place]*chunkID{}}
+	return b.loadParent(ctx)
 }
 
 // backup holds the state of one call to Backup.
@@ -99,6 +110,7 @@ func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err erro
 		File:            o.File,
 		SpoolDir:        o.SpoolDir,
 		StoreLater:      o.StoreLater,
+		FirstPass:       o.FirstPass,
 		Captured:        o.Captured,
 		SkipUnsupported: true,
 	})

@@ -52,6 +52,8 @@ type Options struct {
 	// StoreLater delays all calls of Store until the directory was captured. That takes as little time as copying the
 	// changes, but SpoolDir needs space for them. It has no effect without Pause.
 	StoreLater bool
+	// FirstPass, if set, saves a capture with StoreLater most of its first pass. Only one capture may use it.
+	FirstPass *FirstPass
 	// Captured, if set, is called as soon as the directory may change without affecting the snapshot.
 	Captured func(pause time.Duration)
 	// SkipUnsupported skips entries and extended attributes that exceed the limits, and lists them in
@@ -107,11 +109,10 @@ func Capture(ctx context.Context, dir string, o Options) (Snapshot, error) {
 		}
 		return c.captured(c.files, 0), nil
 	}
-	if c.spool, err = newSpool(o.SpoolDir); err != nil {
+	if err := c.openSpool(); err != nil {
 		return Snapshot{}, err
 	}
 	defer c.spool.file.Close()
-	c.spooled = map[string]*Content{}
 	isCaughtUp := false
 	if !o.StoreLater {
 		isCaughtUp, err = c.storeLive(ctx)

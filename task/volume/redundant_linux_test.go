@@ -1,0 +1,47 @@
+package volume
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/internal/test/testenv"
+)
+
+func TestOnlyEqualSetAsideDataExpires(t *testing.T) {
+	testenv.Need(t, testenv.Root, testenv.Programs("cp"))
+	// overwrite keeps the size and the modification time.
+	overwrite := func(dir string) {
+		path := filepath.Join(dir, "file")
+		info, err := os.Stat(path)
+		must(t, err)
+		must(t, os.WriteFile(path, []byte("ROWS"), 0o644), os.Chtimes(path, info.ModTime(), info.ModTime()))
+	}
+	for _, change := range []string{"never", "before the failover", "after the comparison"} {
+		promoted, newHome := newAgent(t)
+		former, oldHome := newAgent(t)
+		newHome.putCopy("data", "1", "rows")
+		r, err := run(t, promoted, api.VolumeJob{Kind: api.JobActivate, Until: occasion}, "data")
+		must(t, err, os.MkdirAll(oldHome.data("data"), 0o755))
+		must(t, exec.CommandContext(t.Context(), "cp", "-aT", newHome.data("data"), oldHome.data("data")).Run())
+		if change == "before the failover" {
+			overwrite(oldHome.data("data"))
+		}
+		_, err = run(t, former, api.VolumeJob{Kind: api.JobSetAside, Until: occasion, ReplacedBy: r.Fingerprints["data"]}, "data")
+		must(t, err, former.compareSetAside(t.Context()))
+		aside := api.AsideName("data", occasion)
+		if change == "after the comparison" {
+			oldHome.put(aside, "more rows")
+		}
+		for _, age := range []time.Duration{time.Hour, api.DefaultTrashTime} {
+			_, err = former.emptyTrash(t.Context(), func(t trashed) bool { return t.hasExpired(time.Now().Add(age)) })
+			want := change != "never" || age == time.Hour
+			if isKept := oldHome.text(aside) != ""; isKept != want {
+				t.Errorf("data that changes %s: kept is %t after %s (error: %v)", change, isKept, age, err)
+			}
+		}
+	}
+}
