@@ -7,7 +7,7 @@
 #   check   fail if this node is in a swarm
 #   halt    stop the daemon
 #   stop    the same, and disable the unit
-#   purge   remove the node's data
+#   purge   remove the node's data, except for what applications have written
 set -eu
 
 data=/var/lib/shoal
@@ -80,6 +80,25 @@ give_back() {
 	fi
 }
 
+# remove_data removes a data directory, except for what applications have written.
+remove_data() {
+	# The target of a link may be a disk with other data.
+	[ ! -L "$1" ] || echo "Kept $1: it is a link to $(readlink "$1")."
+	[ -d "$1" ] && [ ! -L "$1" ] || return 0
+	for path in "$1"/* "$1"/.[!.]*; do
+		case ${path##*/} in
+		projects | projects-volumes | projects-arrivals)
+			if [ -n "$(find -H "$path" -type f -print -quit)" ]; then
+				echo "Kept $path: it has project files that containers have written."
+				continue
+			fi
+			;;
+		esac
+		rm -rf "$path"
+	done
+	rmdir "$1" 2>/dev/null || :
+}
+
 case $1 in
 start)
 	if have_systemd; then
@@ -128,7 +147,8 @@ stop)
 	halt
 	;;
 purge)
-	rm -rf "$data"
+	remove_data "$data"
+	echo "Volumes stay in Docker, with their replicas, restore points and trash: see 'docker volume ls'."
 	rm -f /run/shoal.sock /run/docker/plugins/shoal.sock /etc/docker/plugins/shoal.json /etc/needrestart/conf.d/shoal.conf
 	if have_systemd; then
 		systemctl daemon-reload

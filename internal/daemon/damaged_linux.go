@@ -3,11 +3,12 @@ package daemon
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
-	"shoal/task/docker"
+	"shoal/internal/datalayout"
 )
 
 // withFilesToKeep extends an error about damaged state. Such errors tell the user to move the data directory away, but
@@ -17,7 +18,8 @@ func withFilesToKeep(err error, dataDir string) error {
 		return err
 	}
 	var keep []string
-	for _, dir := range docker.ProjectFileDirs(dataDir) {
+	for _, name := range datalayout.Paths(datalayout.UserData) {
+		dir := filepath.Join(dataDir, name)
 		if entries, _ := os.ReadDir(dir); len(entries) > 0 { // A directory that does not exist has no entries.
 			keep = append(keep, dir)
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/content"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/rpc"
+	"shoal/internal/datalayout"
 	"shoal/internal/nodenet"
 	"shoal/service/nodes/clusterapi"
 )
@@ -83,13 +83,13 @@ func (l *nodeLoop) wipe() error {
 	if err := l.wipeExceptLogs(); err != nil {
 		return err
 	}
-	return l.removeData("logs", content.Dir)
+	return l.removeData(datalayout.Paths(datalayout.ClusterData)...)
 }
 
 // wipeExceptLogs keeps the stored logs of tasks, and the content store with its images. They are valid in a restored
 // cluster, and no backup has them.
 func (l *nodeLoop) wipeExceptLogs() error {
-	return l.removeData(identityFile, refusalFile, restoreDir, restoredDir, "tls", "raft", "worker", "network", nodenet.Dir, "router/access", "router/tickets")
+	return l.removeData(datalayout.Paths(datalayout.Identity)...)
 }
 
 func (l *nodeLoop) removeData(names ...string) error {

@@ -40,11 +40,6 @@ func projectsDir(stateDir string) string {
 	return dir
 }
 
-// ProjectFileDirs returns the directories in which a node with the given Config.StateDir keeps project files.
-func ProjectFileDirs(stateDir string) []string {
-	return projectfiles.New(projectsDir(stateDir)).Dirs()
-}
-
 // sharedLabel is the SELinux label that lets all containers use a file, as the mount option z does.
 const sharedLabel = "system_u:object_r:container_file_t:s0"
 
