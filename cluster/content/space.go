@@ -26,12 +26,6 @@ func (s *Store) CheckSpace(more int64) error {
 		s.dir, units.BytesSize(float64(more)), units.BytesSize(float64(free)), units.BytesSize(float64(reserve))))
 }
 
-// IsDiskShort reports whether half of the disk's reserve is used up.
-func (s *Store) IsDiskShort() bool {
-	size, free, ok := s.measure()
-	return ok && free < s.options.Reserve(size)/2
-}
-
 // measure returns the size and the free bytes of the store's disk. The store's own directory may not exist yet.
 func (s *Store) measure() (size, free uint64, ok bool) {
 	for dir := s.dir; ; dir = filepath.Dir(dir) {

@@ -19,7 +19,7 @@ func (a *assembly) newBuilder() *builder.Builder {
 		Dir:        filepath.Join(a.cfg.DataDir, "builds"),
 		Contexts:   contentDir(a.cfg.DataDir, "builds"),
 		Disk:       usage.FileSystemOf,
-		EngineDisk: a.disk.measure,
+		EngineDisk: a.disk.measureFullest,
 		CopyImage:  a.fetcher.Copy,
 		Git:        a.gitForBuilds(),
 		KeepImage:  a.local.images.Keep,

@@ -161,7 +161,7 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 		journal:      journal,
 		metrics:      figures,
 		images:       images,
-		disk:         &engineDisk{find: engine.Conn.DataDir},
+		disk:         &engineDisk{find: engine.Conn.DataDirs},
 		history:      usage.NewHistory(),
 		log:          log,
 	}

@@ -292,7 +292,7 @@ func (a *assembly) doctorFacts() *collect.Node {
 		Floating:     a.local.floating,
 		Containers:   a.engine.Tasks.List,
 		HeldBy:       a.remote.HeldBy,
-		FileSystem:   a.disk.measure,
+		FileSystem:   a.disk.measureFullest,
 		DiskUses:     a.engine.Disk.DiskUses,
 		ImagesStuck:  a.local.images.Stuck,
 		Session:      a.manager.hasSession,
@@ -345,6 +345,7 @@ func (a *assembly) work() []func(context.Context) error {
 		log:         a.log,
 	}
 	return append(l.work(),
+		a.newReclaimer().Run,
 		a.peers.node.Run,
 		a.outside.Run,
 		a.muter.Run,

@@ -28,8 +28,11 @@ func (d *DiskMeter) DiskUses(ctx context.Context, dir string) (uses map[string]u
 	for _, c := range measured.containers {
 		uses["files written by "+describeOwner(c)] += positive(c.SizeRw)
 	}
-	for _, v := range measured.volumes {
-		uses["volume "+v.Name] = volumeSize(v)
+	// containerd's disk has no volumes.
+	if dirs, err := d.conn.DataDirs(ctx); err != nil || len(dirs) == 1 || dirs[0] == dir {
+		for _, v := range measured.volumes {
+			uses["volume "+v.Name] = volumeSize(v)
+		}
 	}
 	var totals api.NodeDisk
 	measured.summarize(&totals)

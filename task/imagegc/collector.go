@@ -24,8 +24,6 @@ import (
 )
 
 const (
-	// diskCheckInterval is the interval between disk usage checks. Each check is a single system call.
-	diskCheckInterval = 5 * time.Second
 	// updateEvery is the interval at which the image record is updated with the images that containers use.
 	updateEvery = 10 * time.Minute
 	// retryAfter is the delay before the next garbage collection if no image could be removed. The delay is
@@ -52,7 +50,7 @@ type Config struct {
 	Record *Record
 	// State returns the latest node state received from the managers, or nil if none has been received.
 	State func() *api.NodeState
-	// Full returns the usage, in percent, of the disk that holds the engine's data.
+	// Full returns the usage, in percent, of the fullest disk that holds the engine's data.
 	Full func(ctx context.Context) (float64, error)
 	// Needed asks the leader which of the given images a service revision refers to, and returns their IDs.
 	Needed func(ctx context.Context, images []api.LocalImage) ([]string, error)
@@ -70,14 +68,15 @@ type Collector struct {
 	removing sync.RWMutex
 	keeps    map[string]int // the number of unreleased Keep calls for each image name; guarded by removing
 
-	updated      time.Time // when the image record was last updated
+	// Only Run uses these fields.
+	updated    time.Time // when the image record was last updated
+	built      builtTags
+	askedBuilt time.Time // when the leader was last asked which cluster-built images are needed
+
+	mu           sync.Mutex
+	stuck        string
 	backoffUntil time.Time // no garbage collection is attempted before this time
 	tried        int       // the disk usage threshold of the last attempt
-	built        builtTags
-	askedBuilt   time.Time // when the leader was last asked which cluster-built images are needed
-
-	mu    sync.Mutex
-	stuck string
 }
 
 // New returns a Collector; Run starts it.
@@ -93,19 +92,22 @@ func (c *Collector) Stuck() string {
 	return c.stuck
 }
 
-func (c *Collector) setStuck(why string) {
+// recordAttempt notes why no image could be removed, and when to try again. The zero values mean success.
+func (c *Collector) recordAttempt(why string, backoffUntil time.Time, mark int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if why != "" && c.stuck == "" {
 		c.log.Warn("the disk is too full, and no image can be removed", zap.String("reason", why))
 	}
 	c.stuck = why
+	c.backoffUntil = backoffUntil
+	c.tried = mark
 }
 
-// Run checks the disk periodically and removes unused images until ctx is canceled.
+// Run keeps the record of images up to date, and removes built images that nothing needs, until ctx is canceled.
 func (c *Collector) Run(ctx context.Context) error {
-	for range poll.NowAndEvery(ctx, diskCheckInterval) {
-		c.checkDisk(ctx, time.Now())
+	for range poll.NowAndEvery(ctx, poll.Relaxed) {
+		c.update(ctx, time.Now())
 	}
 	return nil
 }
@@ -115,45 +117,18 @@ func (c *Collector) metered() bool {
 	return s != nil && s.Node.Metered()
 }
 
-// checkDisk removes unused images if disk usage is above the threshold.
-func (c *Collector) checkDisk(ctx context.Context, now time.Time) {
+func (c *Collector) update(ctx context.Context, now time.Time) {
 	if now.Sub(c.updated) >= updateEvery {
 		if all, err := c.images(ctx, now); err != nil {
 			c.log.Debug("cannot list the engine's images", zap.Error(err))
 		} else {
+			c.updated = now
 			c.collectBuilt(ctx, all, now)
 		}
 	}
-	mark := c.usageThreshold()
-	full, err := 0.0, error(nil)
-	if mark > 0 {
-		full, err = c.cfg.Full(ctx)
+	if mark := c.usageThreshold(); c.Stuck() != "" && (mark == 0 || !c.isAbove(ctx, float64(mark))) {
+		c.recordAttempt("", time.Time{}, mark)
 	}
-	switch {
-	case err != nil:
-		c.log.Debug("cannot measure the engine's disk", zap.Error(err))
-		return
-	case mark == 0 || full <= float64(mark):
-		c.backoffUntil = time.Time{}
-		c.setStuck("")
-		return
-	case now.Before(c.backoffUntil) && mark == c.tried:
-		return
-	}
-	c.tried = mark
-	removed, why := c.collect(ctx, mark, now)
-	if ctx.Err() != nil {
-		return
-	}
-	if removed > 0 {
-		why = "" // some images were removed; the next round shows whether more can be removed
-	} else {
-		c.backoffUntil = now.Add(retryAfter)
-		if c.metered() {
-			c.backoffUntil = now.Add(meteredRetryAfter)
-		}
-	}
-	c.setStuck(why)
 }
 
 // usageThreshold returns the disk usage threshold, in percent, above which images are removed. 0 disables the removal.
@@ -170,14 +145,13 @@ func (c *Collector) images(ctx context.Context, now time.Time) ([]Image, error) 
 	all, err := c.cfg.Engine.Images(ctx)
 	if err == nil {
 		c.cfg.Record.Update(all, now)
-		c.updated = now
 	}
 	return all, err
 }
 
 // collect removes unused images until disk usage is low enough. If it cannot free enough space, the second
 // result gives the reason.
-func (c *Collector) collect(ctx context.Context, mark int, now time.Time) (removed int, why string) {
+func (c *Collector) collect(ctx context.Context, isEnough func() bool, now time.Time) (removed int, why string) {
 	all, err := c.images(ctx, now)
 	if err != nil {
 		return 0, "the engine does not list its images: " + err.Error()
@@ -213,7 +187,7 @@ func (c *Collector) collect(ctx context.Context, mark int, now time.Time) (remov
 			continue
 		}
 		removed++
-		if full, err := c.cfg.Full(ctx); err != nil || full <= targetUsage(mark) {
+		if isEnough() {
 			return removed, ""
 		}
 	}

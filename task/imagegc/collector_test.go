@@ -205,3 +205,11 @@ func TestPullWaitsForRemoval(t *testing.T) {
 	}
 	<-done
 }
+
+// checkDisk does what Run and the reclaimer do at a time.
+func (c *Collector) checkDisk(ctx context.Context, now time.Time) {
+	c.update(ctx, now)
+	if full, err := c.cfg.Full(ctx); err == nil && c.isDue(full, now) {
+		c.free(ctx, func() bool { return true }, now)
+	}
+}

@@ -74,6 +74,8 @@ func (s *Store) Run(ctx context.Context, source *Source) error {
 
 // store copies the blobs of an image that the store does not have from the engine.
 func (s *Store) store(ctx context.Context, source *Source, id string) error {
+	s.importing.RLock()
+	defer s.importing.RUnlock()
 	info, err := s.cfg.Engine.ImageInfo(ctx, id)
 	if err != nil {
 		return err
@@ -178,8 +180,7 @@ func (s *Store) put(ctx context.Context, b Blob) error {
 	})
 }
 
-// collect removes the images that no revision or release needs. If the disk is almost full, it also removes those that the
-// engine still has, because they are only a precaution.
+// collect removes the images that no revision or release needs.
 func (s *Store) collect(ctx context.Context, asksLeader bool) (err error) {
 	if !s.importing.TryLock() {
 		return nil
@@ -199,12 +200,11 @@ func (s *Store) collect(ctx context.Context, asksLeader bool) (err error) {
 			remove[image.ID] = err == nil && !slices.Contains(needed, image.ID) && !s.wasJustRestored(image.ID)
 		}
 	}
-	if s.blobs.IsDiskShort() {
-		for _, image := range all {
-			_, missing := s.cfg.Engine.ImageInfo(ctx, image.ID)
-			remove[image.ID] = remove[image.ID] || missing == nil
-		}
-	}
+	return errors.Join(err, s.remove(remove))
+}
+
+// remove removes images, and all blobs that no other image has. The caller must hold s.importing.
+func (s *Store) remove(remove map[string]bool) error {
 	if slices.Contains(slices.Collect(maps.Values(remove)), true) {
 		drop := func(images map[string]storedImage) {
 			maps.DeleteFunc(images, func(id string, _ storedImage) bool { return remove[id] })
@@ -217,5 +217,5 @@ func (s *Store) collect(ctx context.Context, asksLeader bool) (err error) {
 	for _, image := range s.index() {
 		keep = append(keep, image.content())
 	}
-	return errors.Join(err, s.blobs.Collect(keep, time.Now()))
+	return s.blobs.Collect(keep, time.Now())
 }
