@@ -21,7 +21,7 @@ import (
 func Flags() flags.Set {
 	return append(stack.SelectionFlags(),
 		flags.Var("ansi", "", "string", `When to print colors ("never", "always", "auto")`, flags.OneOf([]string{"never", "always", "auto"})),
-		flags.Bool("dry-run", "", `Show what "up", "create" or "scale" would change, and change nothing`),
+		flags.Bool("dry-run", "", `Show what "up", "create", "scale", "down" or "rm" would change, and change nothing`),
 		flags.Var("progress", "", "string", `How to show progress: "auto" or "tty", "plain" with every step, or "quiet"`,
 			flags.OneOf([]string{"auto", "tty", "plain", "quiet"})),
 		ignoredValue("parallel", ""), ignored("compatibility"), ignored("all-resources"), ignored("verbose"), ignored("no-ansi"),
@@ -58,7 +58,7 @@ func checked(spec command.Spec) func(context.Context, *command.CLI, command.Inpu
 	run := stack.HidingDecrypted(spec.Run, spec.Name != "up")
 	return func(ctx context.Context, cli *command.CLI, in command.Input) error {
 		if in.Bool("dry-run") && spec.Flags.Lookup("dry-run") == nil {
-			return fmt.Errorf(`--dry-run is not supported for "%s", so nothing was done: only "up", "create" and "scale" have a dry run`, spec.Name)
+			return fmt.Errorf(`--dry-run is not supported for "%s", so nothing was done: only "up", "create", "scale", "down" and "rm" have a dry run`, spec.Name)
 		}
 		if err := checkRefusedFlags(spec.Name, in); err != nil {
 			return err

@@ -73,6 +73,7 @@ func removeCommand() command.Spec {
 			flags.Bool("force", "f", "Do not ask for confirmation"),
 			flags.Bool("stop", "s", "Also stop and remove running services"),
 			flags.Bool("volumes", "v", "Also move the anonymous volumes of the services to the trash"),
+			flags.Bool("dry-run", "", "Show which services and volumes would be removed, and change nothing"),
 			flags.Bool("all", "a", "").Hide(),
 		},
 		Examples: []command.Example{example("Stop and remove a service without a question", "rm -sf worker")},
@@ -91,7 +92,7 @@ func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
 		fmt.Fprintln(cli.Out, "No stopped containers")
 		return nil
 	}
-	if !in.Bool("force") {
+	if !in.Bool("force") && !in.Bool("dry-run") {
 		cli.Out = cli.Err // The question must show even with --progress quiet. The caller restores the stream.
 		question := "Going to remove " + strings.Join(fullNames(services), ", ") + ". Are you sure?"
 		if yes, err := command.Interruptible(ctx, func() (bool, error) { return cli.Confirm(question) }); !yes {

@@ -41,6 +41,7 @@ func volumeFlags() flags.Set {
 	return flags.Set{
 		flags.Bool("volumes", "v", "Also move the project's volumes to the trash; external volumes, mounted directories and backups are kept"),
 		flags.Bool("purge", "", "With --volumes, delete the data permanently instead of moving it to the trash"),
+		flags.Bool("dry-run", "", "Show which services and volumes would be removed, and change nothing"),
 	}
 }
 
@@ -98,15 +99,18 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 			return fmt.Errorf("%w\nNothing was removed, because --volumes needs the Compose files to tell which volumes are external", err)
 		}
 	}
+	volumes.limitTo(what)
+	if in.Bool("dry-run") {
+		return showRemoval(cli, in, what, volumes)
+	}
+	announceVolumes(cli, in, volumes.toRemove(in, what))
 	// This comes before the services stop, so that the stack's last release has them as they ran.
 	if what.Services == nil || len(what.Services) > 0 {
 		if err := (deploy.Deployer{Cluster: cli.Cluster()}).AnnounceDown(ctx, claim.stack, what.Services...); err != nil {
 			return err
 		}
 	}
-	warnOfEndedMaintenance(ctx, cli, claim.stack, func(service string) bool {
-		return volumes.services[service] && (what.Services == nil || slices.Contains(what.Services, service))
-	})
+	warnOfEndedMaintenance(ctx, cli, claim.stack, func(service string) bool { return volumes.services[service] })
 	if what.Before != nil {
 		if err := what.Before(); err != nil {
 			return err

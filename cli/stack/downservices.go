@@ -23,7 +23,6 @@ func removeServices(ctx context.Context, cli *command.CLI, in command.Input, wha
 	removed := map[string]bool{}
 	for _, s := range services {
 		if !slices.Contains(what.Services, s.Spec.Name) {
-			delete(volumes.services, s.Spec.Name) // Its volumes are in use.
 			continue
 		}
 		if !in.Bool("quiet") {
@@ -37,10 +36,6 @@ func removeServices(ctx context.Context, cli *command.CLI, in command.Input, wha
 	if err := awaitRemoval(ctx, cli, volumes.stack, removed); err != nil || !in.Bool("volumes") {
 		return err
 	}
-	volumes.all = slices.DeleteFunc(volumes.all, func(v api.VolumeStatus) bool {
-		wasUsed := slices.ContainsFunc(v.Services, func(name string) bool { return volumes.services[name] })
-		return !wasUsed || what.OnlyAnonymous && !api.IsAnonymousVolume(v.Labels)
-	})
 	return volumes.remove(ctx, cli, endpoint.RemoveVolumeParams{Purge: in.Bool("purge")}, in.Bool("quiet"))
 }
 

@@ -47,6 +47,7 @@ func rollbackFlags() flags.Set {
 			WithDefault("the last release that worked before the current one"),
 		flags.Text("from-point", "", "ID of an older restore point of the release, made by a one-off command; needs --with-data"),
 		flags.Bool("with-data", "", "Also return the stack's volumes to the release's restore point; later writes are undone"),
+		flags.Bool("dry-run", "", "Show what would change and which volumes would be replaced, and change nothing"),
 		command.YesFlag(),
 	}
 }
@@ -72,6 +73,9 @@ func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error 
 	options.FromPoint = in.Text("from-point")
 	if options.FromPoint != "" && !options.WithData {
 		return errors.New("--from-point needs --with-data")
+	}
+	if in.Bool("dry-run") {
+		return showRollback(ctx, cli, in, options)
 	}
 	options.OnlyNewWarnings = true
 	return withOutcome(ctx, cli, in, func(o *outcome) error {

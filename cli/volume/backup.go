@@ -125,7 +125,7 @@ func restoreFlags() flags.Set {
 		flags.Text("to", "", "Name of the volume to restore into (defaults to the volume that was backed up)"),
 		flags.Text("node", "", "Node to restore the volume on, which becomes its home node (defaults to the current home node)"),
 		flags.Bool("force", "f", "Replace the existing data of the volume and its group; the old data is kept under another name"),
-		limitFlag(), detachFlag(),
+		dryRunFlag(), limitFlag(), detachFlag(),
 	)
 }
 
@@ -155,7 +155,7 @@ func request(cli *command.CLI, in command.Input, isNew bool) (r api.BackupReques
 // backupCall is a method of the client that sends a request about the backups of a volume.
 type backupCall[Response any] = func(ctx context.Context, volume string, r api.BackupRequest) (Response, error)
 
-// startWithPassphrase sends a request that starts a volume backup or restore, and shows the progress until
+// startWithPassphrase sends a request that starts a volume backup, and shows the progress until
 // the operation finishes. The request may include a passphrase.
 func startWithPassphrase(ctx context.Context, cli *command.CLI, send backupCall[api.Started], name string, r api.BackupRequest, detach bool) error {
 	started, err := send(ctx, name, r)
@@ -230,5 +230,10 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	r.Source, r.Snapshot, r.Node, r.Force, r.Limit = in.Args[0], in.Text("backup"), in.Text("node"), in.Bool("force"), flags.Get[uint64](in.Set, "limit")
 	r.Partial = in.Bool("partial")
-	return startWithPassphrase(ctx, cli, cli.Cluster().RestoreVolume, cmp.Or(in.Text("to"), r.Source), r, in.Bool("detach"))
+	r.DryRun = in.Bool("dry-run")
+	started, err := cli.Cluster().RestoreVolume(ctx, cmp.Or(in.Text("to"), r.Source), r)
+	if err != nil {
+		return err
+	}
+	return followReplacement(ctx, cli, in, markWarnings(cli, started))
 }

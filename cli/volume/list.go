@@ -3,6 +3,7 @@ package volume
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,6 +25,9 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	if in.Bool("trash") {
 		return listTrash(ctx, cli, in)
+	}
+	if in.Bool("all") {
+		return errors.New("--all requires --trash")
 	}
 	all, err := cli.Cluster().Volumes(ctx, endpoint.VolumeParams{Size: !in.Bool("quiet")})
 	if err != nil {

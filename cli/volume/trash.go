@@ -18,6 +18,7 @@ func undeleteCommand() command.Spec {
 		Flags: flags.Set{
 			flags.Text("to", "", "Name of the volume to restore into (defaults to the original volume)"),
 			flags.Bool("force", "f", "Replace the volume's existing data; the old data is kept under another name"),
+			dryRunFlag(),
 			detachFlag(),
 		},
 		Examples: undeleteExamples,
@@ -25,17 +26,21 @@ func undeleteCommand() command.Spec {
 }
 
 func runUndelete(ctx context.Context, cli *command.CLI, in command.Input) error {
-	request := api.Undelete{To: in.Text("to"), Force: in.Bool("force")}
+	request := api.Undelete{To: in.Text("to"), Force: in.Bool("force"), DryRun: in.Bool("dry-run")}
 	started, err := cli.Cluster().UndeleteVolume(ctx, in.Args[0], request)
 	if err != nil {
 		return err
 	}
-	return follow(ctx, cli, markWarnings(cli, started), in.Bool("detach"))
+	return followReplacement(ctx, cli, in, markWarnings(cli, started))
 }
 
 // trashMatching returns the entries in the volume trash that match the filters of "volume ls".
 func trashMatching(ctx context.Context, cli *command.CLI, in command.Input) (all []api.TrashEntry, err error) {
-	all, err = cli.Cluster().Trash(ctx)
+	list := cli.Cluster().Trash
+	if in.Bool("all") {
+		list = cli.Cluster().AllTrash
+	}
+	all, err = list(ctx)
 	which := in.Filters()
 	return slices.DeleteFunc(all, func(e api.TrashEntry) bool {
 		matches := which.FuzzyMatch("name", e.Volume) && which.ExactMatch("node", e.Node) && which.ExactMatch("stack", e.Labels[api.StackLabel])
@@ -72,6 +77,9 @@ func listTrash(ctx context.Context, cli *command.CLI, in command.Input) error {
 			"Expires": utcIfKnown(e.ExpiresAt),
 			"Reason":  e.Reason,
 			"Raw":     raw,
+		}
+		if e.SetAside && e.ExpiresAt.IsZero() {
+			row["Expires"] = "never"
 		}
 		if e.Bytes != nil {
 			row["Size"], raw["SizeBytes"] = size(*e.Bytes), *e.Bytes

@@ -29,6 +29,7 @@ func Commands() []command.Spec {
 				command.NoTruncFlag(),
 				flags.Bool("quiet", "q", "Only display names"),
 				flags.Bool("trash", "", "List the deleted volume data in the trash instead of the volumes"),
+				flags.Bool("all", "a", "With --trash, also list the data that was set aside when a restore or a failover replaced it"),
 			},
 			Examples: listExamples,
 		},
@@ -44,7 +45,7 @@ func Commands() []command.Spec {
 		moveCommand(),
 		{
 			Name: "failover", Args: "VOLUME [NODE]", Usage: "Promote a volume replica after the volume's node has failed", Arity: upToTwo, Run: runFailover,
-			Flags:    flags.Set{flags.Bool("force", "f", "Promote the volume replica even if the volume's home node has not failed"), detachFlag()},
+			Flags:    flags.Set{flags.Bool("force", "f", "Promote the volume replica even if the volume's home node has not failed"), dryRunFlag(), detachFlag()},
 			Examples: failoverExamples,
 		},
 		{
@@ -52,6 +53,7 @@ func Commands() []command.Spec {
 			Flags: flags.Set{
 				flags.Text("home", "", "Set the volume's home node to a node that already has the data in a volume of this name; no data is copied"),
 				flags.Bool("force", "f", "With --home, set the home node even if that node has no data"),
+				flags.Bool("dry-run", "", "With --home, show which data would be replaced, and change nothing"),
 				flags.Many("label-add", "", "list", `Add or update a label, such as "shoal.copies=2"`, parseLabel),
 				flags.List("label-rm", "", "Remove a label"),
 				flags.Bool("trust", "", "Let privileged services use what the tasks of tokens and logins have written to these project files"),
@@ -79,7 +81,7 @@ func Commands() []command.Spec {
 			Name:    "rm",
 			Aliases: []string{"remove"},
 			Args:    "VOLUME [VOLUME...]",
-			Usage:   "Remove volumes that no service mounts and move their data to the trash, or delete data from the trash",
+			Usage:   "Remove volumes that no service mounts and move their data to the trash, or delete data that is in the trash or was set aside",
 			Arity:   command.AtLeastOne,
 			Run:     runRemove,
 			Flags: flags.Set{
@@ -111,11 +113,15 @@ func parseLabel(text string) ([2]string, error) {
 }
 
 func runFailover(ctx context.Context, cli *command.CLI, in command.Input) error {
-	m := api.VolumeMove{Names: in.Args[:1], Force: in.Bool("force")}
+	m := api.VolumeMove{Names: in.Args[:1], Force: in.Bool("force"), DryRun: in.Bool("dry-run")}
 	if len(in.Args) > 1 {
 		m.Node = in.Args[1]
 	}
-	return start(ctx, cli, cli.Cluster().FailOverVolume, m, in.Bool("detach"))
+	started, err := cli.Cluster().FailOverVolume(ctx, m)
+	if err != nil {
+		return err
+	}
+	return followReplacement(ctx, cli, in, started)
 }
 
 func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -123,6 +129,9 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	change.Trust = in.Bool("trust")
 	for _, label := range flags.Get[[][2]string](in.Set, "label-add") {
 		change.AddLabels[label[0]] = label[1]
+	}
+	if in.Bool("dry-run") {
+		return rehearseHome(ctx, cli, in.Args[0], change)
 	}
 	return cli.Each(in.Args, func(name string) error { return cli.Cluster().UpdateVolume(ctx, name, change) })
 }

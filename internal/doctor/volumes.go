@@ -30,15 +30,15 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 			if old.Volume == v.Name {
 				continue // The old data has not been set aside under another name yet, and may still be the only copy.
 			}
-			removal := fmt.Sprintf(`run "docker volume rm %s"`, old.Volume)
-			if v.Type == api.DataProjectFiles {
-				removal = "delete projects-volumes/" + old.Volume + " in shoal's data directory"
+			removal := fmt.Sprintf(`run "shoal volume rm %s"`, old.Volume)
+			if v.Type != api.DataProjectFiles {
+				removal += fmt.Sprintf(` ("docker volume rm %s" on that node)`, old.Volume)
 			}
 			f.warn(
 				CheckVolumes,
 				v.Name,
 				fmt.Sprintf("node %s has old data of this volume that the swarm has not used since %s", old.Node, old.Until.UTC().Format(time.DateTime+" MST")),
-				fmt.Sprintf(`copy what you need from the old data, then %s on that node; `+
+				fmt.Sprintf(`copy what you need from the old data, then %s; `+
 					`or run "shoal volume undelete %s" to make the old data a volume again`, removal, old.Volume),
 			)
 		}

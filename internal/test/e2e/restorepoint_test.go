@@ -72,6 +72,13 @@ func TestRestorePoints(t *testing.T) {
 	testbed.Must(t, in(preview, connect))
 	testbed.Must(t, m.Shoal("stack", "rm", preview))
 
+	contains(t, testbed.Must(t, m.Shoal("stack", "rollback", "--with-data", "--dry-run", "shop")), "undoes all writes to", "shop_data", "dry run")
+	for _, down := range []string{"down --volumes --dry-run", "compose --dry-run down --volumes"} {
+		contains(t, testbed.Must(t, project.Shoal(strings.Fields(down)...)), "Volume shop_data would be moved to the trash")
+	}
+	contains(t, testbed.Must(t, project.Shoal("compose", "rm", "--stop", "--dry-run", "web")), "Service shop_web would be removed")
+	has("shop", "schema-1 order-1 schema-2 order-2 two")
+
 	// The point stays on its node, and the rollback brings the volumes back there.
 	other := m.Name
 	if strings.Contains(testbed.Must(t, m.Shoal("service", "ps", "--format", "{{.Node}}", "shop_web")), other) {

@@ -78,6 +78,9 @@ func planOf(r api.BackupRequest, u *volumes.Use, name string) (*api.BackupPlan, 
 
 // BackUp starts a backup of a volume. A schedule in the request takes effect after this backup has succeeded.
 func BackUp(ctx context.Context, c *control.Control, name string, r api.BackupRequest) (api.Started, error) {
+	if r.DryRun {
+		return api.Started{}, noDryRun("a backup")
+	}
 	started := api.Started{ID: api.NewID(), Volumes: []string{name}}
 	err := update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		u, err := find(c, survey, name)

@@ -14,6 +14,9 @@ import (
 // RemoveBackups removes backups of a volume from a backup target, together with the data that no other backup needs.
 func RemoveBackups(ctx context.Context, c *control.Control, name string, r api.BackupRequest) (api.BackupsRemoved, error) {
 	var removed api.BackupsRemoved
+	if r.DryRun {
+		return removed, noDryRun("the removal of backups")
+	}
 	if len(r.Remove) == 0 {
 		return removed, control.Invalid("no backup is named: use --backup ID")
 	}

@@ -30,6 +30,23 @@ func update(ctx context.Context, c *control.Control, change func(*store.View, *v
 	})
 }
 
+// updateOrRehearse is like update, but stores nothing in a dry run.
+func updateOrRehearse(
+	ctx context.Context, c *control.Control, isDryRun bool, change func(*store.View, *volumes.Survey) (volumes.Group, error),
+) error {
+	if !isDryRun {
+		return update(ctx, c, change)
+	}
+	v := c.View()
+	_, err := change(v, volumes.NewSurvey(v))
+	return err
+}
+
+// noDryRun is the error of a request that shares its type with requests that have a dry run.
+func noDryRun(operation string) error {
+	return control.Invalid("DryRun true: %s has no dry run, so nothing was done", operation)
+}
+
 // find looks up a volume that has a home node. Otherwise the error explains that the volume does not exist or
 // why it has no home node.
 func find(c *control.Control, survey *volumes.Survey, name string) (*volumes.Use, error) {
@@ -62,12 +79,8 @@ func notFound(v *store.View, name string) error {
 	svc, isService := v.Services.One(store.ByName, name)
 	for vol := range v.Volumes.All() {
 		if i := slices.IndexFunc(vol.Former, func(h api.FormerHome) bool { return h.Aside == name }); i >= 0 && name != "" {
-			node := control.NodeName(v, vol.Former[i].NodeID)
-			place := "the Docker engine of node " + node + `, where "docker volume" can manage it`
-			if vol.Type == api.DataProjectFiles {
-				place = "projects-volumes in shoal's data directory on node " + node
-			}
-			return fmt.Errorf("%w: it exists only in %s; \"shoal volume undelete %s\" makes it a cluster volume again", err, place, name)
+			return fmt.Errorf(`%w: it is data that was set aside on node %s; "shoal volume undelete %s" makes it a cluster volume again, `+
+				`and "shoal volume rm %[3]s" deletes it`, err, control.NodeName(v, vol.Former[i].NodeID), name)
 		}
 		if all = append(all, vol.Name); strings.HasSuffix(vol.Name, "_"+name) || isService && slices.Contains(vol.Services, svc.ID) {
 			meant = append(meant, vol.Name)
@@ -181,6 +194,12 @@ func checkAnswers(c *control.Control, answers api.VolumeAnswers, names []string,
 
 // Update changes the settings of a volume, or sets its home node, which is the node that has the data.
 func Update(ctx context.Context, c *control.Control, name string, change api.VolumeChange) error {
+	if change.DryRun && change.Home == "" {
+		return control.Invalid("--dry-run needs --home, because no other change replaces data")
+	}
+	if change.DryRun && change.Trust {
+		return noDryRun("--trust")
+	}
 	if u, err := find(c, volumes.NewSurvey(c.View()), name); err == nil && u.IsHostPath() {
 		if change.AddLabels[api.CopiesLabel] != "" {
 			return refuseHostPath(u)
@@ -216,7 +235,7 @@ func Update(ctx context.Context, c *control.Control, name string, change api.Vol
 				"with --force, tasks start with an empty volume, and its volume replicas go to the trash", change.Home, name)
 		}
 	}
-	return update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
+	return updateOrRehearse(ctx, c, change.DryRun, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		u, err := find(c, survey, name)
 		if err != nil && home != "" {
 			u, err = findOrAdd(v, survey, name)

@@ -42,7 +42,17 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 		started.Warnings = append(started.Warnings, fmt.Sprintf("tasks on node %s still run without their Docker engine: "+
 			"the volume replica does not have what they have written since the engine stopped responding", survey.Nodes.Name(home.ID)))
 	}
-	return started, update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
+	for _, u := range g {
+		replacement := api.VolumeReplacement{Volume: u.Name, With: "the volume replica"}
+		if !g.Settings().HA { // The record of continuous replication lags behind the replica.
+			replacement.With += " of " + g.CopiedAt(to).UTC().Format(timeWithZone)
+		}
+		if u.Home != "" && u.Lost == "" {
+			replacement.OldNode = survey.Nodes.Name(u.Home)
+		}
+		started.Replacements = append(started.Replacements, replacement)
+	}
+	return started, updateOrRehearse(ctx, c, m.DryRun, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		m.Node = to
 		g, _, err := toFailOver(c, v, survey, m)
 		if err != nil {

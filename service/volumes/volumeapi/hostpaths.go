@@ -37,7 +37,7 @@ func setHostHome(ctx context.Context, c *control.Control, path *volumes.Use, cha
 	if !facts.HasData && !change.Force {
 		return refuse("node %s has no files in %s: copy them there first, or add --force to start without them", change.Home, path.HostPath)
 	}
-	return update(ctx, c, func(_ *store.View, survey *volumes.Survey) (volumes.Group, error) {
+	return updateOrRehearse(ctx, c, change.DryRun, func(_ *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		u, err := find(c, survey, path.Name)
 		if err != nil {
 			return nil, err

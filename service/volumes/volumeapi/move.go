@@ -17,6 +17,9 @@ import (
 
 // Move begins to move volumes to another node, with the services that mount them.
 func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Started, error) {
+	if m.DryRun {
+		return api.Started{}, noDryRun("a move")
+	}
 	v := c.View()
 	survey := volumes.NewSurvey(v)
 	g, err := toMove(c, survey, m)

@@ -16,13 +16,17 @@ import (
 )
 
 // Restoration gives volumes the data of snapshots, in two steps. Prepare downloads all of them while their tasks keep
-// running, and Commit replaces the data. Both can be repeated, also by a new leader.
+// running, and Commit replaces the data. Both can be repeated, also by a new leader. The restore of a single
+// group of volumes takes both steps at once.
 type Restoration struct {
 	// ID must be the same in all repetitions.
 	ID      string
 	Volumes []VolumeRestore
 	// Discard moves the replaced data of volumes to the trash, instead of setting it aside.
 	Discard bool
+
+	// request is set for a restore that takes both steps at once. ID is then the ID of its only operation.
+	request *api.BackupRequest
 }
 
 // VolumeRestore is one volume or host path of a Restoration. It does not have to exist.
@@ -118,11 +122,8 @@ func (r Restoration) checkDestinations(ctx context.Context, c *control.Control) 
 		}
 		node := control.NodeName(c.View(), nodeID)
 		for name, f := range answers[nodeID].Volumes {
-			switch {
-			case len(f.Others) > 0:
-				return refuse("volume %s is in use by container %s on node %s: stop it first", name, f.Others[0], node)
-			case f.Mounted:
-				return refuse(isOnDisk+"unmount the disk", name, node)
+			if err := checkReplaceable(name, node, f, ""); err != nil {
+				return err
 			}
 		}
 	}
@@ -142,10 +143,10 @@ func awaitAnswer(ctx context.Context, c *control.Control, names []string, nodeID
 	return checkAnswers(c, answers, names, nodeID)
 }
 
-// begin starts a held restore on each volume that has none yet. Volumes with the same old and new home node share an operation.
+// begin starts a restore on each volume that has none yet. Volumes with the same old and new home node share an operation.
 func (r Restoration) begin(v *store.View, survey *volumes.Survey, now time.Time) (g volumes.Group, _ error) {
 	ids := map[[2]string]string{}
-	for _, m := range r.Volumes {
+	for i, m := range r.Volumes {
 		u, err := m.record(v, survey)
 		if err != nil {
 			return nil, err
@@ -153,32 +154,48 @@ func (r Restoration) begin(v *store.View, survey *volumes.Survey, now time.Time)
 		if r.hasBegun(u.Volume) {
 			continue
 		}
-		if err := endOtherOperation(u, now); err != nil {
+		if err := r.checkNotBusy(u); err != nil {
 			return nil, err
 		}
-		if !u.Created || u.Lost != "" || !survey.Nodes.IsMember(u.Home) {
-			u.Edit().Awaited = true
+		// Otherwise tasks could run on a new home node that has not received the data.
+		if u.Operation != nil {
+			volumes.Group{u}.Fail("the operation was replaced by a restore", now.UTC())
+		}
+		op := m.operationOn(u)
+		if r.request != nil {
+			op.ID = r.ID
+			op.Limit = r.request.Limit
+			op.Partial = r.request.Partial
+			op.Implied = i > 0
+		} else {
+			route := [2]string{u.Home, m.NodeID}
+			ids[route] = cmp.Or(ids[route], api.NewID())
+			op.ID = ids[route]
+			op.Restoration = r.ID
+			op.Held = true
+			op.Discard = r.Discard
+			if !u.Created || u.Lost != "" || !survey.Nodes.IsMember(u.Home) {
+				u.Edit().Awaited = true
+			}
 		}
 		u.Edit().State = api.VolumeReady
-		route := [2]string{u.Home, m.NodeID}
-		ids[route] = cmp.Or(ids[route], api.NewID())
-		volumes.Group{u}.Begin(api.VolumeOperation{
-			ID:          ids[route],
-			Kind:        api.OperationRestore,
-			From:        u.Home,
-			To:          m.NodeID,
-			Limit:       m.Plan.Limit,
-			Backup:      m.Plan,
-			Source:      m.Source,
-			Snapshot:    m.Snapshot,
-			Hostnames:   m.Hostnames,
-			Restoration: r.ID,
-			Held:        true,
-			Discard:     r.Discard,
-		}, now)
+		volumes.Group{u}.Begin(op, now)
 		g = append(g, u)
 	}
 	return g, nil
+}
+
+func (m VolumeRestore) operationOn(u *volumes.Use) api.VolumeOperation {
+	return api.VolumeOperation{
+		Kind:      api.OperationRestore,
+		From:      u.Home,
+		To:        m.NodeID,
+		Limit:     m.Plan.Limit,
+		Backup:    m.Plan,
+		Source:    m.Source,
+		Snapshot:  m.Snapshot,
+		Hostnames: m.Hostnames,
+	}
 }
 
 // record returns the volume that gets the data, which may be new.
@@ -194,7 +211,9 @@ func (m VolumeRestore) record(v *store.View, survey *volumes.Survey) (*volumes.U
 		}
 	}
 	if u.Version == 0 {
-		u.Labels, u.SpecLabels = m.Labels, m.Labels
+		if m.Labels != nil {
+			u.Labels, u.SpecLabels = m.Labels, m.Labels
+		}
 		if m.HostPath != "" {
 			u.Type, u.HostPath = api.DataHostPath, m.HostPath
 		}
@@ -202,13 +221,13 @@ func (m VolumeRestore) record(v *store.View, survey *volumes.Survey) (*volumes.U
 	return u, nil
 }
 
-// endOtherOperation ends a volume's backup, or a restore that was prepared and then abandoned. It returns an error if
-// the volume is busy with anything else.
-func endOtherOperation(u *volumes.Use, now time.Time) error {
-	op := u.Operation
-	switch {
+// checkNotBusy returns an error if a volume is busy with something that the restore may not end. A restore in two steps
+// may end a backup, or a restore that was prepared and then abandoned.
+func (r Restoration) checkNotBusy(u *volumes.Use) error {
+	switch op := u.Operation; {
+	case r.request != nil:
+		return checkIdleOrForced(u, r.request.Force)
 	case op != nil && (op.Kind == api.OperationBackup || op.Held):
-		volumes.Group{u}.Fail("the operation was replaced by a restore", now.UTC())
 	case op != nil || u.State == api.VolumeRemoving || u.State == api.VolumeShared:
 		return checkIdle(u)
 	}

@@ -20,7 +20,7 @@ func Restore(ctx context.Context, c *control.Control, name string, request api.B
 		warning := "volume " + name + " is already being restored with its group, from backup " + u.Operation.Snapshot
 		return api.Started{ID: u.Operation.ID, Volumes: []string{name}, Node: survey.Nodes.Name(u.Operation.To), Warnings: []string{warning}}, nil
 	}
-	r, err := newRestoration(ctx, c, survey, name, request)
+	r, err := newRestorePlanner(ctx, c, survey, name, request)
 	if err != nil {
 		return api.Started{}, err
 	}
@@ -50,15 +50,65 @@ func Restore(ctx context.Context, c *control.Control, name string, request api.B
 		return api.Started{}, err
 	}
 	started.Warnings = r.warnings
-	return started, update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
-		return r.begin(v, survey, started.ID)
+	restoration := Restoration{ID: started.ID, request: &request}
+	for _, m := range r.members {
+		m.NodeID = r.nodeID
+		restoration.Volumes = append(restoration.Volumes, m)
+		started.Replacements = append(started.Replacements,
+			api.VolumeReplacement{Volume: m.Name, With: describeBackup(m, found), OldNode: r.oldNodes[m.Name]})
+	}
+	if request.DryRun {
+		if found, err = r.requireBackup(ctx, found); err != nil {
+			return api.Started{}, err
+		}
+		started.Replacements[0].With = describeBackup(r.members[0], found)
+	}
+	return started, updateOrRehearse(ctx, c, request.DryRun, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
+		return restoration.begin(v, survey, c.Now().UTC())
 	})
 }
 
-// newRestoration validates a restore request, and chooses the node that reads the backups.
-func newRestoration(
+// requireBackup looks for the backup if findBackup has not found it. A dry run has no operation that would do so.
+func (r *restorePlanner) requireBackup(ctx context.Context, found api.VolumeSnapshot) (api.VolumeSnapshot, error) {
+	if found.ID != "" {
+		return found, nil
+	}
+	own := r.members[0]
+	listed := r.list(ctx, own)
+	if listed.err != nil {
+		return found, refuse("%v", listed.err)
+	}
+	if _, found = holderOf([]listing{listed}, own.snapshotID()); found.ID == "" {
+		return found, refuse(`volume %s has no backup %q at %s: see "shoal volume backups %[1]s"`,
+			own.Source, cmp.Or(own.Snapshot, latestBackup), own.Plan.Target.URL)
+	}
+	return found, nil
+}
+
+// snapshotID returns "" for the latest backup.
+func (m VolumeRestore) snapshotID() string {
+	if m.Snapshot == latestBackup {
+		return ""
+	}
+	return m.Snapshot
+}
+
+// describeBackup names the backup of a member. found is the backup of the named volume, if it was looked up.
+func describeBackup(m VolumeRestore, found api.VolumeSnapshot) string {
+	switch id := cmp.Or(m.snapshotID(), found.ID); {
+	case id == "":
+		return "the latest backup"
+	case found.At.IsZero():
+		return "backup " + id
+	default:
+		return "backup " + id + " of " + found.At.UTC().Format(timeWithZone)
+	}
+}
+
+// newRestorePlanner validates a restore request, and chooses the node that reads the backups.
+func newRestorePlanner(
 	ctx context.Context, c *control.Control, survey *volumes.Survey, name string, r api.BackupRequest,
-) (*restoration, error) {
+) (*restorePlanner, error) {
 	v := c.View()
 	source := cmp.Or(r.Source, name)
 	u, err := toRestore(v, survey, name, r.Force)
@@ -72,7 +122,7 @@ func newRestoration(
 	if err != nil {
 		return nil, err
 	}
-	own := restoreMember{name: name, source: source, snapshot: r.Snapshot, plan: plan}
+	own := VolumeRestore{Name: name, Source: source, Snapshot: r.Snapshot, Plan: plan}
 	if u.IsHostPath() {
 		return nil, refuse(isHostPath, name, hostPathAdvice(own, u.HostPath))
 	}
@@ -81,12 +131,21 @@ func newRestoration(
 		return nil, err
 	}
 	to, warnings, err := restoreNode(ctx, c, survey, u, plan, r, to)
-	return &restoration{c: c, survey: survey, request: r, volume: u, nodeID: to, members: []restoreMember{own}, warnings: warnings}, err
+	return &restorePlanner{
+		c:        c,
+		survey:   survey,
+		request:  r,
+		volume:   u,
+		nodeID:   to,
+		members:  []VolumeRestore{own},
+		oldNodes: map[string]string{},
+		warnings: warnings,
+	}, err
 }
 
 // checkDestination returns an error if a volume cannot get other data on the restore's node. Otherwise it returns the name
 // of the node with the data that the restore would replace, or "" if the volume has no data.
-func (r *restoration) checkDestination(ctx context.Context, u *volumes.Use) (holder string, _ error) {
+func (r *restorePlanner) checkDestination(ctx context.Context, u *volumes.Use) (holder string, _ error) {
 	node := r.survey.Nodes.Name(r.nodeID)
 	if why := r.survey.Placer.RecoveryRefusals(volumes.Group{u})(r.nodeID); why != "" && r.nodeID != u.Home {
 		return "", refuse("on node %s, %s; --node chooses another", node, why)
@@ -98,57 +157,21 @@ func (r *restoration) checkDestination(ctx context.Context, u *volumes.Use) (hol
 	if err != nil {
 		return "", err
 	}
-	switch f := answers[r.nodeID].Volumes[u.Name]; {
-	case len(f.Others) > 0:
-		return "", refuse("volume %s is in use by container %s on node %s: stop it first", u.Name, f.Others[0], node)
-	case f.Mounted:
-		return "", refuse(isOnDisk+"restore to another name with --to and copy the files, or unmount the disk", u.Name, node)
-	case f.HasData:
-		return node, nil
-	case u.Created && u.Lost == "" && u.Home != r.nodeID:
-		return r.survey.Nodes.Name(u.Home), nil
+	f := answers[r.nodeID].Volumes[u.Name]
+	if err := checkReplaceable(u.Name, node, f, "restore to another name with --to and copy the files"); err != nil {
+		return "", err
 	}
-	return "", nil
+	r.oldNodes[u.Name] = nodeWithOldData(r.survey, u, r.nodeID, f)
+	return r.oldNodes[u.Name], nil
 }
 
 // needsForce returns the refusal to replace the data that the named volume has on a node.
-func (r *restoration) needsForce(node string, found api.VolumeSnapshot) error {
+func (r *restorePlanner) needsForce(node string, found api.VolumeSnapshot) error {
 	err := refuse(hasData, r.volume.Name, node)
 	if len(found.With) == 0 || r.request.Scope == api.ScopeVolume {
 		return err
 	}
 	return fmt.Errorf("%w. Without --only, the restore includes the rest of the backup: %s. Host paths among them are not restored", err, strings.Join(found.With, ", "))
-}
-
-// begin starts the operation on all members, and returns their changed records.
-func (r *restoration) begin(v *store.View, survey *volumes.Survey, id string) (g volumes.Group, _ error) {
-	now := r.c.Now().UTC()
-	for i, m := range r.members {
-		u, err := toRestore(v, survey, m.name, r.request.Force)
-		if err != nil {
-			return nil, err
-		}
-		// End the unfinished operation first. Otherwise tasks would run on a new home node that has not
-		// received the data.
-		if u.Operation != nil {
-			volumes.Group{u}.Fail("the operation was replaced by a restore", now)
-		}
-		u.Edit().State = api.VolumeReady
-		volumes.Group{u}.Begin(api.VolumeOperation{
-			ID:       id,
-			Kind:     api.OperationRestore,
-			From:     u.Home,
-			To:       r.nodeID,
-			Limit:    r.request.Limit,
-			Backup:   m.plan,
-			Source:   m.source,
-			Snapshot: m.snapshot,
-			Partial:  r.request.Partial,
-			Implied:  i > 0,
-		}, now)
-		g = append(g, u)
-	}
-	return g, nil
 }
 
 const isHostPath = "volume %s cannot be restored in place: %s"
@@ -160,13 +183,20 @@ const isOnDisk = "a disk is mounted on the directory of volume %s on node %s, so
 const hasData = "volume %s has data on node %s: restore to another name with --to, or add --force; " +
 	"its services then stop for a moment, and the data is kept under another name"
 
-// toRestore returns the volume that a restore writes to, or an error if the volume is busy. With force, it
-// also accepts a volume with a problem, for example when the location of its data is unknown or a transfer is
-// stuck.
+// toRestore returns the volume that a restore writes to, or an error if the volume is busy.
 func toRestore(v *store.View, survey *volumes.Survey, name string, force bool) (*volumes.Use, error) {
 	u, err := findOrAdd(v, survey, name)
-	if err != nil || u.Version == 0 || force && u.Problem != "" && u.State != api.VolumeRemoving {
+	if err != nil {
 		return u, err
 	}
-	return u, checkIdle(u)
+	return u, checkIdleOrForced(u, force)
+}
+
+// checkIdleOrForced is like checkIdle, but accepts a new volume. With force, it also accepts a volume with a problem, for
+// example when the location of its data is unknown or a transfer is stuck.
+func checkIdleOrForced(u *volumes.Use, force bool) error {
+	if u.Version == 0 || force && u.Problem != "" && u.State != api.VolumeRemoving {
+		return nil
+	}
+	return checkIdle(u)
 }

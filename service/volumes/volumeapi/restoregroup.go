@@ -13,51 +13,42 @@ import (
 	"shoal/service/volumes"
 )
 
-// restoration is a restore request while it is being checked.
-type restoration struct {
+// restorePlanner finds the volumes and backups of the Restoration that a user's request means.
+type restorePlanner struct {
 	c       *control.Control
 	survey  *volumes.Survey
 	request api.BackupRequest
 	volume  *volumes.Use // the volume that the user has named
 	nodeID  string       // the node that reads the backups
 	// members has the named volume first.
-	members  []restoreMember
+	members  []VolumeRestore
+	oldNodes map[string]string // as in api.VolumeReplacement, by volume name
 	warnings []string
 }
 
-// restoreMember is a volume and the backup that it gets.
-type restoreMember struct {
-	name, source, snapshot string
-	plan                   *api.BackupPlan
-}
-
-func (r *restoration) list(ctx context.Context, m restoreMember) listing {
-	return listOnNodes(ctx, r.c, r.survey, m.source, m.plan, r.nodeID, nil)[0]
+func (r *restorePlanner) list(ctx context.Context, m VolumeRestore) listing {
+	return listOnNodes(ctx, r.c, r.survey, m.Source, m.Plan, r.nodeID, nil)[0]
 }
 
 // findBackup returns the requested backup of the named volume. It returns the zero value if the restore cannot involve
 // other data, because opening a repository is slow. The operation itself reports a backup that does not exist.
-func (r *restoration) findBackup(ctx context.Context) (api.VolumeSnapshot, error) {
+func (r *restorePlanner) findBackup(ctx context.Context) (api.VolumeSnapshot, error) {
 	u, own := r.volume, r.members[0]
 	isAlone := u.Home != "" && len(u.Users) > 0 && len(volumes.BackupGroupOf(u)) == 1
-	if own.source != u.Name || isAlone {
+	if own.Source != u.Name || isAlone {
 		return api.VolumeSnapshot{}, nil
 	}
 	listed := r.list(ctx, own)
 	if listed.err != nil && r.request.Scope != api.ScopeVolume && len(volumes.OtherData(u)) > 0 {
 		return api.VolumeSnapshot{}, refuse("%v", listed.err)
 	}
-	id := own.snapshot
-	if id == latestBackup {
-		id = ""
-	}
-	_, found := holderOf([]listing{listed}, id)
+	_, found := holderOf([]listing{listed}, own.snapshotID())
 	return found, nil
 }
 
 // followGroup restores a removed volume on the node that has the rest of its group, if that node can read the backup.
 // "shoal down --volumes" keeps directories and host paths, and a service cannot run with data on two nodes.
-func (r *restoration) followGroup(ctx context.Context, found api.VolumeSnapshot) {
+func (r *restorePlanner) followGroup(ctx context.Context, found api.VolumeSnapshot) {
 	if r.request.Node != "" || r.volume.Version != 0 {
 		return
 	}
@@ -68,7 +59,7 @@ func (r *restoration) followGroup(ctx context.Context, found api.VolumeSnapshot)
 			continue
 		}
 		if o.Home != r.nodeID {
-			if _, there := holderOf(listOnNodes(ctx, r.c, r.survey, own.source, own.plan, o.Home, nil), found.ID); there.ID != "" {
+			if _, there := holderOf(listOnNodes(ctx, r.c, r.survey, own.Source, own.Plan, o.Home, nil), found.ID); there.ID != "" {
 				r.nodeID = o.Home
 			}
 		}
@@ -77,7 +68,7 @@ func (r *restoration) followGroup(ctx context.Context, found api.VolumeSnapshot)
 }
 
 // addGroup adds the volumes that were saved at the same moment as a backup, and warns about the data that stays as it is.
-func (r *restoration) addGroup(ctx context.Context, found api.VolumeSnapshot) error {
+func (r *restorePlanner) addGroup(ctx context.Context, found api.VolumeSnapshot) error {
 	if found.ID == "" || r.request.Scope == api.ScopeVolume {
 		return nil
 	}
@@ -86,7 +77,7 @@ func (r *restoration) addGroup(ctx context.Context, found api.VolumeSnapshot) er
 			return control.Invalid("--exclude %q: no other volume of this name was saved with backup %s", name, found.ID)
 		}
 	}
-	r.members[0].snapshot = found.ID
+	r.members[0].Snapshot = found.ID
 	// In a new cluster, only the backup knows which members are missing.
 	group := append(volumes.OtherData(r.volume).Names(), found.Without...)
 	slices.Sort(group)
@@ -101,18 +92,18 @@ func (r *restoration) addGroup(ctx context.Context, found api.VolumeSnapshot) er
 		}
 	}
 	for _, m := range r.members[1:] {
-		r.warnings = append(r.warnings, "volume "+m.name+" is restored to the same moment; any data that it has is kept under another name")
+		r.warnings = append(r.warnings, "volume "+m.Name+" is restored to the same moment; any data that it has is kept under another name")
 	}
 	return nil
 }
 
-func (r *restoration) leaveOut(name, why string) {
+func (r *restorePlanner) leaveOut(name, why string) {
 	warning := fmt.Sprintf("volume %s is not restored, so its data may not match that of %s: %s", name, r.volume.Name, why)
 	r.warnings = append(r.warnings, warning)
 }
 
 // addMember adds a volume if it has a backup of a moment, and if the request allows replacing its data.
-func (r *restoration) addMember(ctx context.Context, name, moment string) error {
+func (r *restorePlanner) addMember(ctx context.Context, name, moment string) error {
 	if slices.Contains(r.request.Exclude, name) {
 		return nil
 	}
@@ -126,10 +117,10 @@ func (r *restoration) addMember(ctx context.Context, name, moment string) error 
 		r.leaveOut(name, why)
 		return nil
 	}
-	m := restoreMember{name: name, source: name, plan: api.Clone(r.members[0].plan)}
-	if known := o.BackupTo(m.plan); known != nil {
-		m.plan.Passphrase = known.Plan.Passphrase
-		m.plan.Spellings = known.Plan.Spellings
+	m := VolumeRestore{Name: name, Source: name, Plan: api.Clone(r.members[0].Plan)}
+	if known := o.BackupTo(m.Plan); known != nil {
+		m.Plan.Passphrase = known.Plan.Passphrase
+		m.Plan.Spellings = known.Plan.Spellings
 	}
 	listed := r.list(ctx, m)
 	i := slices.IndexFunc(listed.snapshots, func(s api.VolumeSnapshot) bool { return s.Moment == moment })
@@ -143,7 +134,7 @@ func (r *restoration) addMember(ctx context.Context, name, moment string) error 
 		r.leaveOut(name, "it has no backup of that moment")
 		return nil
 	}
-	m.snapshot = listed.snapshots[i].ID
+	m.Snapshot = listed.snapshots[i].ID
 	if o.IsHostPath() || listed.snapshots[i].HostPath != "" && o.Version == 0 {
 		r.leaveOut(name, hostPathAdvice(m, cmp.Or(o.HostPath, listed.snapshots[i].HostPath)))
 		return nil
@@ -164,7 +155,7 @@ func (r *restoration) addMember(ctx context.Context, name, moment string) error 
 }
 
 // whyApart returns the reason why a volume of the same backup cannot be in one operation with the named volume, or "".
-func (r *restoration) whyApart(o *volumes.Use) string {
+func (r *restorePlanner) whyApart(o *volumes.Use) string {
 	u := r.volume
 	sharesService := slices.ContainsFunc(o.Users, func(s *api.Service) bool { return slices.Contains(u.Users, s) })
 	isConnected := sharesService || slices.Contains(volumes.BackupGroupOf(u), o) || len(u.Users)+len(o.Users) == 0
@@ -178,12 +169,12 @@ func (r *restoration) whyApart(o *volumes.Use) string {
 }
 
 // hostPathAdvice says how to get the files of a host path back.
-func hostPathAdvice(m restoreMember, hostPath string) string {
-	args := []string{m.source, m.plan.Target.URL}
-	if m.snapshot != "" {
-		args = append(args, "--backup", m.snapshot)
+func hostPathAdvice(m VolumeRestore, hostPath string) string {
+	args := []string{m.Source, m.Plan.Target.URL}
+	if m.Snapshot != "" {
+		args = append(args, "--backup", m.Snapshot)
 	}
-	if endpoint := m.plan.Target.S3Endpoint; endpoint != "" {
+	if endpoint := m.Plan.Target.S3Endpoint; endpoint != "" {
 		args = append(args, "--s3-endpoint", endpoint)
 	}
 	return fmt.Sprintf(`shoal never replaces a host path. On its node, run "shoal volume backup-extract %s --output %s.restored" as root, `+

@@ -131,11 +131,13 @@ func Undelete(ctx context.Context, c *control.Control, name string, r api.Undele
 		return api.Started{}, err
 	}
 	to := cmp.Or(r.To, entry.Volume)
-	if err := mayUndelete(ctx, c, entry, to, r.Force); err != nil {
+	oldNode, err := mayUndelete(ctx, c, entry, to, r.Force)
+	if err != nil {
 		return api.Started{}, err
 	}
 	started := api.Started{ID: api.NewID(), Volumes: []string{to}, Node: entry.Node}
-	err = update(ctx, c, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
+	started.Replacements = []api.VolumeReplacement{{Volume: to, With: "the data of " + entry.Name, OldNode: oldNode}}
+	err = updateOrRehearse(ctx, c, r.DryRun, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		u, err := toRestore(v, survey, to, r.Force)
 		if err != nil {
 			return nil, err
@@ -174,46 +176,43 @@ func Undelete(ctx context.Context, c *control.Control, name string, r api.Undele
 	return started, err
 }
 
-// mayUndelete returns an error if deleted data cannot be restored into the given volume.
-func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, to string, force bool) error {
+// mayUndelete returns an error if deleted data cannot be restored into the given volume. Otherwise it returns the name of
+// the node with the data that would be replaced, or "".
+func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, to string, force bool) (oldNode string, _ error) {
 	v := c.View()
 	survey := volumes.NewSurvey(v)
 	if to == entry.Name || strings.HasPrefix(to, api.TrashPrefix) {
-		return control.Invalid("--to %s: must be the name of a volume, not the name of data in the trash", to)
+		return "", control.Invalid("--to %s: must be the name of a volume, not the name of data in the trash", to)
 	}
 	u, err := toRestore(v, survey, to, force)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if err := refuseOtherTasks(survey, volumes.Group{u}, entry.NodeID); err != nil {
-		return err
+		return "", err
 	}
 	answers, err := inspect(ctx, c, []string{to, entry.Name}, false, entry.NodeID)
 	if err != nil {
-		return err
+		return "", err
 	}
 	found := answers[entry.NodeID].Volumes
-	for _, name := range []string{to, entry.Name} {
-		if others := found[name].Others; len(others) > 0 {
-			return refuse("volume %s is in use by container %s on node %s: stop it first", name, others[0], entry.Node)
-		}
-	}
-	switch {
+	err = cmp.Or(
+		checkReplaceable(to, entry.Node, found[to], "undelete to another name with --to and copy the files"),
+		checkReplaceable(entry.Name, entry.Node, found[entry.Name], ""),
+	)
+	oldNode = nodeWithOldData(survey, u, entry.NodeID, found[to])
+	switch split := splitWarning(u, entry); {
+	case err != nil:
+		return "", err
 	case survey.Mounted(entry.Name):
-		return refuse("a service mounts volume %s: remove that mount first", entry.Name)
-	case found[to].Mounted:
-		return refuse(isOnDisk+"undelete to another name with --to and copy the files, or unmount the disk", to, entry.Node)
-	case force:
-	case found[to].HasData:
-		return refuse(hasData, to, entry.Node)
-	case u.Created && u.Lost == "" && u.Home != entry.NodeID:
-		if split := splitWarning(u, entry); split != "" {
-			return refuse("volume %s has data on node %s: undelete to another name with --to, or add --force; "+
-				"the data is then kept under another name, and %s", to, survey.Nodes.Name(u.Home), split)
-		}
-		return refuse(hasData, to, survey.Nodes.Name(u.Home))
+		return "", refuse("a service mounts volume %s: remove that mount first", entry.Name)
+	case force || oldNode == "":
+		return oldNode, nil
+	case split != "" && !found[to].HasData:
+		return "", refuse("volume %s has data on node %s: undelete to another name with --to, or add --force; "+
+			"the data is then kept under another name, and %s", to, oldNode, split)
 	}
-	return nil
+	return "", refuse(hasData, to, oldNode)
 }
 
 // lostScheduleWarnings names the backup schedules that a volume had when its data went to the trash, and no longer has.

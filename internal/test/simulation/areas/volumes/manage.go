@@ -97,7 +97,7 @@ func removeFromTrash(r *play.Run, args story.Args) {
 
 // trashOf returns the names that "volume ls --trash" shows for a volume.
 func trashOf(r *play.Run, volume string) []string {
-	listed := r.Manager().Run(world.Command{Args: []string{"volume", "ls", "--trash", "--quiet"}, Timeout: commandTimeout, Quiet: true})
+	listed := r.Manager().Run(world.Command{Args: []string{"volume", "ls", "--trash", "--all", "--quiet"}, Timeout: commandTimeout, Quiet: true})
 	return slices.DeleteFunc(strings.Fields(listed.Stdout), func(name string) bool { return !strings.HasPrefix(name, api.TrashPrefix+volume+".") })
 }
 
