@@ -10,6 +10,7 @@ set -eu
 wanted='dockerd docker.io
 docker docker-cli docker.io
 docker-registry docker-registry
+docker-compose docker-compose
 nft nftables
 ip iproute2
 iptables iptables
