@@ -61,6 +61,9 @@ func New(dir string) *Store {
 	return s
 }
 
+// Dirs returns the directories in which the store keeps the files of containers.
+func (s *Store) Dirs() []string { return []string{s.dir, s.volumes, s.arrivals} }
+
 // Request describes the files that one mount of a container needs.
 type Request struct {
 	// Folder is the api.ProjectFolder. Mounts with the same folder share their files.
