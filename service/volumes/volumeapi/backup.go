@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/backuprules"
