@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -56,6 +57,7 @@ func Open(ctx context.Context, o backups.OpenOptions) (backups.Archive, error) {
 	}
 	a := &archive{store: store, catalog: catalog, at: o.Target, clusterID: o.ClusterID}
 	a.at.SSHHostKey = store.HostKey()
+	a.at.S3Region = store.Region()
 	return a, nil
 }
 
@@ -107,10 +109,11 @@ func (a *archive) repository(ctx context.Context, name string) (*backup.Reposito
 	return r, err
 }
 
-// eachRepository calls use for all repositories, including the catalog. An error does not keep it from the others.
+// eachRepository calls use for all repositories, including the catalog. An error does not keep it from the others. The
+// order is random, so that a limit for reading back does not always leave out the same repositories.
 func (a *archive) eachRepository(ctx context.Context, use func(name string, r *backup.Repository) error) error {
 	folders, failed := a.store.List(ctx, ".")
-	slices.SortFunc(folders, func(a, b target.Object) int { return strings.Compare(a.Name, b.Name) })
+	rand.Shuffle(len(folders), func(i, j int) { folders[i], folders[j] = folders[j], folders[i] })
 	for _, folder := range folders {
 		name, isFolder := strings.CutSuffix(folder.Name, "/")
 		if !isFolder || strings.HasPrefix(name, ".") {
@@ -192,38 +195,59 @@ func (a *archive) Has(ctx context.Context, name, snapshot string) (bool, error) 
 	return r.Has(ctx, snapshot)
 }
 
-func (a *archive) ReadBack(ctx context.Context, since, until time.Time, progress func(uint64)) (bytes uint64, damage, err error) {
-	err = a.eachRepository(ctx, func(_ string, r *backup.Repository) error {
-		before := bytes
-		read, err := r.ReadBack(ctx, since, until, func(s backup.Stats) { progress(before + uint64(s.Transferred)) })
-		bytes += uint64(read)
+func (a *archive) ReadBack(ctx context.Context, request backups.ReadBackRequest, progress func(uint64)) (done backups.ReadBackResult, _ error) {
+	ctx = target.WithLimit(ctx, int64(request.Rate))
+	err := a.eachRepository(ctx, func(_ string, r *backup.Repository) error {
+		before := done.Bytes
+		report := func(s backup.Stats) { progress(before + uint64(s.Transferred)) }
+		read, isPartial, err := r.ReadBack(ctx, request.Since, request.Until, request.MaxBytes-int64(before), report)
+		done.Bytes += uint64(read)
+		done.IsPartial = done.IsPartial || isPartial
 		if errors.Is(err, backup.ErrDamaged) {
-			damage, err = errors.Join(damage, err), nil
+			done.Damage = errors.Join(done.Damage, err)
+			return nil
 		}
 		return err
 	})
 	if errors.Is(err, backup.ErrDamaged) { // A repository cannot be opened.
-		return bytes, errors.Join(damage, err), nil
+		done.Damage = errors.Join(done.Damage, err)
+		return done, nil
 	}
-	return bytes, damage, err
+	return done, err
 }
 
 func (a *archive) Prune(ctx context.Context, remove []string, kept []backups.Backup) (freed uint64, _ error) {
+	// Another cluster may have saved or removed backups since the caller has listed them.
+	listed, damaged, err := a.List(ctx)
+	if err != nil {
+		return 0, err
+	}
+	var removed []backups.Backup
+	ids := slices.DeleteFunc(damaged, func(id string) bool { return !slices.Contains(remove, id) })
+	for _, b := range listed {
+		if slices.Contains(remove, b.ID) {
+			removed = append(removed, b)
+			ids = append(ids, b.ID)
+		} else {
+			kept = append(slices.Clip(kept), b)
+		}
+	}
 	// The backups go first, so that none ever refers to a snapshot that is gone.
-	if len(remove) > 0 {
-		done, err := a.catalog.Remove(ctx, remove, true)
+	if len(ids) > 0 {
+		done, err := a.catalog.Remove(ctx, ids, true)
 		freed = uint64(done.Freed)
-		if len(done.Snapshots) < len(remove) {
+		if len(done.Snapshots) < len(ids) {
 			return freed, err
 		}
 	}
-	needed := neededSnapshots(kept)
-	err := a.eachRepository(ctx, func(name string, r *backup.Repository) error {
+	needed, released := neededSnapshots(kept), neededSnapshots(removed)
+	delete(released, backup.ImagesName) // A backup in progress may reuse the snapshot of an image.
+	err = a.eachRepository(ctx, func(name string, r *backup.Repository) error {
 		if name == backup.CatalogName {
 			return nil
 		}
-		all, err := r.Snapshots(ctx)
-		unneeded := unneededAmong(all, needed[name], time.Now())
+		list, err := r.List(ctx)
+		unneeded := unneededAmong(list.DescribeAll(), needed[name], released[name], time.Now())
 		if err != nil || len(unneeded) == 0 {
 			return err
 		}
@@ -255,14 +279,14 @@ func neededSnapshots(all []backups.Backup) map[string][]string {
 const unfinishedFor = 24 * time.Hour
 
 // unneededAmong returns the snapshots that no backup refers to. It spares those that may be part of a newer backup,
-// because a former leader can still be pruning while its successor saves.
-func unneededAmong(all []backup.Snapshot, needed []string, now time.Time) (ids []string) {
-	isSuperseded := false
+// because another cluster or a newer leader may be saving. released has the snapshots of the removed backups.
+func unneededAmong(all []api.VolumeSnapshot, needed, released []string, now time.Time) (ids []string) {
+	isSuperseded := map[string]bool{}
 	for _, s := range slices.Backward(all) {
 		switch {
 		case slices.Contains(needed, s.ID):
-			isSuperseded = true
-		case isSuperseded || now.Sub(s.Time) > unfinishedFor:
+			isSuperseded[s.History] = true
+		case isSuperseded[s.History] || slices.Contains(released, s.ID) || now.Sub(s.At) > unfinishedFor:
 			ids = append(ids, s.ID)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/internal/test/simulation/outside"
@@ -62,9 +64,16 @@ func TestArchive(t *testing.T) {
 	pack, err := os.ReadFile(packs[0])
 	must(t, err)
 	pack[len(pack)/2]++
+	for limit, isPartial := range map[int64]bool{3 << 20: true, 13 << 20: false} {
+		done, err := a.ReadBack(ctx, backups.ReadBackRequest{Until: time.Now(), MaxBytes: limit}, func(uint64) {})
+		must(t, err)
+		if done.Bytes == 0 || int64(done.Bytes) > limit || done.IsPartial != isPartial {
+			t.Errorf("with a limit of %d bytes, reading back returns %+v", limit, done)
+		}
+	}
 	must(t, os.WriteFile(packs[0], pack, 0o600))
-	if _, damage, err := a.ReadBack(ctx, time.Time{}, time.Now(), func(uint64) {}); damage == nil || err != nil {
-		t.Fatalf("reading back found the damage %v, with the error %v", damage, err)
+	if done, err := a.ReadBack(ctx, backups.ReadBackRequest{Until: time.Now(), MaxBytes: 1 << 30}, func(uint64) {}); done.Damage == nil || err != nil {
+		t.Fatalf("reading back found the damage %v, with the error %v", done.Damage, err)
 	}
 
 	second := save()
@@ -103,5 +112,18 @@ func TestPruneFindsTheRepositoriesOfVolumesInS3(t *testing.T) {
 		if has, err := a.Has(ctx, "db", b.Data[0].Snapshot); err != nil || has != (i == 1) {
 			t.Errorf("the snapshot of backup %s exists: %t, with the error %v", b.ID, has, err)
 		}
+	}
+}
+
+func TestPruneSparesTheBackupInProgressOfAnotherCluster(t *testing.T) {
+	now := time.Now()
+	all := []api.VolumeSnapshot{
+		{ID: "removed", History: "other", At: now},
+		{ID: "in progress", History: "other", At: now},
+		{ID: "failed", History: "own", At: now},
+		{ID: "kept", History: "own", At: now},
+	}
+	if diff := cmp.Diff([]string{"failed", "removed"}, unneededAmong(all, []string{"kept"}, []string{"removed"}, now)); diff != "" {
+		t.Errorf("unneeded snapshots (-want +got):\n%s", diff)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/backup"
 	"shoal/cluster/endpoint"
+	"shoal/cluster/store"
 	"shoal/internal/archive"
 	"shoal/service/backups"
 	"shoal/service/control/feature"
@@ -64,7 +65,11 @@ func (s *server) restoreBackup(w http.ResponseWriter, r *request) error {
 // restoreCluster restores a full backup, with this machine as the manager. It returns once the cluster runs. The leader
 // then restores the data, and starts the services.
 func (s *server) restoreCluster(r *request, in feature.Input[endpoint.RestoreParams, api.RestoreRequest]) (api.RestoreStatus, error) {
-	if s.inSwarm() {
+	if c := s.node.Control(); c != nil {
+		if err := backups.CheckEmpty(c.View()); err != nil {
+			return api.RestoreStatus{}, err
+		}
+	} else if s.inSwarm() {
 		return api.RestoreStatus{}, errdefs.ErrFailedPrecondition.WithMessage(backup.NotHere)
 	}
 	at := backup.Addresses{Listen: in.Params.ListenAddr, Advertise: in.Params.AdvertiseAddr, DataPath: in.Params.DataPathAddr}
@@ -82,6 +87,10 @@ func (s *server) restoreCluster(r *request, in feature.Input[endpoint.RestorePar
 }
 
 // listFullBackups lists the backups at a target. It needs no cluster, so that a user can choose a backup to restore.
-func listFullBackups(r *request, in feature.Body[api.FullBackupAccess]) ([]api.FullBackup, error) {
-	return backups.List(r.Context(), archive.Open, in.Body)
+func (s *server) listFullBackups(r *request, in feature.Body[api.FullBackupAccess]) ([]api.FullBackup, error) {
+	var v *store.View
+	if c := s.node.Replica(); c != nil {
+		v = c.View()
+	}
+	return backups.List(r.Context(), archive.Open, in.Body, v)
 }

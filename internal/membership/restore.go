@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -28,7 +30,8 @@ import (
 
 // Restore makes this node replace the manager that saved a backup. The node takes over that manager's node
 // ID, which the other nodes of the cluster know, and continues from the backup's state as the only manager.
-// Unless force is set, Restore fails if the original cluster still has a leader.
+// Unless force is set, Restore fails if the original cluster still has a leader. The node must be in no cluster, or
+// alone in an empty one.
 func (n *Node) Restore(ctx context.Context, at backup.Addresses, force bool, r io.Reader) (backup.Header, error) {
 	var from backup.Header
 	err := backup.Read(r, func(h backup.Header, r io.Reader) error {
@@ -52,31 +55,26 @@ func (l *nodeLoop) restore(
 	ctx context.Context, at backup.Addresses, force bool, from backup.Header, state *store.Store, rest *bufio.Reader,
 ) error {
 	if r, _ := l.Current(); r != nil {
-		return errRestoreInto
-	}
-	var was api.UnderlayPeer
-	var network api.Underlay
-	if n, ok := state.View().Nodes.Get(from.Manager.NodeID); ok && state.View().Cluster() != nil {
-		if was, ok = n.UnderlayPeer(); ok {
-			network = state.View().Cluster().Underlay
+		var err error
+		if at, err = l.leaveEmptyCluster(ctx, r.Parts(), at, force, from, state); err != nil {
+			return err
 		}
+		force = true // The old managers have just been asked.
 	}
-	id, err := l.firstAddresses(ctx, network, was.Addr, at.Listen, at.Advertise, at.DataPath)
+	network, inside := savedUnderlay(state.View(), from)
+	id, err := l.firstAddresses(ctx, network, inside, at.Listen, at.Advertise, at.DataPath)
 	if err != nil {
 		return err
 	}
 	if err := portFree(l.machine.Network, id.ListenAddr); err != nil {
 		return err
 	}
-	id.NodeID, id.Forced, id.Restored = from.Manager.NodeID, true, true
-	bundle, err := l.certify(ctx, &id, state)
+	bundle, err := l.admitRestored(ctx, &id, force, from, state)
 	if err != nil {
-		return fmt.Errorf("issue a certificate for the restored manager: %w", err)
+		return err
 	}
-	if !force {
-		if err := checkLost(ctx, l.machine.Network, id, bundle, state.View()); err != nil {
-			return err
-		}
+	if err := beginHistory(ctx, state, from.Saved); err != nil {
+		return err
 	}
 	if err := forgetPublicAddr(ctx, state, id.NodeID); err != nil {
 		return err
@@ -97,6 +95,43 @@ func (l *nodeLoop) restore(
 		return err
 	}
 	return r.waitForOwnSession(ctx)
+}
+
+// savedUnderlay returns the WireGuard network of the manager that saved a backup, if any, and its IP address there.
+func savedUnderlay(v *store.View, from backup.Header) (api.Underlay, netip.Addr) {
+	if n, ok := v.Nodes.Get(from.Manager.NodeID); ok && v.Cluster() != nil {
+		if peer, ok := n.UnderlayPeer(); ok {
+			return v.Cluster().Underlay, peer.Addr
+		}
+	}
+	return api.Underlay{}, netip.Addr{}
+}
+
+// admitRestored gives this node the identity of the manager that saved a backup. Without force, that cluster must be lost.
+func (l *nodeLoop) admitRestored(ctx context.Context, id *Identity, force bool, from backup.Header, state *store.Store) (ca.Bundle, error) {
+	id.NodeID, id.Forced, id.Restored = from.Manager.NodeID, true, true
+	bundle, err := l.certify(ctx, id, state)
+	if err != nil {
+		return bundle, fmt.Errorf("issue a certificate for the restored manager: %w", err)
+	}
+	if force {
+		return bundle, nil
+	}
+	return bundle, checkLost(ctx, l.machine.Network, *id, bundle, state.View())
+}
+
+// beginHistory separates the backups of a restored cluster from those of the original, which may still be running.
+func beginHistory(ctx context.Context, state *store.Store, saved time.Time) error {
+	at := time.Now().UTC()
+	if at.Before(saved) {
+		// This machine's clock is behind. The fraction of a second keeps two such restores apart.
+		at = saved.UTC().Add(time.Duration(at.Nanosecond()))
+	}
+	return state.Update(ctx, func(tx *store.Tx) error {
+		c := tx.Cluster().CloneForSystemUpdate()
+		c.RestoredAt = append(slices.Clip(c.RestoredAt), at)
+		return tx.Put(c)
+	})
 }
 
 // forgetPublicAddr removes the public IP address of the machine that the restored manager replaces.

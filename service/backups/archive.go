@@ -4,7 +4,6 @@ package backups
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -14,6 +13,8 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/backup"
+	"shoal/cluster/lib/backuprules"
+	"shoal/cluster/store"
 	"shoal/service/control"
 )
 
@@ -34,11 +35,28 @@ type Archive interface {
 	Images(ctx context.Context) (map[string]api.VolumeSnapshot, error)
 	// Has reports whether the archive has a snapshot of a volume.
 	Has(ctx context.Context, name, snapshot string) (bool, error)
-	// ReadBack verifies the part of the archive whose turn has come between two times. A zero since selects everything.
-	ReadBack(ctx context.Context, since, until time.Time, progress func(bytes uint64)) (bytes uint64, damage, err error)
+	// ReadBack verifies a part of the archive.
+	ReadBack(ctx context.Context, r ReadBackRequest, progress func(bytes uint64)) (ReadBackResult, error)
 	// Prune removes backups, and then all snapshots that the kept backups do not refer to.
 	Prune(ctx context.Context, remove []string, kept []Backup) (freed uint64, err error)
 	Close() error
+}
+
+// ReadBackRequest selects the part of an archive whose turn has come between two times. A zero Since selects everything.
+type ReadBackRequest struct {
+	Since, Until time.Time
+	// MaxBytes reduces a larger part to a random sample.
+	MaxBytes int64
+	// Rate is the maximum transfer rate in bytes per second, or 0.
+	Rate uint64
+}
+
+// ReadBackResult says what was read back.
+type ReadBackResult struct {
+	Bytes uint64
+	// IsPartial is true if MaxBytes has left something out.
+	IsPartial bool
+	Damage    error
 }
 
 // OpenOptions say how an Archive is opened.
@@ -59,6 +77,10 @@ type Backup struct {
 	Stacks []string `json:",omitempty"`
 	Data   []Data   `json:",omitempty"`
 	Images []Image  `json:",omitempty"`
+	// RestoredAt is api.Cluster.RestoredAt. Together with the cluster's ID, it identifies the backup's history.
+	RestoredAt []time.Time `json:",omitempty"`
+	// Every is the interval of the target's schedule, or 0.
+	Every time.Duration `json:",omitempty"`
 	// Absent names the data that should be in the backup, but of which no backup has a snapshot.
 	Absent []string `json:",omitempty"`
 	// Missing is api.FullBackup.Missing.
@@ -85,6 +107,10 @@ type Data struct {
 	// IsEarlier is true for a snapshot of an earlier backup, which takes the place of one that has failed.
 	IsEarlier bool `json:",omitempty"`
 	MayShrink bool `json:",omitempty"`
+	// Origin and Emptied are as in shrink.Sample. StartedOverAt is the time of the first backup after one of them changed.
+	Origin        string    `json:",omitempty"`
+	Emptied       string    `json:",omitempty"`
+	StartedOverAt time.Time `json:",omitzero"`
 }
 
 // Image is the snapshot of an image.
@@ -99,12 +125,18 @@ func (b Backup) At() time.Time { return b.Header.Saved }
 
 func (b Backup) isComplete() bool { return len(b.Missing) == 0 }
 
-func (b Backup) isConsistent() bool { return b.isComplete() && !b.IsOvertaken }
+func (b Backup) quality() backuprules.Quality {
+	switch {
+	case !b.isComplete():
+		return backuprules.Incomplete
+	case b.IsOvertaken:
+		return backuprules.Overtaken
+	}
+	return backuprules.Consistent
+}
 
 // canReplace reports whether a backup is at least as good as an older one.
-func (b Backup) canReplace(older Backup) bool {
-	return b.isConsistent() || !older.isComplete() || b.isComplete() && older.IsOvertaken
-}
+func (b Backup) canReplace(older Backup) bool { return b.quality() <= older.quality() }
 
 func (b Backup) data(name string) (Data, bool) {
 	if i := slices.IndexFunc(b.Data, func(d Data) bool { return d.Name == name }); i >= 0 {
@@ -113,9 +145,14 @@ func (b Backup) data(name string) (Data, bool) {
 	return Data{}, false
 }
 
-func (b Backup) summary() api.FullBackup {
+// summary describes a backup to the clients of the cluster with the history own.
+func (b Backup) summary(own backuprules.History) api.FullBackup {
 	s := api.FullBackup{ID: b.ID, At: b.At(), Stacks: b.Stacks, Volumes: len(b.Data), Images: len(b.Images), Added: b.Added, Missing: b.Missing}
 	s.Bytes = b.StateBytes + dataBytes(b.Data) + imageBytes(b.Images)
+	s.History = b.history().Name()
+	s.RestoredAt = b.history().Began()
+	s.Manager = b.Header.Manager.Hostname
+	s.Own = own.Includes(b.forRules())
 	return s
 }
 
@@ -133,8 +170,8 @@ func imageBytes(all []Image) (bytes uint64) {
 	return bytes
 }
 
-// List returns the backups at a target, oldest first.
-func List(ctx context.Context, open Opener, access api.FullBackupAccess) ([]api.FullBackup, error) {
+// List returns the backups at a target, oldest first. v is the cluster's state, or nil if this node does not have it.
+func List(ctx context.Context, open Opener, access api.FullBackupAccess, v *store.View) ([]api.FullBackup, error) {
 	archive, err := openForRequest(ctx, open, OpenOptions{FullBackupAccess: access})
 	if err != nil {
 		return nil, err
@@ -142,8 +179,9 @@ func List(ctx context.Context, open Opener, access api.FullBackupAccess) ([]api.
 	defer archive.Close()
 	all, damaged, err := archive.List(ctx)
 	list := []api.FullBackup{}
+	own := ownHistory(v, all)
 	for _, b := range all {
-		list = append(list, b.summary())
+		list = append(list, b.summary(own))
 	}
 	for _, id := range damaged {
 		list = append(list, api.FullBackup{ID: id, Missing: []string{"the description of the backup is damaged"}})
@@ -185,34 +223,3 @@ func refusal(err error) error {
 }
 
 func refuse(format string, args ...any) error { return refusal(fmt.Errorf(format, args...)) }
-
-const timeFormat = time.DateTime + " MST"
-
-// choose returns the backup that a request asks for. warnings name newer backups that cannot be read.
-func choose(ctx context.Context, archive Archive, r api.RestoreRequest) (_ Backup, warnings []string, _ error) {
-	all, damaged, err := archive.List(ctx)
-	if err != nil {
-		return Backup{}, nil, err
-	}
-	for _, id := range damaged {
-		if id == r.Backup {
-			return Backup{}, nil, fmt.Errorf("backup %s is damaged: choose another one with --at", id)
-		}
-		warnings = append(warnings, fmt.Sprintf("backup %s is damaged, and may be newer than the restored one", id))
-	}
-	for _, b := range slices.Backward(all) {
-		// A time that a user has copied from the list has no fractions of a second.
-		if b.ID == r.Backup || r.Backup == "" && (r.At.IsZero() || !b.At().Truncate(time.Second).After(r.At)) {
-			return b, warnings, nil
-		}
-	}
-	switch {
-	case len(all) == 0:
-		err = errors.New(r.Target.URL + " has no backup that is finished and readable")
-	case r.Backup != "":
-		err = fmt.Errorf(`%s has no backup %q: see "shoal backup ls %[1]s"`, r.Target.URL, r.Backup)
-	default:
-		err = fmt.Errorf("--at %s: the oldest backup is of %s", r.At.UTC().Format(timeFormat), all[0].At().UTC().Format(timeFormat))
-	}
-	return Backup{}, nil, err
-}

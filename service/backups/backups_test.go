@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/backuprules"
 	"shoal/service/records/releases"
 )
 
@@ -26,7 +27,7 @@ func backupAt(t *testing.T, at string, missing ...string) Backup {
 }
 
 func keptIDs(all []Backup, keep api.Retention) (ids []string) {
-	for _, b := range selectBackups(all, keep, all[len(all)-1].At()).kept {
+	for _, b := range selectBackups(all, backuprules.Policy{Keep: keep, Now: all[len(all)-1].At()}).kept {
 		ids = append(ids, b.ID)
 	}
 	return ids

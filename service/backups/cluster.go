@@ -20,7 +20,7 @@ import (
 	"shoal/service/volumes/volumeapi"
 )
 
-// Machine is a server that is in no cluster.
+// Machine is a server that is in no cluster, or alone in an empty one.
 type Machine struct {
 	// CheckSpace returns an error unless there is room for more bytes at each host path. The path "" stands for the
 	// engine's volumes and images.
@@ -44,7 +44,7 @@ func RestoreCluster(ctx context.Context, open Opener, r api.RestoreRequest, m Ma
 		return status, err
 	}
 	defer archive.Close()
-	b, notes, err := choose(ctx, archive, r)
+	b, notes, err := choose(ctx, archive, r, nil)
 	if err == nil {
 		err = m.CheckSpace(ctx, b.spaceNeeded())
 	}
@@ -111,7 +111,7 @@ func prepareState(ctx context.Context, state *store.Store, restore *api.Restore,
 	for t := range v.FullBackupTargets.All() {
 		t = resumedTarget(t, restore.Request.FullBackupAccess, repository, b)
 		if t.Plan.Every > 0 {
-			restore.Status.Notes = append(restore.Status.Notes, fmt.Sprintf("the scheduled backups to %s continue from this server; "+
+			restore.Status.Notes = append(restore.Status.Notes, fmt.Sprintf("the scheduled backups to %s continue from this server, as a history of their own; "+
 				`if this is a rehearsal, run "shoal backup save --all --every 0 %[1]s"`, t.Plan.Target.URL))
 		}
 		put(t)
@@ -143,7 +143,7 @@ func dropTask(tx *store.Tx, id string) error {
 // before its own end.
 func resumedTarget(t *api.FullBackupTarget, access api.FullBackupAccess, repository string, b Backup) *api.FullBackupTarget {
 	if t.Repository == repository && t.Run != nil {
-		t = withOutcome(t, api.FullBackupOutcome{RunID: t.Run.ID, At: b.At(), Backup: new(b.summary())}, &b)
+		t = withOutcome(t, api.FullBackupOutcome{RunID: t.Run.ID, At: b.At(), Backup: new(b.summary(b.history()))}, &b)
 		if t.Plan.FullBackupAccess = access; t.Plan.Every == 0 {
 			t.Plan = unscheduled(t.Plan)
 		}
@@ -176,8 +176,12 @@ func repeatClusterRestore(
 		status.Notes = append(slices.Clip(status.Notes), "this restore had already ended, so nothing was restored again")
 		return status, nil
 	}
-	return api.RestoreStatus{}, refuse("this server is already in a cluster: restore one stack into it with --stack NAME, " +
-		"or restore everything on a server that is in no cluster")
+	if err := CheckEmpty(c.View()); err != nil {
+		return api.RestoreStatus{}, err
+	}
+	// Only the node itself can replace its cluster, so the client has to send the request to another endpoint.
+	return api.RestoreStatus{}, refusal(api.WithCode(errors.New("this server is already in a cluster, which is empty: "+
+		`upgrade the client, or run "shoal swarm leave --force" first`), api.ReasonClusterEmpty))
 }
 
 // restoreAwaited restores the built images, and the volumes that wait for their data. One failure does not stop the rest.

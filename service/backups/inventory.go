@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 	"shoal/service/volumes"
 	"shoal/service/volumes/volumeapi"
 )
@@ -26,6 +27,7 @@ func takeInventory(survey *volumes.Survey) (found inventory) {
 	for _, u := range survey.Volumes {
 		switch {
 		case u.Settings().NoBackup, u.State == api.VolumeRemoving:
+		case len(u.Users) > 0 && countIf(slices.Values(u.Users), isRehearsal) == len(u.Users):
 		case u.State == api.VolumeShared && u.IsHostPath():
 		case u.State == api.VolumeShared:
 			found.warn("volume "+u.Name, "its driver decides where the data is stored")
@@ -40,11 +42,17 @@ func takeInventory(survey *volumes.Survey) (found inventory) {
 		found.warnings = append(found.warnings, survey.FileWarnings(survey.Volume(name))...)
 	}
 	for _, data := range volumeapi.Unprotected(survey.View()) {
+		if s, ok := survey.View().Services.One(store.ByName, data.Service); ok && isRehearsal(s) {
+			continue
+		}
 		for _, hidden := range data.ImageVolumes {
 			found.warnings = append(found.warnings, fmt.Sprintf("service %s: %s, so that data is not in the backup", data.Service, hidden))
 		}
 	}
 	for s := range survey.View().Services.All() {
+		if isRehearsal(s) {
+			continue
+		}
 		found.addVolumesWithoutHome(survey, s)
 		found.addPathsWithoutHome(survey, s)
 	}

@@ -101,7 +101,7 @@ func begin(
 	if err != nil {
 		return api.RestoreStatus{}, err
 	}
-	b, notes, err := choose(ctx, archive, r)
+	b, notes, err := choose(ctx, archive, r, c.View())
 	if err == nil {
 		err = check(archive, b)
 	}
@@ -206,7 +206,7 @@ func (r *restorer) openArchive(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.backup, _, err = choose(ctx, archive, r.request); err != nil {
+	if r.backup, _, err = choose(ctx, archive, r.request, r.View()); err != nil {
 		return errors.Join(err, archive.Close())
 	}
 	r.archive = archive

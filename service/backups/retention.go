@@ -1,11 +1,13 @@
 package backups
 
 import (
-	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/backuprules"
+	"shoal/cluster/lib/shrink"
 )
 
 // selection is what a retention does to the backups of an archive.
@@ -16,25 +18,15 @@ type selection struct {
 	shrunk []string
 }
 
-// selectBackups applies a retention to backups, which are sorted with the oldest first. It selects among the complete
-// backups, and again among all. So an incomplete backup never pushes out a complete one, and incomplete ones do not pile up.
-// The same holds for backups that a deployment has overtaken.
-func selectBackups(all []Backup, keep api.Retention, now time.Time) (s selection) {
-	isKept := map[string]bool{}
-	markTiers(isKept, all, keep)
-	markTiers(isKept, slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !b.isComplete() }), keep)
-	markTiers(isKept, slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !b.isConsistent() }), keep)
-	for i := 1; i < len(all); i++ {
-		if now.Sub(all[i-1].At()) > api.DefaultTrashTime && now.Sub(all[i].At()) > api.DefaultTrashTime {
-			continue
-		}
-		for _, name := range shrunkBetween(all[i-1], all[i]) {
-			isKept[all[i-1].ID] = true
-			if hasNotGrownBack(name, all[i-1], all[len(all)-1]) && !slices.Contains(s.shrunk, name) {
-				s.shrunk = append(s.shrunk, name)
-			}
-		}
+// selectBackups applies a policy to backups, which are sorted with the oldest first.
+func selectBackups(all []Backup, p backuprules.Policy) selection {
+	isHeld, shrunk := findHolds(ownedBy(p.History, all), p.Now)
+	described := forRules(all)
+	for i := range described {
+		described[i].IsHeld = isHeld[described[i].ID]
 	}
+	s := selection{shrunk: shrunk}
+	isKept := p.Kept(described)
 	for _, b := range all {
 		if isKept[b.ID] {
 			s.kept = append(s.kept, b)
@@ -45,42 +37,63 @@ func selectBackups(all []Backup, keep api.Retention, now time.Time) (s selection
 	return s
 }
 
-// markTiers marks the newest backup, and the last backup of each of the most recent periods that have one. Periods are in UTC.
-func markTiers(isKept map[string]bool, all []Backup, keep api.Retention) {
-	formatted := func(layout string) func(Backup) string {
-		return func(b Backup) string { return b.At().UTC().Format(layout) }
+// savedData is the snapshot of a volume together with its backup.
+type savedData struct {
+	Data
+	in *Backup
+}
+
+func (d Data) sample() shrink.Sample {
+	return shrink.Sample{Size: d.Size, Origin: d.Origin, Emptied: d.Emptied}
+}
+
+// findHolds returns the IDs of the backups after which a volume has recently shrunk or started over, and the names of the
+// volumes that are still far smaller.
+func findHolds(all []Backup, now time.Time) (isHeld map[string]bool, shrunk []string) {
+	saved := map[string][]savedData{}
+	samples := map[string][]shrink.Sample{}
+	for i, b := range all {
+		for _, d := range b.Data {
+			saved[d.Name] = append(saved[d.Name], savedData{Data: d, in: &all[i]})
+			samples[d.Name] = append(samples[d.Name], d.sample())
+		}
 	}
-	tiers := []struct {
-		count  int
-		period func(Backup) string
-	}{
-		{max(keep.Last, 1), func(b Backup) string { return b.ID }},
-		{keep.Hourly, formatted("2006-01-02 15")},
-		{keep.Daily, formatted(time.DateOnly)},
-		{keep.Weekly, func(b Backup) string { return fmt.Sprint(b.At().UTC().ISOWeek()) }},
-		{keep.Monthly, formatted("2006-01")},
-		{keep.Yearly, formatted("2006")},
-	}
-	for _, tier := range tiers {
-		seen := map[string]bool{}
-		for _, b := range slices.Backward(all) {
-			if period := tier.period(b); !seen[period] && len(seen) < tier.count {
-				seen[period], isKept[b.ID] = true, true
+	isHeld = map[string]bool{}
+	for _, name := range slices.Sorted(maps.Keys(saved)) {
+		for _, drop := range shrink.Find(samples[name]) {
+			large, small := saved[name][drop.Large], saved[name][drop.Small]
+			if !isHolding(large, small, now) {
+				continue
+			}
+			isHeld[large.in.ID] = true
+			if latest, ok := all[len(all)-1].data(name); ok && !latest.MayShrink && latest.Size.IsFarSmallerThan(large.Size) {
+				shrunk = append(shrunk, name)
 			}
 		}
 	}
+	return isHeld, slices.Compact(shrunk)
 }
 
-// shrunkBetween returns the names of the data that is far smaller in a backup than in an earlier one.
-func shrunkBetween(earlier, later Backup) (names []string) {
-	for _, d := range later.Data {
-		if was, ok := earlier.data(d.Name); ok && !d.MayShrink && d.Size.IsFarSmallerThan(was.Size) {
-			names = append(names, d.Name)
+// isHolding reports whether the drop between two snapshots is recent enough to keep the earlier one.
+func isHolding(large, small savedData, now time.Time) bool {
+	noticed := small.StartedOverAt
+	if small.Size.IsFarSmallerThan(large.Size) {
+		noticed = small.in.At()
+	}
+	return !small.MayShrink && min(now.Sub(noticed), now.Sub(large.in.At())) <= api.DefaultTrashTime
+}
+
+// startedOverAt returns Data.StartedOverAt for a new snapshot.
+func startedOverAt(d Data, earlier []Backup) time.Time {
+	for _, b := range slices.Backward(earlier) {
+		was, ok := b.data(d.Name)
+		switch {
+		case !ok:
+		case d.sample().HasStartedOver(was.sample()):
+			return d.At
+		default:
+			return was.StartedOverAt
 		}
 	}
-	return names
-}
-
-func hasNotGrownBack(name string, large, latest Backup) bool {
-	return slices.Contains(shrunkBetween(large, latest), name)
+	return time.Time{}
 }

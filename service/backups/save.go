@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/backuprules"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/release"
 	"shoal/cluster/store"
@@ -24,7 +26,13 @@ func (l leader) backUp(ctx context.Context, targetID, runID string) error {
 	if !exists || t.Run == nil || t.Run.ID != runID {
 		return nil
 	}
-	s := &saver{leader: l, request: t.Run.Request, activity: activityOf(l.Control, runID)}
+	s := &saver{
+		leader:          l,
+		activity:        activityOf(l.Control, runID),
+		request:         t.Run.Request,
+		every:           cmp.Or(t.Run.Request.Every, t.Plan.Every),
+		hasExplicitKeep: t.Run.HasExplicitKeep,
+	}
 	s.outcome.RunID = runID
 	if err := s.run(ctx, t.Repository); err != nil {
 		s.outcome.Error = bounded([]string{err.Error()})[0]
@@ -32,7 +40,7 @@ func (l leader) backUp(ctx context.Context, targetID, runID string) error {
 	if ctx.Err() != nil {
 		return nil // The next leader repeats the backup, unless it was canceled.
 	}
-	s.outcome.At, s.outcome.Warnings = l.Now().UTC(), bounded(s.outcome.Warnings)
+	s.outcome.At, s.outcome.Warnings = l.Now().UTC(), bounded(slices.Concat(s.removedEarly, s.outcome.Warnings))
 	s.report(t.Plan.Target.URL)
 	return l.Store.Update(ctx, func(tx *store.Tx) error {
 		t, exists := tx.FullBackupTargets.Get(targetID)
@@ -53,14 +61,20 @@ type saver struct {
 	leader
 	*activity
 	request api.FullBackupRequest
-	archive Archive
-	// earlier has the backups from before this one, and damaged the IDs of those that cannot be read.
+	// every is the interval of the target's schedule, or 0.
+	every           time.Duration
+	hasExplicitKeep bool
+	archive         Archive
+	history         backuprules.History
+	// earlier has the backups from before this one, of all histories, and damaged the IDs of those that cannot be read.
 	earlier []Backup
 	damaged []string
 	// isFull is set once the target has refused data, probably because it is full.
-	isFull  bool
-	saved   *Backup
-	outcome api.FullBackupOutcome
+	isFull bool
+	// removedEarly has warnings about backups that were removed for that reason.
+	removedEarly []string
+	saved        *Backup
+	outcome      api.FullBackupOutcome
 }
 
 func (s *saver) report(target string) {
@@ -92,34 +106,50 @@ func (s *saver) run(ctx context.Context, repository string) (err error) {
 	for _, id := range s.damaged {
 		s.noteDamage(fmt.Errorf("the description of backup %s is damaged", id))
 	}
-	if n := len(s.earlier); n > 0 && !s.request.Verify {
-		if err := s.readBack(ctx, s.earlier[n-1].At()); err != nil {
-			return err
-		}
+	s.history = ownHistory(s.View(), s.earlier)
+	if len(s.earlier) > 0 && !s.request.Verify {
+		s.readBack(ctx, s.lastOwn().At())
 	}
 	if err := s.saveWithRoom(ctx); err != nil {
 		return err
 	}
-	if s.request.Verify {
-		if err := s.readBack(ctx, time.Time{}); err != nil {
-			s.noteDamage(err)
-		}
+	if s.request.Verify && !s.readBackAll(ctx) {
+		s.noteDamage(errors.New("read backups back: " + s.outcome.ReadBackProblem))
 	}
 	s.prune(ctx)
 	return nil
 }
 
-func (s *saver) readBack(ctx context.Context, since time.Time) error {
-	bytes, damage, err := s.archive.ReadBack(ctx, since, s.Now(), s.step("reading backups back", 0))
-	s.outcome.ReadBack += bytes
-	if damage != nil {
-		s.noteDamage(damage)
+// lastOwn returns the previous backup in the cluster's history, or the zero value.
+func (s *saver) lastOwn() Backup {
+	if own := ownedBy(s.history, s.earlier); len(own) > 0 {
+		return own[len(own)-1]
+	}
+	return Backup{}
+}
+
+// readBack verifies the part of the target whose turn has come since a time, and reports whether it has read all of that
+// part. A failure is only recorded: a target that refuses downloads may still accept the new backup.
+func (s *saver) readBack(ctx context.Context, since time.Time) bool {
+	r := ReadBackRequest{Since: since, Until: s.Now(), MaxBytes: math.MaxInt64, Rate: s.request.Limit}
+	if limit := s.request.ReadBackLimit; limit != nil && *limit >= 0 && !s.request.Verify {
+		r.MaxBytes = *limit - int64(s.outcome.ReadBack)
+	}
+	if r.MaxBytes <= 0 {
+		return false
+	}
+	done, err := s.archive.ReadBack(ctx, r, s.step("reading backups back", 0))
+	s.outcome.ReadBack += done.Bytes
+	if done.Damage != nil {
+		s.noteDamage(done.Damage)
 	}
 	if err != nil {
-		return fmt.Errorf("read backups back: %w", err)
+		s.outcome.ReadBackProblem = bounded([]string{err.Error()})[0]
 	}
-	return nil
+	return err == nil && !done.IsPartial
 }
+
+func (s *saver) readBackAll(ctx context.Context) bool { return s.readBack(ctx, time.Time{}) }
 
 func (s *saver) noteDamage(err error) {
 	s.outcome.Damage = cmp.Or(s.outcome.Damage, bounded([]string{err.Error()})[0])
@@ -127,33 +157,28 @@ func (s *saver) noteDamage(err error) {
 
 // saveWithRoom saves the backup. If the target is full, it removes what the retention no longer keeps, and tries again.
 func (s *saver) saveWithRoom(ctx context.Context) error {
-	b, v, err := s.collect(ctx)
-	if s.isFull && s.makeRoom(ctx) {
-		b, v, err = s.collect(ctx)
+	for {
+		b, v, err := s.collect(ctx)
+		if s.isFull && s.makeRoom(ctx) {
+			continue
+		}
+		if err == nil {
+			err = s.commit(ctx, b, v)
+		}
+		if !s.isFull && api.ReasonOf(err).Code == api.ReasonTargetFull {
+			s.isFull = true
+			if s.makeRoom(ctx) {
+				continue
+			}
+		}
+		switch {
+		case s.isFull && err == nil:
+			s.outcome.Warnings = append(s.outcome.Warnings, s.adviceForFullTarget())
+		case s.isFull:
+			return fmt.Errorf("%w; %s", err, s.adviceForFullTarget())
+		}
+		return err
 	}
-	if err == nil {
-		err = s.commit(ctx, b, v)
-	}
-	const advice = "if the target is full, free space there, or repeat the backup with lower --keep flags"
-	switch {
-	case s.isFull && err == nil:
-		s.outcome.Warnings = append(s.outcome.Warnings, advice)
-	case s.isFull || api.ReasonOf(err).Code == api.ReasonTargetFull:
-		return fmt.Errorf("%w; %s", err, advice)
-	}
-	return err
-}
-
-// makeRoom applies the retention without a new backup, and reports whether that has freed space. No new backup replaces
-// the removed ones, so everything is read back first.
-func (s *saver) makeRoom(ctx context.Context) bool {
-	chosen := selectBackups(s.earlier, s.request.Keep, s.Now())
-	if len(chosen.remove) == 0 || s.readBack(ctx, time.Time{}) != nil || s.outcome.Damage != "" {
-		return false
-	}
-	s.remove(ctx, chosen.remove, chosen.kept)
-	s.earlier = chosen.kept
-	return s.outcome.Freed > 0
 }
 
 // maxRounds is how often the data is saved if services keep changing meanwhile.
@@ -184,22 +209,34 @@ func (s *saver) collect(ctx context.Context) (b Backup, v *store.View, err error
 	}
 }
 
+// isRehearsal reports whether a service belongs to the temporary copy of a verification, which no backup needs.
+func isRehearsal(s *api.Service) bool { return s.Spec.Labels[api.VerificationLabel] != "" }
+
 func revisionsOf(v *store.View) map[string]string {
 	revisions := map[string]string{}
 	for s := range v.Services.All() {
-		revisions[s.ID] = s.Revision
+		if !isRehearsal(s) {
+			revisions[s.ID] = s.Revision
+		}
 	}
 	return revisions
 }
 
 // isDeploying reports whether a deployment or a restore is changing a stack.
 func isDeploying(v *store.View) bool {
-	for stack := range v.Deployments.Keys(store.ByStack) {
-		if deployments.InProgress(v, stack) != nil {
+	isCopy := map[string]bool{}
+	for r := range v.Restores.All() {
+		isCopy[r.Status.Stack] = r.Verification != nil
+		if r.Verification == nil && r.Status.Phase != api.RestoreEnded {
 			return true
 		}
 	}
-	return slices.ContainsFunc(slices.Collect(v.Restores.All()), func(r *api.Restore) bool { return r.Status.Phase != api.RestoreEnded })
+	for stack := range v.Deployments.Keys(store.ByStack) {
+		if !isCopy[stack] && deployments.InProgress(v, stack) != nil {
+			return true
+		}
+	}
+	return false
 }
 
 const (
@@ -228,6 +265,8 @@ func (s *saver) commit(ctx context.Context, b Backup, v *store.View) error {
 	b.Header = HeaderOf(v, self)
 	b.Header.Saved, b.Header.Version = s.Now().UTC(), release.Number
 	b.Stacks = stacksOf(v)
+	b.RestoredAt = s.history.RestoredAt
+	b.Every = s.every
 	if s.Content != nil {
 		for _, files := range s.Content.PrepareBackup(ctx, v) {
 			b.Missing = append(b.Missing, "the project files "+files+": no manager that answers has them")
@@ -238,48 +277,6 @@ func (s *saver) commit(ctx context.Context, b Backup, v *store.View) error {
 	if err != nil {
 		return fmt.Errorf("save the cluster's state: %w", err)
 	}
-	s.saved, s.outcome.Backup = &b, new(b.summary())
+	s.saved, s.outcome.Backup = &b, new(b.summary(s.history))
 	return nil
-}
-
-// prune removes the backups that the retention no longer keeps. A backup that is incomplete or overtaken replaces no
-// complete one, and after damage was found, any of the older backups may be the only one with intact data.
-func (s *saver) prune(ctx context.Context) {
-	all := append(slices.Clip(s.earlier), *s.saved)
-	chosen := selectBackups(all, s.request.Keep, s.Now())
-	s.outcome.Shrunk = bounded(chosen.shrunk)
-	var remove []string
-	var kept []Backup
-	for _, b := range all {
-		isReplaced := s.outcome.Damage == "" && s.saved.canReplace(b)
-		if isReplaced && slices.Contains(chosen.remove, b.ID) {
-			remove = append(remove, b.ID)
-		} else {
-			kept = append(kept, b)
-		}
-	}
-	switch {
-	case s.saved.isComplete():
-		remove = append(remove, s.damaged...)
-	case len(s.damaged) > 0:
-		return // The snapshots of a damaged backup would count as unused.
-	}
-	s.remove(ctx, remove, kept)
-}
-
-func (s *saver) remove(ctx context.Context, ids []string, kept []Backup) {
-	s.step("removing old backups", 0)
-	for r := range s.View().Restores.All() {
-		i := slices.IndexFunc(s.earlier, func(b Backup) bool { return b.ID == r.Status.Backup })
-		if r.Status.Phase != api.RestoreEnded && i >= 0 && slices.Contains(ids, r.Status.Backup) {
-			ids, kept = slices.DeleteFunc(ids, func(id string) bool { return id == r.Status.Backup }), append(kept, s.earlier[i])
-		}
-	}
-	freed, err := s.archive.Prune(ctx, ids, kept)
-	s.outcome.Freed += freed
-	if err != nil {
-		s.outcome.PruneProblem = bounded([]string{err.Error()})[0]
-		return
-	}
-	s.outcome.Removed += len(ids)
 }

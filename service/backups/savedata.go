@@ -25,12 +25,14 @@ func (s *saver) saveData(ctx context.Context, b *Backup) error {
 	s.outcome.Warnings = append(s.outcome.Warnings, found.warnings...)
 	plan := s.archive.Plan()
 	plan.Limit = s.request.Limit
+	plan.Every = s.every
 	results := volumes.Snapshot(ctx, s.Store, s.Volumes, volumes.SnapshotRequest{
 		Volumes:  found.names,
 		Job:      api.VolumeJob{Backup: plan, TakeOver: true}, // The archive belongs to this cluster, and so do its repositories.
 		Progress: report,
 	})
 	failed := found.unsaved
+	own := ownedBy(s.history, s.earlier)
 	for _, r := range results {
 		b.Added += r.Snapshot.Added
 		if err := cmp.Or(r.Err, s.checkArrived(ctx, survey, r)); err != nil {
@@ -38,7 +40,9 @@ func (s *saver) saveData(ctx context.Context, b *Backup) error {
 			failed = append(failed, failure{r.Name, err.Error()})
 			continue
 		}
-		b.Data = append(b.Data, dataOf(survey.Volume(r.Name), r))
+		d := dataOf(survey.Volume(r.Name), r)
+		d.StartedOverAt = startedOverAt(d, own)
+		b.Data = append(b.Data, d)
 		if r.Repository.Storage == api.StorageOfData {
 			s.outcome.Warnings = append(s.outcome.Warnings, fmt.Sprintf("%s is on the same disk as the data of node %s, and would be lost with it",
 				s.request.Target.URL, survey.Nodes.Name(r.NodeID)))
@@ -51,11 +55,7 @@ func (s *saver) saveData(ctx context.Context, b *Backup) error {
 			}
 		}
 	}
-	var last Backup
-	if n := len(s.earlier); n > 0 {
-		last = s.earlier[n-1]
-	}
-	b.takeEarlier(last, failed)
+	b.takeEarlier(s.lastOwn(), failed)
 	return nil
 }
 
@@ -73,6 +73,8 @@ func dataOf(u *volumes.Use, r volumes.Saved) Data {
 		HostPath:  r.Snapshot.HostPath,
 		File:      r.Snapshot.File,
 		MayShrink: u.Settings().MayShrink,
+		Origin:    r.Repository.Origin,
+		Emptied:   r.Repository.Emptied,
 	}
 }
 

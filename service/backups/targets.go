@@ -12,18 +12,9 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/backuprules"
 	"shoal/cluster/store"
 	"shoal/service/control"
-)
-
-const (
-	// minPassphrase and minEvery are the same limits as for the backups of a volume.
-	minPassphrase = 8
-	minEvery      = 10 * time.Second
-	// maxSchedules and maxUnscheduled limit the targets that the state has records of.
-	maxSchedules, maxUnscheduled = 8, 4
-	// A failed backup is repeated after firstRetry, and then after growing delays. Each attempt may pause services.
-	firstRetry, lastRetry = 15 * time.Minute, 2 * time.Hour
 )
 
 // Save starts a full backup. Its schedule and its retention apply from when it has been saved.
@@ -33,9 +24,11 @@ func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackup
 	if err := cmp.Or(validateSave(r), checkFree(v, r)); err != nil {
 		return started, err
 	}
+	hasExplicitKeep := r.Keep != api.Retention{}
 	if known := targetAt(v, r.Target); known != nil {
 		r.Target.SSHHostKey = cmp.Or(r.Target.SSHHostKey, known.Plan.Target.SSHHostKey)
 		r.Keep = cmp.Or(r.Keep, known.Plan.Keep)
+		r.ReadBackLimit = cmp.Or(r.ReadBackLimit, known.Plan.ReadBackLimit)
 	}
 	r.Keep = cmp.Or(r.Keep, api.DefaultRetention())
 	options := OpenOptions{FullBackupAccess: r.FullBackupAccess, ClusterID: v.Cluster().ID, Create: true, TakeOver: r.TakeOver}
@@ -43,7 +36,7 @@ func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackup
 	if err != nil {
 		return started, err
 	}
-	r.Target, r.TakeOver = archive.Plan().Target, false
+	r.Target = archive.Plan().Target
 	if r.Every > 0 {
 		started.Warnings = r.Target.ScheduleWarnings()
 	}
@@ -57,7 +50,7 @@ func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackup
 			t.Plan.Target = withoutCredentials(r.Target)
 			t = api.Clone(cmp.Or(targetAt(&tx.View, r.Target), t))
 			t.Repository = repository
-			t.Run = &api.FullBackupRun{ID: started.ID, Request: r, Since: c.Now().UTC()}
+			t.Run = &api.FullBackupRun{ID: started.ID, Request: r, Since: c.Now().UTC(), HasExplicitKeep: hasExplicitKeep}
 			return errors.Join(tx.Put(t), forgetOldTargets(tx))
 		})
 	})
@@ -66,11 +59,11 @@ func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackup
 func validateSave(r api.FullBackupRequest) error {
 	k := r.Keep
 	switch {
-	case len(r.Passphrase.Reveal()) < minPassphrase:
+	case len(r.Passphrase.Reveal()) < backuprules.MinPassphrase:
 		return control.Invalid("the passphrase is too short, and anyone who guesses it can read all data and secrets: "+
-			"use %d characters or more", minPassphrase)
-	case r.Every != 0 && r.Every < minEvery:
-		return control.Invalid("--every %s: must be %s or more, such as 1d", r.Every, minEvery)
+			"use %d characters or more", backuprules.MinPassphrase)
+	case r.Every != 0 && r.Every < backuprules.MinEvery:
+		return control.Invalid("--every %s: must be %s or more, such as 1d", r.Every, backuprules.MinEvery)
 	case min(k.Last, k.Hourly, k.Daily, k.Weekly, k.Monthly, k.Yearly) < 0:
 		return control.Invalid("Keep (%s): the numbers of backups must not be negative", k)
 	}
@@ -90,7 +83,7 @@ func checkFree(v *store.View, r api.FullBackupRequest) error {
 		return refuse(`the cluster is still being restored: "shoal backup restore" waits for that`)
 	case known != nil && known.Run != nil:
 		return refuse(`a backup to %s is in progress: wait for it, or cancel it and its schedule with --every 0; see "shoal backup ls"`, r.Target.URL)
-	case r.Every > 0 && schedules >= maxSchedules:
+	case r.Every > 0 && schedules >= backuprules.MaxSchedules:
 		return refuse("the cluster already has %d schedules, which is the limit: remove one with --every 0", schedules)
 	}
 	return nil
@@ -117,10 +110,10 @@ func withoutCredentials(t api.BackupTarget) api.BackupTarget {
 // forgetOldTargets deletes the oldest records of targets that have no schedule.
 func forgetOldTargets(tx *store.Tx) (err error) {
 	idle := slices.DeleteFunc(slices.Collect(tx.FullBackupTargets.All()), func(t *api.FullBackupTarget) bool {
-		return t.Plan.Every > 0 || t.Run != nil
+		return t.Plan.Every > 0 || t.Run != nil || t.Verification.IsActive()
 	})
 	slices.SortFunc(idle, func(a, b *api.FullBackupTarget) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
-	for _, t := range idle[min(len(idle), maxUnscheduled):] {
+	for _, t := range idle[min(len(idle), backuprules.MaxUnscheduled):] {
 		err = errors.Join(err, tx.Delete(api.KindFullBackupTarget, t.ID))
 	}
 	return err
@@ -152,7 +145,11 @@ func Stop(ctx context.Context, c *control.Control, r endpoint.StopBackups) error
 
 // unscheduled returns what is remembered of a request that is not repeated.
 func unscheduled(r api.FullBackupRequest) api.FullBackupRequest {
-	return api.FullBackupRequest{FullBackupAccess: api.FullBackupAccess{Target: withoutCredentials(r.Target)}, Keep: r.Keep}
+	return api.FullBackupRequest{
+		FullBackupAccess: api.FullBackupAccess{Target: withoutCredentials(r.Target)},
+		Keep:             r.Keep,
+		ReadBackLimit:    r.ReadBackLimit,
+	}
 }
 
 // Targets returns the status of all targets of full backups.
@@ -161,25 +158,22 @@ func Targets(c *control.Control) []api.FullBackupStatus {
 	for t := range c.View().FullBackupTargets.All() {
 		s := t.Status()
 		s.Progress = progressOf(c, s.RunID)
+		if s.Verification != nil {
+			s.Verification.Progress = progressOf(c, s.Verification.RunID)
+		}
 		all = append(all, s)
 	}
 	slices.SortFunc(all, func(a, b api.FullBackupStatus) int { return strings.Compare(a.Target, b.Target) })
 	return all
 }
 
-// dueAt returns when the next scheduled backup begins. A time in the future means that the clock was set back.
-func dueAt(t *api.FullBackupTarget, now time.Time) time.Time {
-	every := t.Plan.Every
-	due := t.DueFrom.Add(every)
-	if t.DueFrom.After(now.Add(time.Minute)) {
-		return now
+// scheduleOf returns the schedule of a target. A backup that is incomplete or has found damage counts as failed.
+func scheduleOf(t *api.FullBackupTarget) backuprules.Schedule {
+	s := backuprules.Schedule{Every: t.Plan.Every, DueFrom: t.DueFrom}
+	if o := t.Outcome; o != nil && (!o.IsComplete() || o.Damage != "") {
+		s.FailedAt = o.At
 	}
-	o := t.Outcome
-	if o == nil || o.IsComplete() && o.Damage == "" || o.At.After(now.Add(time.Minute)) {
-		return due
-	}
-	// Waiting as long as the backup is already overdue doubles the delay after each failure.
-	return o.At.Add(min(every, max(firstRetry, o.At.Sub(due)), lastRetry))
+	return s
 }
 
 // maxSleep limits the wait for a schedule, because a timer does not notice when the clock is changed.
@@ -192,7 +186,7 @@ func (l leader) startDue(ctx context.Context) (wait time.Duration) {
 		if t.Plan.Every == 0 || t.Run != nil || isRestoringCluster(v) {
 			continue
 		}
-		left := dueAt(t, now).Sub(now)
+		left := scheduleOf(t).Next(now).Sub(now)
 		if left <= 0 {
 			err := l.beginScheduled(ctx, t)
 			if err == nil || ctx.Err() != nil {
@@ -214,6 +208,7 @@ func (l leader) beginScheduled(ctx context.Context, due *api.FullBackupTarget) e
 		}
 		t = api.Clone(t)
 		t.Run = &api.FullBackupRun{ID: api.NewID(), Request: t.Plan, Since: l.Now().UTC(), Scheduled: true}
+		t.Run.Request.TakeOver = false // The user has decided that only for the first backup.
 		return tx.Put(t)
 	})
 }
@@ -234,6 +229,7 @@ func withOutcome(t *api.FullBackupTarget, o api.FullBackupOutcome, saved *Backup
 		t.Plan = run.Request
 	default: // A backup on request may have newer credentials, or another retention.
 		t.Plan.FullBackupAccess, t.Plan.Keep = run.Request.FullBackupAccess, run.Request.Keep
+		t.Plan.ReadBackLimit = run.Request.ReadBackLimit
 	}
 	if saved.isComplete() {
 		t.CompleteAt = saved.At()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"time"
@@ -22,27 +23,32 @@ func (p *pack) isDue(since, until time.Time) bool {
 	return wait < until.Unix()-since.Unix()
 }
 
-// ReadBack reads and verifies the packs whose turn has come between two times, and returns their size. It marks damaged
-// packs, so that the next backup sends their data again, and then returns ErrDamaged.
-func (r *Repository) ReadBack(ctx context.Context, since, until time.Time, progress func(Stats)) (int64, error) {
+// ReadBack reads and verifies the packs whose turn has come between two times, and returns their size. If they have more
+// than maxBytes, it reads a random part. It marks damaged packs, so that the next backup sends their data again, and then
+// returns ErrDamaged.
+func (r *Repository) ReadBack(
+	ctx context.Context, since, until time.Time, maxBytes int64, progress func(Stats),
+) (read int64, isPartial bool, _ error) {
 	x, err := r.loadIndex(ctx)
 	if err != nil {
-		return 0, err
+		return 0, false, err
 	}
 	var due []chunkID
-	for _, p := range x.packs {
+	for _, i := range rand.Perm(len(x.packs)) {
+		p := x.packs[i]
 		if p.avoid || !p.isDue(since, until) {
 			continue
 		}
 		for id, at := range p.chunks {
-			if x.chunks[id] == at {
+			maxBytes -= int64(at.length) // Duplicates count, too, because a read may span them.
+			if maxBytes >= 0 && x.chunks[id] == at {
 				due = append(due, id)
 			}
 		}
 	}
 	m := &meter{progress: progress}
 	err = r.download(ctx, x, due, m, func(chunkID, []byte) error { return nil })
-	return m.stats.Transferred, err
+	return m.stats.Transferred, maxBytes < 0, err
 }
 
 // Whole returns those of the snapshots whose data is all in packs that are not known to be damaged. It reads only their
@@ -56,7 +62,10 @@ func (r *Repository) Whole(ctx context.Context, snapshots []Snapshot) (whole []S
 	for _, s := range snapshots {
 		isWhole, err := c.markNeeded(ctx, s.ID)
 		if err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrNoSnapshot) {
-			return nil, err
+			if ctx.Err() != nil || slices.ContainsFunc(x.packs, func(p *pack) bool { return p.avoid }) {
+				return nil, err
+			}
+			isWhole = true // The target refuses the download, but no pack is known to be damaged.
 		}
 		if isWhole {
 			whole = append(whole, s)

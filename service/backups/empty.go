@@ -1,0 +1,60 @@
+package backups
+
+import (
+	"fmt"
+	"iter"
+	"strings"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
+	"shoal/cluster/store"
+	"shoal/service/control"
+)
+
+// CheckEmpty returns an error unless a cluster is as "shoal node add" leaves it on one server. The restore of a whole
+// cluster may replace such a cluster.
+func CheckEmpty(v *store.View) error {
+	if contents := contentsOf(v); len(contents) > 0 {
+		return refuse("this server is already in a cluster, which has %s: restore one stack into it with --stack NAME, "+
+			"or restore everything on a new server", strings.Join(contents, ", "))
+	}
+	if n := v.Nodes.Len(); n > 1 {
+		return refuse("this server is already in a cluster of %d nodes, and a restore begins with one: remove the other nodes "+
+			`with "shoal swarm leave --force" and "shoal node rm", and add them again after the restore`, n)
+	}
+	return nil
+}
+
+// contentsOf describes what users have stored in a cluster.
+func contentsOf(v *store.View) (contents []string) {
+	add := func(n int, word string) {
+		if n > 0 {
+			contents = append(contents, fmt.Sprintf("%d %s", n, format.Plural(n, word)))
+		}
+	}
+	isUserFile := func(f *api.File) bool { return !f.Retired && !control.IsSystemFile(f) }
+	add(v.Services.Len(), "service")
+	add(v.Volumes.Len(), "volume")
+	add(countIf(v.Networks.All(), func(n *api.Network) bool { return !n.Spec.Ingress }), "network")
+	add(countIf(v.Secrets.All(), isUserFile), "secret")
+	add(countIf(v.Configs.All(), isUserFile), "config")
+	add(v.StackVariables.Len(), "variable set")
+	add(v.Releases.Len(), "release")
+	add(v.Deployments.Len(), "deployment")
+	add(v.GitStacks.Len(), "git source")
+	add(v.Registries.Len(), "registry login")
+	add(v.Tokens.Len(), "token")
+	add(v.Roles.Len()+v.Quotas.Len()+v.Policies.Len(), "access rule")
+	add(v.Receivers.Len(), "alert receiver")
+	add(countIf(v.FullBackupTargets.All(), func(t *api.FullBackupTarget) bool { return t.Plan.Every > 0 }), "backup schedule")
+	return contents
+}
+
+func countIf[T any](all iter.Seq[T], matches func(T) bool) (n int) {
+	for item := range all {
+		if matches(item) {
+			n++
+		}
+	}
+	return n
+}

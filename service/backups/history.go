@@ -1,0 +1,133 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/backuprules"
+	"shoal/cluster/store"
+)
+
+func (b Backup) history() backuprules.History {
+	return backuprules.History{ClusterID: b.Header.ClusterID, RestoredAt: b.RestoredAt}
+}
+
+// forRules describes a backup to package backuprules.
+func (b Backup) forRules() backuprules.Backup {
+	return backuprules.Backup{
+		ID:      b.ID,
+		At:      b.At(),
+		History: b.history(),
+		Node:    b.Header.Manager.Hostname,
+		Every:   b.Every,
+		Quality: b.quality(),
+	}
+}
+
+func forRules(all []Backup) []backuprules.Backup {
+	described := make([]backuprules.Backup, len(all))
+	for i, b := range all {
+		described[i] = b.forRules()
+	}
+	return described
+}
+
+// ownedBy returns the backups that are not of another cluster with the same ID.
+func ownedBy(h backuprules.History, all []Backup) []Backup {
+	return slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !h.Owns(b.forRules()) })
+}
+
+// ownHistory returns the history of a cluster among the backups at a target. v is nil on a server that is in no cluster.
+func ownHistory(v *store.View, all []Backup) backuprules.History {
+	if v == nil || v.Cluster() == nil {
+		return backuprules.History{}
+	}
+	own := backuprules.HistoryOf(v.Cluster())
+	if len(own.RestoredAt) > 0 {
+		return own
+	}
+	// A leader below api.Version06 drops the cluster's RestoredAt, but keeps the time of its last backup.
+	for t := range v.FullBackupTargets.All() {
+		if i := slices.IndexFunc(all, func(b Backup) bool { return b.At().Equal(t.CompleteAt) }); i >= 0 {
+			return all[i].history()
+		}
+	}
+	return own
+}
+
+const timeFormat = time.DateTime + " MST"
+
+// choose returns the backup that a request asks for. v is the state of the restoring cluster, or nil. warnings name the
+// backups that may be newer.
+func choose(ctx context.Context, archive Archive, r api.RestoreRequest, v *store.View) (_ Backup, warnings []string, _ error) {
+	all, damaged, err := archive.List(ctx)
+	if err != nil {
+		return Backup{}, nil, err
+	}
+	for _, id := range damaged {
+		if id == r.Backup {
+			return Backup{}, nil, fmt.Errorf("backup %s is damaged: choose another one with --at", id)
+		}
+		warnings = append(warnings, fmt.Sprintf("backup %s is damaged, and may be newer than the restored one", id))
+	}
+	if len(all) == 0 {
+		return Backup{}, nil, errors.New(r.Target.URL + " has no backup that is finished and readable")
+	}
+	if r.Backup == "" || r.History != "" {
+		h, err := chooseHistory(all, r, ownHistory(v, all))
+		if err != nil {
+			return Backup{}, nil, err
+		}
+		if last := all[len(all)-1].forRules(); !h.Includes(last) && r.History == "" {
+			warnings = append(warnings, "the backup is from this cluster's own history; another cluster has a newer one in "+last.DescribeHistory())
+		}
+		all = restorableIn(h, all)
+	}
+	b, err := findBackup(all, r)
+	return b, warnings, err
+}
+
+func chooseHistory(all []Backup, r api.RestoreRequest, own backuprules.History) (backuprules.History, error) {
+	if r.History == "" {
+		h, err := backuprules.Choose(forRules(all), own)
+		if err != nil {
+			return h, fmt.Errorf("%w; choose one with --history", err)
+		}
+		return h, nil
+	}
+	for _, b := range all {
+		if h := b.history(); h.Name() == r.History {
+			return h, nil
+		}
+	}
+	return own, fmt.Errorf(`--history %q: %s has no such history: see "shoal backup ls %[2]s"`, r.History, r.Target.URL)
+}
+
+// restorableIn returns the backups of a history, and those of the clusters from which it has taken the target over.
+func restorableIn(h backuprules.History, all []Backup) []Backup {
+	for len(all) > 0 && !h.Includes(all[len(all)-1].forRules()) {
+		all = all[:len(all)-1]
+	}
+	return ownedBy(h, all)
+}
+
+// findBackup returns the backup with the ID of a request, or the last one up to its time. all must not be empty.
+func findBackup(all []Backup, r api.RestoreRequest) (Backup, error) {
+	for _, b := range slices.Backward(all) {
+		// A time that a user has copied from the list has no fractions of a second.
+		if b.ID == r.Backup || r.Backup == "" && (r.At.IsZero() || !b.At().Truncate(time.Second).After(r.At)) {
+			return b, nil
+		}
+	}
+	switch {
+	case r.Backup == "":
+		return Backup{}, fmt.Errorf("--at %s: the oldest backup is of %s", r.At.UTC().Format(timeFormat), all[0].At().UTC().Format(timeFormat))
+	case r.History != "":
+		return Backup{}, fmt.Errorf(`history %s has no backup %q: see "shoal backup ls %s"`, r.History, r.Backup, r.Target.URL)
+	}
+	return Backup{}, fmt.Errorf(`%s has no backup %q: see "shoal backup ls %[1]s"`, r.Target.URL, r.Backup)
+}
