@@ -23,6 +23,7 @@ import (
 	"shoal/cluster/backup"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/atomicfile"
+	"shoal/cluster/lib/backuprules"
 	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/visible"
 )
@@ -70,10 +71,19 @@ func BackupCommands() []command.Spec {
 }
 
 func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
-	if in.Bool("all") {
-		return saveAll(ctx, cli, in)
+	if in.Changed("format") && in.Args[0] == "-" {
+		return errors.New("--format cannot be combined with -, because the backup itself goes to standard output")
 	}
-	if err := refuseOtherFlags(in, saveFlags(), "needs --all", "all", "keep"); err != nil {
+	return cli.WithBackupResult(in, func(result *command.BackupResult) error {
+		if in.Bool("all") {
+			return saveAll(ctx, cli, in, result)
+		}
+		return saveState(ctx, cli, in, result)
+	})
+}
+
+func saveState(ctx context.Context, cli *command.CLI, in command.Input, result *command.BackupResult) error {
+	if err := refuseOtherFlags(in, saveFlags(), "needs --all", "all", "keep", "format"); err != nil {
 		return err
 	}
 	if strings.Contains(in.Args[0], "://") {
@@ -87,8 +97,8 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	if len(passphrase.Earlier.Reveal()) < minPassphrase {
-		return fmt.Errorf("the passphrase is too short: anyone who guesses it can read all secrets of the cluster; use %d characters or more", minPassphrase)
+	if len(passphrase.Earlier.Reveal()) < backuprules.MinPassphrase {
+		return fmt.Errorf("the passphrase is too short: anyone who guesses it can read all secrets of the cluster; use %d characters or more", backuprules.MinPassphrase)
 	}
 	response, err := cli.Cluster().SaveBackup(ctx)
 	if err != nil {
@@ -111,6 +121,8 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return fmt.Errorf("save the backup: %w", err)
 	}
+	result.Target = path
+	result.SetSaved(h.Saved, h.Incomplete)
 	if h.Behind {
 		cli.Warnf("the managers have no quorum. This backup has the state of manager %s, and other managers "+
 			"may have newer state. If the other managers are permanently lost, \"shoal swarm init --force-new-cluster\" recovers "+
@@ -124,6 +136,7 @@ func runBackup(ctx context.Context, cli *command.CLI, in command.Input) error {
 		fmt.Fprintf(cli.Out, "Saved %s to %s.\n", contents(h), path)
 	}
 	if !h.Behind {
+		warnAboutVolumes(ctx, cli, result)
 		if err := cli.Cluster().RecordBackup(ctx, endpoint.BackupSaved{Saved: h.Saved}); err != nil {
 			cli.Warnf("the backup is complete, but could not be recorded in the cluster, so \"shoal doctor\" "+
 				"will not know of it: %v", err)
@@ -140,8 +153,20 @@ func errIncomplete(h backup.Header) error {
 		strings.Join(h.Incomplete, ", "))
 }
 
-// minPassphrase is the minimum length in bytes of the passphrase for a new backup.
-const minPassphrase = 8
+// warnAboutVolumes says that a backup of the state has no data, unless all volumes have recent backups of another kind.
+func warnAboutVolumes(ctx context.Context, cli *command.CLI, result *command.BackupResult) {
+	all, err := cli.Cluster().Volumes(ctx, endpoint.VolumeParams{})
+	unsaved := slices.DeleteFunc(all, func(v api.VolumeStatus) bool {
+		return v.Labels[api.BackupLabel] == "false" || v.Node == "" || min(time.Since(v.FullBackupAt), time.Since(v.LastBackup())) < api.RecentBackup
+	})
+	if err != nil || len(unsaved) == 0 {
+		return // The backup itself has succeeded.
+	}
+	warning := fmt.Sprintf(`this backup does not have the data of %s, such as %s: "shoal backup save --all TARGET" saves everything`,
+		count(len(unsaved), "volume"), unsaved[0].Name)
+	cli.Warnf("%s", warning)
+	result.Warnings = append(result.Warnings, warning)
+}
 
 // maxKeep is the upper limit for --keep. It is more backups than any disk has room for.
 const maxKeep = 1 << 20

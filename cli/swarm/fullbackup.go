@@ -20,6 +20,7 @@ import (
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/parse"
 	"shoal/cluster/lib/secret"
 )
 
@@ -34,10 +35,24 @@ func saveFlags() flags.Set {
 		flags.Uint("keep-monthly", "Keep the last backup of this many months"),
 		flags.Uint("keep-yearly", "Keep the last backup of this many years"),
 		flags.Bool("verify", "", "Read all backups back, instead of a part"),
-		flags.Bool("take-over", "", "Take over the backups that another cluster has written to the target"),
+		flags.Var("read-back-limit", "", "size", `Maximum that each backup reads back, such as 500m, 0 or "unlimited" (the default)`, parseReadBackLimit),
+		flags.Bool("take-over", "", "Take over the backups that another cluster has written to the target, and prune them, too"),
 		limitFlag(),
 		flags.Bool("detach", "d", "Exit immediately instead of waiting for the backup to finish"),
+		command.ResultFormatFlag(),
 	)
+}
+
+// parseReadBackLimit returns the value of api.FullBackupRequest.ReadBackLimit.
+func parseReadBackLimit(text string) (*int64, error) {
+	if text == "unlimited" {
+		return new(int64(-1)), nil
+	}
+	bytes, err := parse.Size(text)
+	if err != nil {
+		return nil, errors.New(`must be a size such as 500m or 2g, 0, or "unlimited"`)
+	}
+	return &bytes, nil
 }
 
 func limitFlag() *flags.Flag {
@@ -96,14 +111,16 @@ func readRetention(in command.Input) (keep api.Retention, _ error) {
 	return keep, nil
 }
 
-func saveAll(ctx context.Context, cli *command.CLI, in command.Input) (err error) {
+func saveAll(ctx context.Context, cli *command.CLI, in command.Input, result *command.BackupResult) (err error) {
 	r := api.FullBackupRequest{
-		Every:    flags.Get[time.Duration](in.Set, "every"),
-		Verify:   in.Bool("verify"),
-		Limit:    flags.Get[uint64](in.Set, "limit"),
-		TakeOver: in.Bool("take-over"),
+		Every:         flags.Get[time.Duration](in.Set, "every"),
+		Verify:        in.Bool("verify"),
+		Limit:         flags.Get[uint64](in.Set, "limit"),
+		TakeOver:      in.Bool("take-over"),
+		ReadBackLimit: flags.Get[*int64](in.Set, "read-back-limit"),
 	}
 	if in.Changed("every") && r.Every == 0 {
+		result.Status = command.BackupUnscheduled
 		return stopSchedule(ctx, cli, in)
 	}
 	if r.Keep, err = readRetention(in); err != nil {
@@ -116,6 +133,9 @@ func saveAll(ctx context.Context, cli *command.CLI, in command.Input) (err error
 	if err != nil {
 		return err
 	}
+	result.Status = command.BackupRunning
+	result.Target = r.Target.URL
+	result.Warnings = started.Warnings
 	for _, warning := range started.Warnings {
 		cli.Warnf("%s", warning)
 	}
@@ -138,7 +158,7 @@ func saveAll(ctx context.Context, cli *command.CLI, in command.Input) (err error
 	if err != nil {
 		return err
 	}
-	return showSaved(cli, status)
+	return showSaved(cli, status, result)
 }
 
 func stopSchedule(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -199,21 +219,37 @@ func size(bytes uint64) string { return units.HumanSizeWithPrecision(float64(byt
 
 func count(n int, word string) string { return fmt.Sprintf("%d %s", n, format.Plural(n, word)) }
 
-func showSaved(cli *command.CLI, s api.FullBackupStatus) error {
-	o := s.Outcome
-	for _, warning := range o.Warnings {
-		cli.Warnf("%s", warning)
-	}
-	if o.Backup == nil {
-		return fmt.Errorf("the backup failed: %s", o.Error)
-	}
+// warningsOf returns the problems that do not fail a backup.
+func warningsOf(o *api.FullBackupOutcome) []string {
+	warnings := slices.Clone(o.Warnings)
 	for _, name := range o.Shrunk {
-		cli.Warnf("volume %s has become far smaller, so the last backup from before that is kept for a while", name)
+		warnings = append(warnings, "volume "+name+" has become far smaller, so the last backup from before that is kept for a while")
+	}
+	if o.ReadBackProblem != "" {
+		warnings = append(warnings, "the backups could not be read back, so a restore may fail: "+o.ReadBackProblem)
 	}
 	if o.PruneProblem != "" {
-		cli.Warnf("old backups were not removed: %s", o.PruneProblem)
+		warnings = append(warnings, "old backups were not removed: "+o.PruneProblem)
+	}
+	return warnings
+}
+
+func showSaved(cli *command.CLI, s api.FullBackupStatus, result *command.BackupResult) error {
+	o := s.Outcome
+	for _, warning := range warningsOf(o) {
+		cli.Warnf("%s", warning)
+		result.Warnings = append(result.Warnings, warning)
 	}
 	b := o.Backup
+	if b == nil {
+		result.Status = command.BackupFailed
+		return fmt.Errorf("the backup failed: %s", o.Error)
+	}
+	result.SetSaved(b.At, b.Missing)
+	result.ID = b.ID
+	result.History = b.History
+	result.SizeBytes = b.Bytes
+	result.AddedBytes = b.Added
 	var p format.Page
 	p.Line("Saved backup %s to %s: the cluster's state, %s, %s and %s (%s, of which %s was uploaded).", b.ID, s.Target,
 		count(len(b.Stacks), "stack"), count(b.Volumes, "volume"), count(b.Images, "built image"), size(b.Bytes), size(b.Added))
@@ -232,89 +268,6 @@ func showSaved(cli *command.CLI, s api.FullBackupStatus) error {
 		failed = errors.Join(failed, fmt.Errorf("the target has damaged data, so check its disk, and then save again with --verify: %s", o.Damage))
 	}
 	return failed
-}
-
-func listFlags() flags.Set {
-	return command.BackupTargetFlags(flags.Text("format", "", format.Usage), command.NoTruncFlag())
-}
-
-func runBackupList(ctx context.Context, cli *command.CLI, in command.Input) error {
-	if len(in.Args) == 0 {
-		return listTargets(ctx, cli, in)
-	}
-	if err := cli.EnsureDaemon(ctx); err != nil {
-		return err
-	}
-	access, err := readAccess(cli, in, false)
-	if err != nil {
-		return err
-	}
-	all, err := cli.Cluster().FullBackups(ctx, access)
-	if err != nil {
-		return err
-	}
-	table := format.Table{
-		Default: "{{.ID}}\t{{.Saved}}\t{{.Stacks}}\t{{.Size}}\t{{.Status}}",
-		Headers: map[string]string{"ID": "ID", "Saved": "SAVED (UTC)", "Stacks": "STACKS", "Size": "SIZE", "Status": "STATUS"},
-		Wrapped: "Status",
-	}
-	for _, b := range all {
-		table.Rows = append(table.Rows, format.Row{
-			"ID":     b.ID,
-			"Saved":  b.At.UTC().Format(time.DateTime),
-			"Stacks": strings.Join(b.Stacks, ", "),
-			"Size":   size(b.Bytes),
-			"Status": completeness(&b),
-		})
-	}
-	return cli.PrintTable(table, in.Text("format"))
-}
-
-func completeness(b *api.FullBackup) string {
-	if len(b.Missing) > 0 {
-		return "incomplete: " + strings.Join(b.Missing, "; ")
-	}
-	return "complete"
-}
-
-func listTargets(ctx context.Context, cli *command.CLI, in command.Input) error {
-	all, err := cli.Cluster().FullBackupTargets(ctx)
-	if err != nil {
-		return err
-	}
-	table := format.Table{
-		Default: "{{.Target}}\t{{.Every}}\t{{.Keep}}\t{{.Complete}}\t{{.Status}}",
-		Headers: map[string]string{"Target": "TARGET", "Every": "EVERY", "Keep": "KEEP", "Complete": "LAST COMPLETE", "Status": "STATUS"},
-		Wrapped: "Status",
-	}
-	for _, s := range all {
-		row := format.Row{"Target": s.Target, "Every": "", "Keep": s.Keep.String(), "Complete": "never", "Status": targetState(s)}
-		if s.Every > 0 {
-			row["Every"] = format.Interval(s.Every)
-		}
-		if !s.CompleteAt.IsZero() {
-			row["Complete"] = format.Ago(s.CompleteAt)
-		}
-		table.Rows = append(table.Rows, row)
-	}
-	return cli.PrintTable(table, in.Text("format"))
-}
-
-func targetState(s api.FullBackupStatus) string {
-	switch o := s.Outcome; {
-	case s.Progress.Step != "":
-		return describeProgress(s.Progress)
-	case s.RunID != "" || o == nil:
-		return "waiting"
-	case o.Backup == nil:
-		return "failed: " + o.Error
-	case o.Damage != "":
-		return "damaged: " + o.Damage
-	case o.IsComplete() && s.IsLate(time.Now()):
-		return "late"
-	default:
-		return completeness(o.Backup)
-	}
 }
 
 // isBackupFile reports whether the argument of "backup restore" names a file of "backup save", and not a target.

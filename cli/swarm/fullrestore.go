@@ -25,6 +25,7 @@ func restoreFlags() flags.Set {
 		flags.Text("as", "", "Restore the stack as an isolated copy with this name"),
 		flags.List("allow", "", "Allow the copy its routes, ports, schedules or outbound connections"),
 		flags.Text("at", "", `Restore the last backup up to this time, such as "2026-05-17 14:00" (UTC) or 2d (ago), or the backup with this ID`),
+		flags.Text("history", "", `Restore from the history with this ID, if several clusters have saved backups (see "shoal backup ls TARGET")`),
 		limitFlag(),
 		flags.Text("advertise-addr", "", `Advertised address (format: "<ip|interface>[:port]")`),
 		flags.Text("data-path-addr", "", `Address or interface to use for data path traffic (format: "<ip|interface>")`),
@@ -63,6 +64,10 @@ func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInClu
 	if in.Changed("stack") && r.Stack == "" || in.Changed("as") && r.As == "" {
 		return errors.New("--stack and --as need the name of a stack")
 	}
+	r.History = in.Text("history")
+	if in.Changed("history") && r.History == "" {
+		return errors.New(`--history is empty: name an ID from "shoal backup ls TARGET"`)
+	}
 	if in.Changed("at") {
 		if r.At, r.Backup, err = parseAt(in.Text("at"), time.Now()); err != nil {
 			return err
@@ -74,7 +79,8 @@ func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInClu
 	var status api.RestoreStatus
 	if isInCluster {
 		status, err = cli.Cluster().StartRestore(ctx, r)
-	} else {
+	}
+	if !isInCluster || api.ReasonOf(err).Code == api.ReasonClusterEmpty {
 		status, err = cli.Cluster().RestoreCluster(ctx, restoreParams(in), r)
 	}
 	if err != nil {

@@ -64,9 +64,14 @@ func TestFullBackup(t *testing.T) {
 	testbed.Must(t, backup(lost, "restore", "--stack", "shop", "--force"))
 	contains(t, testbed.Must(t, lost.Shoal("exec", "shop_web", "cat", "/data/f")), "one")
 	contains(t, testbed.Must(t, lost.Shoal("http", "ls")), "in maintenance mode")
-	contains(t, backup(fresh, "restore").Stderr, "--force")
+	// A restore replaces the empty cluster that "node add" leaves, but a refused restore does not.
+	testbed.Must(t, fresh.Shoal("swarm", "init"))
+	contains(t, backup(fresh, "restore").Stderr, "the cluster in this backup is running", "--force")
+	testbed.Must(t, fresh.Shoal("node", "ls"))
 
 	testbed.Must(t, lost.Shoal("swarm", "leave", "--force"))
 	contains(t, testbed.Must(t, backup(fresh, "restore")), "shop.example.com.  A  "+fresh.IP.String(), "shop_cache starts empty")
 	has(fresh, "shop", "built sent one one one")
+	contains(t, testbed.Must(t, backup(fresh, "save", "--all", "--keep", "1", "--format", "json")), `{"Status":"complete"`)
+	contains(t, testbed.Must(t, backup(fresh, "ls")), "(h1, this cluster)", "(h2, restored ")
 }

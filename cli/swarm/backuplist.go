@@ -1,0 +1,143 @@
+package swarm
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"shoal/cli/command"
+	"shoal/cli/flags"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/format"
+	"shoal/service/health"
+)
+
+func listFlags() flags.Set {
+	return command.BackupTargetFlags(flags.Text("format", "", format.Usage), command.NoTruncFlag())
+}
+
+func runBackupList(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if len(in.Args) == 0 {
+		return listTargets(ctx, cli, in)
+	}
+	if err := cli.EnsureDaemon(ctx); err != nil {
+		return err
+	}
+	access, err := readAccess(cli, in, false)
+	if err != nil {
+		return err
+	}
+	all, err := cli.Cluster().FullBackups(ctx, access)
+	if err != nil {
+		return err
+	}
+	table := format.Table{
+		Default: "{{.ID}}\t{{.Saved}}\t{{.Stacks}}\t{{.Size}}\t{{.Status}}\t{{.History}}",
+		Headers: map[string]string{"ID": "ID", "Saved": "SAVED (UTC)", "Stacks": "STACKS", "Size": "SIZE", "Status": "STATUS", "History": "HISTORY"},
+		Wrapped: "Status",
+	}
+	for _, b := range all {
+		table.Rows = append(table.Rows, format.Row{
+			"ID":      b.ID,
+			"Saved":   b.At.UTC().Format(time.DateTime),
+			"Stacks":  strings.Join(b.Stacks, ", "),
+			"Size":    size(b.Bytes),
+			"Status":  health.DescribeBackup(&b),
+			"History": health.DescribeHistory(&b),
+			"Raw":     format.Raw{"History": b.History, "Own": b.Own},
+		})
+	}
+	return cli.PrintTable(table, in.Text("format"))
+}
+
+func listTargets(ctx context.Context, cli *command.CLI, in command.Input) error {
+	all, err := cli.Cluster().FullBackupTargets(ctx)
+	if err != nil {
+		return err
+	}
+	table := format.Table{
+		Default: "{{.Target}}\t{{.Every}}\t{{.Keep}}\t{{.Complete}}\t{{.Status}}\t{{.Verified}}",
+		Headers: map[string]string{"Target": "TARGET", "Every": "EVERY", "Keep": "KEEP", "Complete": "LAST COMPLETE", "Status": "STATUS", "Verified": "VERIFIED"},
+		Wrapped: "Status",
+	}
+	for _, s := range all {
+		row := format.Row{"Target": s.Target, "Every": "", "Keep": s.Keep.String(), "Complete": "never", "Status": targetState(s)}
+		row["Verified"] = summarizeVerification(s.Verification)
+		row["Raw"] = format.Raw{"Verification": s.Verification}
+		if s.Every > 0 {
+			row["Every"] = format.Interval(s.Every)
+		}
+		if !s.CompleteAt.IsZero() {
+			row["Complete"] = format.Ago(s.CompleteAt)
+		}
+		table.Rows = append(table.Rows, row)
+	}
+	if err := cli.PrintTable(table, in.Text("format")); err != nil || in.Changed("format") {
+		return err
+	}
+	return listVerifiedStacks(cli, all)
+}
+
+func targetState(s api.FullBackupStatus) string {
+	if s.Progress.Step != "" {
+		return describeProgress(s.Progress)
+	}
+	return health.DescribeBackupTarget(s, time.Now())
+}
+
+// summarizeVerification says how the last verification at a target has ended. v may be nil.
+func summarizeVerification(v *api.VerificationStatus) string {
+	if v == nil {
+		return "never"
+	}
+	text := format.Ago(v.StartedAt)
+	if v.InProgress {
+		text = "in progress"
+	} else if v.Error != "" || len(v.Failures()) > 0 {
+		text = "failed"
+	}
+	if v.Every > 0 {
+		text += ", every " + format.Interval(v.Every)
+	}
+	return text
+}
+
+// listVerifiedStacks prints a second table, if "backup verify" has any results.
+func listVerifiedStacks(cli *command.CLI, all []api.FullBackupStatus) error {
+	table := format.Table{
+		Default: "{{.Stack}}\t{{.Target}}\t{{.Passed}}\t{{.Duration}}\t{{.Result}}",
+		Headers: map[string]string{"Stack": "STACK", "Target": "TARGET", "Passed": "LAST PASSED", "Duration": "DURATION", "Result": "RESULT"},
+		Wrapped: "Result",
+	}
+	for _, s := range all {
+		if s.Verification == nil {
+			continue
+		}
+		if s.Verification.Error != "" {
+			cli.Warnf("the last verification of %s has failed: %s", s.Target, s.Verification.Error)
+		}
+		for _, v := range s.Verification.Stacks {
+			table.Rows = append(table.Rows, verifiedStackRow(s.Target, v))
+		}
+	}
+	if len(table.Rows) == 0 {
+		return nil
+	}
+	if _, err := fmt.Fprintln(cli.Out); err != nil {
+		return err
+	}
+	return cli.PrintTable(table, "")
+}
+
+func verifiedStackRow(target string, v api.StackVerification) format.Row {
+	passed, result := "never", string(v.Result)
+	if !v.PassedAt.IsZero() {
+		passed = format.Ago(v.PassedAt)
+	}
+	if reasons := slices.Concat(v.Problems, v.Skipped); len(reasons) > 0 {
+		result += ": " + strings.Join(reasons, "; ")
+	}
+	return format.Row{"Stack": v.Stack, "Target": target, "Passed": passed, "Duration": v.Duration.Round(time.Second).String(), "Result": result}
+}
