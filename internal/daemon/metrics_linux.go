@@ -152,6 +152,9 @@ func routesOf(stats []router.RouteStats, names map[string]string) (out []metrics
 func (m *manager) summary() *metrics.Cluster {
 	v := m.store.View()
 	c := &metrics.Cluster{Sessions: len(m.sessions.Connected()), Nodes: map[string]int{}, Volumes: volumeapi.In(v)}
+	for t := range v.FullBackupTargets.All() {
+		c.Backups = append(c.Backups, t)
+	}
 	for n := range v.Nodes.All() {
 		c.Nodes[string(n.Status.State)]++
 	}

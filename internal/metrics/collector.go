@@ -187,8 +187,12 @@ func (s sink) cluster(c *Cluster) {
 	for state, n := range c.Nodes {
 		s.gauge("shoal_nodes", "Nodes of the cluster by state.", float64(n), "state", state)
 	}
+	targets := distinctTargets(c.Backups)
+	for _, t := range targets {
+		s.backupTarget(t.Status())
+	}
 	for _, v := range c.Volumes {
-		s.volume(v)
+		s.volume(v, targets)
 	}
 	for _, v := range c.Services {
 		s.gauge("shoal_service_tasks_desired", "Number of tasks of a service that should be running.", float64(v.Desired), "service", v.Name)

@@ -76,6 +76,7 @@ type Cluster struct {
 	Nodes    map[string]int // the number of nodes in each state
 	Services []Service
 	Volumes  []api.VolumeStatus
+	Backups  []*api.FullBackupTarget
 }
 
 // Service is a service with the number of its tasks.

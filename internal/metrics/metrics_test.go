@@ -42,7 +42,7 @@ func all(context.Context) Facts {
 		},
 		Paths:       []Path{{api.Path{Kind: api.PathRelay, RTT: time.Second / 4}, "a", "pi"}, {api.Path{Kind: api.PathNone}, "b", "pi"}},
 		JobFailures: map[string]uint64{"alerts": 3},
-		Cluster:     &Cluster{Sessions: 1, Nodes: map[string]int{"ready": 1}, Services: []Service{{"web", 2, 1}}, Volumes: someVolumes()},
+		Cluster:     &Cluster{Sessions: 1, Nodes: map[string]int{"ready": 1}, Services: []Service{{"web", 2, 1}}, Volumes: someVolumes(), Backups: someBackupTargets()},
 	}
 }
 

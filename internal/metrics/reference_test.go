@@ -21,6 +21,7 @@ var sections = map[string]string{
 	"port":   "ports",
 	"http":   "http",
 	"volume": "volumes",
+	"backup": "volumes",
 	"path":   "paths",
 	"raft":   "managers", "scheduler": "managers", "leader": "managers",
 }

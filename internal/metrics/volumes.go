@@ -7,7 +7,7 @@ import (
 	"shoal/service/health"
 )
 
-func (s sink) volume(v api.VolumeStatus) {
+func (s sink) volume(v api.VolumeStatus, targets []*api.FullBackupTarget) {
 	if v.Node == "" {
 		return
 	}
@@ -29,7 +29,7 @@ func (s sink) volume(v api.VolumeStatus) {
 				c.Lag.Seconds(), "replica", c.Node)
 		}
 	}
-	for _, b := range v.AllBackups() {
+	for _, b := range backupsOf(v, targets) {
 		gauge("shoal_volume_backup_timestamp_seconds", "Time of a volume's last backup.", unixSeconds(b.At), "target", b.Target)
 		if b.Every > 0 {
 			gauge("shoal_volume_backup_interval_seconds", "Time between scheduled backups.", b.Every.Seconds(), "target", b.Target)
