@@ -30,7 +30,7 @@ func (s *console) areas() []area {
 		accessRuleArea(),
 		s.networkArea(),
 		maintenanceArea(),
-		volumeArea(),
+		volumeArea(), backupArea(),
 		registryArea(),
 		webhookArea(),
 		alertArea(),

@@ -23,7 +23,6 @@ var notInConsole = map[string][]string{
 	"it reads or writes files, keys or ports on the user's machine": {
 		"SignalTask", "TaskProcesses",
 		"PortForward", "CopyFiles", "CreateClientCert", "SaveBackup", "RecordBackup", "SetRole", "SetPolicy", "StackOrigin",
-		"SaveFullBackup", "FullBackupTargets", "StopFullBackups", "FullBackups", "StartRestore", "RestoreStatus",
 		"StageUpgrade", "UpgradeNodes",
 	},
 	"it repairs or rewires the cluster, and the console may be unreachable meanwhile": {

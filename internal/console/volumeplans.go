@@ -33,7 +33,7 @@ func targetInputs(target string) []input {
 	case strings.HasPrefix(target, "s3:"):
 		return []input{
 			{Name: "s3-endpoint", Label: "S3 endpoint", Type: "url", Hint: "Leave it empty for AWS."},
-			{Name: "s3-region", Label: "Region", Hint: "The default is us-east-1."},
+			{Name: "s3-region", Label: "Region", Hint: "By default, the server names it."},
 			{Name: "s3-access-key", Label: "Access key ID", Required: true},
 			{Name: "s3-secret-key", Label: "Secret access key", Type: "password", Required: true},
 			passphrase,
@@ -48,6 +48,12 @@ func targetInputs(target string) []input {
 
 func planBackup(v *visit, c *confirmation) error {
 	_, err := v.volumeToConfirm(c)
+	describeNewBackup(c)
+	return err
+}
+
+// describeNewBackup says what a backup does, and asks for the credentials of its target.
+func describeNewBackup(c *confirmation) {
 	target := c.Fields.Get("target")
 	c.Command += flagsOf(c.Fields, "every", "keep")
 	c.Effects = []string{"An encrypted backup is written to " + target + " now."}
@@ -61,7 +67,6 @@ func planBackup(v *visit, c *confirmation) error {
 		Name: "repeated", Label: "Repeat the passphrase", Type: "password", Required: true,
 		Hint: "Keep it outside of this cluster. If the cluster is lost, the backups cannot be read without it.",
 	})
-	return err
 }
 
 func planRestore(v *visit, c *confirmation) error {
