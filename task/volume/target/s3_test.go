@@ -48,3 +48,22 @@ func TestS3Failures(t *testing.T) {
 		}
 	}
 }
+
+func TestS3UsesTheRegionThatTheServerNames(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.Contains(r.Header.Get("Authorization"), "/eu-west-1/s3/") {
+			w.Header().Set("X-Amz-Bucket-Region", "eu-west-1")
+			w.WriteHeader(http.StatusMovedPermanently)
+		} else if _, err := fmt.Fprint(w, "<ListBucketResult/>"); err != nil {
+			t.Error(err)
+		}
+	}))
+	defer server.Close()
+	store, err := target.Open(t.Context(), target.Config{URL: "s3://b", S3Endpoint: server.URL, S3AccessKey: "a", S3SecretKey: secret.New("b")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := store.Put(t.Context(), "object", nil); err != nil || store.Region() != "eu-west-1" {
+		t.Errorf("the region is %q: %v", store.Region(), err)
+	}
+}
