@@ -26,7 +26,7 @@ func hasRebootMarker(root fs.FS) bool {
 // rebootRequired reports whether installed updates wait for a reboot, or else why that is unknown.
 func (run runner) rebootRequired(ctx context.Context, root fs.FS) (required bool, unknown string) {
 	switch {
-	case hasRebootMarker(root):
+	case hasRebootMarker(root), hasNewKernel(root):
 		return true, ""
 	case hasAnyFile(root, "etc/debian_version", "usr/bin/zypper"):
 		return false, ""
