@@ -15,6 +15,10 @@ type Workload struct {
 	Ports    []PublishedPort
 	// Previews has the stack names of preview environments, whose data is temporary.
 	Previews []string
+	// PublicNodes has the names of the nodes whose tasks are reached at a public IP address, outside of WireGuard.
+	PublicNodes []string
+	// HasPlainTraffic is true if a service uses a network without encryption.
+	HasPlainTraffic bool
 }
 
 // PublishedPort is a port that a service publishes. Published is 0 if each task gets a random port.
@@ -51,6 +55,7 @@ func (f *findings) production(m *Member) {
 	}
 	if nodes >= 2 {
 		f.unreplicatedVolumes(m.Volumes, m.Workload.Previews)
+		f.publicTraffic(m.Workload)
 	}
 	f.publishedDatabases(m.Workload.Ports)
 }
@@ -103,6 +108,15 @@ func (f *findings) unreplicatedVolumes(all []api.VolumeStatus, previews []string
 	}
 	f.warn(CheckProduction, "replication", "these volumes have no replica, so their services cannot fail over: "+firstNames(names),
 		`run "shoal volume update --label-add `+api.CopiesLabel+`=2 VOLUME"; the value 1 marks a volume that needs no replica`)
+}
+
+func (f *findings) publicTraffic(w Workload) {
+	if len(w.PublicNodes) == 0 || !w.HasPlainTraffic {
+		f.ok(CheckProduction, "traffic", "traffic between nodes is encrypted, or uses private IP addresses")
+		return
+	}
+	f.warn(CheckProduction, "traffic", "traffic between containers is not encrypted, and uses the public IP addresses of "+firstNames(w.PublicNodes),
+		`open port 2378/udp between the nodes, and run "shoal swarm update --wireguard"`)
 }
 
 func (f *findings) publishedDatabases(ports []PublishedPort) {

@@ -29,10 +29,15 @@ func TestProduction(t *testing.T) {
 		change func(*Member)
 		warns  string // the subjects of the warnings
 	}{
-		"no services":        {func(m *Member) { m.Workload, m.Receivers = Workload{}, nil }, ""},
-		"single server":      {singleServer, ""},
-		"one backup":         {func(m *Member) { m.Backup.Targets[0].Every = 0 }, "backups"},
-		"own schedule":       {func(m *Member) { m.Backup = Backup{Every: time.Hour} }, ""},
+		"no services":   {func(m *Member) { m.Workload, m.Receivers = Workload{}, nil }, ""},
+		"single server": {singleServer, ""},
+		"one backup":    {func(m *Member) { m.Backup.Targets[0].Every = 0 }, "backups"},
+		"own schedule":  {func(m *Member) { m.Backup = Backup{Every: time.Hour} }, ""},
+		"public network": {func(m *Member) {
+			m.Workload = Workload{Services: 1, PublicNodes: []string{"n1"}, HasPlainTraffic: true}
+		}, "traffic"},
+		"encrypted networks": {func(m *Member) { m.Workload.PublicNodes = []string{"n1"} }, ""},
+		"private network":    {func(m *Member) { m.Workload.HasPlainTraffic = true }, ""},
 		"no receiver":        {func(m *Member) { m.Receivers = nil }, "alerts"},
 		"only a heartbeat":   {func(m *Member) { m.Receivers[0].Type = api.ReceiverHeartbeat }, "alerts"},
 		"one manager":        {func(m *Member) { m.Raft.Voters = 1 }, "managers"},

@@ -2,7 +2,10 @@ package collect
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
@@ -11,8 +14,9 @@ import (
 
 // workload returns what the production checklist needs to know about the services.
 func workload(v *store.View) doctor.Workload {
-	w := doctor.Workload{Services: v.Services.Len()}
+	w := doctor.Workload{Services: v.Services.Len(), PublicNodes: publicNodes(v)}
 	for s := range v.Services.All() {
+		w.HasPlainTraffic = w.HasPlainTraffic || hasPlainTraffic(v, s)
 		bound := api.HostIPsOf(s.Spec.Labels)
 		for _, p := range s.Endpoint.Ports {
 			port := api.Port{Protocol: string(p.Protocol), Target: uint16(p.TargetPort), Published: uint16(p.PublishedPort)}
@@ -25,4 +29,25 @@ func workload(v *store.View) doctor.Workload {
 		w.Previews = append(w.Previews, p.Stack)
 	}
 	return w
+}
+
+func publicNodes(v *store.View) (names []string) {
+	for n := range v.Nodes.All() {
+		addr, err := netip.ParseAddr(cmp.Or(n.DataPath, n.Status.Addr))
+		if err == nil && api.Public(addr) && !n.Inside() && !n.HasLeft() {
+			names = append(names, cmp.Or(n.Description.Hostname, n.ID))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func hasPlainTraffic(v *store.View, s *api.Service) bool {
+	isPlain := func(id string) bool {
+		network, ok := v.Networks.Get(id)
+		return ok && !network.Encrypted()
+	}
+	// The virtual IPs include the ingress network, which is not in the spec.
+	return slices.ContainsFunc(s.Endpoint.VirtualIPs, func(ip swarm.EndpointVirtualIP) bool { return isPlain(ip.NetworkID) }) ||
+		slices.ContainsFunc(s.Spec.TaskTemplate.Networks, func(n swarm.NetworkAttachmentConfig) bool { return isPlain(n.Target) })
 }
