@@ -118,6 +118,7 @@ func (s *server) getEvents(w http.ResponseWriter, r *request) error {
 	if w, err = r.stream(w, routeOnly); err != nil { // Permissions are checked separately for each event.
 		return err
 	}
+	r.reader().hideExecFilters(q.filters)
 	st := &eventStream{
 		eventQuery: q, hub: s.events, engine: s.engine, version: r.version,
 		local: !events.OnlyCluster(q.filters) && r.reader().seesEngine(), reader: r.reader, start: time.Now(), place: s.events.Now(),
@@ -239,7 +240,7 @@ func (st *eventStream) write(ctx context.Context, out *eventWriter, src *engineE
 			if !st.reader().seesEngine() {
 				continue
 			}
-			if err := out.line(line); err != nil {
+			if err := out.line(st.reader().engineEvent(line)); err != nil {
 				return err
 			}
 		case <-ready:
@@ -255,7 +256,7 @@ func (st *eventStream) writePast(out *eventWriter, src *engineEvents) error {
 	line, at, err := src.next()
 	engineBefore := func(limit int64) error {
 		for err == nil && at <= limit {
-			if err := out.line(line); err != nil {
+			if err := out.line(may.engineEvent(line)); err != nil {
 				return err
 			}
 			line, at, err = src.next()

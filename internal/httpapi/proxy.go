@@ -61,6 +61,7 @@ func (e *engine) pass(w http.ResponseWriter, r *request) error {
 	if err := t.hideSecretVariables(path); err != nil {
 		return err
 	}
+	t.hideExecArguments(path)
 	if t.serve != nil {
 		return t.serve(w)
 	}
