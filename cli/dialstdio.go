@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
+	"shoal/cli/multiplex"
 	"shoal/cli/swarmimport"
 	"shoal/cluster/lib/visible"
 )
@@ -77,21 +77,11 @@ func dialStdio(ctx context.Context, cli *command.CLI, _ command.Input) error {
 	if !ok {
 		return errors.New("dial-stdio needs a daemon on this machine, but --host names a remote daemon")
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
-	if err != nil {
-		return fmt.Errorf("cannot reach the shoal daemon at %s: %w", path, err)
-	}
-	defer conn.Close()
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	defer stop()
-	go func() {
-		if _, err := io.Copy(conn, cli.In); err == nil {
-			_ = conn.(*net.UnixConn).CloseWrite() // half-close: the daemon may still send
+	return multiplex.Serve(ctx, cli.In, visible.Raw(cli.Out), func(ctx context.Context) (*net.UnixConn, error) {
+		conn, err := new(net.Dialer).DialUnix(ctx, "unix", nil, &net.UnixAddr{Net: "unix", Name: path})
+		if err != nil {
+			return nil, fmt.Errorf("cannot reach the shoal daemon at %s: %w", path, err)
 		}
-	}()
-	_, err = io.Copy(visible.Raw(cli.Out), conn)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return err
+		return conn, nil
+	})
 }
