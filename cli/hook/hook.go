@@ -75,7 +75,7 @@ func showSecret(cli *command.CLI, in command.Input, h api.HookSummary) error {
 	p.Line("    curl --fail-with-body -X POST -H 'Authorization: Bearer %s' '%s?wait'", h.Secret, url)
 	if h.Host == "" {
 		p.Line("")
-		p.Line("Only managers started with --api-addr serve this URL, with a certificate that callers do not trust.")
+		p.Line("Only managers with an open API port serve this URL, with a certificate that callers do not trust.")
 		p.Line(`To serve the webhook on all nodes with a public certificate, use "shoal swarm update --ui HOST".`)
 	}
 	return p.Flush(cli.Out)

@@ -84,7 +84,7 @@ func (o *operation) showWebhook(h api.HookSummary, err error) error {
 	}
 	o.print("URL: " + webhookURL(h))
 	if h.Host == "" {
-		o.print(`Only managers with --api-addr serve this URL. "shoal swarm update --ui DOMAIN" serves it on all nodes.`)
+		o.print(`Only managers with an open API port serve this URL. "shoal swarm update --ui DOMAIN" serves it on all nodes.`)
 	}
 	o.print("Use this value as the webhook secret in GitHub, GitLab or Gitea, or as a bearer token:")
 	o.secret = h.Secret

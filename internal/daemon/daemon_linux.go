@@ -130,7 +130,6 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 		Events:     hub,
 		DockerHost: cfg.DockerHost,
 		Breaker:    engine.Conn.Breaker,
-		APIAddr:    cfg.APIAddr,
 		DNS:        []string{netkit.Gateway.String()},
 		Build:      cfg.Build,
 		Log:        log,
@@ -173,6 +172,7 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 	}
 	defer func() { err = errors.Join(err, served.Close()) }()
 	guard := httpapi.NewClientAuth(n, ca.NewServerKey)
+	n.apiPort = apiPort{fixedAddr: cfg.APIAddr, network: platform.Network, handler: handler, guard: guard, log: log}
 	var apiListener net.Listener // nil if the API is not served over the network
 	if cfg.APIAddr != "" {
 		if apiListener, err = httpapi.ListenTLS(cfg.APIAddr, guard, log); err != nil {
@@ -186,7 +186,9 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 		}
 	}
 	g.Go(func() error { return web.Run(ctx) })
-	g.Go(func() error { return n.Run(ctx, func(p membership.Plan) membership.Member { return h.newMember(p) }) })
+	g.Go(func() error {
+		return n.Run(ctx, func(p membership.Plan) membership.Member { return n.adopt(h.newMember(p)) })
+	})
 	select {
 	case <-n.Ready():
 	case <-ctx.Done():

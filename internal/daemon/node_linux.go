@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -27,6 +28,17 @@ type node struct {
 	*membership.Node
 	machine   *collect.Machine
 	dataPlane string
+	apiPort   apiPort
+	joinedAt  atomic.Value // a time.Time; see api.JoinedAtHeader
+}
+
+// adopt connects a new member to the parts of the node that outlast a membership.
+func (n *node) adopt(m *member) *member {
+	n.joinedAt.Store(time.Now())
+	if m.manager != nil {
+		m.work = append(m.work, func(ctx context.Context) error { return n.apiPort.follow(ctx, m.manager.store) })
+	}
+	return m
 }
 
 // current returns the running cluster member. It returns nil if there is none, or if this machine was
@@ -43,7 +55,8 @@ var errNotIn = errdefs.ErrUnavailable.WithMessage("This node is not part of a sw
 
 // Status returns this node's own view of its status in the cluster.
 func (n *node) Status() httpapi.NodeStatus {
-	s := httpapi.NodeStatus{State: swarm.LocalNodeStateInactive, DataPlane: n.dataPlane}
+	s := httpapi.NodeStatus{State: swarm.LocalNodeStateInactive, DataPlane: n.dataPlane, APIAddr: n.apiPort.addr()}
+	s.JoinedAt, _ = n.joinedAt.Load().(time.Time)
 	r, id := n.Node.Current()
 	if r != nil {
 		id = new(r.Parts().Record.Get())

@@ -73,7 +73,9 @@ type NodeStatus struct {
 	Quorum           cluster.Quorum // set only on a manager that is not locked
 	Err              string
 	RemoteManagers   []swarm.Peer
-	DataPlane        string // implementation of published ports: nft or proxy
+	DataPlane        string    // implementation of published ports: nft or proxy
+	APIAddr          string    // host:port of the API on the network; "" if it is closed
+	JoinedAt         time.Time // see api.JoinedAtHeader
 }
 
 // shown returns the node state that users see. As in Docker Swarm, a node is shown as active while it changes
@@ -125,7 +127,6 @@ type Config struct {
 	DockerHost string // unix:// or tcp:// address of the local engine
 	// Breaker makes requests to the engine fail while the engine hangs. It may be nil.
 	Breaker *breaker.Breaker
-	APIAddr string     // host:port of the API on the network; "" if disabled
 	DNS     []string   // DNS servers for containers on the cluster's networks
 	Build   build.Info // shoal's version
 	// Published returns the ports on this node that the routing mesh forwards to the container with the given
@@ -150,7 +151,6 @@ type server struct {
 	console http.Handler
 	engine  *engine
 	build   build.Info
-	apiAddr string
 	dns     []string
 	log     *zap.Logger
 	logins  *idtoken.Verifier
@@ -187,7 +187,6 @@ func New(c Config) (http.Handler, error) {
 		monitor:      c.Monitor,
 		engine:       e,
 		build:        c.Build,
-		apiAddr:      c.APIAddr,
 		dns:          c.DNS,
 		log:          log,
 		logins:       idtoken.New(time.Now),

@@ -20,6 +20,7 @@ import (
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 
+	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/service/control"
 	"shoal/service/control/feature"
@@ -102,7 +103,11 @@ func (s *server) ping(w http.ResponseWriter, r *request) error {
 	}
 	h := w.Header()
 	h.Set("Builder-Version", builder)
-	h.Set("Swarm", swarmHeader(s.node.Status()))
+	st := s.node.Status()
+	h.Set("Swarm", swarmHeader(st))
+	if callerOf(r.Context()).way == onSocket {
+		setMembershipHeaders(h, st)
+	}
 	h.Set("Cache-Control", "no-cache, no-store, must-revalidate")
 	h.Set("Pragma", "no-cache")
 	h.Set("Content-Type", "text/plain; charset=utf-8")
@@ -112,6 +117,15 @@ func (s *server) ping(w http.ResponseWriter, r *request) error {
 	}
 	_, err := io.WriteString(w, "OK")
 	return err
+}
+
+func setMembershipHeaders(h http.Header, st NodeStatus) {
+	if st.ControlAvailable && st.State != swarm.LocalNodeStateError {
+		h.Set(api.ManagerOfHeader, st.ClusterID)
+	}
+	if !st.JoinedAt.IsZero() {
+		h.Set(api.JoinedAtHeader, st.JoinedAt.Format(time.RFC3339Nano))
+	}
 }
 
 func swarmHeader(st NodeStatus) string {
@@ -171,7 +185,7 @@ func (s *server) getInfo(w http.ResponseWriter, r *request) error {
 	}
 	info["Swarm"], info["Warnings"] = raw(section), raw(warnings)
 	about := map[string]string{"Version": s.build.Version, "DataPlane": st.DataPlane}
-	if host, port, err := net.SplitHostPort(s.apiAddr); err == nil {
+	if host, port, err := net.SplitHostPort(st.APIAddr); err == nil {
 		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 			host = st.NodeAddr
 		}

@@ -63,7 +63,12 @@ func ListenTLS(addr string, g ClientAuth, log *zap.Logger) (net.Listener, error)
 	if err != nil {
 		return nil, err
 	}
-	return newTLSListener(l, g, recheckInterval, log), nil
+	return WithTLS(l, g, log), nil
+}
+
+// WithTLS is ListenTLS for a port that is open already.
+func WithTLS(l net.Listener, g ClientAuth, log *zap.Logger) net.Listener {
+	return newTLSListener(l, g, recheckInterval, log)
 }
 
 // ServeTLS handles HTTP requests on a listener from ListenTLS until ctx is canceled, and then closes the listener.

@@ -3,6 +3,7 @@ package control
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -47,6 +48,7 @@ func ClusterSettingLabels() []string {
 		api.ImageGCLabel,
 		api.ImageLimitLabel,
 		api.ConsoleLabel,
+		api.APIPortLabel,
 		api.AddressesLabel,
 		api.VolumeHomesLabel,
 		api.OfflineSecretsLabel,
@@ -72,6 +74,11 @@ func ValidateClusterLabels(labels map[string]string) error {
 	if v, set := labels[BackupEvery]; set {
 		if d, err := parse.Duration(v); err != nil || d <= 0 {
 			return Invalid("label %s=%s: must be a duration such as 24h", BackupEvery, v)
+		}
+	}
+	if v, set := labels[api.APIPortLabel]; set {
+		if _, err := strconv.ParseUint(v, 10, 16); err != nil {
+			return Invalid("label %s=%s (--api-port): must be a number from 0 to 65535", api.APIPortLabel, v)
 		}
 	}
 	if _, err := api.ParseImageGC(labels[api.ImageGCLabel]); err != nil {

@@ -7,7 +7,7 @@ service-create name=web2 image=web:1 port=8002 on=h3
 service-create name=web3 image=web:1 secret=key1 on=h2
 service-create name=web4 image=web:1 shoal.exclusive=true on=h2
 +3s reboot-without-quorum host=h2
-+10s cluster-update offline-secrets=true
++10s cluster-update offline-secrets=true api-port=2376
 +15s reboot-without-quorum host=h2
 +10s node-drain host=h1
 db-create name=db1 volume=data1 copies=2 copies.every=10s
