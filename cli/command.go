@@ -148,16 +148,16 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 				return err
 			}
 		}
-		if isAboutOneDaemon(name) {
-			s.StayAtHost()
-		}
 		in := command.Input{Set: l.Flags.Inherit(s.inherited[c]), Args: args}
+		chooseDaemon(cc.Context, s.CLI, name, in)
 		if l.Targets != nil {
 			stack.ExpandServiceNames(cc.Context, s.CLI, l.Targets(in))
 		}
 		err := l.Run(cc.Context, s.CLI, in)
 		if err == nil {
 			s.RefreshManagers(cc.Context)
+		} else {
+			s.WarnOfFormerHost()
 		}
 		return suggest.Error(cc.Context, s.CLI, err)
 	}

@@ -206,7 +206,7 @@ func TestLoginToClosedPort(t *testing.T) {
 	token := access.NewSecret(m.Certificate().Raw, api.NewID()).String()
 	m.Close()
 	_, errs, code := shoal(t, token, "login", "--token-stdin", m.addr())
-	if code != 1 || !strings.Contains(errs, "connection refused") || !strings.Contains(errs, "--api-addr tcp://0.0.0.0") {
+	if code != 1 || !strings.Contains(errs, "connection refused") || !strings.Contains(errs, "swarm update --api-port 2376") {
 		t.Errorf("exit code %d: %s", code, errs)
 	}
 }

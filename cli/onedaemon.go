@@ -1,14 +1,69 @@
 package cli
 
 import (
+	"context"
+	"os"
 	"slices"
 	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cli/command"
+	"shoal/cluster/client"
 )
 
-// isAboutOneDaemon reports whether a command acts on the daemon that it talks to, and not on the cluster. Such a command
-// fails if the manager of a login is down, instead of using another manager.
-func isAboutOneDaemon(command string) bool {
-	return strings.HasPrefix(command, "system ") || slices.Contains([]string{
-		"swarm init", "swarm join", "swarm leave", "swarm unlock", "backup restore", "import", "doctor", "login",
-	}, command)
+// chooseDaemon says which daemons a command may use. Most commands are about the cluster, and need no entry here.
+func chooseDaemon(ctx context.Context, cli *command.CLI, name string, in command.Input) {
+	switch {
+	case slices.Contains([]string{"swarm init", "swarm join"}, name):
+		cli.PreferIdleDaemon(ctx, nil)
+		cli.StayAtHost()
+		cli.ExpectNewManagers()
+	case name == "swarm leave", strings.HasPrefix(name, "system "):
+		cli.PreferIdleDaemon(ctx, nil)
+		cli.StayAtHost()
+	case name == "info":
+		cli.PreferIdleDaemon(ctx, nil)
+		cli.PreferHost()
+	case name == "backup restore" && !in.Changed("stack"):
+		cli.PreferIdleDaemon(ctx, awaitsRestore)
+		cli.StayAtHost()
+		cli.ExpectNewManagers()
+	case slices.Contains([]string{"backup ls", "backup verify"}, name) && len(in.Args) > 0:
+		// A daemon needs no cluster to read a backup, and the login's cluster may be the one that was lost.
+		cli.PreferIdleDaemon(ctx, func(ctx context.Context, cluster *command.CLI) bool {
+			_, err := os.Stat(in.Args[0])
+			return err != nil && answers(ctx, cluster)
+		})
+	case slices.Contains([]string{"swarm unlock", "import", "doctor", "login"}, name):
+		cli.StayAtHost()
+	case slices.Contains([]string{"node demote", "node promote", "node rm"}, name), name == "node update" && in.Changed("role"):
+		cli.ExpectNewManagers()
+		// After the command, the login's own server may be unable to name the other managers.
+		if cli.Login() != nil && answers(ctx, cli) {
+			cli.RefreshManagers(ctx)
+		}
+	}
+}
+
+func answers(ctx context.Context, cli *command.CLI) bool {
+	docker, err := cli.API()
+	if err == nil {
+		_, err = docker.Ping(ctx)
+	}
+	return err == nil
+}
+
+// awaitsRestore reports whether a cluster is empty, or has got a restore before. The daemon makes the exact check.
+func awaitsRestore(ctx context.Context, cli *command.CLI) bool {
+	l := cli.Login()
+	if l == nil {
+		return false
+	}
+	services, err := client.GetDocker[[]swarm.Service](ctx, cli.Cluster(), "/services")
+	if err == nil && len(services) == 0 {
+		_ = l.MarkRestored() // The home directory of a CI job may be read-only.
+		return true
+	}
+	return l.WasRestored()
 }

@@ -102,7 +102,7 @@ func runLogin(ctx context.Context, cli *command.CLI, in command.Input) error {
 			return err
 		}
 	}
-	if err := errors.Join(l.Store(), l.Remember()); err != nil {
+	if _, err := command.SaveLogin(l); err != nil {
 		return err
 	}
 	cli.LearnManagers(ctx, l)
@@ -184,8 +184,8 @@ func verifyClusterRoot(ctx context.Context, cli *command.CLI, in command.Input, 
 	pin = cmp.Or(pin, l.Pin)
 	root, err := login.FetchRoot(ctx, l.Host, pin)
 	if isUnreachable(err) {
-		return nil, fmt.Errorf("connect to %s: %w\nA manager accepts logins only if its daemon was started with --api-addr tcp://0.0.0.0 "+
-			"(or SHOAL_API_ADDR in /etc/default/shoal), and no firewall blocks the port. To use SSH instead, run \"shoal login ssh://root@MANAGER\"", l.Host, err)
+		return nil, fmt.Errorf("connect to %s: %w\nA manager accepts logins only after %s, "+
+			"and if no firewall blocks the port. To use SSH instead, run \"shoal login ssh://root@MANAGER\"", l.Host, err, command.OpenAPICommand)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", l.Host, err)

@@ -57,6 +57,9 @@ func daemonAddress(host string) (string, error) {
 	return host, nil
 }
 
+// OpenAPICommand is the command that makes the managers serve the API over the network, in quotes for messages.
+const OpenAPICommand = `"shoal swarm update --api-port ` + DefaultAPIPort + `"`
+
 // APIAddr returns the network address of the daemon's API, or "" if the API does not listen on the network.
 func (c *CLI) APIAddr(ctx context.Context) (string, error) {
 	type info struct{ Shoal struct{ APIAddr string } }
@@ -70,8 +73,8 @@ func ManagerAddr(p *format.Page, addr string) string {
 	if addr != "" {
 		return addr
 	}
-	p.Line("This daemon's API does not listen on the network. Start the manager daemons with --api-addr tcp://0.0.0.0")
-	p.Line("(or SHOAL_API_ADDR), and replace MANAGER below with the address of a manager.")
+	p.Line("This daemon's API does not listen on the network. Run %s,", OpenAPICommand)
+	p.Line("and replace MANAGER below with the address of a manager.")
 	p.Line("")
 	return "tcp://MANAGER:2376"
 }

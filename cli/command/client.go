@@ -45,13 +45,24 @@ type CLI struct {
 	Contexts []string
 	// TableWidth is the width that tables must fit in. It is 0 if the output is no terminal, and with --no-trunc or --format.
 	TableWidth int
+	// OnlyReads is set by the Compose commands that change nothing.
+	OnlyReads bool
 	// confirmed has the texts of the questions that AskOrWarn has shown. The daemon repeats some of them as warnings.
 	confirmed []string
 	// allowsStale is set by AllowStale.
 	allowsStale bool
-	// staysAtHost is set by StayAtHost. usesOtherManager is set once another manager of a login has answered instead.
-	staysAtHost      bool
+	// These fields are set by StayAtHost, PreferHost and ExpectNewManagers.
+	staysAtHost, prefersHost bool
+	expectsManagers          atomic.Bool
+	// usesOtherManager is true while requests go to another manager than the one at the login's address.
 	usesOtherManager atomic.Bool
+	// skipped has the URLs of the managers about which the user was warned.
+	skipped sync.Map
+	ssh     *sshPool
+	// takesLogin is set by PreferIdleDaemon. bypassesDaemon is true if a login was chosen instead of an idle daemon.
+	takesLogin     func(*login.Login) bool
+	bypassesDaemon bool
+	announced      sync.Once
 	// headers are sent with every request. A change to the map takes effect with the next request.
 	headers map[string]string
 	login   func() (*login.Login, error) // login returns the saved login to use, with a valid token, or nil if no login is used.
@@ -63,6 +74,7 @@ type CLI struct {
 // New returns the shared state for one run of the command line.
 func New(ctx context.Context, b build.Info, in io.Reader, out, errs io.Writer) *CLI {
 	cli := &CLI{Build: b, In: in, Out: out, Err: errs, Global: globalFlags(), TableWidth: format.TerminalWidth(out), headers: map[string]string{}}
+	cli.ssh = &sshPool{hosts: map[string]*sshHost{}}
 	cli.login = sync.OnceValues(func() (*login.Login, error) { return cli.currentLogin(ctx) })
 	return cli
 }
@@ -205,6 +217,9 @@ func (c *CLI) Close() {
 	if c.Client != nil {
 		_ = c.Client.Close()
 	}
+	if c.ssh != nil {
+		c.ssh.close()
+	}
 }
 
 // Explain returns the message to print for an error. If the daemon is unreachable, it replaces the Docker
@@ -218,7 +233,7 @@ func (c *CLI) Explain(err error) string {
 		return fmt.Sprintf("the shoal daemon at %s refused the connection: %s", c.Host(), why)
 	}
 	if strings.Contains(err.Error(), "Is the docker daemon running?") {
-		err = errors.New("nothing answers at that address; a manager accepts remote connections only if its daemon was started with --api-addr")
+		err = errors.New("nothing answers at that address; a manager accepts remote connections only after " + OpenAPICommand)
 	}
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EACCES) || strings.Contains(err.Error(), "permission denied") {
 		return fmt.Sprintf("no permission to use the shoal daemon's socket at %s: run the command as root", c.Host())
@@ -260,7 +275,7 @@ func (c *CLI) NodeID(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	if c.usesOtherManager.Load() {
-		return "", fmt.Errorf(`"self" is the manager at %s, which does not answer: name a node instead`, c.Host())
+		return c.ownNodeID(ctx)
 	}
 	if info.Swarm.NodeID == "" {
 		// A node that is not in a swarm has no ID. In that case, listing the nodes returns a more helpful error.
@@ -270,4 +285,17 @@ func (c *CLI) NodeID(ctx context.Context, name string) (string, error) {
 		return "", errors.New("node ID not found in /info")
 	}
 	return info.Swarm.NodeID, nil
+}
+
+// ownNodeID returns the ID of the node at the login's address, while other requests go to another manager.
+func (c *CLI) ownNodeID(ctx context.Context) (string, error) {
+	own := New(ctx, c.Build, c.In, c.Out, c.Err)
+	defer own.Close()
+	own.Global, own.login = c.Global, c.login
+	own.StayAtHost()
+	id, err := own.NodeID(ctx, "self")
+	if err != nil {
+		return "", fmt.Errorf(`"self" is the manager at %s, which does not answer: name a node instead`, c.Host())
+	}
+	return id, nil
 }

@@ -85,6 +85,8 @@ func (a Arity) Check(n int) string {
 		return ""
 	case a.Max == 0:
 		return "accepts no arguments"
+	case a.Min == 0:
+		return fmt.Sprintf("requires at most %d %s", a.Max, format.Plural(a.Max, "argument"))
 	case a.Max > a.Min:
 		return fmt.Sprintf("requires at least %d and at most %d arguments", a.Min, a.Max)
 	case a.Max < 0:

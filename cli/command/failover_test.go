@@ -17,7 +17,7 @@ func TestFailover(t *testing.T) {
 		var mu sync.Mutex
 		var dialed, switched []string
 		states := map[string]string{"own": "up", "second": "refuses", "third": "up"}
-		f := &failover{own: "own", hosts: []string{"own", "second", "third"}, headStart: time.Second}
+		f := &failover{own: "own", current: "own", hosts: []string{"own", "second", "third"}, headStart: time.Second}
 		f.onSwitch = func(host string) { switched = append(switched, host) }
 		f.dial = func(ctx context.Context, host string) (net.Conn, error) {
 			mu.Lock()

@@ -12,8 +12,8 @@ import (
 )
 
 // chosenLogin returns the saved login that --context or SHOAL_CONTEXT names. If none is named and this
-// machine has no daemon, it returns the most recent login. It returns nil if no login applies. An explicit
-// daemon address always takes precedence.
+// machine has no daemon or an idle one, it returns the most recent login. It returns nil if no login applies. An
+// explicit daemon address always takes precedence.
 func (c *CLI) chosenLogin() (*login.Login, error) {
 	named := c.Global.Text("context")
 	switch {
@@ -28,10 +28,15 @@ func (c *CLI) chosenLogin() (*login.Login, error) {
 	case c.local:
 		return nil, nil
 	}
-	if HasLocalDaemon() {
+	if !HasLocalDaemon() {
+		return login.Last()
+	}
+	l := loginBeforeDaemon(DefaultSocket)
+	if l == nil || c.takesLogin != nil && !c.takesLogin(l) {
 		return nil, nil
 	}
-	return login.Last()
+	c.bypassesDaemon = true
+	return l, nil
 }
 
 // NamesDaemon reports whether the user has chosen a daemon with a flag or a variable.
@@ -72,13 +77,13 @@ func (c *CLI) announceMachine() {
 	switch {
 	case err != nil || last == nil || last.Host == DefaultHost:
 	case c.Host() == last.Host:
-		fmt.Fprintf(c.Err, "Using the login %s (%s). For this machine, use \"shoal --host %s\".\n", last.Name, last.Host, DefaultHost)
+		c.announceLogin(last)
 	default:
 		fmt.Fprintf(c.Err, "Using the daemon of this machine. For %s, use \"shoal --context %s\".\n", last.Host, last.Name)
 	}
 }
 
-// HasLocalDaemon reports whether this machine has a daemon, which commands prefer to the most recent login.
+// HasLocalDaemon reports whether this machine has a daemon.
 func HasLocalDaemon() bool {
 	_, err := os.Lstat(DefaultSocket)
 	return !errors.Is(err, fs.ErrNotExist) && !isStaleSocket(DefaultSocket)

@@ -20,7 +20,7 @@ func TestCloseDoesNotWaitForChildrenOfSSH(t *testing.T) {
 	}
 	t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 	cli := &CLI{Err: new(bytes.Buffer)}
-	conn, err := cli.dialSSH("ssh://manager.invalid")(t.Context(), "", "")
+	conn, err := cli.startSSH("ssh://manager.invalid")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,6 +34,9 @@ func (c *CLI) newDockerClient(opts []dockerclient.Opt) (*dockerclient.Client, er
 		return nil, err
 	}
 	shared.Transport = &versionCheck{next: shared.Transport}
+	if c.bypassesDaemon {
+		shared.Transport = beforeChange{next: shared.Transport, call: func() { c.announceLogin(c.Login()) }}
+	}
 	if c.allowsStale {
 		shared.Transport = client.AllowStale(shared.Transport, sync.OnceFunc(c.warnOfStaleState))
 	}

@@ -1,0 +1,84 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
+
+	"shoal/cli/multiplex"
+)
+
+// sshPool has the SSH connections of a command, one for each host. So the user authenticates only once, and rate limits on
+// port 22 are not reached.
+type sshPool struct {
+	mu    sync.Mutex
+	hosts map[string]*sshHost
+}
+
+type sshHost struct {
+	dialing *semaphore.Weighted // dialing guards session. Unlike with a mutex, the wait can be canceled.
+	session *multiplex.Session
+}
+
+func (p *sshPool) host(address string) *sshHost {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.hosts[address] == nil {
+		p.hosts[address] = &sshHost{dialing: semaphore.NewWeighted(1)}
+	}
+	return p.hosts[address]
+}
+
+// close ends the ssh processes. A process that is still connecting ends when this program closes its input.
+func (p *sshPool) close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, h := range p.hosts {
+		if h.dialing.TryAcquire(1) {
+			h.disconnect()
+			h.dialing.Release(1)
+		}
+	}
+}
+
+func (h *sshHost) disconnect() {
+	if h.session != nil {
+		_ = h.session.Close() // Failures were reported to the requests that they affected.
+		h.session = nil
+	}
+}
+
+// dialSSH returns a connection to the daemon at an ssh:// address. A host with a release before 0.6.0 needs an SSH connection
+// for each call.
+func (c *CLI) dialSSH(ctx context.Context, address string) (net.Conn, error) {
+	h := c.ssh.host(address)
+	if err := h.dialing.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer h.dialing.Release(1)
+	if h.session != nil {
+		conn, err := h.session.Dial(ctx)
+		if err == nil || ctx.Err() != nil || errors.As(err, new(multiplex.DialError)) {
+			return conn, err
+		}
+		h.disconnect() // ssh has exited, for example after Ctrl-C or a reboot of the host.
+	}
+	conn, err := c.startSSH(address)
+	if err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	h.session, err = multiplex.Offer(conn)
+	switch {
+	case !stop():
+		return nil, ctx.Err()
+	case errors.Is(err, multiplex.ErrUnsupported):
+		return conn, nil
+	case err != nil:
+		return nil, errors.Join(err, conn.Close())
+	}
+	return h.session.Dial(ctx)
+}
