@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,11 +15,12 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
+	"shoal/cluster/lib/visible"
 )
 
 // TokenCommands returns the subcommands of "shoal token".
 func TokenCommands() []command.Spec {
-	create := append(permissionFlags(), flags.Span("ttl", "Lifetime of the token, such as 90d or 12h; by default the token never expires"))
+	create := append(permissionFlags(), flags.Span("ttl", "Lifetime of the token, such as 90d or 12h; by default the token never expires"), secretFormatFlag())
 	return []command.Spec{
 		{
 			Name:     "create",
@@ -53,7 +55,7 @@ func TokenCommands() []command.Spec {
 		},
 		{
 			Name: "rotate", Args: "NAME", Usage: "Rotate a token's secret and reset its expiry", Arity: command.One, Run: runTokenRotate,
-			Flags:    flags.Set{flags.Span("keep-old", "How long the old secret remains valid, such as 24h").WithDefault("0s")},
+			Flags:    flags.Set{flags.Span("keep-old", "How long the old secret remains valid, such as 24h").WithDefault("0s"), secretFormatFlag()},
 			Examples: tokenRotateExamples,
 		},
 	}
@@ -79,11 +81,35 @@ func runTokenCreate(ctx context.Context, cli *command.CLI, in command.Input) err
 	if err != nil {
 		return err
 	}
-	return showSecret(cli, made)
+	return showSecret(ctx, cli, in, made)
+}
+
+// secretFormatFlag takes no template, because a template that fails would lose the secret.
+func secretFormatFlag() *flags.Flag {
+	return flags.Var("format", "", "string", `With "json", print the name, secret and expiry, and the API's URL`, flags.OneOf([]string{"json"}))
+}
+
+// createdToken is the object behind "token create --format json".
+type createdToken struct {
+	Name string
+	api.TokenSecret
+	// Host is the value for SHOAL_HOST. It is empty if the API port is closed.
+	Host string
 }
 
 // showSecret prints a token's secret. Nothing else goes to stdout, so that scripts can capture the secret.
-func showSecret(cli *command.CLI, made api.TokenSecret) error {
+func showSecret(ctx context.Context, cli *command.CLI, in command.Input, made api.TokenSecret) error {
+	// The secret must be printed even if this request fails, as it does after a token has rotated itself.
+	host, hostErr := cli.APIAddr(ctx)
+	if strings.HasPrefix(cli.Host(), "tcp://") {
+		host = cli.Host()
+	}
+	if hostErr == nil && host == "" {
+		defer fmt.Fprintf(cli.Err, "The API port is closed. To use the token from CI or another machine, run %s.\n", command.OpenAPICommand)
+	}
+	if in.Changed("format") {
+		return json.NewEncoder(visible.Raw(cli.Out)).Encode(createdToken{Name: in.Args[0], TokenSecret: made, Host: host})
+	}
 	fmt.Fprintln(cli.Out, made.Secret)
 	until := ""
 	if !made.Expires.IsZero() {
@@ -99,7 +125,7 @@ func runTokenRotate(ctx context.Context, cli *command.CLI, in command.Input) err
 	if err != nil {
 		return err
 	}
-	return showSecret(cli, made)
+	return showSecret(ctx, cli, in, made)
 }
 
 func runTokenUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {

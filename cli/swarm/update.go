@@ -32,6 +32,7 @@ func updateFlags() flags.Set {
 		flags.Duration("backup-every", "Make \"shoal doctor\" warn if the last backup is older than this (s|m|h); 0s disables the warning"),
 		flags.Bool("autolock", "", "Change manager autolocking setting (true|false)"),
 		flags.Duration("cert-expiry", "Validity period for node certificates (ns|us|ms|s|m|h)").WithDefault("2160h0m0s"),
+		apiPortFlag(),
 		defaultIPv6Flag(),
 		flags.Duration("dispatcher-heartbeat", "Dispatcher heartbeat period (ns|us|ms|s|m|h)").WithDefault("5s"),
 		flags.Text("domain", "", "Domain below which services with shoal.http=auto get their URLs, such as apps.example.com; "+
@@ -86,10 +87,15 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 			return err
 		}
 	}
-	if wasLocked || !cluster.Spec.EncryptionConfig.AutoLockManagers {
-		return nil
+	if !wasLocked && cluster.Spec.EncryptionConfig.AutoLockManagers {
+		if err := showUnlockKey(ctx, cli); err != nil {
+			return err
+		}
 	}
-	return showUnlockKey(ctx, cli)
+	if in.Changed("api-port") {
+		return showAPIPort(ctx, cli, in.Text("api-port"))
+	}
+	return nil
 }
 
 // changeCluster updates the cluster's spec, and returns the cluster as it was sent. It starts again if another client or
@@ -155,6 +161,9 @@ func applyUpdateFlags(in command.Input, spec *swarm.Spec) error {
 	}
 	if err := setLogDriver(in.Set, &spec.TaskDefaults); err != nil {
 		return err
+	}
+	if in.Changed("api-port") {
+		setLabel(spec, api.APIPortLabel, in.Text("api-port"))
 	}
 	if in.Changed("domain") {
 		setLabel(spec, api.DomainLabel, in.Text("domain"))

@@ -19,14 +19,19 @@ import (
 func TestTutorial(t *testing.T) {
 	t.Parallel()
 	steps := tutorialSteps(t)
-	bed := swarmOf(t, 3, 0, testbed.WithoutImages(), testbed.WithFlags("--api-addr", "tcp://0.0.0.0"))
+	bed := swarmOf(t, 3, 0, testbed.WithoutImages())
 	importPublicImages(t, bed.Hosts()...)
 	folder := exampleProject(t, bed.Host(0), "shop")
 	exports := tutorialBucket(t, bed)
 	for _, step := range steps[1:] {
 		step.follow(t, bed, func(command string) testbed.Result { return folder.Shell(exports + command) })
 	}
+	contains(t, folder.Shoal("token", "create", "--role", "view", "early").Stderr, "The API port is closed")
+	refused(t, folder.Shoal("swarm", "update", "--api-port", "2377"), "between nodes")
+	contains(t, testbed.Must(t, folder.Shoal("swarm", "update", "--api-port", "2376")), bed.Host(0).IP.String()+":2376")
 	deployFromCI(t, bed, folder)
+	testbed.Must(t, folder.Shoal("swarm", "update", "--api-port", "0"))
+	contains(t, testbed.Must(t, folder.Shoal("token", "create", "--role", "view", "--format", "json", "late")), `"Secret":"`, `"Host":""`)
 }
 
 // TestPackageTutorial runs the whole tutorial over SSH, on machines that have neither Docker nor shoal.
