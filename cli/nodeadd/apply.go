@@ -31,7 +31,9 @@ func (o *operation) apply(ctx context.Context) error {
 			return errors.Join(installErr, first.wrap(err))
 		}
 	}
-	loginErr := o.logIn(ctx)
+	hasDocker := func(h *host) bool { return h.nodeID != "" || slices.Contains(installed, h) }
+	_, groupErr := eachHost(filter(o.hosts, hasDocker), maxParallel, o.addToGroup)
+	loginErr := errors.Join(groupErr, o.logIn(ctx))
 	members := filter(o.hosts, func(h *host) bool { return h.nodeID != "" })
 	_, recordErr := eachHost(members, 1, func(h *host) error { return o.recordPublicAddr(ctx, h) })
 	read := func() error { return o.cluster.read(ctx) }
@@ -44,7 +46,11 @@ func (o *operation) apply(ctx context.Context) error {
 	// Nodes that stay as they are get checked, too: an earlier run may have failed at this step.
 	nodes := slices.Concat(withAction(o.hosts, keep), managers, workers)
 	_, verifyErr := eachHost(nodes, maxParallel, func(h *host) error { return o.verify(ctx, h) })
-	return errors.Join(installErr, loginErr, recordErr, managerErr, workerErr, verifyErr, waitFor(ctx, checkTimeout, read))
+	readErr := waitFor(ctx, checkTimeout, read)
+	if loginErr == nil && readErr == nil {
+		o.saveDestinations(ctx)
+	}
+	return errors.Join(installErr, loginErr, recordErr, managerErr, workerErr, verifyErr, readErr)
 }
 
 // setUp brings a new host to the point at which it can join.

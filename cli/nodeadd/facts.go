@@ -29,6 +29,8 @@ type facts struct {
 	engine       string // the version of Docker, or "" if it is missing
 	engineSwarm  string // the state of the engine's own swarm mode
 	engineIsSnap bool
+	// hasNoEnginePackage is set if no repository of dnf has Docker.
+	hasNoEnginePackage bool
 
 	binary      string       // the path of shoal, or "" if it is missing
 	packageKind release.Kind // the kind of package that owns the binary, or ""
@@ -81,7 +83,8 @@ func parseFacts(output string) facts {
 		firewall: v["firewall"], tcp: parsePorts(v["tcp"]), udp: parsePorts(v["udp"]),
 		dataDir: v["datadir"], freeDataMB: int(number("freedata") >> 10), freeProgramsMB: int(number("freeprograms") >> 10),
 		engine: v["engine"], engineSwarm: v["swarm"], engineIsSnap: v["snap"] != "",
-		binary: v["binary"], packageKind: release.Kind(v["package"]), installed: v["installed"],
+		hasNoEnginePackage: v["enginepackage"] == "no",
+		binary:             v["binary"], packageKind: release.Kind(v["package"]), installed: v["installed"],
 		isHeld: v["held"] != "", cannotUnpack: v["rpm2archive"] == "no",
 		unitActive: v["unit"] == "active", dataFormat: int(number("format")),
 	}

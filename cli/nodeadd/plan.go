@@ -221,6 +221,8 @@ func planEngine(p *hostPlan, f facts) {
 	switch {
 	case p.installsDocker && f.packageManager == "":
 		p.refuse("Docker is missing, and the host has none of apt-get, dnf and zypper: install Docker 20.10 or newer")
+	case p.installsDocker && f.hasNoEnginePackage:
+		p.refuse("Docker is missing, and the host's repositories do not have it: install it first, see https://docs.docker.com/engine/install/")
 	case isBefore(f.engine, 20, 10):
 		p.refuse("Docker %s is too old: upgrade it to 20.10 or newer", f.engine)
 	case f.engineSwarm != "" && f.engineSwarm != string(swarm.LocalNodeStateInactive):

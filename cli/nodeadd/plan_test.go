@@ -96,6 +96,7 @@ func TestPlanRefuses(t *testing.T) {
 	}{
 		"without systemd":              {own, "", factsWith("systemd=")},
 		"kernel 4.9.0 is too old":      {own, "", factsWith("kernel=4.9.0")},
+		"repositories do not have it":  {own, "", factsWith("packages=dnf enginepackage=no")},
 		"Docker 19.03.5 is too old":    {own, "", factsWith("engine=19.03.5")},
 		"Docker is missing":            {own, "", factsWith("packages=")},
 		"in swarm mode":                {own, "", factsWith("engine=27.1.0 swarm=pending")},

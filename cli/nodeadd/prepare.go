@@ -44,6 +44,9 @@ func (o *operation) prepare(ctx context.Context) error {
 	}
 	for _, h := range o.hosts {
 		if file := h.plan.file; h.plan.installsShoal() && o.files[file.Name] == nil {
+			if o.source.needsBuild(file.Platform) {
+				fmt.Fprintf(o.cli.Err, "Building shoal for %s, which takes a few minutes the first time\n", file.Platform)
+			}
 			if o.files[file.Name], err = o.source.load(ctx, file); err != nil {
 				return err
 			}

@@ -54,10 +54,10 @@ func (o *operation) describe(h *host) (steps []string) {
 	if h.plan.publicAddr.IsValid() {
 		add("use %s as the node's public IP address", h.plan.publicAddr)
 	}
+	if o.needsGroup(h) {
+		add("add %s to the group docker, which gives root access without a password", h.account.user)
+	}
 	if o.login != nil && o.login.manager == h {
-		if o.login.needsGroup() {
-			add("add %s to the group docker, which gives root access without a password", h.account.user)
-		}
 		add("log in from this machine over SSH, and save the login as %s", o.login.Name)
 	}
 	return steps

@@ -19,9 +19,12 @@ import (
 const (
 	// replyMark begins the lines of a reply. Other lines, such as greetings of a login shell, are skipped.
 	replyMark = "shoal-reply:"
+	// toolCheck ends the shell on a host that could never send a complete reply.
+	toolCheck = `for p in base64 head tr cat; do command -v $p >/dev/null || ` +
+		`{ echo "the host does not have the program $p: install coreutils there"; exit 127; }; done`
 	// shellLoop is the command that ssh runs. It evaluates one encoded line at a time. Its quoting works in every
 	// login shell, including fish and csh.
-	shellLoop = `sh -c 'echo; echo ` + replyMark + `exit:0; while read -r line; do eval "$(echo $line | base64 -d)"; done'`
+	shellLoop = `sh -c '` + toolCheck + `; echo; echo ` + replyMark + `exit:0; while read -r line; do eval "$(echo $line | base64 -d)"; done'`
 	// requestFormat runs a script with a given number of input bytes, and skips those that the script did not read.
 	// The output is collected on the host, so a lost connection does not interrupt the script.
 	requestFormat = `head -c %d | {
@@ -34,6 +37,8 @@ const (
 	echo "` + replyMark + `exit:$code"
 }`
 	maxReply = 64 << 20
+	// shownLines is how much of a program's output an error has.
+	shownLines = 12
 )
 
 // errDisconnected means that ssh has exited, so that it is useless to try again.
@@ -46,6 +51,8 @@ type shell struct {
 	replies  *bufio.Scanner
 	wait     func() error
 	messages bytes.Buffer // what ssh has printed; it may be read only after wait
+	// skipped has the last lines that were no reply. Cloud images use such a line to name the right user.
+	skipped []string
 }
 
 // startShell starts a command that runs shellLoop. The command's own messages also go to its Stderr, if that is set.
@@ -132,8 +139,10 @@ func (s *shell) readReply() (string, error) {
 	for s.replies.Scan() {
 		reply, ok := strings.CutPrefix(s.replies.Text(), replyMark)
 		if !ok {
+			s.skipped = append(s.skipped[max(0, len(s.skipped)-shownLines):], reply)
 			continue
 		}
+		s.skipped = nil
 		name, value, _ := strings.Cut(reply, ":")
 		switch {
 		case name == "exit" && value == "0":
@@ -155,13 +164,14 @@ func (s *shell) readReply() (string, error) {
 
 func (s *shell) disconnected() error {
 	s.close()
-	return fmt.Errorf("%w: %s", errDisconnected, cmp.Or(lastLines(s.messages.String()), "the connection was closed"))
+	output := s.messages.String() + "\n" + strings.Join(s.skipped, "\n")
+	return fmt.Errorf("%w: %s", errDisconnected, cmp.Or(lastLines(output), "the connection was closed"))
 }
 
 // lastLines returns the end of a program's output, with indented continuation lines.
 func lastLines(text string) string {
 	lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
-	return strings.Join(lines[max(0, len(lines)-12):], "\n    ")
+	return strings.Join(lines[max(0, len(lines)-shownLines):], "\n    ")
 }
 
 // quote makes text a single word of the POSIX shell.

@@ -64,8 +64,14 @@ func TestShellRemovesItsDirectory(t *testing.T) {
 }
 
 func TestShellReportsWhySSHFailed(t *testing.T) {
-	_, err := startShell(exec.Command("sh", "-c", "echo Permission denied >&2; exit 255"))
-	if !errors.Is(err, errDisconnected) || !strings.Contains(err.Error(), "Permission denied") {
-		t.Errorf("got %v", err)
+	for script, want := range map[string]string{
+		"echo Permission denied >&2; exit 255":       "Permission denied",
+		"echo Please login as admin; echo; exit 142": "Please login as admin",
+		"PATH=/nonexistent; /bin/" + shellLoop:       "does not have the program base64",
+	} {
+		_, err := startShell(exec.Command("sh", "-c", script))
+		if !errors.Is(err, errDisconnected) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }

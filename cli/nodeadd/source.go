@@ -26,6 +26,7 @@ type source struct {
 	release.Manifest
 	release *release.Release // nil for the client's own binary
 	client  release.Platform
+	clone   string // where the client builds binaries for other platforms; "" if it cannot
 	system  SystemFiles
 }
 
@@ -36,7 +37,8 @@ func openSource(ctx context.Context, location, keyFile string, system SystemFile
 	if location == "" {
 		platform, err := release.PlatformOf(runtime.GOOS, runtime.GOARCH)
 		own := release.Manifest{Version: release.Number, DataFormat: release.DataFormat}
-		return source{Manifest: own, client: platform, system: system}, err
+		executable, _ := os.Executable() // Without a path, there is no clone.
+		return source{Manifest: own, client: platform, clone: findClone(executable), system: system}, err
 	}
 	var key *release.PublicKey
 	if keyFile != "" {
@@ -61,10 +63,13 @@ func (s source) fileFor(f facts) (release.File, error) {
 	const advice = `name a release with --release; in a clone, "make package" builds one in dist`
 	isOwn := s.release == nil
 	switch {
-	case isOwn && platform != s.client:
-		return release.File{}, fmt.Errorf("wrong architecture: the host is %s, and this client is %s: %s", platform, s.client, advice)
+	case isOwn && platform != s.client && s.clone == "":
+		return release.File{}, fmt.Errorf("wrong architecture: the host is %s, and this client is %s: "+
+			`run "make install-client" in a clone, and keep the clone, or name a release with --release`, platform, s.client)
 	case isOwn && f.packageKind != "":
 		return release.File{}, fmt.Errorf("shoal was installed as a .%s package, so it needs a package: %s", f.packageKind, advice)
+	case isOwn && platform != s.client:
+		return release.File{Name: fmt.Sprintf("a build of %s for %s", s.clone, platform), Platform: platform, Kind: release.Archive}, nil
 	case isOwn:
 		return release.File{Name: "this client's binary", Platform: platform, Kind: release.Archive}, nil
 	case f.packageKind != "":
@@ -80,7 +85,7 @@ func (s source) fileFor(f facts) (release.File, error) {
 // load returns the verified content of a file.
 func (s source) load(ctx context.Context, file release.File) ([]byte, error) {
 	if s.release == nil {
-		return s.packOwnBinary()
+		return s.packOwnBinary(ctx, file.Platform)
 	}
 	dir, err := os.MkdirTemp("", "shoal-release-")
 	if err != nil {
@@ -100,11 +105,24 @@ func (s source) load(ctx context.Context, file release.File) ([]byte, error) {
 	return bounded.ReadFile(path, release.MaxFileSize)
 }
 
+// needsBuild reports whether a file for a platform must be compiled first.
+func (s source) needsBuild(platform release.Platform) bool {
+	return s.release == nil && platform != s.client
+}
+
+// binaryFor returns this client's version of shoal for a platform.
+func (s source) binaryFor(ctx context.Context, platform release.Platform) ([]byte, error) {
+	if s.needsBuild(platform) {
+		return buildInClone(ctx, s.clone, platform)
+	}
+	return bounded.ReadFile("/proc/self/exe", release.MaxFileSize)
+}
+
 // packOwnBinary returns an archive with the same layout as that of a release.
-func (s source) packOwnBinary() ([]byte, error) {
-	binary, err := bounded.ReadFile("/proc/self/exe", release.MaxFileSize)
+func (s source) packOwnBinary(ctx context.Context, platform release.Platform) ([]byte, error) {
+	binary, err := s.binaryFor(ctx, platform)
 	if err != nil {
-		return nil, fmt.Errorf("read this client's binary: %w", err)
+		return nil, err
 	}
 	var packed bytes.Buffer
 	zipped, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed) // The level is valid.

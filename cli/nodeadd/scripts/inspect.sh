@@ -31,6 +31,11 @@ if has dockerd; then
 	echo "engine=$(dockerd --version | awk '{ print $3 }' | tr -d ,)"
 elif [ -S /var/run/docker.sock ]; then
 	echo engine=unknown
+elif has dnf && ! has apt-get; then
+	# If the query fails, the installation reports the reason. These are the names that docker.sh tries.
+	if found=$(timeout 120 dnf -q repoquery moby-engine docker && timeout 120 dnf -q repoquery --whatprovides docker); then
+		echo "$found" | grep -v '^podman' | grep -q -e docker -e moby || echo enginepackage=no
+	fi
 fi
 if systemctl is-active --quiet snap.docker.dockerd; then
 	echo snap=yes
