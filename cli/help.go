@@ -77,7 +77,7 @@ var firstSteps = []command.Example{
 	{Command: "shoal up", Purpose: "Deploy the Compose project in this folder"},
 	{Command: "shoal env set NAME=VALUE", Purpose: "Change a variable, and redeploy"},
 	{Command: "shoal compose logs -f", Purpose: "Follow the project's logs"},
-	{Command: "shoal stack rollback PROJECT", Purpose: "Undo the last deployment"},
+	{Command: "shoal stack rollback", Purpose: "Undo the last deployment"},
 	{Command: "shoal backup save --all TARGET", Purpose: "Back up everything"},
 }
 

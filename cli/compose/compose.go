@@ -53,6 +53,9 @@ func Commands() []command.Spec {
 	return append(all, refusedCommands()...)
 }
 
+// readingCommands change nothing, so they work in every checkout of the project.
+var readingCommands = []string{"events", "images", "logs", "port", "ps", "stats", "top", "wait"}
+
 // checked adds the checks of flags that all commands share.
 func checked(spec command.Spec) func(context.Context, *command.CLI, command.Input) error {
 	run := stack.HidingDecrypted(spec.Run, spec.Name != "up")
@@ -63,6 +66,7 @@ func checked(spec command.Spec) func(context.Context, *command.CLI, command.Inpu
 		if err := checkRefusedFlags(spec.Name, in); err != nil {
 			return err
 		}
+		cli.OnlyReads = slices.Contains(readingCommands, spec.Name) && !in.Bool("down-project")
 		return run(ctx, cli, in)
 	}
 }

@@ -95,7 +95,7 @@ func envStack(ctx context.Context, cli *command.CLI, in command.Input) (string, 
 	}
 	claim := claimOf(files.input.Discovery, in)
 	claim.flag = "--stack"
-	return claim.stack, claim.check(ctx, cli)
+	return claim.stack, claim.checkAnyCheckout(ctx, cli)
 }
 
 // maskedValue has a fixed length, so that it says nothing about the value.

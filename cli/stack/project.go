@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/docker/docker/client"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
@@ -208,6 +209,28 @@ const lookupTimeout = 3 * time.Second
 func (c projectClaim) isRecorded(ctx context.Context, cli *command.CLI) bool {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	recorded, err := cli.Cluster().StackOrigin(ctx, c.stack)
-	return err == nil && recorded != api.Origin{} && deploy.SameProject(recorded, c.origin)
+	isOwn, err := isStackOf(ctx, cli, c.stack, c.origin)
+	return err == nil && isOwn
+}
+
+// isStackOf reports whether a stack was deployed from a project's folder, from another checkout of its repository, or from git.
+func isStackOf(ctx context.Context, cli *command.CLI, stack string, project api.Origin) (bool, error) {
+	recorded, err := cli.Cluster().StackOrigin(ctx, stack)
+	isSame := err == nil && recorded != api.Origin{} && deploy.SameProject(recorded, project)
+	if isSame || err != nil || project.Repository == "" {
+		return isSame, err
+	}
+	fromGit, err := cli.Cluster().GitStack(ctx, stack)
+	if errdefs.IsNotFound(err) {
+		return false, nil
+	}
+	return err == nil && deploy.SameProject(deploy.GitOrigin(fromGit.GitSpec), project), err
+}
+
+// checkAnyCheckout is check for a command that has the same effect in every checkout of the project.
+func (c projectClaim) checkAnyCheckout(ctx context.Context, cli *command.CLI) error {
+	if isOwn, err := isStackOf(ctx, cli, c.stack, c.origin); isOwn || client.IsErrConnectionFailed(err) {
+		return err
+	}
+	return c.check(ctx, cli)
 }

@@ -55,6 +55,9 @@ func OpenProject(ctx context.Context, cli *command.CLI, in command.Input) (*Proj
 	if _, err := cli.API(); err != nil || claim.named {
 		return p, err
 	}
+	if cli.OnlyReads {
+		return p, claim.checkAnyCheckout(ctx, cli)
+	}
 	return p, claim.check(ctx, cli)
 }
 

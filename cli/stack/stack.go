@@ -63,6 +63,9 @@ func Commands() []command.Spec {
 			Examples: servicesExamples,
 		},
 	})
+	for i, spec := range all {
+		all[i] = withFolderStack(spec)
+	}
 	slices.SortFunc(all, func(a, b command.Spec) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
