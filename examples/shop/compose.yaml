@@ -48,7 +48,7 @@ services:
     secrets: [db_password]
     volumes: ["data:/var/lib/postgresql/data"]
     healthcheck:
-      test: pg_isready -h 127.0.0.1
+      test: pg_isready -h 127.0.0.1 -U postgres
       start_interval: 1s
       start_period: 2m
 
