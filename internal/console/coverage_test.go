@@ -23,6 +23,7 @@ var notInConsole = map[string][]string{
 	"it reads or writes files, keys or ports on the user's machine": {
 		"SignalTask", "TaskProcesses",
 		"PortForward", "CopyFiles", "CreateClientCert", "SaveBackup", "RecordBackup", "SetRole", "SetPolicy", "StackOrigin",
+		"PlanRestore", "PlanClusterRestore", "VerifyBackup",
 		"StageUpgrade", "UpgradeNodes",
 	},
 	"it repairs or rewires the cluster, and the console may be unreachable meanwhile": {

@@ -36,7 +36,7 @@ func runDeployments(t testing.TB, node *fakeNode, handler http.Handler, recorder
 func (r *deploymentRunner) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { _ = deployapi.Run(ctx, r.node.Control(), r.handlerFor) })
+	running.Go(func() { _ = deployapi.Run(ctx, r.node.Control(), r.handlerFor, nil) })
 	r.stop = func() {
 		cancel()
 		running.Wait()

@@ -33,6 +33,8 @@ type Archive interface {
 	ReadState(ctx context.Context, id string, w io.Writer) error
 	// Images returns the undamaged snapshots of images, by image ID.
 	Images(ctx context.Context) (map[string]api.VolumeSnapshot, error)
+	// VerifyImage reads the snapshot of an image, at no more than limit bytes per second unless that is 0.
+	VerifyImage(ctx context.Context, snapshot string, limit uint64) error
 	// Has reports whether the archive has a snapshot of a volume.
 	Has(ctx context.Context, name, snapshot string) (bool, error)
 	// ReadBack verifies a part of the archive.

@@ -56,6 +56,7 @@ func RestoreCluster(ctx context.Context, open Opener, r api.RestoreRequest, m Ma
 	}
 	restore := newRestore(r, archive, b, notes)
 	restore.Status.Phase = api.RestoreNodes
+	restore.Status.Volumes = clusterPlan(b).Volumes
 	err = readState(ctx, archive, b.ID, func(state *store.Store, rest *bufio.Reader) error {
 		if err := prepareState(ctx, state, restore, archive.ID(), b); err != nil {
 			return err
@@ -176,11 +177,16 @@ func repeatClusterRestore(
 		status.Notes = append(slices.Clip(status.Notes), "this restore had already ended, so nothing was restored again")
 		return status, nil
 	}
-	if err := CheckEmpty(c.View()); err != nil {
-		return api.RestoreStatus{}, err
+	return api.RestoreStatus{}, errInCluster(c.View())
+}
+
+// errInCluster says why the leader of a cluster does not restore another cluster.
+func errInCluster(v *store.View) error {
+	if err := CheckEmpty(v); err != nil {
+		return err
 	}
 	// Only the node itself can replace its cluster, so the client has to send the request to another endpoint.
-	return api.RestoreStatus{}, refusal(api.WithCode(errors.New("this server is already in a cluster, which is empty: "+
+	return refusal(api.WithCode(errors.New("this server is already in a cluster, which is empty: "+
 		`upgrade the client, or run "shoal swarm leave --force" first`), api.ReasonClusterEmpty))
 }
 

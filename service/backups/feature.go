@@ -17,23 +17,32 @@ import (
 	"shoal/cluster/lib/reconcile"
 	"shoal/service/control"
 	"shoal/service/control/feature"
+	"shoal/service/rollout/serviceapi"
 )
 
 // Feature returns the endpoints for full backups and restores, and the job that runs them. self is the ID of this node.
-func Feature(open Opener, self string) feature.Feature {
+func Feature(open Opener, self string, registries func() serviceapi.Registries) feature.Feature {
 	save := func(ctx context.Context, c *control.Control, r api.FullBackupRequest) (api.Started, error) {
 		return Save(ctx, c, open, r)
 	}
 	restore := func(ctx context.Context, c *control.Control, r api.RestoreRequest) (api.RestoreStatus, error) {
 		return StartRestore(ctx, c, open, r)
 	}
-	run := func(ctx context.Context, c *control.Control) error { return leader{c, open, self}.run(ctx) }
+	plan := func(ctx context.Context, c *control.Control, r api.RestoreRequest) (api.RestorePlan, error) {
+		return PlanRestore(ctx, c, open, r)
+	}
+	verify := func(ctx context.Context, c *control.Control, r api.VerifyRequest) (api.Started, error) {
+		return Verify(ctx, c, open, r)
+	}
+	run := func(ctx context.Context, c *control.Control) error { return leader{c, open, self, registries}.run(ctx) }
 	return feature.Feature{
 		Endpoints: []feature.Handler{
 			feature.Submit(endpoint.SaveFullBackup, save),
 			feature.Show(endpoint.FullBackupTargets, Targets),
 			feature.Set(endpoint.StopFullBackups, Stop),
 			feature.Submit(endpoint.StartRestore, restore),
+			feature.Submit(endpoint.PlanRestore, plan),
+			feature.Submit(endpoint.VerifyBackup, verify),
 			feature.Find(endpoint.RestoreStatus, RestoreStatus),
 		},
 		Jobs: []feature.Job{{Name: "full backups", Run: run}},
@@ -43,8 +52,9 @@ func Feature(open Opener, self string) feature.Feature {
 // leader runs the backups and restores that the state asks for.
 type leader struct {
 	*control.Control
-	open Opener
-	self string
+	open       Opener
+	self       string
+	registries func() serviceapi.Registries
 }
 
 // retryDelay is the delay before a backup or restore is continued after its result could not be stored.
@@ -56,6 +66,9 @@ func (l leader) run(ctx context.Context) error {
 	defer workers.Wait()
 	return l.Store.RunOnChange(ctx, func() time.Duration {
 		wait := l.startDue(ctx)
+		if next := l.startDueVerification(ctx); next > 0 && (wait == 0 || next < wait) {
+			wait = next
+		}
 		wanted := map[string]bool{}
 		start := func(id string, do func(context.Context) error) {
 			wanted[id] = true
@@ -65,6 +78,9 @@ func (l leader) run(ctx context.Context) error {
 		for t := range v.FullBackupTargets.All() {
 			if t.Run != nil {
 				start(t.Run.ID, func(ctx context.Context) error { return l.backUp(ctx, t.ID, t.Run.ID) })
+			}
+			if state := t.Verification; state != nil && state.Run != nil && !isRestoringCluster(v) {
+				start(state.Results.RunID, func(ctx context.Context) error { return l.verify(ctx, t.ID, state.Results.RunID) })
 			}
 		}
 		for r := range v.Restores.All() {
@@ -124,14 +140,19 @@ func (a *activity) step(text string, total uint64) func(bytes uint64) {
 
 // archive returns the archive that the request has left, or else opens it. The caller must close it.
 func (a *activity) archive(ctx context.Context, open Opener, o OpenOptions) (Archive, error) {
-	a.mu.Lock()
-	opened := a.opened
-	a.opened = nil
-	a.mu.Unlock()
-	if opened != nil {
+	if opened := a.takeArchive(); opened != nil {
 		return opened, nil
 	}
 	return open(ctx, o)
+}
+
+// takeArchive returns the archive that the request has left, or nil. The caller must close it.
+func (a *activity) takeArchive() Archive {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	opened := a.opened
+	a.opened = nil
+	return opened
 }
 
 // handOver calls store, which starts a backup or restore, and leaves an open archive to it. After an error, the archive is closed.
@@ -157,7 +178,9 @@ func handOver(c *control.Control, id string, archive Archive, store func() error
 const maxLines, maxLine = 50, 600
 
 // bounded returns a list of texts without repetitions, shortened to the limits.
-func bounded(lines []string) (out []string) {
+func bounded(lines []string) []string { return boundedTo(lines, maxLines) }
+
+func boundedTo(lines []string, limit int) (out []string) {
 	for _, line := range lines {
 		if len(line) > maxLine {
 			line = strings.ToValidUTF8(line[:maxLine], "") + "..."
@@ -166,8 +189,8 @@ func bounded(lines []string) (out []string) {
 			out = append(out, line)
 		}
 	}
-	if more := len(out) - maxLines; more > 0 {
-		out = append(out[:maxLines], fmt.Sprintf("and %d more", more))
+	if more := len(out) - limit; more > 0 {
+		out = append(out[:limit], fmt.Sprintf("and %d more", more))
 	}
 	return out
 }

@@ -29,7 +29,7 @@ func StartRestore(ctx context.Context, c *control.Control, open Opener, r api.Re
 	if r.Stack == "" {
 		return repeatClusterRestore(ctx, c, open, r, last)
 	}
-	return begin(ctx, c, open, r, func(archive Archive, b Backup) error { return checkStackRestore(ctx, c, archive, b, r) })
+	return begin(ctx, c, open, r, func(Archive, Backup) error { return nil })
 }
 
 func validateRestore(r api.RestoreRequest) error {
@@ -72,7 +72,7 @@ func isRestoringCluster(v *store.View) bool {
 func isRepetition(r api.RestoreRequest, started *api.Restore) bool {
 	was := started.Request
 	isSameBackup := r.Backup == was.Backup || r.Backup == "" && r.At.Equal(was.At)
-	return isSameBackup && r.Stack == was.Stack && api.SameBackupURL(r.Target.URL, was.Target.URL)
+	return isSameBackup && r.Stack == was.Stack && r.History == was.History && api.SameBackupURL(r.Target.URL, was.Target.URL)
 }
 
 // newRestore returns the record of a restore that begins.
@@ -105,10 +105,15 @@ func begin(
 	if err == nil {
 		err = check(archive, b)
 	}
+	var plan api.RestorePlan
+	if err == nil && r.Stack != "" {
+		plan, err = checkStackRestore(ctx, c, archive, b, r)
+	}
 	if err != nil {
 		return api.RestoreStatus{}, refusal(errors.Join(err, archive.Close()))
 	}
-	restore := newRestore(r, archive, b, notes)
+	restore := newRestore(r, archive, b, slices.Concat(notes, plan.Notes))
+	restore.Who, restore.Status.Volumes = c.CallerName(), plan.Volumes
 	return restore.Status, handOver(c, restore.ID, archive, func() error {
 		return c.Update(ctx, func(tx *store.Tx) (err error) {
 			all := slices.SortedFunc(tx.Restores.All(), func(a, b *api.Restore) int { return b.UpdatedAt.Compare(a.UpdatedAt) })
@@ -117,7 +122,7 @@ func begin(
 				switch {
 				case !hasEnded && (isSame || old.Status.Stack == "" || r.Stack == ""):
 					return refuse("another restore is in progress: wait for it to end")
-				case isSame, hasEnded && i >= maxEndedRestores && old.Status.Stack != "":
+				case isSame, hasEnded && i >= maxEndedRestores && old.Status.Stack != "" && old.Verification == nil:
 					err = errors.Join(err, tx.Delete(api.KindRestore, old.ID))
 				}
 			}
@@ -134,6 +139,11 @@ func RestoreStatus(c *control.Control, id string) (api.RestoreStatus, error) {
 	}
 	status := r.Status
 	status.Progress = progressOf(c, id)
+	for s := range c.View().Services.By(store.ByStack, status.Stack) {
+		if s.RestoredBy == id && status.Phase == api.RestoreData {
+			status.Phase = api.RestoreStarting
+		}
+	}
 	return status, nil
 }
 
@@ -160,7 +170,7 @@ func (l leader) restore(ctx context.Context, id string) error {
 			return nil
 		}
 		r.request, r.notes, r.problems = stored.Request, nil, nil
-		next, err := r.runPhase(ctx, stored.Status)
+		next, err := r.runPhase(ctx, stored)
 		if err == nil && ctx.Err() == nil {
 			err = r.enter(ctx, next)
 		}
@@ -171,7 +181,12 @@ func (l leader) restore(ctx context.Context, id string) error {
 	return nil
 }
 
-func (r *restorer) runPhase(ctx context.Context, status api.RestoreStatus) (next api.RestorePhase, _ error) {
+func (r *restorer) runPhase(ctx context.Context, stored *api.Restore) (next api.RestorePhase, _ error) {
+	status := stored.Status
+	// Only a leader before api.Version06 takes the restore of a stack into the phase in which services start.
+	if status.Stack != "" && status.Phase == api.RestoreData {
+		return api.RestoreEnded, r.deployStack(ctx, stored)
+	}
 	if status.Phase == api.RestoreStarting {
 		r.closeArchive()
 		return api.RestoreEnded, r.startServices(ctx, status)
@@ -184,16 +199,10 @@ func (r *restorer) runPhase(ctx context.Context, status api.RestoreStatus) (next
 		return status.Phase, openErr
 	case status.Phase == api.RestoreNodes:
 		return api.RestoreData, r.replaceLostNodes(ctx)
-	case openErr != nil && status.Stack != "":
-		r.abandonStack(ctx, status, openErr)
 	case openErr != nil:
 		r.problem("%v", openErr)
-	case status.Stack == "":
-		r.restoreAwaited(ctx)
 	default:
-		if err := r.restoreStack(ctx); err != nil {
-			r.abandonStack(ctx, status, err)
-		}
+		r.restoreAwaited(ctx)
 	}
 	return api.RestoreStarting, nil
 }
@@ -252,6 +261,10 @@ func (r *restorer) put(tx *store.Tx, next api.RestorePhase) error {
 	return tx.Put(stored)
 }
 
+// stacksOf returns the stacks of a cluster, without the temporary copy of a verification.
 func stacksOf(v *store.View) []string {
-	return slices.DeleteFunc(slices.Sorted(v.Services.Keys(store.ByStack)), func(stack string) bool { return stack == "" })
+	return slices.DeleteFunc(slices.Sorted(v.Services.Keys(store.ByStack)), func(stack string) bool {
+		s, _ := v.Services.One(store.ByStack, stack)
+		return stack == "" || s.Spec.Labels[api.VerificationLabel] != ""
+	})
 }

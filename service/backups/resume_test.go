@@ -4,16 +4,17 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
+	"github.com/google/go-cmp/cmp"
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/internal/test/controltest"
-	"shoal/service/records/releases"
-	"shoal/service/stacks/releaseapi"
+	"shoal/service/control"
 )
 
 // stateArchive has only the state of a cluster.
@@ -31,70 +32,83 @@ func newRestorer(w *controltest.World) *restorer {
 	return &restorer{leader: leader{Control: w.Control, self: "node1"}, activity: &activity{}, id: "restore1"}
 }
 
-// interruptedRestore returns the restorer of a new leader. The earlier leader has created one of the stack's two services.
-func interruptedRestore(t *testing.T) (*controltest.World, *restorer) {
-	saved := controltest.New(t)
-	saved.Create(controltest.Spec("shop_db", controltest.InStack("shop")))
-	saved.Create(controltest.Spec("shop_web", controltest.InStack("shop")))
+// sourceFor returns the backup of the stack shop, as each new leader of the world w reads it.
+func sourceFor(t *testing.T, w, saved *controltest.World) *stackSource {
+	t.Helper()
+	r := newRestorer(w)
+	r.archive = stateArchive{state: saved.View()}
+	if w.View().Restores.Len() == 0 {
+		w.Put(&api.Restore{Meta: api.Meta{ID: r.id}, Request: api.RestoreRequest{Stack: "shop"}})
+	}
+	return &stackSource{restorer: r, deployment: control.Deployment{Stack: "shop"}}
+}
 
+// shopWith returns a cluster whose stack has a service for each key, with the published ports 8000, 8001 and so on.
+func shopWith(t *testing.T, keys ...string) *controltest.World {
+	w := controltest.New(t)
+	for i, key := range keys {
+		w.Create(controltest.Spec("shop_"+key, controltest.InStack("shop"), controltest.Publish(controltest.Ingress(80, uint32(8000+i)))))
+	}
+	return w
+}
+
+func TestRestoreRemovesOnlyServicesThatAreInTheWay(t *testing.T) {
+	for name, test := range map[string]struct{ running, want []string }{
+		"same services":   {[]string{"db", "web"}, nil},
+		"renamed service": {[]string{"db", "app"}, []string{"shop_app"}},
+		"exchanged ports": {[]string{"web", "db"}, []string{"shop_db", "shop_web"}},
+	} {
+		release, err := sourceFor(t, shopWith(t, test.running...), shopWith(t, "db", "web")).Release(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		slices.Sort(release.Remove)
+		if diff := cmp.Diff(test.want, release.Remove); diff != "" {
+			t.Errorf("%s: removed services (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+func TestNewLeaderDoesNotRestoreAServiceAgain(t *testing.T) {
+	w, saved := shopWith(t, "db"), shopWith(t, "db")
+	var versions []uint64
+	for range 2 {
+		id, err := sourceFor(t, w, saved).RestoreService(t.Context(), "shop_db")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if w.Service(id).Previous != nil {
+			t.Error("a rollback would run newer code on the restored data")
+		}
+		versions = append(versions, w.Service(id).Version)
+	}
+	if versions[0] != versions[1] {
+		t.Errorf("the service was written twice, with the versions %d", versions)
+	}
+}
+
+func TestRestoreChecksItsServicesBeforeTheStackStops(t *testing.T) {
+	w := controltest.New(t)
+	w.Create(controltest.Spec("other", controltest.Publish(controltest.Ingress(80, 8000))))
+	source := sourceFor(t, w, shopWith(t, "web"))
+	if err := source.Prepare(t.Context()); !strings.Contains(controltest.ErrorText(err), "service shop_web cannot be restored") {
+		t.Errorf("the error is %v", err)
+	}
+}
+
+func TestRemovalOfTheStackEndsItsRestore(t *testing.T) {
 	w := controltest.New(t)
 	r := newRestorer(w)
-	r.request.Stack = "shop"
-	r.archive = stateArchive{state: saved.View()}
-	if _, err := releaseapi.Record(t.Context(), w.Control, "shop", api.Deployment{ID: r.id, Result: api.ReleaseDeploying}); err != nil {
-		t.Fatal(err)
-	}
-	db := api.Clone(w.Create(controltest.Spec("shop_db", controltest.InStack("shop"))))
-	db.AwaitsRestore = true
-	w.Put(db)
-	return w, r
-}
-
-// resume runs the data phase, and requires that the stack then has one release with the given result.
-func resume(t *testing.T, r *restorer, want api.ReleaseResult) {
-	t.Helper()
-	if _, err := r.runPhase(t.Context(), api.RestoreStatus{Stack: "shop", Phase: api.RestoreData}); err != nil {
-		t.Fatal(err)
-	}
-	var got []api.ReleaseResult
-	for _, release := range releases.Of(r.View(), "shop") {
-		got = append(got, release.Result)
-	}
-	if len(got) != 1 || got[0] != want {
-		t.Errorf("the releases are %q, want only %q; problems: %q", got, want, r.problems)
-	}
-}
-
-func TestNewLeaderContinuesTheReleaseOfARestore(t *testing.T) {
-	_, r := interruptedRestore(t)
-	resume(t, r, api.ReleaseConverging)
-}
-
-func TestNewLeaderEndsARestoreThatItCannotRead(t *testing.T) {
-	w, r := interruptedRestore(t)
 	held := &api.VolumeOperation{ID: "op", Kind: api.OperationRestore, Phase: api.PhaseCopying, Restoration: r.id, Held: true}
 	w.Put(&api.Volume{Meta: api.Meta{ID: "volume1"}, Name: "shop_data", Home: "node1", Operation: held})
-	r.archive = nil
-	r.open = func(context.Context, OpenOptions) (Archive, error) { return nil, errors.New("no such directory") }
-	resume(t, r, api.ReleaseFailed)
-	if got := strings.Join(r.problems, "\n"); !strings.Contains(got, "no such directory") || !strings.Contains(got, "partly replaced") {
-		t.Errorf("the problems are %q", got)
+	if err := r.deployStack(t.Context(), &api.Restore{IsSubmitted: true, Status: api.RestoreStatus{Stack: "shop"}}); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([]string{"stack shop was removed during the restore"}, r.problems); diff != "" {
+		t.Errorf("problems (-want +got):\n%s", diff)
 	}
 	if v, _ := w.View().Volumes.Get("volume1"); v.Operation != nil {
 		t.Error("the volume still waits for the restore")
-	}
-}
-
-func TestRestoreSaysThatItHasPartlyReplacedTheStack(t *testing.T) {
-	_, r := interruptedRestore(t)
-	saved := controltest.New(t)
-	web := api.Clone(saved.Create(controltest.Spec("shop_web", controltest.InStack("shop"))))
-	web.Spec.TaskTemplate.ContainerSpec.Image = "" // The service cannot be created.
-	saved.Put(web)
-	r.archive = stateArchive{state: saved.View()}
-	resume(t, r, api.ReleaseFailed)
-	if got := strings.Join(r.problems, "\n"); !strings.Contains(got, "create service shop_web") || !strings.Contains(got, "partly replaced") {
-		t.Errorf("the problems are %q", got)
 	}
 }
 

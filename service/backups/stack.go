@@ -2,64 +2,57 @@ package backups
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/networks/networkapi"
 	"shoal/service/records/deployments"
-	"shoal/service/records/releases"
-	"shoal/service/rollout/serviceapi"
 	"shoal/service/secrets"
-	"shoal/service/stacks/contentapi"
-	"shoal/service/stacks/releaseapi"
-	"shoal/service/stacks/variableapi"
 	"shoal/service/volumes"
 	"shoal/service/volumes/volumeapi"
 )
 
-// checkStackRestore returns an error if a stack cannot be restored, or would replace something without --force.
-func checkStackRestore(ctx context.Context, c *control.Control, archive Archive, b Backup, r api.RestoreRequest) error {
-	var p *stackPlan
+// readStackPlan returns the plan for restoring a stack into the cluster with the state v.
+func readStackPlan(ctx context.Context, v *store.View, archive Archive, b Backup, r api.RestoreRequest, isVerification bool) (p *stackPlan, _ error) {
 	err := readState(ctx, archive, b.ID, func(saved *store.Store, _ *bufio.Reader) (err error) {
-		p, err = planStack(saved.View(), b, r)
+		p, err = planStack(saved.View(), b, r, isVerification)
 		return err
 	})
 	if err != nil {
-		return err
-	}
-	v := c.View()
-	if err := p.checkNames(v); err != nil {
-		return err
-	}
-	if deployments.InProgress(v, p.stack) != nil {
-		return fmt.Errorf("stack %s is being deployed: wait for the deployment to end", p.stack)
+		return nil, err
 	}
 	p.leaveSharedData(v)
-	replaced := ""
-	for _, d := range p.data {
-		if vol, exists := v.Volumes.One(store.ByName, d.name); exists && vol.Created && vol.Lost == "" {
-			replaced = "volume " + d.name
-		}
+	return p, p.checkNames(v)
+}
+
+// checkStackRestore returns an error if a stack cannot be restored, or would replace something without --force.
+func checkStackRestore(ctx context.Context, c *control.Control, archive Archive, b Backup, r api.RestoreRequest) (api.RestorePlan, error) {
+	p, err := readStackPlan(ctx, c.View(), archive, b, r, false)
+	if err != nil {
+		return api.RestorePlan{}, err
 	}
-	if _, exists := v.Services.One(store.ByStack, p.stack); exists {
-		replaced = "stack " + p.stack
+	v := c.View()
+	plan := p.summary(v)
+	if deployments.InProgress(v, p.stack) != nil {
+		return plan, fmt.Errorf("stack %s is being deployed: wait for the deployment to end", p.stack)
 	}
-	if replaced != "" && !r.Force {
-		return fmt.Errorf("%s exists: add --force to return it to %s, which sets its present data aside, or make a copy with --as NAME",
-			replaced, b.At().UTC().Format(timeFormat))
+	if r.Force || !plan.NeedsForce {
+		return plan, nil
 	}
-	return nil
+	replaced := "stack " + p.stack
+	if _, exists := v.Services.One(store.ByStack, p.stack); !exists {
+		replaced = "volume " + plan.Volumes[slices.IndexFunc(plan.Volumes, func(d api.RestoredVolume) bool { return d.Replaces })].Name
+	}
+	return plan, fmt.Errorf("%s exists: add --force to return it to %s, which sets its present data aside, or make a copy with --as NAME",
+		replaced, b.At().UTC().Format(timeFormat))
 }
 
 // checkNames returns an error if the plan has a name that belongs to another stack.
@@ -101,84 +94,6 @@ func (p *stackPlan) leaveSharedData(v *store.View) {
 			p.note("volume %s was not restored, because service %s writes to it, too", d.name, u.Writers[i].Spec.Name)
 		}
 		return i >= 0
-	})
-}
-
-// restoreStack writes a stack whose services wait for startServices. The present stack runs until all is downloaded.
-func (r *restorer) restoreStack(ctx context.Context) error {
-	var p *stackPlan
-	r.step("reading the backup", 0)
-	err := readState(ctx, r.archive, r.backup.ID, func(saved *store.Store, rest *bufio.Reader) (err error) {
-		if p, err = planStack(saved.View(), r.backup, r.request); err != nil || r.Content == nil {
-			return err
-		}
-		return contentapi.RestoreStack(r.Content, rest, saved.View(), r.request.Stack, p.stack)
-	})
-	if err != nil {
-		return err
-	}
-	p.leaveSharedData(r.View())
-	if r.hasRelease(p.stack, api.ReleaseConverging) { // An earlier leader has written the whole stack.
-		r.notes = append(r.notes, p.notes...)
-		return nil
-	}
-	hasBegun := r.hasRelease(p.stack, api.ReleaseDeploying)
-	restoration, bytes := r.placeData(p)
-	if err := r.download(ctx, p, restoration, bytes); err != nil {
-		err = errors.Join(err, restoration.Cancel(ctx, r.Control))
-		if hasBegun {
-			return err
-		}
-		return fmt.Errorf("%w; the stack's services and data were not changed", err)
-	}
-	r.notes = append(r.notes, p.notes...)
-	release := api.Deployment{ID: r.id, Source: "backup " + r.backup.ID, Result: api.ReleaseDeploying}
-	// Opening the release again would record an earlier leader's partial work as a release of its own.
-	if !hasBegun {
-		if _, err := releaseapi.Record(ctx, r.Control, p.stack, release); err != nil {
-			return errors.Join(err, restoration.Cancel(ctx, r.Control))
-		}
-	}
-	release.Result, release.After = api.ReleaseConverging, map[string][]api.Dependency{}
-	for _, s := range p.services {
-		release.After[s.Name] = s.After
-	}
-	if err = r.replaceStack(ctx, p, restoration); err != nil {
-		// A failed release also needs the dependencies, because the services that were created still start.
-		release.Result, release.Problem = api.ReleaseFailed, err.Error()
-		err = fmt.Errorf("%w; %s", err, partlyReplaced(p.stack))
-	}
-	_, recordErr := releaseapi.Record(ctx, r.Control, p.stack, release)
-	return cmp.Or(err, recordErr)
-}
-
-func partlyReplaced(stack string) string {
-	return "the services and data of stack " + stack + " may be partly replaced: fix the cause, and repeat the command"
-}
-
-// abandonStack reports why the restore of a stack has failed, and ends what it has left unfinished.
-func (r *restorer) abandonStack(ctx context.Context, status api.RestoreStatus, cause error) {
-	if ctx.Err() != nil {
-		return // The next leader continues.
-	}
-	r.problem("%v", cause)
-	if err := (volumeapi.Restoration{ID: r.id}).Cancel(ctx, r.Control); err != nil {
-		r.problem("cancel the restores of the volumes: %v", err)
-	}
-	if !r.hasRelease(status.Stack, api.ReleaseDeploying) {
-		return
-	}
-	r.problem("%s", partlyReplaced(status.Stack))
-	release := api.Deployment{ID: r.id, Source: "backup " + status.Backup, Result: api.ReleaseFailed, Problem: cause.Error()}
-	if _, err := releaseapi.Record(ctx, r.Control, status.Stack, release); err != nil {
-		r.problem("record the failed release: %v", err)
-	}
-}
-
-// hasRelease reports whether the restore has recorded a release of the stack with the given result.
-func (r *restorer) hasRelease(stack string, result api.ReleaseResult) bool {
-	return slices.ContainsFunc(releases.Of(r.View(), stack), func(had *api.StoredRelease) bool {
-		return had.Release.ID == r.id && had.Result == result
 	})
 }
 
@@ -233,14 +148,12 @@ func (r *restorer) nodeFor(p *stackPlan, group []plannedData) string {
 }
 
 // download gets the images, the data and the networks ready.
-func (r *restorer) download(ctx context.Context, p *stackPlan, restoration volumeapi.Restoration, bytes map[string]uint64) error {
+func (r *restorer) download(ctx context.Context, p *stackPlan) error {
+	restoration, bytes := r.placeData(p)
 	for nodeID, needed := range bytes {
-		limited, cancel := context.WithTimeout(ctx, askTimeout)
-		answer, hasAnswered := r.Volumes.InspectVolumes(limited, []string{p.data[0].name}, false, nodeID)[nodeID]
-		cancel()
-		if hasAnswered && answer.Free > 0 && answer.Free < needed {
+		if free, isKnown := r.freeSpace(ctx, p, nodeID); isKnown && free < needed {
 			return fmt.Errorf("the data needs %s on node %s, which has only %s free",
-				units.HumanSize(float64(needed)), control.NodeName(r.View(), nodeID), units.HumanSize(float64(answer.Free)))
+				units.HumanSize(float64(needed)), control.NodeName(r.View(), nodeID), units.HumanSize(float64(free)))
 		}
 	}
 	if problems := r.restoreImages(ctx, p.images); len(problems) > 0 {
@@ -264,53 +177,12 @@ func (r *restorer) download(ctx context.Context, p *stackPlan, restoration volum
 	return nil
 }
 
-// replaceStack replaces the services instead of updating them, so that no task of the present code sees the restored data.
-func (r *restorer) replaceStack(ctx context.Context, p *stackPlan, restoration volumeapi.Restoration) error {
-	r.step("replacing the services of stack "+p.stack, 0)
-	if err := r.writeFiles(ctx, p); err != nil {
-		return err
-	}
-	maintenance := map[string]*api.HTTPMaintenance{} // A site that a user has closed for the restore stays closed.
-	for s := range r.View().Services.By(store.ByStack, p.stack) {
-		maintenance[s.Spec.Name] = s.Maintenance
-	}
-	if err := r.removeServices(ctx, p.stack); err != nil {
-		return err
-	}
-	if err := restoration.Commit(ctx, r.Control); err != nil {
-		return fmt.Errorf("%w; stack %s has no services now", err, p.stack)
-	}
-	for _, d := range p.data {
-		if vol, exists := r.View().Volumes.One(store.ByName, d.name); exists && r.request.Force && vol.Outcome != nil {
-			r.note("volume %s %s", d.name, vol.Outcome.Text)
-		}
-	}
-	failed := variableapi.Restore(ctx, r.Control, p.stack, p.variables, p.sources)
-	for _, s := range p.services {
-		v := r.View()
-		if _, exists := v.Services.One(store.ByName, s.Name); exists {
-			continue // An earlier leader has created it.
-		}
-		eachFileReference(s.Spec.TaskTemplate.ContainerSpec, func(kind api.Kind, name, id *string) {
-			if f, exists := v.Files(kind).One(store.ByName, *name); exists {
-				*id = f.ID
-			}
-		})
-		_, err := serviceapi.Restore(ctx, r.Control, nil, serviceapi.Restored{
-			Spec:          s.Spec,
-			Images:        s.Images,
-			Unprepared:    s.Unprepared,
-			Completed:     s.Completed,
-			RegistryAuth:  s.RegistryAuth.Reveal(),
-			Requester:     s.Requester,
-			AwaitsRestore: true,
-			Maintenance:   maintenance[s.Name],
-		})
-		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("create service %s: %w", s.Name, err))
-		}
-	}
-	return failed
+// freeSpace asks a node how much room it has for the data of a plan.
+func (r *restorer) freeSpace(ctx context.Context, p *stackPlan, nodeID string) (bytes uint64, isKnown bool) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	answer := r.Volumes.InspectVolumes(ctx, []string{p.data[0].name}, false, nodeID)[nodeID]
+	return answer.Free, answer.Free > 0
 }
 
 // writeFiles stores the secrets and configs. Those from outside the stack keep their present data.
@@ -327,41 +199,4 @@ func (r *restorer) writeFiles(ctx context.Context, p *stackPlan) error {
 		}
 	}
 	return nil
-}
-
-// stopTimeout limits the wait for the tasks of the replaced services. Those with data are waited for in any case.
-const stopTimeout = 2 * time.Minute
-
-// removeServices removes the services that a stack had before the restore, and waits until their tasks have stopped.
-func (r *restorer) removeServices(ctx context.Context, stack string) error {
-	// Sidecars go before their owners.
-	for isLeft := true; isLeft; {
-		isLeft = false
-		all := slices.Collect(r.View().Services.By(store.ByStack, stack))
-		for _, s := range all {
-			isOwner := slices.ContainsFunc(all, func(o *api.Service) bool { return o.Spec.Labels[api.SidecarOfLabel] == s.Spec.Name })
-			if _, exists := r.View().Services.Get(s.ID); !exists || s.AwaitsRestore || isOwner {
-				continue
-			}
-			if err := serviceapi.Remove(ctx, r.Control, s.ID); err != nil {
-				return fmt.Errorf("remove service %s: %w", s.Spec.Name, err)
-			}
-			isLeft = true
-		}
-	}
-	limited, cancel := context.WithTimeout(ctx, stopTimeout)
-	defer cancel()
-	notify.Until(limited, pollEvery, func() bool { return !hasRunningTask(r.View(), stack) })
-	return ctx.Err()
-}
-
-func hasRunningTask(v *store.View, stack string) bool {
-	for _, n := range nodesUp(v) {
-		for t := range v.Tasks.By(store.ByNode, n.ID) {
-			if revision, exists := v.Revisions.Get(t.Revision); exists && revision.Spec.Labels[api.StackLabel] == stack && !api.Terminal(t.Status.State) {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -53,7 +53,8 @@ func (p *stackPlan) makeCopy(as string, allow []string) error {
 		}
 		p.notes = append(p.notes, notes...)
 	}
-	// The sources name the original's folder, and converting them again would undo the isolation.
+	p.isolation = &api.StackIsolation{Allowed: isolation.Union(allowed, nil)}
+	// The sources name the original's folder and volumes.
 	p.stack, p.sources, p.variables = as, nil, api.WithoutGitFlags(p.variables)
 	return nil
 }

@@ -29,6 +29,12 @@ type stackPlan struct {
 	variables []api.Variable
 	sources   *api.ComposeSources
 	notes     []string
+	// isolation is nil unless the stack is a copy.
+	isolation *api.StackIsolation
+	// skipped describes the services that a verification leaves out.
+	skipped []string
+	// originals has all services of a verification as the backup has them.
+	originals []releases.Service
 }
 
 type plannedFile struct {
@@ -48,12 +54,20 @@ type plannedData struct {
 
 func (p *stackPlan) owns(labels map[string]string) bool { return labels[api.StackLabel] == p.stack }
 
+// service returns nil if the plan has no service with this name.
+func (p *stackPlan) service(name string) *releases.Service {
+	if i := slices.IndexFunc(p.services, func(s releases.Service) bool { return s.Name == name }); i >= 0 {
+		return &p.services[i]
+	}
+	return nil
+}
+
 func (p *stackPlan) note(format string, args ...any) {
 	p.notes = append(p.notes, fmt.Sprintf(format, args...))
 }
 
 // planStack returns the plan for a request. saved is the state in the backup b.
-func planStack(saved *store.View, b Backup, r api.RestoreRequest) (*stackPlan, error) {
+func planStack(saved *store.View, b Backup, r api.RestoreRequest, isVerification bool) (*stackPlan, error) {
 	state, err := releaseapi.CurrentState(saved, r.Stack)
 	if err != nil {
 		return nil, err
@@ -62,6 +76,7 @@ func planStack(saved *store.View, b Backup, r api.RestoreRequest) (*stackPlan, e
 		return nil, fmt.Errorf("the backup of %s has no stack %s, but: %s", b.At().UTC().Format(timeFormat), r.Stack, listOrNone(stacksOf(saved)))
 	}
 	p := &stackPlan{stack: r.Stack, variables: saved.VariablesOf(r.Stack), sources: state.Sources}
+	p.isolation = releases.IsolationOf(saved, r.Stack)
 	p.addServices(state.Services)
 	for _, f := range slices.Concat(state.Files, state.Older) {
 		stored, _ := saved.Files(f.Kind).Get(f.ID)
@@ -75,6 +90,9 @@ func planStack(saved *store.View, b Backup, r api.RestoreRequest) (*stackPlan, e
 	})
 	if err := p.addData(saved, b); err != nil || r.As == "" {
 		return p, err
+	}
+	if isVerification {
+		return p, p.makeVerificationCopy(r.As)
 	}
 	return p, p.makeCopy(r.As, r.Allow)
 }
@@ -97,6 +115,10 @@ func (p *stackPlan) addServices(all []releases.Service) {
 		add(all[i].Spec.Labels[api.SidecarOfLabel])
 		for _, first := range api.StartsAfter(all[i].Spec.Labels) {
 			add(first.Service)
+		}
+		if spec := &all[i].Spec; spec.Labels[api.RestoringDataLabel] != "" { // The backup was made during another restore.
+			spec.Labels = api.SetStopped(spec.Labels, false)
+			delete(spec.Labels, api.RestoringDataLabel)
 		}
 		p.services = append(p.services, all[i])
 	}

@@ -78,7 +78,7 @@ func (r *restorer) startServices(ctx context.Context, status api.RestoreStatus) 
 func startingServices(v *store.View, stack string) map[string]*starting {
 	services := map[string]*starting{}
 	for s := range v.Services.All() {
-		if stack != "" && s.Spec.Labels[api.StackLabel] != stack {
+		if stack != "" && s.Spec.Labels[api.StackLabel] != stack || s.Spec.Labels[api.VerificationLabel] != "" {
 			continue
 		}
 		main := s
@@ -98,7 +98,9 @@ func startingServices(v *store.View, stack string) map[string]*starting {
 			continue // Without the order, services restart until their dependencies are there.
 		}
 		for _, s := range state.Services {
-			services[s.Name].after = s.After
+			if known := services[s.Name]; known != nil {
+				known.after = s.After
+			}
 		}
 	}
 	return services

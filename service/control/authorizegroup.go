@@ -112,7 +112,7 @@ func (c *Control) checkSidecarAuthor(v *store.View, sidecar, before, member *api
 		return nil
 	}
 	// The services of a copy from a backup have no requester. Both members were already attached in the original stack.
-	if sidecar.Requester == nil && sidecar.AwaitsRestore && member.Requester == nil && member.AwaitsRestore {
+	if sidecar.Requester == nil && v.IsBeingRestored(sidecar) && member.Requester == nil && v.IsBeingRestored(member) {
 		return nil
 	}
 	by, err := c.AsRequester(sidecar)

@@ -69,7 +69,14 @@ func fullBackupFacts(t *api.FullBackupTarget) []fact {
 	if every > 0 {
 		schedule = every.String()
 	}
-	return []fact{{"operation", operation}, {"backup every", schedule}}
+	var verification, verifyEvery string
+	if s := t.Verification.Status(); s != nil {
+		verification = s.RunID
+		if s.Every > 0 {
+			verifyEvery = s.Every.String()
+		}
+	}
+	return []fact{{"operation", operation}, {"backup every", schedule}, {"verification", verification}, {"verify every", verifyEvery}}
 }
 
 func restoreFacts(r *api.Restore) []fact {

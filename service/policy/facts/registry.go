@@ -164,6 +164,9 @@ func isMissing(err error) bool {
 	return errors.As(err, &answer) && answer.StatusCode == http.StatusNotFound
 }
 
+// ErrNoImage means that a registry has answered, and does not know an image.
+var ErrNoImage = errors.New("does not have the image")
+
 func explain(ctx context.Context, repo name.Repository, err error) error {
 	switch {
 	case err == nil:
@@ -173,7 +176,7 @@ func explain(ctx context.Context, repo name.Repository, err error) error {
 	case errors.Is(err, outbound.ErrRefused):
 		return outbound.RegistryRefused(repo.RegistryStr())
 	case isMissing(err):
-		return fmt.Errorf("registry %s does not have the image", repo.RegistryStr())
+		return fmt.Errorf("registry %s %w", repo.RegistryStr(), ErrNoImage)
 	}
 	return fmt.Errorf("registry %s: %s", repo.RegistryStr(), short(err))
 }

@@ -243,6 +243,9 @@ func deploymentNotes(ctx context.Context, c *control.Control, r dryRunResult) []
 		}
 		add(api.ReasonPolicyViolation, admission.Warnings(r.after, s.Problems)...)
 		notes[i] = append(notes[i], routes.Warnings(s)...)
+		if note := made.wanted.isolationNote; note != "" {
+			add(api.ReasonRouteWarning, note)
+		}
 		add(api.ReasonAbsentClient, absentClients(r.after, s)...)
 		add(api.ReasonVolumeWarning, volumeapi.Warnings(r.after, s)...)
 		add(api.ReasonRouteWarning, routeapi.UnreadLabelWarnings(r.after, s)...)

@@ -16,13 +16,13 @@ import (
 
 // Restored describes a service as it was in an earlier release of its stack.
 type Restored struct {
-	Spec          swarm.ServiceSpec
-	Images        api.ImageSet   // the images that the spec's image name referred to at the time of the release
-	Unprepared    bool           // the pre-update command has not succeeded yet
-	Completed     bool           // the service is a job that had completed, and must not run again
-	RegistryAuth  string         // "" keeps the current registry credentials
-	Requester     *api.Requester // the user who submitted the spec, or nil if unknown
-	AwaitsRestore bool           // the service starts no task until SetAwaitsRestore allows it
+	Spec         swarm.ServiceSpec
+	Images       api.ImageSet   // the images that the spec's image name referred to at the time of the release
+	Unprepared   bool           // the pre-update command has not succeeded yet
+	Completed    bool           // the service is a job that had completed, and must not run again
+	RegistryAuth string         // "" keeps the current registry credentials
+	Requester    *api.Requester // the user who submitted the spec, or nil if unknown
+	RestoreID    string         // the ID of the restore, if the service comes from a backup
 	// Maintenance is the maintenance mode of a service that this one replaces, or nil.
 	Maintenance *api.HTTPMaintenance
 }
@@ -31,6 +31,11 @@ type Restored struct {
 // given images even if the image name now refers to a different image. old is nil if the service does not
 // exist.
 func Restore(ctx context.Context, c *control.Control, old *api.Service, to Restored) (id string, err error) {
+	ch := restoreChange(c, old, to)
+	return ch.id, changeService(ctx, c, ch)
+}
+
+func restoreChange(c *control.Control, old *api.Service, to Restored) *change {
 	// Treat every other image with this name as outdated, so that a node that cannot get the restored image
 	// does not run a later build instead.
 	to.Images.Since = c.Now().UTC()
@@ -39,7 +44,7 @@ func Restore(ctx context.Context, c *control.Control, old *api.Service, to Resto
 	if old != nil {
 		ch.id, ch.ref, ch.Version = old.ID, old.ID, old.Version
 	}
-	return ch.id, changeService(ctx, c, ch)
+	return ch
 }
 
 // updateRevision sets the revision of a changed service.

@@ -147,6 +147,9 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 	if err != nil || w.ignored {
 		return outcome{old: old, next: old}, err
 	}
+	if err := ch.isolate(tx, old, &w); err != nil {
+		return outcome{}, err
+	}
 	if !ch.answers.complete {
 		useKnownCheckResults(c, v, old, ch, &w.spec)
 	}
@@ -155,7 +158,9 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 		s = api.Clone(old)
 	}
 	s.Spec = specs.Copy(w.spec)
-	s.AwaitsRestore = s.AwaitsRestore || ch.restored != nil && ch.restored.AwaitsRestore
+	if ch.isFromBackup() {
+		startOver(s, ch.restored.RestoreID)
+	}
 	if ch.restored != nil && s.Maintenance == nil {
 		s.Maintenance = ch.restored.Maintenance
 	}
@@ -172,6 +177,7 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 	if err := setDerivedFields(c, tx, s, old, ch, &w); err != nil {
 		return outcome{}, err
 	}
+	forgetUnisolated(s)
 	ch.markRollout(s, old)
 	made := outcome{old: old, next: s, wanted: w, view: v}
 	if c.Ports != nil && ch.answers.rounds < maxPortAllocationRounds {
@@ -211,6 +217,8 @@ type wanted struct {
 	accepted bool           // admission policies already accepted this spec when it was first submitted
 	toAddon  bool           // the update comes from swarm-cronjob, which starts a run and remains in charge of the schedule
 	ignored  bool           // the request succeeds without changing anything
+	// isolationNote is set if the isolation of the stack has changed the spec.
+	isolationNote string
 }
 
 // resultingSpec returns the spec, with defaults filled in, that results from a service change. It returns an error if
@@ -316,9 +324,6 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	if err := resolveNetworks(tx, &s.Spec); err != nil {
 		return err
 	}
-	if err := checkIsolated(&tx.View, s); err != nil {
-		return err
-	}
 	if err := resolveFiles(tx, &s.Spec); err != nil {
 		return err
 	}
@@ -376,6 +381,9 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 	}
 	if err := checkKeptImage(c, &tx.View, s, old, ch); err != nil {
 		return err
+	}
+	if ch.isFromBackup() {
+		old = nil
 	}
 	starts := false // whether the change starts a run of a job
 	switch {

@@ -53,17 +53,6 @@ func resolveNetworks(tx *store.Tx, spec *swarm.ServiceSpec) error {
 	return nil
 }
 
-// checkIsolated keeps a service that is not isolated from running in a preview environment with real data, for example
-// after a rollback, or a deployment by an older client.
-func checkIsolated(v *store.View, s *api.Service) error {
-	p, isPreview := v.StackPreviews.One(store.ByName, s.Spec.Labels[api.StackLabel])
-	if !isPreview || !p.HasData || s.Spec.Labels[api.IsolationLabel] != "" || s.Settings().Stopped {
-		return nil
-	}
-	return control.Invalid("service %s is not isolated, and preview %s has the data of stack %s: deploy it with --preview, "+
-		"with this version of shoal", s.Spec.Name, p.Stack, p.Of)
-}
-
 // validateNoOutbound refuses to block the outbound connections of tasks that the engine would attach to its own bridge.
 func validateNoOutbound(spec *swarm.ServiceSpec) error {
 	hasNetwork := len(spec.TaskTemplate.Networks) > 0 || api.OnIngress(spec.Labels) || api.SharesOf(spec.Labels).Network

@@ -39,7 +39,8 @@ var errOutdated = errors.New("the deployment was changed in the meantime")
 
 // execution is one run of a deployment. It implements deploy.Journal.
 type execution struct {
-	c *control.Control
+	c       *control.Control
+	backups Backups
 	// began is the deployment at the start of the run.
 	began *api.StoredDeployment
 	log   *deployments.Log
@@ -48,8 +49,8 @@ type execution struct {
 }
 
 // execute runs a deployment until it has a result, and stores the result.
-func execute(ctx context.Context, c *control.Control, handler API, d *api.StoredDeployment) error {
-	e := &execution{c: c, began: d, logged: notify.NewChan()}
+func execute(ctx context.Context, c *control.Control, handler API, backups Backups, d *api.StoredDeployment) error {
+	e := &execution{c: c, backups: backups, began: d, logged: notify.NewChan()}
 	if err := e.update(ctx, func(tx *store.Tx, d *api.StoredDeployment) error {
 		if d.Runs == 0 {
 			d.CrashedBefore = deployments.CrashedBefore(&tx.View, d, c.Now())
@@ -123,6 +124,11 @@ func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcom
 	}
 	if await := e.c.AwaitImages; await != nil {
 		job.AwaitImages = func(ctx context.Context) []string { return await(ctx, job.Stack) }
+	}
+	if request.Backup != "" {
+		backup, done := e.backups(e.c, d)
+		defer done()
+		job.Backup = backup
 	}
 	caller := control.CallerOf(*cmp.Or(d.CanceledBy, &d.Submitter))
 	switch {
@@ -212,7 +218,7 @@ func (e *execution) storeOutcome(ctx context.Context, outcome deploy.Outcome) er
 			return err
 		}
 		d.Watched = newRevisions(&tx.View, d)
-		if s.Result != api.ReleaseSucceeded || s.RollbackTo != 0 || len(d.Watched)+len(d.Earlier) == 0 {
+		if s.Result != api.ReleaseSucceeded || s.GoesBack() || len(d.Watched)+len(d.Earlier) == 0 {
 			return deployments.Finish(tx, d, e.c.Now())
 		}
 		s.Phase = api.DeploymentWatching

@@ -6,17 +6,22 @@ import (
 	"net/http"
 
 	"shoal/cluster/access"
+	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/service/control"
 	"shoal/service/control/feature"
+	"shoal/service/deploy"
 )
 
 // API returns a handler that answers the requests of the cluster's API as if a caller had sent them.
 type API func(access.Caller) http.Handler
 
+// Backups returns the backup for one run of a deployment that restores a stack, and a function that closes it.
+type Backups func(*control.Control, *api.StoredDeployment) (_ deploy.Backup, done func())
+
 // Feature returns the endpoints for deployments, and the job that runs them.
-func Feature(api API) feature.Feature {
-	run := func(ctx context.Context, c *control.Control) error { return Run(ctx, c, api) }
+func Feature(handler API, backups Backups) feature.Feature {
+	run := func(ctx context.Context, c *control.Control) error { return Run(ctx, c, handler, backups) }
 	return feature.Feature{
 		Endpoints: []feature.Handler{
 			{Spec: endpoint.SubmitDeployment.Spec, Serve: handleSubmit},

@@ -3,7 +3,6 @@ package pointapi
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -178,17 +177,8 @@ func hostnamesIn(preview *api.StackPreview, original []api.DataHostname) (own []
 
 // hasBegun reports whether a deployment's restore has an operation on some volume, or has completed one.
 func hasBegun(v *store.View, deployment string) bool {
-	return anyVolume(v, deployment, func(*api.VolumeOperation) bool { return true })
-}
-
-// isCommitted reports whether a deployment's restore is replacing some data, or has done so.
-func isCommitted(v *store.View, deployment string) bool {
-	return anyVolume(v, deployment, func(op *api.VolumeOperation) bool { return !op.Held })
-}
-
-func anyVolume(v *store.View, deployment string, counts func(*api.VolumeOperation) bool) bool {
 	for vol := range v.Volumes.All() {
-		if op := vol.Operation; vol.RestoredBy == deployment || op != nil && op.Restoration == deployment && counts(op) {
+		if op := vol.Operation; vol.RestoredBy == deployment || op != nil && op.Restoration == deployment {
 			return true
 		}
 	}
@@ -197,14 +187,8 @@ func anyVolume(v *store.View, deployment string, counts func(*api.VolumeOperatio
 
 // cancelRestore drops the data that a deployment has prepared. It fails if the deployment has begun to replace data.
 func cancelRestore(ctx context.Context, cluster *control.Control, deployment string) error {
-	if isCommitted(cluster.View(), deployment) {
-		return refuse("data was already replaced")
-	}
-	if err := dropUnfinishedPoint(ctx, cluster, deployment); err != nil {
+	if err := (volumeapi.Restoration{ID: deployment}).Withdraw(ctx, cluster); err != nil {
 		return err
 	}
-	if err := (volumeapi.Restoration{ID: deployment}).Cancel(ctx, cluster); err != nil {
-		return fmt.Errorf("cancel the restore: %w", err)
-	}
-	return nil
+	return dropUnfinishedPoint(ctx, cluster, deployment)
 }
