@@ -67,6 +67,7 @@ func BackupCommands() []command.Spec {
 			Run:      runRestore,
 			Examples: backupRestoreExamples,
 		},
+		verifyCommand(),
 	}
 }
 
@@ -266,7 +267,7 @@ func contents(h backup.Header) string {
 	return strings.Join(parts, ", ")
 }
 
-func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
+func restoreBackup(ctx context.Context, cli *command.CLI, in command.Input, result *restoreResult) error {
 	if err := cli.EnsureDaemon(ctx); err != nil {
 		return err
 	}
@@ -280,10 +281,10 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	isInCluster := info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive
 	if !isBackupFile(in.Args[0]) {
-		return restoreAll(ctx, cli, in, isInCluster)
+		return restoreAll(ctx, cli, in, isInCluster, result)
 	}
 	const why = `needs the TARGET of "backup save --all": an absolute path, ssh://USER@HOST/PATH or s3://BUCKET/PREFIX`
-	if err := refuseOtherFlags(in, restoreFlags(), why, "advertise-addr", "data-path-addr", "force", "listen-addr"); err != nil {
+	if err := refuseOtherFlags(in, restoreFlags(), why, "advertise-addr", "data-path-addr", "force", "format", "listen-addr"); err != nil {
 		return err
 	}
 	if isInCluster { // Check this before prompting the user for a passphrase.
@@ -297,6 +298,7 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
+	result.Status, result.SavedAt = "restored", h.Saved
 	return showRestored(ctx, cli, h)
 }
 

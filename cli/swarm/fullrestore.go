@@ -26,6 +26,8 @@ func restoreFlags() flags.Set {
 		flags.List("allow", "", "Allow the copy its routes, ports, schedules or outbound connections"),
 		flags.Text("at", "", `Restore the last backup up to this time, such as "2026-05-17 14:00" (UTC) or 2d (ago), or the backup with this ID`),
 		flags.Text("history", "", `Restore from the history with this ID, if several clusters have saved backups (see "shoal backup ls TARGET")`),
+		flags.Bool("dry-run", "", "Show which volumes and services would be replaced, and change nothing"),
+		command.ResultFormatFlag(),
 		limitFlag(),
 		flags.Text("advertise-addr", "", `Advertised address (format: "<ip|interface>[:port]")`),
 		flags.Text("data-path-addr", "", `Address or interface to use for data path traffic (format: "<ip|interface>")`),
@@ -56,7 +58,7 @@ func parseAt(text string, now time.Time) (at time.Time, id string, _ error) {
 	return at, "", fmt.Errorf(`--at %q: must be a time in UTC such as "2026-05-17 14:00", an age such as 2d, or an ID from "shoal backup ls TARGET"`, text)
 }
 
-func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInCluster bool) (err error) {
+func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInCluster bool, result *restoreResult) (err error) {
 	r := api.RestoreRequest{Stack: in.Text("stack"), As: in.Text("as"), Force: in.Bool("force"), Limit: flags.Get[uint64](in.Set, "limit")}
 	for _, list := range in.List("allow") {
 		r.Allow = append(r.Allow, strings.Split(list, ",")...)
@@ -76,6 +78,9 @@ func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInClu
 	if r.FullBackupAccess, err = readAccess(cli, in, false); err != nil {
 		return err
 	}
+	if in.Bool("dry-run") {
+		return planRestore(ctx, cli, r, isInCluster, result)
+	}
 	var status api.RestoreStatus
 	if isInCluster {
 		status, err = cli.Cluster().StartRestore(ctx, r)
@@ -87,6 +92,10 @@ func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInClu
 		return suggestAddress(err)
 	}
 	fmt.Fprintf(cli.Err, "Restoring backup %s of %s UTC\n", status.Backup, status.SavedAt.UTC().Format(time.DateTime))
+	for _, v := range status.Volumes {
+		_, _ = fmt.Fprintln(cli.Err, "  "+describeRestoredVolume(v))
+	}
+	result.set(status)
 	id := status.ID
 	err = watchProgress(ctx, cli, "The restore continues in the background: repeat the command to wait for it.", func() (api.Progress, bool, error) {
 		status, err = cli.Cluster().RestoreStatus(ctx, id)
@@ -95,6 +104,7 @@ func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInClu
 	if err != nil {
 		return err
 	}
+	result.set(status)
 	return showRestore(ctx, cli, r, status)
 }
 
