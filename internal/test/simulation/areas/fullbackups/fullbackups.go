@@ -62,6 +62,8 @@ func New() play.Area {
 			{Name: "full-backup", Do: a.save},
 			{Name: "full-backup-stop", Do: stopSchedule},
 			{Name: "vault-restore", Do: a.restoreStack},
+			{Name: "full-restore-plan", Do: planRestores},
+			{Name: "full-backup-verify", Do: verify},
 			{Name: "full-restore-repeat", Do: repeatRestore},
 		},
 		Watch: func(r *play.Run) {
@@ -140,7 +142,8 @@ func stopSchedule(r *play.Run, args story.Args) {
 	run(r, args, Command(r, "save", "--all", "--every", "0")...)
 }
 
-// restoreStack returns the stack to the backup, or with "copy" makes a copy of it.
+// restoreStack returns the stack to the backup, or with "copy" makes a copy of it. With "deploy", a deployment arrives during
+// the restore, and must wait for it.
 func (a *area) restoreStack(r *play.Run, args story.Args) {
 	// After a crash, a backup can continue without its command. The end state would then depend on timing.
 	isSaving := func(t *api.FullBackupTarget) bool { return t.Run != nil }
@@ -155,7 +158,16 @@ func (a *area) restoreStack(r *play.Run, args story.Args) {
 	a.mu.Lock()
 	a.isUndoing = true
 	a.mu.Unlock()
-	run(r, args, Command(r, "restore", "--stack", stack, "--force")...)
+	command := Command(r, "restore", "--stack", stack, "--force")
+	if !args.Bool("deploy") {
+		run(r, args, command...)
+		return
+	}
+	r.Shoal(append(command, "--wait-timeout", "1s")...)
+	outcome := r.Shoal("up", "--project-name", stack, "--file", filepath.Join(r.Dir(stack), "compose.yaml"))
+	if !outcome.OK() || !strings.Contains(outcome.Stdout+outcome.Stderr, "Waiting until stack "+stack+" is restored") {
+		r.Violationf(checker, "the deployment has not waited for the restore: %s", outcome)
+	}
 }
 
 // repeatRestore repeats the restore of the cluster, which must succeed however far the first command got.
@@ -202,6 +214,7 @@ func (a *area) observe(r *play.Run, event engine.Event) {
 
 // check requires that every backup and restore ends without a problem, and leaves nothing waiting.
 func (a *area) check(r *play.Run) {
+	checkVerifications(r)
 	var problem string
 	world.Until(2*time.Minute, func() bool {
 		problem = ""
@@ -217,7 +230,7 @@ func (a *area) check(r *play.Run) {
 			}
 		}
 		for s := range v.Services.All() {
-			if s.AwaitsRestore {
+			if s.AwaitsRestore || s.Spec.Labels[api.RestoringDataLabel] != "" {
 				problem = "service " + s.Spec.Name + " still waits for a restore"
 			}
 		}
