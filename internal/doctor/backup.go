@@ -11,6 +11,7 @@ import (
 func (f *findings) backup(b Backup, now time.Time) {
 	for _, s := range b.Targets {
 		f.fullBackups(s, now)
+		f.verifications(s, now)
 	}
 	const todo = `run "shoal backup save --all TARGET" to save a backup, and find out why the regular backup did not run`
 	switch age := now.Sub(b.Last); {

@@ -1,0 +1,37 @@
+package alert
+
+import (
+	"strings"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+)
+
+const kindBackupVerify = "backup-verify"
+
+// verificationConditions returns the alert for the failed verifications at a target. Without a schedule, the command has
+// shown the result already, and nothing would resolve the alert.
+func verificationConditions(target api.FullBackupStatus) (all []condition) {
+	s := target.Verification
+	if s == nil || s.Every == 0 {
+		return nil
+	}
+	if s.Error != "" {
+		all = withTarget(all, alert(kindBackupVerify, target.Target, "the backups at "+target.Target+" cannot be verified", s.Error, "backup ls"), "")
+	}
+	for _, failed := range s.Failures() {
+		summary := "the verification of the backup of stack " + failed.Stack + " has not passed: " + string(failed.Result)
+		all = withTarget(all, alert(kindBackupVerify, target.Target, summary, strings.Join(failed.Problems, "; "), "backup ls"), failed.Stack)
+	}
+	return all
+}
+
+// isAboutVerificationCopy reports whether a condition concerns the temporary copy of a verification, which has its own alert.
+func isAboutVerificationCopy(v *store.View, c condition) bool {
+	for t := range v.FullBackupTargets.All() {
+		if t.Verification != nil && t.Verification.Copy != "" && strings.HasPrefix(c.Name+"_", t.Verification.Copy+"_") {
+			return true
+		}
+	}
+	return false
+}
