@@ -74,7 +74,7 @@ func removeIfUnchanged(ctx context.Context, c *control.Control, p *api.RestorePo
 func endRestore(ctx context.Context, c *control.Control, p *api.RestorePoint) error {
 	restoration := volumeapi.Restoration{ID: p.ReadBy}
 	if v := c.View(); hasBegun(v, p.ReadBy) && !restoration.IsCommitted(v) {
-		if err := restoration.Withdraw(ctx, c); err != nil {
+		if err := cancelRestore(ctx, c, p.ReadBy); err != nil {
 			return err
 		}
 	}
