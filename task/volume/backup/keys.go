@@ -87,7 +87,11 @@ func (k *keys) open(label string, sealed []byte) ([]byte, error) {
 }
 
 // scratch holds buffers for single chunks. Without it, the garbage of a fast transfer would double the daemon's memory.
-var scratch = sync.Pool{New: func() any { return new([]byte) }}
+// They fit any sealed chunk, because a buffer that grows with each larger chunk leaves garbage of many times its size.
+var scratch = sync.Pool{New: func() any { return new(make([]byte, 0, maxChunk+sealOverhead)) }}
+
+// sealOverhead is more than compression and encryption can add to a chunk.
+const sealOverhead = 8 << 10
 
 // useChunk calls use with the data of a sealed chunk, which is valid only during the call. It returns isDamaged instead
 // if that is not the chunk with the ID. The ID is a hash, so it also detects data that faulty memory corrupted before it was sealed.

@@ -49,7 +49,11 @@ func (s *splitter) split(r io.Reader, size int64, found func(chunk []byte) *chun
 	s.chunker.ResetWithBoundaries(r, s.keys.polynomial, minChunk, maxChunk)
 	s.chunker.SetAverageBits(averageBits)
 	for size > 0 {
-		chunk, err := s.chunker.Next(<-s.buffers)
+		buffer := <-s.buffers
+		if size > minChunk && cap(buffer) < maxChunk {
+			buffer = make([]byte, 0, maxChunk) // Growing in steps would leave garbage of several times this size.
+		}
+		chunk, err := s.chunker.Next(buffer)
 		if err = errors.Join(err, context.Cause(s.uploader.ctx)); err != nil {
 			s.buffers <- nil
 			return err
