@@ -3,8 +3,11 @@ package deployments
 import (
 	"context"
 	"maps"
+	"math"
 	"sync"
 	"time"
+
+	"shoal/cluster/lib/notify"
 )
 
 // maxPause is how long a deployment that is being prepared may send no request before it no longer delays others.
@@ -57,14 +60,29 @@ func (ps *Preparations) Track(ctx context.Context, stack string, number uint64) 
 
 // HasBetween reports whether a deployment with a number above after and below before is being prepared.
 func (ps *Preparations) HasBetween(stack string, after, before uint64) bool {
+	return ps.wasActive(stack, after, before, time.Now().Add(-maxPause))
+}
+
+func (ps *Preparations) wasActive(stack string, after, before uint64, since time.Time) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for key, p := range ps.all {
-		if key.stack == stack && key.number > after && key.number < before && p.wasActiveSince(time.Now().Add(-maxPause)) {
+		if key.stack == stack && key.number > after && key.number < before && p.wasActiveSince(since) {
 			return true
 		}
 	}
 	return false
+}
+
+// AwaitActivity returns when a client that prepares a deployment of a stack has an open or a new request, or when all
+// such clients are forgotten. HasBetween then no longer counts a command that had already exited before the call.
+func (ps *Preparations) AwaitActivity(ctx context.Context, stack string, after uint64) {
+	began := time.Now()
+	for range notify.NowAndEvery(ctx, maxPause/50) {
+		if ps.wasActive(stack, after, math.MaxUint64, began) || !ps.HasBetween(stack, after, math.MaxUint64) {
+			return
+		}
+	}
 }
 
 // Interrupt ends the open requests of a stack's deployments up to a number.

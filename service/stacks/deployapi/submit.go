@@ -113,6 +113,10 @@ func handleCancel(ctx context.Context, c *control.Control, in feature.Path) (sta
 	if err := checkStack(c, access.Update, in.Ref); err != nil {
 		return status, err
 	}
+	if v := c.View(); deployments.InProgress(v, in.Ref) == nil {
+		order, _ := releases.OrderOf(v, in.Ref)
+		c.Preparations.AwaitActivity(ctx, in.Ref, max(order.Winner, order.Canceled))
+	}
 	var canceledUpTo uint64
 	err = c.Store.Update(ctx, func(tx *store.Tx) (err error) {
 		d := deployments.InProgress(&tx.View, in.Ref)
