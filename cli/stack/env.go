@@ -22,7 +22,7 @@ func EnvCommands() []command.Spec {
 	return []command.Spec{
 		{
 			Name: "set", Args: "NAME[=VALUE] [NAME=VALUE...]", Usage: "Set variables, and redeploy the services that use them",
-			Flags: envChangeFlags(flags.Bool("generate", "", "Give each NAME without a VALUE a random value, unless it has a value already")),
+			Flags: envChangeFlags(flags.Bool("generate", "", "Give each NAME without a VALUE a random value, unless it has a value already; each preview gets its own")),
 			Arity: command.AtLeastOne, Run: runEnvSet,
 			Examples: []command.Example{
 				{Purpose: "Set variables of the project in this folder", Command: "shoal env set DOMAIN=shop.example.com WORKERS=4"},
@@ -62,6 +62,7 @@ func envFlags(more ...*flags.Flag) flags.Set {
 	return append(flags.Set{
 		flags.Text("stack", "", "Name of the stack").WithDefault("the project in this folder"),
 		flags.Var("project-name", "p", "string", "Same as --stack", projectName),
+		flags.Bool("previews", "", "Use the variables that all preview environments of the stack get"),
 	}, more...)
 }
 
@@ -77,8 +78,17 @@ func envChangeFlags(more ...*flags.Flag) flags.Set {
 	), more...)
 }
 
-// envStack returns the stack that the flags name, or else that of the project in this folder.
+// envStack returns the name under which the cluster stores the variables that the flags select.
 func envStack(ctx context.Context, cli *command.CLI, in command.Input) (string, error) {
+	stack, err := stackOfVariables(ctx, cli, in)
+	if err != nil || !in.Bool("previews") {
+		return stack, err
+	}
+	return stack + api.AllPreviews, requireVersion(ctx, cli, stack, api.Version06, "--previews")
+}
+
+// stackOfVariables returns the stack that the flags name, or else that of the project in this folder.
+func stackOfVariables(ctx context.Context, cli *command.CLI, in command.Input) (string, error) {
 	if in.Changed("stack") && in.Changed("project-name") {
 		return "", errors.New("--stack and --project-name mean the same: use one of them")
 	}

@@ -106,6 +106,13 @@ func changeVariables(ctx context.Context, cli *command.CLI, in command.Input, st
 		}
 	}
 	change.NoDeploy = in.Bool("no-deploy")
+	if in.Bool("previews") && !in.Bool("dry-run") { // The client has nothing to deploy.
+		result, err := cli.Cluster().ChangeVariables(ctx, stack, change)
+		if err == nil && !in.Bool("quiet") {
+			fmt.Fprintln(cli.Out, describeChange(stack, change, result.Changed))
+		}
+		return err
+	}
 	out := newPrinter(cli, in)
 	deployer := out.deployer()
 	if in.Bool("dry-run") {
@@ -141,6 +148,9 @@ func describeChange(stack string, change api.VariableChange, changed []string) s
 	add("generated", change.Generate, true)
 	add("removed", change.Remove, true)
 	add("kept", slices.Concat(set, change.Generate), false)
+	if of, isForPreviews := strings.CutSuffix(stack, api.AllPreviews); isForPreviews {
+		return fmt.Sprintf("Variables for the previews of stack %s: %s", of, strings.Join(parts, "; "))
+	}
 	return fmt.Sprintf("Variables of stack %s: %s", stack, strings.Join(parts, "; "))
 }
 

@@ -93,6 +93,10 @@ var stackArity = command.Arity{Min: 1, Max: 2}
 
 // stackFiles holds the Compose files given to a command, with their variables.
 type stackFiles struct {
+	// preview is set if the files are loaded for a preview environment. withheld is as in deploy.Deployer.PreviewInputs.
+	preview  *deploy.Preview
+	withheld []string
+
 	cli   *command.CLI
 	input compose.Input
 	// source identifies the git commit or registry artifact that the Compose files came from. It is empty for
@@ -249,6 +253,11 @@ func (f *stackFiles) fetch(ctx context.Context, from registry.Client) error {
 
 // load converts the files to a stack, and prints warnings about settings that are ignored.
 func (f *stackFiles) load(ctx context.Context, name string) (*compose.Stack, error) {
+	stack, err := f.convert(ctx, name)
+	return stack, f.explainWithheld(stack, err)
+}
+
+func (f *stackFiles) convert(ctx context.Context, name string) (*compose.Stack, error) {
 	f.input.Name = name
 	if f.input.Discovery == nil {
 		var err error

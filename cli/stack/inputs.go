@@ -17,7 +17,15 @@ import (
 func (f *stackFiles) useCluster(ctx context.Context, in command.Input) {
 	f.input.Cluster = func(stack string) (inputs *compose.ClusterInputs) {
 		// Mistakes in the files are reported first, also without a cluster.
-		inputs, f.clusterErr = deploy.Deployer{Cluster: f.cli.Cluster()}.Inputs(ctx, stack)
+		deployer := deploy.Deployer{Cluster: f.cli.Cluster()}
+		if of := api.AsPreview(stack).PreviewOf; of != "" && in.Changed("preview") {
+			f.preview = &deploy.Preview{Of: of, Name: in.Text("preview"), WithData: in.Bool("with-data")}
+		}
+		if f.preview != nil {
+			inputs, f.withheld, f.clusterErr = deployer.PreviewInputs(ctx, *f.preview)
+		} else {
+			inputs, f.clusterErr = deployer.Inputs(ctx, stack)
+		}
 		return inputs
 	}
 	if slices.Contains(in.Names(), "yes") && !in.Bool("dry-run") {

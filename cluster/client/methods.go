@@ -522,6 +522,21 @@ func (c *Client) RemovePolicy(ctx context.Context, name string) error {
 	return err
 }
 
+// PreviewVariables returns the values that a preview environment gets for the variables that its caller does not set.
+func (c *Client) PreviewVariables(ctx context.Context, request api.StackPreviewRequest) (endpoint.PreviewValues, error) {
+	return Call(ctx, c, endpoint.PreviewVariables, "", endpoint.None{}, request)
+}
+
+// ReleasedBuilds lists the built images of a stack's current successful release.
+func (c *Client) ReleasedBuilds(ctx context.Context, name string) (endpoint.StackBuilds, error) {
+	return Call(ctx, c, endpoint.ReleasedBuilds, name, endpoint.None{}, endpoint.None{})
+}
+
+// PromoteImage gives a built image of one stack a name in another stack.
+func (c *Client) PromoteImage(ctx context.Context, request endpoint.Promotion) (endpoint.ReleasedBuild, error) {
+	return Call(ctx, c, endpoint.PromoteImage, "", endpoint.None{}, request)
+}
+
 // ReplaceSecret stores a new version of a secret and updates the services that use it.
 func (c *Client) ReplaceSecret(ctx context.Context, id string, params endpoint.ReplaceParams, request swarm.ConfigSpec) (endpoint.Replacement, error) {
 	return Call(ctx, c, endpoint.ReplaceSecret, id, params, request)
@@ -790,11 +805,6 @@ func (c *Client) DeployedValues(ctx context.Context, name string) (endpoint.Priv
 	return Call(ctx, c, endpoint.DeployedValues, name, endpoint.None{}, endpoint.None{})
 }
 
-// StandingWarnings lists the warnings about Compose projects whose causes still exist.
-func (c *Client) StandingWarnings(ctx context.Context, params endpoint.WarningParams) ([]endpoint.StandingWarning, error) {
-	return Call(ctx, c, endpoint.StandingWarnings, "", params, endpoint.None{})
-}
-
 // ManualChanges lists the fields of a stack's services that were last changed outside a deployment.
 func (c *Client) ManualChanges(ctx context.Context, name string) ([]api.ManualChange, error) {
 	return Call(ctx, c, endpoint.ManualChanges, name, endpoint.None{}, endpoint.None{})
@@ -883,6 +893,11 @@ func (c *Client) UndeleteVolume(ctx context.Context, name string, request api.Un
 func (c *Client) RemoveFromTrash(ctx context.Context, name string) error {
 	_, err := Call(ctx, c, endpoint.RemoveFromTrash, name, endpoint.None{}, endpoint.None{})
 	return err
+}
+
+// StandingWarnings lists the warnings about Compose projects whose causes still exist.
+func (c *Client) StandingWarnings(ctx context.Context, params endpoint.WarningParams) ([]endpoint.StandingWarning, error) {
+	return Call(ctx, c, endpoint.StandingWarnings, "", params, endpoint.None{})
 }
 
 // Webhooks lists the webhooks.

@@ -22,6 +22,8 @@ type ClusterInputs struct {
 	Fetch func(api.InputRequest) (api.InputValues, error)
 	// Machine is the name of this machine. It tells the project's folder from the same path on other machines.
 	Machine string
+	// Defaults has values for the variables that neither the stack nor the caller sets. Only preview environments have them.
+	Defaults []DefaultVariable
 }
 
 // inputs completes the variables and env files of one project with ClusterInputs, and notes what the project has read.
@@ -60,6 +62,7 @@ type inputs struct {
 	env       map[string]string // env is the project's variables, which fetch adds to.
 	local     map[string]string // local has the values that the variables would have without the cluster.
 	fetched   map[string]api.Variable
+	defaults  map[string]DefaultVariable // defaults has those of cluster.Defaults that apply.
 	used      map[string]bool
 	usesAll   bool
 	dataFrom  map[string]string // See api.ComposeSources.DataFrom.
@@ -104,6 +107,7 @@ func (s *inputs) connect(in Input) {
 	s.fetched, s.used = map[string]api.Variable{}, map[string]bool{}
 	s.dataFrom, s.inSecrets = map[string]string{}, map[string]bool{}
 	maps.Copy(s.dataFrom, s.cluster.DataFrom) // A secret of another profile is not converted, but stays in the cluster.
+	s.adoptDefaults(in)
 	s.folder = s.folderOf(in)
 	s.dropDeletedFiles(in.Discovery.disk)
 	if len(in.Artifacts) > 0 || in.Alone {
@@ -196,7 +200,13 @@ func (s *inputs) use(names ...string) {
 func (s *inputs) fetchVariables(names []string) {
 	var request api.InputRequest
 	for _, name := range s.cluster.Variables {
-		if _, known := s.fetched[name]; !known && slices.Contains(names, name) {
+		if _, known := s.fetched[name]; known || !slices.Contains(names, name) {
+			continue
+		}
+		if v, isDefault := s.defaults[name]; isDefault {
+			s.questions = append(s.questions, v.Questions...)
+			s.setFetched(v.Variable)
+		} else {
 			request.Variables = append(request.Variables, name)
 		}
 	}
@@ -204,10 +214,14 @@ func (s *inputs) fetchVariables(names []string) {
 		return
 	}
 	for _, v := range s.fetch(request).Variables {
-		s.fetched[v.Name] = v
-		s.env[v.Name] = v.Value.Reveal()
-		s.mask(v.Value)
+		s.setFetched(v)
 	}
+}
+
+func (s *inputs) setFetched(v api.Variable) {
+	s.fetched[v.Name] = v
+	s.env[v.Name] = v.Value.Reveal()
+	s.mask(v.Value)
 }
 
 func (s *inputs) fetch(request api.InputRequest) (values api.InputValues) {

@@ -24,6 +24,10 @@ func (c converter) secretData(key string, o types.FileObjectConfig) ([]byte, err
 	if o.Environment != "" {
 		s.inSecrets[o.Environment] = true
 	}
+	if v, isDefault := s.defaults[o.Environment]; isDefault {
+		s.use(v.Name) // The sources must record the value, because nothing else stores it.
+		return []byte(v.Value.Reveal()), nil
+	}
 	if o.Environment != "" && slices.Contains(s.cluster.Variables, o.Environment) {
 		return api.VariableReference(o.Environment), nil
 	}

@@ -27,6 +27,9 @@ const generatedBytes = 32
 // Change sets and removes variables of a stack. It stores nothing if the Compose files of the last deployment cannot be
 // converted with the new values.
 func Change(ctx context.Context, c *control.Control, stack string, change api.VariableChange) (result api.VariableResult, err error) {
+	if of, isForPreviews := strings.CutSuffix(stack, api.AllPreviews); isForPreviews {
+		return changeForPreviews(ctx, c, of, change)
+	}
 	if err := mayChange(c, stack, change); err != nil {
 		return result, err
 	}
@@ -125,6 +128,7 @@ func changed(variables []api.Variable, change api.VariableChange, author api.Aut
 			variables = without(variables, name)
 		case exists && (!isSet || value == had.Value):
 			had.FromGitFlag = false
+			had.Generated = had.Generated || !isSet
 			if isSet && author.Covers(had.Author) { // Typing a value again confirms it.
 				had.Author = author
 			}
@@ -133,7 +137,7 @@ func changed(variables []api.Variable, change api.VariableChange, author api.Aut
 			if !isSet {
 				value = generate()
 			}
-			variables = with(variables, api.Variable{Name: name, Value: value, SetAt: now, Author: author})
+			variables = with(variables, api.Variable{Name: name, Value: value, SetAt: now, Author: author, Generated: !isSet})
 		}
 	}
 	return variables, nil

@@ -22,6 +22,7 @@ func Feature() feature.Feature {
 			feature.SubmitFor(endpoint.ChangeVariables, Change),
 			feature.Find(endpoint.StackInputs, Inputs),
 			feature.SubmitFor(endpoint.UseStackInputs, Use),
+			feature.Submit(endpoint.PreviewVariables, ForPreview),
 		},
 	}
 }

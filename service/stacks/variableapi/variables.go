@@ -89,6 +89,8 @@ func statuses(v *store.View, stack string) []api.VariableStatus {
 	for _, variable := range v.VariablesOf(stack) {
 		status := api.VariableStatus{Name: variable.Name, SetAt: variable.SetAt, SetBy: variable.Author.Name, State: api.VariablePending}
 		switch {
+		case strings.HasSuffix(stack, api.AllPreviews):
+			status.State = stateInPreviews(v, strings.TrimSuffix(stack, api.AllPreviews), variable)
 		case sources == nil || !isRunning:
 		case !sources.Needs(variable.Name):
 			status.State = api.VariableUnused

@@ -1,0 +1,33 @@
+package stack
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"shoal/service/compose"
+)
+
+// explainWithheld names the variables of the original stack that a preview environment uses and does not have: in the
+// error of loading its files, or else in a note.
+func (f *stackFiles) explainWithheld(stack *compose.Stack, err error) error {
+	missing := slices.DeleteFunc(slices.Clone(f.withheld), func(name string) bool {
+		if err != nil {
+			return !regexp.MustCompile(`\b` + regexp.QuoteMeta(name) + `\b`).MatchString(err.Error())
+		}
+		return stack.Sources == nil || !stack.Sources.Needs(name) || compose.LocalValues(stack.Sources)[name] != "" ||
+			compose.FillsSecretLocally(stack.Sources, name)
+	})
+	if len(missing) == 0 {
+		return err
+	}
+	text := fmt.Sprintf(`previews do not get %s from stack %s: run "shoal env set --stack %[2]s --previews %[3]s=VALUE", `+
+		`or "shoal env set --stack %[2]s --generate %[3]s" if each preview can have a random value`,
+		strings.Join(missing, ", "), f.preview.Of, missing[0])
+	if err != nil {
+		return fmt.Errorf("%w\n%s", err, capitalized(text))
+	}
+	stack.Notes = append(stack.Notes, text)
+	return nil
+}
