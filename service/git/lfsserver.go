@@ -72,6 +72,9 @@ func findLFSServer(ctx context.Context, repository api.GitFetch, lfsconfig []byt
 			return nil, err
 		}
 	}
+	if repository.OwnRepositoryOnly && s.Href != "" {
+		return s, nil
+	}
 	s.Href = cmp.Or(s.Href, s.home.web().urlAt(strings.TrimSuffix(strings.Trim(e.Path, "/"), ".git")+".git/info/lfs"))
 	if e.Protocol != "ssh" && len(repository.Credentials.Reveal()) > 0 {
 		auth, err := basicAuth(e.User, repository.Credentials.Reveal())

@@ -115,6 +115,10 @@ func submoduleRequest(main api.GitFetch, parentURL, address string) (api.GitFetc
 		f.URL = to.urlAt(e.Path)
 	}
 	if home.sharesCredentials(to) {
+		if main.OwnRepositoryOnly {
+			f.URL = to.web().urlAt(e.Path)
+			return f, nil
+		}
 		f.Credentials, f.HostKey = main.Credentials, main.HostKey
 	}
 	return f, nil
@@ -143,7 +147,7 @@ func (s *session) repository(f api.GitFetch) api.GitFetch {
 	if s.redirect == nil {
 		return f
 	}
-	moved := api.GitFetch{URL: s.redirectURL(), Guarded: f.Guarded}
+	moved := api.GitFetch{URL: s.redirectURL(), Guarded: f.Guarded, OwnRepositoryOnly: f.OwnRepositoryOnly}
 	if !s.leftOrigin() {
 		moved.Credentials = f.Credentials
 	}

@@ -24,6 +24,8 @@ type Status struct {
 	Context     string
 	State       State
 	Description string
+	// Link is the URL that the status links to, if any.
+	Link string
 	// API is the base URL of the server's API. If it is "", it is derived from the repository's URL.
 	API string
 }
@@ -65,7 +67,11 @@ func SetStatus(ctx context.Context, address, token string, guarded bool, s Statu
 		if strings.Contains(to, gitlabAPI+"/projects/") {
 			state = map[State]State{Pending: "running", Success: "success", Failure: "failed", Canceled: "canceled"}[state]
 		}
-		body, err := json.Marshal(map[string]string{"state": string(state), "context": s.Context, "description": s.Description})
+		fields := map[string]string{"state": string(state), "context": s.Context, "description": s.Description}
+		if s.Link != "" {
+			fields["target_url"] = s.Link
+		}
+		body, err := json.Marshal(fields)
 		if err != nil {
 			return err
 		}

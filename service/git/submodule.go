@@ -75,6 +75,8 @@ func (lf *linkFetcher) fetchSubmodule(ctx context.Context, parentURL string, git
 	}
 	moved, content, err := lf.checkOutSubmodule(ctx, repository, s.commit, name)
 	switch {
+	case errors.Is(err, errNeedsCredentials) && lf.main.OwnRepositoryOnly:
+		return fmt.Errorf("%s asks for credentials, which the preview of a branch gets only with --preview-allow secret:NAME", repository.URL)
 	case errors.Is(err, errNeedsCredentials):
 		return fmt.Errorf("%s asks for credentials, which are sent only to the server of the main repository", repository.URL)
 	case err != nil:
