@@ -1,0 +1,172 @@
+package git
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/retryafter"
+	"shoal/cluster/lib/secret"
+	"shoal/cluster/lib/secret/redact"
+)
+
+const (
+	maxCheckPages    = 30
+	maxCheckPageSize = 16 << 20
+)
+
+// CheckQuery asks for the checks of a commit.
+type CheckQuery struct {
+	// URL is the repository. API is as in Status, and Guarded as in api.GitFetch.
+	URL, API string
+	Guarded  bool
+	// Token is zero for a public repository.
+	Token  secret.Value
+	Commit string
+	// Names lists the checks that matter to the caller.
+	Names []string
+}
+
+// RateLimitError says that a git server wants no requests for a while.
+type RateLimitError struct{ Wait time.Duration }
+
+func (*RateLimitError) Error() string { return "the rate limit of the git server's API is used up" }
+
+var (
+	errNoChecksAPI = errors.New("the git server does not list checks like GitHub, GitLab and Gitea do, or the repository needs a token: " +
+		"see --git-status-url and --git-status-secret")
+	errChecksDenied = errors.New("the token is not allowed to read checks and commit statuses: see --git-status-secret")
+)
+
+// ReadChecks returns the states of a commit's checks by name. It finds the server's API as SetStatus does.
+func ReadChecks(ctx context.Context, q CheckQuery) (map[string]api.GitCheckState, error) {
+	endpoints, err := statusEndpoints(q.URL, q.Commit)
+	if q.API != "" {
+		endpoints, err = endpointsAt(q.API, q.URL, q.Commit)
+	}
+	if err != nil {
+		return nil, err
+	}
+	why := errNoChecksAPI
+	for _, statuses := range endpoints {
+		results, err := q.readProject(ctx, strings.TrimSuffix(statuses, "/statuses/"+q.Commit))
+		switch {
+		case err == nil:
+			return combineChecks(results), nil
+		case errors.Is(err, errChecksDenied):
+			why = err
+		case !errors.Is(err, errNoChecksAPI):
+			return nil, err
+		}
+	}
+	return nil, why
+}
+
+// readProject reads the checks from the URL of the repository in an API.
+func (q CheckQuery) readProject(ctx context.Context, project string) ([]checkResult, error) {
+	commit := project + "/commits/" + q.Commit
+	switch {
+	case strings.Contains(project, gitlabAPI+"/projects/"):
+		return q.readPages(ctx, project+"/repository/commits/"+q.Commit+"/statuses?per_page=100", hasNextLink)
+	case strings.Contains(project, giteaAPI+"/repos/"):
+		// Not every version sends a Link header, and the server's settings can shorten the pages.
+		return q.readPages(ctx, commit+"/status?limit=50", func(http.Header) bool { return true })
+	}
+	statuses, err := q.readPages(ctx, commit+"/status?per_page=100", hasNextLink)
+	if err != nil {
+		return nil, err
+	}
+	runs, err := q.readPages(ctx, commit+"/check-runs?filter=latest&per_page=100", hasNextLink)
+	known := combineChecks(statuses)
+	if errors.Is(err, errChecksDenied) && !slices.ContainsFunc(q.Names, func(name string) bool { return known[name] == "" }) {
+		return statuses, nil // GitHub has a separate permission for check runs.
+	}
+	return append(statuses, runs...), err
+}
+
+func hasNextLink(h http.Header) bool { return strings.Contains(h.Get("Link"), `rel="next"`) }
+
+// readPages counts the pages itself, so that a link in a response cannot send the token to another server.
+func (q CheckQuery) readPages(ctx context.Context, address string, mayHaveMore func(http.Header) bool) (all []checkResult, _ error) {
+	for page := 1; page <= maxCheckPages; page++ {
+		results, header, err := q.readPage(ctx, address+"&page="+strconv.Itoa(page))
+		if err != nil {
+			return nil, err
+		}
+		hasNews := slices.ContainsFunc(results, func(r checkResult) bool { return !slices.Contains(all, r) })
+		if all = append(all, results...); !hasNews || !mayHaveMore(header) {
+			return all, nil
+		}
+	}
+	return nil, fmt.Errorf("the commit has more than %d pages of checks", maxCheckPages)
+}
+
+func (q CheckQuery) readPage(ctx context.Context, address string) ([]checkResult, http.Header, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !q.Token.IsZero() {
+		request.Header.Set("Authorization", "Bearer "+q.Token.Reveal())
+	}
+	client := httpClient(q.Guarded, func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse })
+	client.Timeout = connectTimeout
+	response, err := client.Do(request)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { _ = response.Body.Close() }()
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxCheckPageSize))
+	if err := cmp.Or(err, checksError(response, body)); err != nil {
+		return nil, nil, err
+	}
+	var page struct {
+		Statuses []checkResult `json:"statuses"`
+		Runs     []checkResult `json:"check_runs"`
+	}
+	// GitLab sends a plain list.
+	if json.Unmarshal(body, &page.Statuses) != nil && json.Unmarshal(body, &page) != nil {
+		return nil, nil, errNoChecksAPI
+	}
+	return append(page.Statuses, page.Runs...), response.Header, nil
+}
+
+// checksError returns the error that a response stands for, or nil.
+func checksError(response *http.Response, body []byte) error {
+	switch code := response.StatusCode; {
+	case code == http.StatusOK:
+		return nil
+	case code == http.StatusTooManyRequests, code == http.StatusForbidden && isRateLimit(response.Header, body):
+		return &RateLimitError{Wait: rateLimitWait(response.Header)}
+	case code == http.StatusUnauthorized, code == http.StatusForbidden:
+		return errChecksDenied
+	case code >= http.StatusInternalServerError:
+		return errors.New("the git server answered " + redact.HTTPStatus(code))
+	}
+	return errNoChecksAPI
+}
+
+// isRateLimit recognizes GitHub's limits. Its secondary limit may have no header at all.
+func isRateLimit(h http.Header, body []byte) bool {
+	return h.Get("X-RateLimit-Remaining") == "0" || h.Get("Retry-After") != "" || strings.Contains(string(body), "rate limit")
+}
+
+// rateLimitWait returns how long a server wants no request. GitHub asks for a minute if no header says more.
+func rateLimitWait(h http.Header) time.Duration {
+	wait := retryafter.Delay(h, time.Now())
+	for _, prefix := range []string{"X-RateLimit-", "RateLimit-"} {
+		if reset, err := strconv.ParseInt(h.Get(prefix+"Reset"), 10, 64); err == nil && h.Get(prefix+"Remaining") == "0" {
+			wait = max(wait, time.Until(time.Unix(reset, 0)))
+		}
+	}
+	return min(cmp.Or(wait, time.Minute), time.Hour)
+}
