@@ -310,7 +310,9 @@ func (c *Control) foreignObjectPrivileges(v *store.View, s *api.Service) (out []
 		if n.NodeLocal() {
 			out = append(out, api.Privilege{Name: api.PrivilegeHostNetwork, Field: "network " + n.Spec.Name})
 		}
-		if stack := n.Spec.Labels[api.StackLabel]; stack != "" && !c.rights.May(access.Update, access.Networks, stack) {
+		stack := n.Spec.Labels[api.StackLabel]
+		isShared := stack == "" && c.caller.Means != access.Branch // The original stack may be on such a network, too.
+		if !isShared && !c.rights.May(access.Update, access.Networks, stack) {
 			out = append(out, access.UseNetwork(n.Spec.Name))
 		}
 	}

@@ -40,6 +40,8 @@ func grantByMeans(v *store.View, caller access.Caller, now time.Time) (*access.G
 	switch caller.Means {
 	case "", access.Socket:
 		return nil, nil
+	case access.Branch:
+		return grantOfBranch(v, caller, now)
 	case access.Login:
 		return grantOfLogin(v, caller, now)
 	case access.Certificate:
@@ -153,7 +155,7 @@ func (c *Control) mayRunWith(v *store.View, s *api.Service, p api.Privilege) err
 	if c.rights.For(access.Services, orchestrator.StackOf(v, s.Spec.Labels)).Allows(p) {
 		return nil
 	}
-	return c.MayNot("run service %s with %s: an administrator can allow it with --allow %s", s.Spec.Name, p.Field, p)
+	return c.MayNot("run service %s with %s: %s", s.Spec.Name, p.Field, c.remedyFor(p))
 }
 
 // MayCreate returns an error if the caller may not create an object.
