@@ -33,6 +33,11 @@ func DeployCommit(ctx context.Context, cli *command.CLI, job api.GitJob) (began 
 		if err != nil {
 			return reportEarlyFailure(ctx, cli, job.Stack, err)
 		}
+		if of := job.PreviewOf; of != "" {
+			options.Preview = &deploy.Preview{Of: of, Name: strings.TrimPrefix(job.Stack, api.PreviewStack(of, ""))}
+			files.preview = options.Preview
+			files.input.KeysFlag = "--age-secret NAME --preview-allow secret:NAME"
+		}
 		files.useClusterForCommit(ctx, job)
 		stack, err := files.load(ctx, job.Stack)
 		if err != nil {

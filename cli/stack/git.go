@@ -29,12 +29,15 @@ func gitFlags() flags.Set {
 		flags.Text("git-status-url", "", "Base URL of the git server's API for commit statuses (default: derived from --git)"),
 		flags.Text("git-host-key", "", "Fingerprint of the git server's SSH host key (default: trust the first key that the server presents)"),
 		flags.Text("age-secret", "", "Name of the secret with the age keys that decrypt files in the --git repository"),
+		flags.List("wait-for-check", "", "Deploy a commit of the --git repository only after this check or commit status has succeeded"),
+		flags.List("preview-branches", "", "Keep a preview environment for each branch of the --git repository that matches this pattern"),
+		flags.List("preview-allow", "", "Give the previews of branches a privilege, such as secret:NAME or network:NAME"),
 	}
 }
 
 // flagsAllowedWithGit lists the other "stack deploy" flags that can be combined with --git.
 var flagsAllowedWithGit = []string{
-	"compose", "compose-file", "env", "set", "env-file", "profile", "prune", "build", "resolve-image", "timeout", "detach", "quiet", "yes",
+	"compose", "compose-file", "env", "set", "env-file", "profile", "prune", "build", "resolve-image", "timeout", "detach", "quiet", "yes", "ttl",
 }
 
 // checkGitFlags rejects git flags that are given without --git, and other flags that would have no effect with --git.
@@ -71,6 +74,8 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 		Files: in.List("compose-file"), Env: in.List("env"), EnvFiles: in.List("env-file"), Profiles: in.List("profile"),
 		Prune: in.Bool("prune"), Build: in.Bool("build"), ResolveImage: in.Text("resolve-image"), Timeout: flags.Get[time.Duration](in.Set, "timeout"),
 		Compose: in.Bool("compose"), StatusURL: in.Text("git-status-url"),
+		WaitForChecks: in.List("wait-for-check"), PreviewBranches: in.List("preview-branches"), PreviewAllow: in.List("preview-allow"),
+		PreviewTTL: flags.Get[time.Duration](in.Set, "ttl"),
 	}
 	for _, setting := range in.List("set") {
 		name, value, err := settingOf(setting, os.LookupEnv)
@@ -81,6 +86,14 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 	}
 	if err := requireManager(ctx, cli); err != nil {
 		return err
+	}
+	for _, flag := range []string{"wait-for-check", "preview-branches", "preview-allow", "ttl"} {
+		if !in.Changed(flag) {
+			continue
+		}
+		if err := requireVersion(ctx, cli, spec.Stack, api.Version06, "--"+flag+" with --git"); err != nil {
+			return err
+		}
 	}
 	// The leader sends the credentials during the request, even if the request then fails.
 	warn(cli, git.PlainHTTPWarning(&spec))
@@ -103,6 +116,7 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 // awaitCommit waits for the git deployment that the request triggered, prints its output, and returns its result.
 func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quiet bool) error {
 	var shown api.GitDeployment
+	checks := checkWaiter{cli: cli, quiet: quiet, began: time.Now()}
 	answered := time.Now()
 	for range notify.Every(ctx, command.PollEvery) {
 		g, err := cli.Cluster().GitStack(ctx, asked.Stack)
@@ -116,6 +130,12 @@ func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quie
 			continue
 		}
 		if g.Last == nil || g.Last.Given < asked.Given {
+			if g.Waiting != nil && g.Problem == "" {
+				if err := checks.observe(&g.GitStack); err != nil {
+					return err
+				}
+				continue
+			}
 			return fmt.Errorf("repository %s: %s; the managers try again each minute", g.URL, g.Problem)
 		}
 		if !quiet {

@@ -47,6 +47,18 @@ func gitLines(g api.GitStatus, line func(label, value string)) {
 		line("Deploys as", r.Means+" "+r.Name)
 	}
 	line("Error", g.Problem)
+	line("Checks", strings.Join(g.WaitForChecks, ", "))
+	if g.Waiting != nil {
+		line("Waiting", g.Waiting.String())
+	}
+	line("Previews", strings.TrimSuffix(strings.Join(g.PreviewBranches, ", ")+": "+g.BranchProblem, ": "))
+	for _, b := range g.Branches {
+		if b.Problem == "" {
+			line("Branch", b.Name+": stack "+b.Stack)
+		} else {
+			line("Branch", b.Name+": no preview: "+b.Problem)
+		}
+	}
 	if d := g.Live; d != nil {
 		line("Deployed", api.ShortCommit(d.Commit)+" "+format.Ago(d.EndedAt)+": "+d.Subject)
 	}
@@ -81,6 +93,9 @@ func gitColumns(g api.GitStatus) (commit string, deployed time.Time, status stri
 func gitNotes(g api.GitStatus) (notes []string) {
 	if g.Problem != "" {
 		notes = append(notes, "cannot follow")
+	}
+	if g.Waiting != nil {
+		notes = append(notes, api.ShortCommit(g.Waiting.Commit)+" waits for checks")
 	}
 	if g.Last != nil && g.Last.State != api.GitDeployed {
 		notes = append(notes, api.ShortCommit(g.Last.Commit)+" "+string(g.Last.State))

@@ -112,6 +112,8 @@ func gitSummary(g api.GitStatus) health.Summary {
 	switch {
 	case g.Problem != "":
 		warning.Reason = "cannot deploy from git: " + g.Problem
+	case g.Last == nil && g.Waiting != nil:
+		return health.Summary{Health: string(api.ServiceStarting), Reason: g.Waiting.String()}
 	case g.Last == nil || g.Last.State == api.GitDeploying:
 		return health.Summary{Health: string(api.ServiceStarting), Reason: "deploying from git"}
 	case g.Last.State != api.GitDeployed:

@@ -224,6 +224,8 @@ type GitFetch struct {
 	Branches []string `json:",omitempty"`
 	// OwnRepositoryOnly withholds the credentials from submodules, and from a Git LFS server that the commit names.
 	OwnRepositoryOnly bool `json:",omitempty"`
+	// GuardsOthers is Guarded for the servers that the commit names, apart from that of the repository itself.
+	GuardsOthers bool `json:",omitempty"`
 }
 
 // GitCommit describes the commit that a git ref points to. It is the response to a GitFetch request.

@@ -78,6 +78,12 @@ func gitCommand(spec api.GitSpec) string {
 	add("--git-status-secret", spec.StatusToken)
 	add("--git-status-url", spec.StatusURL)
 	add("--age-secret", spec.AgeKeys)
+	add("--wait-for-check", spec.WaitForChecks...)
+	add("--preview-branches", spec.PreviewBranches...)
+	add("--preview-allow", spec.PreviewAllow...)
+	if spec.PreviewTTL != 0 {
+		add("--ttl", spec.PreviewTTL.String())
+	}
 	add("-c", spec.Files...)
 	add("--env-file", spec.EnvFiles...)
 	add("--profile", spec.Profiles...)
@@ -101,6 +107,8 @@ func droppedGitFlags(before, after api.GitSpec) (flags []string) {
 		"--age-secret":        before.AgeKeys != after.AgeKeys,
 		"--git-status-secret": before.StatusToken != after.StatusToken,
 		"--git-status-url":    before.StatusURL != after.StatusURL,
+		"--wait-for-check":    len(before.WaitForChecks) > len(after.WaitForChecks),
+		"--preview-branches":  len(before.PreviewBranches) > len(after.PreviewBranches),
 		"--build":             before.Build != after.Build,
 	} {
 		if dropped {

@@ -148,7 +148,7 @@ func (m *manager) newFeatureParts(nodeID string, platform Platform, log *zap.Log
 		}),
 		AuditKeeper: audit.NewCompactor(m.store, log),
 		AuditSender: audit.NewSender(m.store, log),
-		Git:         gitapi.Leader{Every: gitapi.Every, SetStatus: git.SetStatus},
+		Git:         gitapi.Leader{Every: gitapi.Every, SetStatus: git.SetStatus, ReadChecks: git.ReadChecks},
 		Links:       m.nodes,
 		Disks:       m.nodes.FileSystems,
 		Partitioned: m.sessions.Partitioned,

@@ -60,12 +60,15 @@ func (c *Control) MayReadData(stack string) error {
 }
 
 // beginsPreview reports whether an object is the record of a preview environment of one of the caller's
-// stacks, or the resource quota that the cluster creates for such a preview environment.
+// stacks, or the resource quota or git settings that the cluster creates for such a preview environment.
 func (c *Control) beginsPreview(v *store.View, o api.Object) bool {
 	p, ok := o.(*api.StackPreview)
 	if q, isQuota := o.(*api.Quota); isQuota {
 		p, ok = v.StackPreviews.One(store.ByName, q.Stack)
 		ok = ok && q.Equal(p.Limits)
+	}
+	if g, isFromGit := o.(*api.GitStack); isFromGit && g.PreviewOf != "" {
+		p, ok = v.StackPreviews.One(store.ByName, g.Stack)
 	}
 	return ok && c.rights.MayIn(access.Create, access.Services, v.Stack(p.Stack))
 }

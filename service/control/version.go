@@ -48,6 +48,11 @@ func newerUse(v *store.View, version api.ClusterVersion) (use string, since api.
 			return "the swarm has " + s.Name(), s.Since
 		}
 	}
+	for g := range v.GitStacks.All() {
+		if len(g.WaitForChecks)+len(g.PreviewBranches) > 0 && version < api.Version06 {
+			return "stack " + g.Stack + " has --wait-for-check or --preview-branches", api.Version06
+		}
+	}
 	for service := range v.Services.All() {
 		if use := orchestrator.NewerLeaseUseOf(v, service); use != "" && version < api.Version06 {
 			return "service " + service.Spec.Name + " has " + use, api.Version06

@@ -67,6 +67,7 @@ func findLFSServer(ctx context.Context, repository api.GitFetch, lfsconfig []byt
 	}
 	s := &lfsServer{guarded: repository.Guarded, home: originOf(e)}
 	s.Href = cmp.Or(settings.Section("lfs").Option("url"), settings.Section("remote").Subsection("origin").Option("lfsurl"))
+	s.guarded = s.guarded || repository.GuardsOthers && s.Href != ""
 	if e.Protocol == "ssh" && !strings.HasPrefix(s.Href, "http") {
 		if s.lfsLink, err = authenticateLFS(ctx, e, repository); err != nil {
 			return nil, err

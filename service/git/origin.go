@@ -114,6 +114,8 @@ func submoduleRequest(main api.GitFetch, parentURL, address string) (api.GitFetc
 		}
 		f.URL = to.urlAt(e.Path)
 	}
+	f.GuardsOthers = main.GuardsOthers
+	f.Guarded = f.Guarded || main.GuardsOthers && to != home
 	if home.sharesCredentials(to) {
 		if main.OwnRepositoryOnly {
 			f.URL = to.web().urlAt(e.Path)
@@ -147,7 +149,7 @@ func (s *session) repository(f api.GitFetch) api.GitFetch {
 	if s.redirect == nil {
 		return f
 	}
-	moved := api.GitFetch{URL: s.redirectURL(), Guarded: f.Guarded, OwnRepositoryOnly: f.OwnRepositoryOnly}
+	moved := api.GitFetch{URL: s.redirectURL(), Guarded: f.Guarded, OwnRepositoryOnly: f.OwnRepositoryOnly, GuardsOthers: f.GuardsOthers}
 	if !s.leftOrigin() {
 		moved.Credentials = f.Credentials
 	}

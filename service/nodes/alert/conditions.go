@@ -280,6 +280,12 @@ func deploymentConditions(d *api.StoredDeployment) []condition {
 
 func repositoryConditions(g *api.GitStack) (all []condition) {
 	name, look := g.Stack, "stack status "+g.Stack
+	if g.PreviewOf != "" {
+		return nil // A broken branch is ordinary work, and its commit status tells its author.
+	}
+	if w := g.Waiting; g.Problem == "" && w != nil && w.Problem != "" {
+		all = append(all, condition{Alert: alert(kindRepository, name, "the checks of stack "+name+" cannot be read", w.String(), look), grace: followGrace})
+	}
 	if g.Problem != "" {
 		all = append(all, condition{Alert: alert(kindRepository, name, "the git repository of stack "+name+" cannot be read", g.Problem, look), grace: followGrace})
 	}

@@ -101,7 +101,7 @@ func (f *contextFetcher) request(r gitcontext.Request) (api.GitFetch, error) {
 	if err != nil {
 		return api.GitFetch{}, err
 	}
-	by, err := f.Control.For(g.Requester)
+	from, err := sourceOf(f.Control, g)
 	if err != nil {
 		return api.GitFetch{}, err
 	}
@@ -109,15 +109,11 @@ func (f *contextFetcher) request(r gitcontext.Request) (api.GitFetch, error) {
 	if g.Given != f.record.Given {
 		return api.GitFetch{}, errReplaced
 	}
-	request := api.GitFetch{URL: r.URL, Ref: r.Ref, Credentials: secret.NewBytes([]byte(r.Token.Reveal())), Guarded: by.IsGuarded(g.Stack)}
-	if !r.Token.IsZero() {
+	request := api.GitFetch{URL: r.URL, Ref: r.Ref, Credentials: secret.NewBytes([]byte(r.Token.Reveal())), Guarded: from.by.IsGuarded(g.Stack)}
+	if !r.Token.IsZero() || from.request.OwnRepositoryOnly {
 		return request, nil
 	}
-	given, err := secretsOf(by, &g.GitSpec)
-	if err != nil {
-		return api.GitFetch{}, err
-	}
-	if credentials := git.CredentialsFor(r.URL, g.URL, given.credentials); credentials != nil {
+	if credentials := git.CredentialsFor(r.URL, g.URL, from.credentials); credentials != nil {
 		request.Credentials, request.HostKey = secret.NewBytes(credentials), g.HostKey
 	}
 	return request, nil

@@ -229,7 +229,12 @@ func (d *deployment) reportFor(ctx context.Context, commit string, state git.Sta
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	status := git.Status{Commit: commit, Context: "shoal/" + d.job.Stack, State: state, Description: text, API: d.job.StatusURL}
+	status := git.Status{Commit: commit, Context: statusContext(d.job.Stack), State: state, Description: text, API: d.job.StatusURL}
+	if state == git.Success && d.job.PreviewOf != "" {
+		if status.Link = firstURL(d.Control, d.job.Stack); status.Link != "" {
+			status.Description += ": " + status.Link
+		}
+	}
 	return d.SetStatus(ctx, d.job.URL, d.token.Reveal(), d.guarded, status)
 }
 

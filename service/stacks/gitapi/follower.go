@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -19,11 +17,11 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/reconcile"
-	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/git"
 	"shoal/service/rollout/serviceapi"
+	"shoal/service/rules/specs"
 )
 
 const (
@@ -52,6 +50,8 @@ type Leader struct {
 	Listen func(dir, name string) (net.Listener, error)
 	// SetStatus reports a commit's deployment status to the git server. Its signature is that of git.SetStatus.
 	SetStatus func(ctx context.Context, address, token string, guarded bool, s git.Status) error
+	// ReadChecks is git.ReadChecks.
+	ReadChecks func(context.Context, git.CheckQuery) (map[string]api.GitCheckState, error)
 	// Registries returns a client that asks registries for new images. If it is nil, webhooks do not look for new images.
 	Registries func() serviceapi.Registries
 }
@@ -66,6 +66,7 @@ func (l Leader) Run(ctx context.Context) error {
 	var running reconcile.Workers[string]
 	defer running.Wait()
 	followers, fetches := map[string]*follower{}, make(chan struct{}, maxFetches)
+	previewFetches := make(chan struct{}, maxFetches/2)
 	return l.Control.Store.RunOnChange(ctx, func() time.Duration {
 		stacks := &l.Control.View().GitStacks
 		for id := range followers {
@@ -78,7 +79,10 @@ func (l Leader) Run(ctx context.Context) error {
 			f := followers[g.ID]
 			if f == nil {
 				log := l.Control.Log.With(zap.String("stack", g.Stack))
-				f = &follower{Leader: l, id: g.ID, log: log, asked: notify.NewChan(), fetches: fetches}
+				f = &follower{Leader: l, id: g.ID, log: log, asked: notify.NewChan(), fetches: fetches, branches: make(chan branchList, 1)}
+				if g.PreviewOf != "" {
+					f.fetches = previewFetches
+				}
 				followers[g.ID] = f
 				ended := make(chan struct{})
 				l.Control.Followers.Store(g.ID, ended)
@@ -113,12 +117,22 @@ type follower struct {
 	// because of such images.
 	lost    []api.LostImage
 	fetches chan struct{}
+	branches chan branchList
+
+	// waiting is the value for api.GitStack.Waiting during a poll.
+	waiting *api.GitWait
+	// limitedUntil is the end of a rate limit of the server's API. New settings, which limitedGiven counts, may have another token.
+	limitedUntil time.Time
+	limitedGiven uint64
 
 	last *deployment // the last deployment that this leader started
 }
 
 func (f *follower) run(ctx context.Context) {
 	defer func() { f.last.end(errStopped) }()
+	var previews sync.WaitGroup
+	defer previews.Wait()
+	previews.Go(func() { f.followBranches(ctx) })
 	// Use a random initial delay, so that a new leader does not poll all repositories at once.
 	next := time.NewTimer(rand.N(f.Every))
 	defer next.Stop()
@@ -139,6 +153,8 @@ func (f *follower) run(ctx context.Context) {
 		if g, ok := v.GitStacks.Get(f.id); ok && !f.poll(ctx, g, deployed(v, g, running, f.Control.Now()), running) {
 			// Back off, so that a download that always fails does not run all day.
 			pause = min(max(pause, 10*time.Since(began)), maxPause)
+		} else if expectsChecksSoon(f.waiting, f.Control.Now()) {
+			pause /= eagerPolls
 		}
 		awaited = nil
 		if g, ok := f.Control.View().GitStacks.Get(f.id); ok && g.PendingRecheck != 0 && (running || f.last != before) {
@@ -162,10 +178,11 @@ func deployed(v *store.View, g *api.GitStack, running bool, now time.Time) strin
 // cancels the deployment of an earlier commit, which might never converge. poll reports whether the
 // repository could be read. running is true if a deployment is in progress.
 func (f *follower) poll(ctx context.Context, g *api.GitStack, have string, running bool) bool {
+	f.waiting = g.Waiting
 	d, err := f.fetch(ctx, g, have, nil)
 	recheck, recheckProblem := recheckOf(g), ""
 	// A failed poll ends a new call, but not a call that has been waiting for a deployment.
-	if recheck != 0 && d == nil && have != "" && !running && (err == nil || g.PendingRecheck != 0) {
+	if recheck != 0 && d == nil && have != "" && !running && f.waiting == nil && (err == nil || g.PendingRecheck != 0) {
 		var again *repeat
 		if again, recheckProblem = f.recheck(ctx, g, recheck); again != nil {
 			if d, err = f.fetch(ctx, g, "", again); err != nil {
@@ -195,11 +212,15 @@ func (f *follower) poll(ctx context.Context, g *api.GitStack, have string, runni
 	outdated := false
 	stored := f.change(ctx, func(now *api.GitStack) bool {
 		outdated = now.Given != g.Given
-		unchanged := d == nil && now.Looked == g.Asked && now.Problem == problem && now.PendingRecheck == recheck
+		unchanged := d == nil && now.Looked == g.Asked && now.Problem == problem && now.PendingRecheck == recheck && specs.Same(now.Waiting, f.waiting)
 		if outdated || unchanged {
 			return false
 		}
 		now.Looked, now.Problem, now.PendingRecheck = g.Asked, problem, recheck
+		now.Waiting = f.waiting
+		if d != nil && len(g.WaitForChecks) > 0 {
+			now.Passed = d.job.Commit
+		}
 		if d != nil || g.Asked > g.Looked || g.PendingRecheck != 0 {
 			now.RecheckProblem = recheckProblem
 		}
@@ -215,56 +236,6 @@ func (f *follower) poll(ctx context.Context, g *api.GitStack, have string, runni
 	f.last = d
 	d.begin(ctx)
 	return true
-}
-
-// fetch downloads the ref's commit and prepares its deployment. It returns nil if there is no new commit.
-// again is set if a recheck has decided to deploy the last commit again.
-func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string, again *repeat) (*deployment, error) {
-	by, err := f.Control.For(g.Requester)
-	if err != nil {
-		return nil, fmt.Errorf("%w; then run \"shoal stack deploy --git\" again", err)
-	}
-	if g.Pinned() && strings.EqualFold(g.Ref, have) {
-		return nil, nil // A pinned commit cannot change, so do not send the credentials to the git server again.
-	}
-	given, err := secretsOf(by, &g.GitSpec)
-	if err != nil {
-		return nil, err
-	}
-	select {
-	case f.fetches <- struct{}{}:
-		defer func() { <-f.fetches }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
-	defer cancel()
-	d := &deployment{follower: f, dir: filepath.Join(f.Dir, api.NewID()), as: by.Caller(), token: secret.New(given.statusToken), guarded: by.IsGuarded(g.Stack)}
-	found, err := f.Control.Repositories.Fetch(ctx, api.GitFetch{
-		URL: g.URL, Ref: g.Ref, HostKey: g.HostKey, Credentials: secret.NewBytes(given.credentials), Guarded: d.guarded,
-		Dir: filepath.Join(d.dir, Files), Have: have,
-	})
-	if err != nil || found.Hash == have {
-		d.discard()
-		return nil, err
-	}
-	d.refused = found.Refused
-	d.job = api.GitJob{GitSpec: g.GitSpec, Commit: found.Hash, Keys: secret.New(string(given.ageKeys))}
-	d.job.RetryImages = g.Last == nil || g.Last.Given != g.Given || again != nil && again.retriesImages
-	d.record = api.GitDeployment{
-		Given: g.Given, Asked: g.Asked, Commit: found.Hash, Subject: found.Subject, State: api.GitDeploying, StartedAt: f.Control.Now().UTC(),
-	}
-	d.record.Rollbacks = strings.Join(slices.Sorted(maps.Values(rollbacksByUsers(f.Control.View(), g.Stack))), ",")
-	d.setUnfetched(found.Unfetched, g.Live)
-	switch {
-	case found.Refused != "":
-		d.record.Retries = maxRetries // Downloading this commit again cannot succeed.
-	case again != nil && found.Hash == g.Last.Commit:
-		d.record.Retries, d.record.NewImages = again.retries, again.newImages
-	case repeatsDeployedCommit(g, found.Hash):
-		d.markAsRebuild()
-	}
-	return d, nil
 }
 
 // change applies edit to the stack's git state and stores the result, unless edit returns false. It retries

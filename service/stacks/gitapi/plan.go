@@ -25,7 +25,7 @@ func Plan(ctx context.Context, c *control.Control, stack string, change api.GitC
 	if err != nil {
 		return api.GitPlan{}, err
 	}
-	if err := cmp.Or(validate(&spec), mayFollow(c.View(), &spec)); err != nil {
+	if err := cmp.Or(validate(&spec), mayFollow(c.View(), &spec), checkWorkflow(c, &spec)); err != nil {
 		return api.GitPlan{}, err
 	}
 	plan := c.GitPlanner.Load()

@@ -41,7 +41,7 @@ func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitS
 	if err := cmp.Or(validate(&spec), c.May(access.Update, access.Services, "", spec.Stack), mayFollow(c.View(), &spec)); err != nil {
 		return api.GitStatus{}, err
 	}
-	if err := mayKeepRights(c, c.View(), &spec); err != nil {
+	if err := cmp.Or(checkWorkflow(c, &spec), mayKeepRights(c, c.View(), &spec)); err != nil {
 		return api.GitStatus{}, err
 	}
 	if old, ok := c.View().GitStacks.One(store.ByName, spec.Stack); ok && old.URL == spec.URL {
@@ -62,6 +62,7 @@ func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitS
 		if old, ok := tx.GitStacks.One(store.ByName, spec.Stack); ok {
 			g = api.Clone(old)
 		}
+		forgetWorkflow(g, &spec)
 		// Change the git deployment settings and the user whose permissions they run with in the same step,
 		// so that one user's settings never run with another user's permissions.
 		g.GitSpec, g.Requester, g.Problem = spec, c.Requester(), ""
@@ -80,11 +81,12 @@ func Follow(ctx context.Context, c *control.Control, spec api.GitSpec) (api.GitS
 // be deployed with the job's permissions. A CI job may deploy one specific commit, and may repeat the command
 // for a repository and ref that are already deployed with its permissions.
 func mayKeepRights(c *control.Control, v *store.View, spec *api.GitSpec) error {
-	if spec.Pinned() {
+	if spec.Pinned() && len(spec.PreviewBranches) == 0 {
 		return nil
 	}
 	old, ok := v.GitStacks.One(store.ByName, spec.Stack)
-	if ok && old.URL == spec.URL && old.Ref == spec.Ref && sameLogin(old.Requester, c.Requester()) {
+	hasSameRefs := ok && old.URL == spec.URL && old.Ref == spec.Ref && slices.Equal(old.PreviewBranches, spec.PreviewBranches)
+	if hasSameRefs && sameLogin(old.Requester, c.Requester()) {
 		return nil
 	}
 	return c.MayOutliveLogin(spec.Stack, "deploy future commits of a repository",
@@ -256,6 +258,9 @@ func status(c *control.Control, visible *store.View, g *api.GitStack) api.GitSta
 	s.MissingImages = MissingImages(v, g)
 	s.Problems = serviceapi.Problems(c, v, slices.Collect(visible.Services.By(store.ByStack, g.Stack)))
 	s.LostImages = nil
+	s.Branches = slices.DeleteFunc(slices.Clone(g.Branches), func(b api.GitBranch) bool {
+		return b.Problem == "" && !v.Stack(b.Stack).IsPreview() // The preview has expired, or was removed.
+	})
 	return s
 }
 

@@ -31,6 +31,14 @@ const (
 // deploys the preview like any other stack. A preview that is being removed is returned unchanged, and the
 // client must wait for the removal to finish.
 func BeginPreview(ctx context.Context, c *control.Control, req api.StackPreviewRequest) (made api.StackPreview, err error) {
+	return BeginPreviewWith(ctx, c, req, func(*store.Tx, bool) error { return nil })
+}
+
+// BeginPreviewWith is BeginPreview with a further change in the same transaction, which is left out for a preview that
+// is being removed.
+func BeginPreviewWith(
+	ctx context.Context, c *control.Control, req api.StackPreviewRequest, change func(tx *store.Tx, isNew bool) error,
+) (made api.StackPreview, err error) {
 	stack := api.PreviewStack(req.Of, req.Name)
 	if err := validPreview(req, stack); err != nil {
 		return made, err
@@ -76,9 +84,15 @@ func BeginPreview(ctx context.Context, c *control.Control, req api.StackPreviewR
 		}
 		err := orchestrator.InheritQuota(tx, p)
 		made = *p
-		return errors.Join(err, tx.Put(p))
+		return errors.Join(err, tx.Put(p), change(tx, !ok))
 	})
 	return made, err
+}
+
+// CheckPreview returns an error if a request for a preview environment is invalid, or the caller may not make it.
+func CheckPreview(c *control.Control, req api.StackPreviewRequest) error {
+	stack := api.PreviewStack(req.Of, req.Name)
+	return cmp.Or(validPreview(req, stack), c.MayPreview(c.View(), req.Of, stack))
 }
 
 func validPreview(req api.StackPreviewRequest, stack string) error {
@@ -147,6 +161,12 @@ func Previews(c *control.Control) []api.StackPreview {
 		out = append(out, *p)
 	}
 	return out
+}
+
+// EndPreview marks a preview environment for removal by the leader. It does nothing for other stacks.
+func EndPreview(ctx context.Context, c *control.Control, stack string) error {
+	_, err := endPreview(ctx, c, stack)
+	return err
 }
 
 // endPreview marks a preview environment for removal by the leader, and reports whether the stack is a

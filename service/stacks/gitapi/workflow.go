@@ -1,0 +1,53 @@
+package gitapi
+
+import (
+	"slices"
+	"strings"
+
+	"shoal/cluster/access"
+	"shoal/cluster/api"
+	"shoal/service/control"
+	"shoal/service/git"
+	"shoal/service/stacks/releaseapi"
+)
+
+// checkWorkflow checks the settings for required checks and for the previews of branches.
+func checkWorkflow(c *control.Control, s *api.GitSpec) error {
+	switch {
+	case s.PreviewOf != "":
+		return control.Invalid("PreviewOf %.80q: only the leader sets this field", s.PreviewOf)
+	case len(s.PreviewBranches) == 0 && (len(s.PreviewAllow) > 0 || s.PreviewTTL != 0):
+		return control.Invalid("with --git, --preview-allow and --ttl need --preview-branches")
+	case slices.ContainsFunc(s.WaitForChecks, func(name string) bool { return strings.TrimSpace(name) == "" }):
+		return control.Invalid("--wait-for-check: the name is empty")
+	case slices.Contains(s.WaitForChecks, statusContext(s.Stack)):
+		return control.Invalid("--wait-for-check %s: that is the status of this deployment itself", statusContext(s.Stack))
+	case len(s.PreviewBranches)+len(s.WaitForChecks) == 0:
+		return nil
+	}
+	if err := c.View().RequireVersion(api.Version06, "--preview-branches or --wait-for-check"); err != nil || len(s.PreviewBranches) == 0 {
+		return err
+	}
+	for _, pattern := range s.PreviewBranches {
+		if !git.IsBranchPattern(pattern) {
+			return control.Invalid("--preview-branches %.80q: must be one name of a branch, in which * matches any text, such as feature/*", pattern)
+		}
+	}
+	if err := access.CheckAllow(s.PreviewAllow); err != nil {
+		return control.Invalid("--preview-allow: %v", err)
+	}
+	for _, entry := range s.PreviewAllow {
+		if err := c.MayAllowBranches(s.Stack, entry); err != nil {
+			return err
+		}
+	}
+	return releaseapi.CheckPreview(c, api.StackPreviewRequest{Of: s.Stack, Name: previewName(s.Stack, "branch"), TTL: s.PreviewTTL})
+}
+
+// forgetWorkflow drops what the leader has learned with settings that are being replaced.
+func forgetWorkflow(g *api.GitStack, next *api.GitSpec) {
+	g.Waiting, g.Passed, g.BranchProblem = nil, "", ""
+	if g.URL != next.URL || len(next.PreviewBranches) == 0 {
+		g.Branches = nil
+	}
+}
