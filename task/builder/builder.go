@@ -80,8 +80,10 @@ type Builder struct {
 	history   *history
 	cleaner   *cleaner
 	slots     chan struct{}
-	tags      tagOwners
-	log       *zap.Logger
+	// previewSlots limits the builds of preview environments, so that they never take the last slot.
+	previewSlots chan struct{}
+	tags         tagOwners
+	log          *zap.Logger
 }
 
 // New returns a Builder.
@@ -90,16 +92,17 @@ func New(cfg Config) *Builder {
 	contexts := newCache(cfg.Contexts, cfg.Disk, log)
 	builds := &history{path: filepath.Join(cfg.Dir, historyName), log: log}
 	return &Builder{
-		engine:    cfg.Engine,
-		copyImage: cfg.CopyImage,
-		keepImage: cfg.KeepImage,
-		git:       cfg.Git,
-		memory:    cfg.Memory,
-		cache:     contexts,
-		history:   builds,
-		cleaner:   &cleaner{cfg: cfg, contexts: contexts, history: builds, log: log},
-		slots:     make(chan struct{}, maxConcurrentBuilds),
-		log:       log,
+		engine:       cfg.Engine,
+		copyImage:    cfg.CopyImage,
+		keepImage:    cfg.KeepImage,
+		git:          cfg.Git,
+		memory:       cfg.Memory,
+		cache:        contexts,
+		history:      builds,
+		cleaner:      &cleaner{cfg: cfg, contexts: contexts, history: builds, log: log},
+		slots:        make(chan struct{}, maxConcurrentBuilds),
+		previewSlots: make(chan struct{}, maxConcurrentBuilds-1),
+		log:          log,
 	}
 }
 
@@ -161,6 +164,14 @@ func (b *Builder) build(ctx context.Context, in io.ReadCloser, out *output) (res
 		return result, err
 	}
 	defer release()
+	if request.ForPreview {
+		select {
+		case b.previewSlots <- struct{}{}:
+			defer func() { <-b.previewSlots }()
+		case <-ctx.Done():
+			return result, ctx.Err()
+		}
+	}
 	if len(b.slots) == maxConcurrentBuilds {
 		fmt.Fprintf(out, "Waiting: this node runs %d other builds\n", maxConcurrentBuilds)
 	}

@@ -149,6 +149,7 @@ func Start(ctx context.Context, c *control.Control, r api.BuildRequest) (node st
 		return "", nil, err
 	}
 	r.Limit = limitOf(c, v, &r, nodeID)
+	r.ForPreview = v.Stack(r.Stack).IsPreview()
 	node = control.NodeName(v, nodeID)
 	r.Logins = withClusterLogins(v, r.Logins)
 	conn, err := openBuild(ctx, c, nodeID, r.Bases)
