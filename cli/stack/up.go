@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,6 +46,7 @@ func deploymentFlags() flags.Set {
 		flags.Bool("force-recreate", "", "Replace the tasks of the selected services even if nothing has changed"),
 		flags.Text("format", "", `Format the output of --dry-run: "json" or a Go template`),
 		flags.Uint("if-index", "Deploy only if the stack and the nodes are unchanged since --dry-run printed this index"),
+		flags.Text("images-from", "", "Build nothing, and deploy the built images of this stack's current successful release"),
 		flags.Bool("no-build", "", "Do not build images; services keep the image that was last built for them"),
 		flags.Bool("no-cache", "", "Do not use cache when building images"),
 		flags.Bool("no-deps", "", "Do not deploy the services that the named services depend on"),
@@ -90,6 +92,10 @@ func selectionOf(in command.Input) compose.Selection {
 
 func checkUpFlags(in command.Input, hooks UpHooks) error {
 	switch {
+	case in.Changed("images-from") && !compose.ValidName(in.Text("images-from")):
+		return fmt.Errorf("--images-from %q: must be the name of a stack", in.Text("images-from"))
+	case in.Changed("images-from") && in.AnyChanged("build", "no-build", "no-cache"):
+		return errors.New("--images-from cannot be used with --build, --no-build or --no-cache")
 	case in.Bool("no-build") && (in.Bool("build") || in.Bool("no-cache")):
 		return errors.New("--no-build cannot be used with --build or --no-cache")
 	case in.Changed("format") && !in.Bool("dry-run") && hooks.outcome == nil:
@@ -268,6 +274,7 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 	options.KeepImagesAfterDown = true
 	options.OnlyNewWarnings = true
 	options.Build.Always = in.Bool("build")
+	options.Build.From, options.Build.AcceptsDifferences = in.Text("images-from"), in.Bool("yes")
 	switch in.Text("pull") {
 	case "always":
 		options.ResolveImage = deploy.ResolveAlways

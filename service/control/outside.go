@@ -73,6 +73,7 @@ type UsageReader interface {
 
 // Builders gives access to the nodes that build images.
 type Builders interface {
+	BuiltImages
 	// ContextUses returns, for each node, when the node last built an image from a stack's build context. The
 	// zero time means never. Nodes that do not respond in time are left out.
 	ContextUses(ctx context.Context, stack, context string, nodeIDs []string) map[string]time.Time
@@ -80,4 +81,12 @@ type Builders interface {
 	Build(ctx context.Context, nodeID string) (io.ReadWriteCloser, error)
 	// PermitImages lets a node download images from other nodes until revoke is called.
 	PermitImages(nodeID string, images []api.ImageCopy) (revoke func())
+}
+
+// BuiltImages gives access to the built images that nodes have.
+type BuiltImages interface {
+	// NameImage gives the image with an ID a further name.
+	NameImage(ctx context.Context, nodeID, id, name string) error
+	// ExportImage returns the image with an ID and a name as "docker save" writes it.
+	ExportImage(ctx context.Context, nodeID, id, name string) (io.ReadCloser, error)
 }

@@ -34,6 +34,10 @@ type BuildOptions struct {
 	Always bool
 	// Never builds nothing. A service keeps the image that was last built for it, or else runs the image that it names.
 	Never bool
+	// From names a stack whose current successful release provides the images, so that nothing is built. Images from another
+	// commit or with other build arguments are refused, unless AcceptsDifferences is set.
+	From               string
+	AcceptsDifferences bool
 	// Keep names services that keep their image if they are deployed, unless Always or compose.Build.Again is set.
 	// BuildOutdated reports those whose files have changed.
 	Keep []string
@@ -101,6 +105,8 @@ type imageBuild struct {
 	bases  map[string]*imageBuild
 	// recipe is the hash of the inputs before names are replaced, and inputs is the hash afterwards.
 	recipe, inputs string
+	// options is the value for api.BuildRecord.Options.
+	options string
 
 	plan api.BuildPlan
 	// had is the service's current spec, if the service runs the image that a deployment built for it.
@@ -131,6 +137,7 @@ func (b *imageBuild) link() {
 		images[name] = base.spec.TaskTemplate.ContainerSpec.Image
 	}
 	b.inputs = b.recipe
+	b.options = api.BuildInputs(api.BuildOptions{Args: b.Args, Target: b.Target}, nil, nil)
 	if len(images) > 0 {
 		b.Dockerfile = imagerefs.Replace(b.Dockerfile, b.imageOptions(), images)
 		b.inputs = b.files.Inputs(b.BuildOptions, b.Platforms)
@@ -155,7 +162,7 @@ func (b *imageBuild) use(image, inputs string, receipts []api.BuildReceipt) {
 		platforms = append(platforms, swarm.Platform{OS: system, Architecture: arch})
 	}
 	_, tag := api.SplitImage(image)
-	setBuilt(b.spec, image, api.BuildRecord{Inputs: inputs, Tag: tag, Receipts: receipts}.String(), platforms)
+	setBuilt(b.spec, image, api.BuildRecord{Inputs: inputs, Tag: tag, Receipts: receipts, Options: b.options}.String(), platforms)
 }
 
 // setBuilt sets all fields of a service spec that a build determines: the image, the platforms and the build labels.
@@ -169,6 +176,7 @@ func (b *imageBuild) keep(receipts []api.BuildReceipt) {
 	inputs := b.inputs
 	if record := api.BuildRecordOf(b.had.Labels); record.Hash() == inputs {
 		inputs = record.Inputs // The recorded inputs include the suffix that marks a build without the cache.
+		b.options = record.Options // The label of an earlier release stays as it is.
 	}
 	b.use(b.had.Labels[compose.LabelImage], inputs, receipts)
 	keepImage(b.spec, *b.had)
@@ -212,7 +220,7 @@ func (d *imageBuilder) build(ctx context.Context) error {
 }
 
 // plannedTag stands for the tag of an image that a deployment would build.
-const plannedTag = ":to-be-built"
+const plannedTag = ":" + api.PlannedBuildTag
 
 // planBuilds finds out which images would be built, without building them. It returns a note for each service
 // that would get such an image, keyed by service name.
@@ -227,6 +235,11 @@ func (d *imageBuilder) planBuilds(ctx context.Context) (map[string]string, error
 			notes[b.spec.Name] = "gets the image that is built for " + source.spec.Name
 		}
 	})
+	for _, s := range d.stack.Services {
+		if from := d.Options.Build.From; from != "" && strings.HasSuffix(s.Spec.Labels[compose.LabelImage], plannedTag) {
+			notes[s.Spec.Name] = "gets its image from stack " + from
+		}
+	}
 	return notes, err
 }
 
@@ -274,6 +287,9 @@ func (d *imageBuilder) setImages(ctx context.Context, isDryRun bool, build func(
 	}
 	if err := d.askBuildPlans(ctx, builds); err != nil {
 		return err
+	}
+	if d.Options.Build.From != "" {
+		return d.promote(ctx, builds, isDryRun)
 	}
 	for _, group := range buildGroups(builds) {
 		for _, b := range group {

@@ -113,6 +113,8 @@ func (n *Node) Methods() map[string]session.Method {
 		addressesCall.Handle(n.takenAddresses),
 		imageInventoryCall.Handle(n.imageInventory),
 		imageCopyCall.Handle(n.copyImage),
+		imageNameCall.Handle(n.nameImage),
+		imageExportCall.Handle(n.exportImage),
 		imagePullCall.Handle(n.pullImage),
 	)
 }

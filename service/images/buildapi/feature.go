@@ -9,7 +9,11 @@ import (
 // because that endpoint is a stream, which the API server handles itself.
 func Feature() feature.Feature {
 	return feature.Feature{
-		Endpoints: []feature.Handler{feature.Submit(endpoint.PlanBuild, Plan)},
+		Endpoints: []feature.Handler{
+			feature.Submit(endpoint.PlanBuild, Plan),
+			feature.Find(endpoint.ReleasedBuilds, ReleasedBuilds),
+			feature.Submit(endpoint.PromoteImage, Promote),
+		},
 		NodeCalls: []feature.NodeCall{feature.Answer(MissingStacksCall, missingStacks)},
 	}
 }
