@@ -72,6 +72,7 @@ func policyFlags() flags.Set {
 			"none, unknown, negligible, low, medium, high or critical"),
 		flags.List("ignore", "", "Vulnerability to ignore for --max-severity, such as CVE-2024-3094"),
 		flags.Text("scanner", "", "URL to fetch vulnerability reports from; without it, upload reports with \"shoal policy report\""),
+		flags.Bool("scan-builds", "", "Send the images that the cluster builds to the --scanner, instead of refusing them"),
 		flags.List("require", "", "Rule: an expression about the service must be true, such as 'spec.TaskTemplate.Resources.Limits != nil'"),
 		flags.List("message", "", "Message to show when a --require expression is false; messages are matched to expressions in order"),
 	}
@@ -81,6 +82,7 @@ func runPolicySet(ctx context.Context, cli *command.CLI, in command.Input) error
 	p := api.PolicySpec{
 		Mode: api.PolicyMode(cmp.Or(in.Text("mode"), string(api.PolicyEnforce))), Stacks: in.List("stack"), Images: in.List("image"),
 		Registries: in.List("registry"), MaxSeverity: api.Severity(in.Text("max-severity")), Ignore: in.List("ignore"), Scanner: in.Text("scanner"),
+		ScanBuilds: in.Bool("scan-builds"),
 		Signers: api.Signers{
 			Identity: in.Text("certificate-identity"), IdentityRegexp: in.Text("certificate-identity-regexp"), Issuer: in.Text("certificate-oidc-issuer"),
 		},

@@ -45,6 +45,8 @@ type ImageFacts interface {
 	// index has its own digest under the key "".
 	PlatformImages(ctx context.Context, image string, logins []string) (map[string]string, error)
 	Scan(ctx context.Context, scanner, image, digest string) (*api.ScanReport, error)
+	// ScanArchive sends an image that is in no registry to a scanner.
+	ScanArchive(ctx context.Context, scanner, image, id string, archive io.Reader) (*api.ScanReport, error)
 }
 
 // ImageFinder asks the nodes which images they have.

@@ -83,6 +83,12 @@ func validateSigners(s api.Signers) error {
 }
 
 func validateReports(p *api.PolicySpec) error {
+	switch {
+	case p.ScanBuilds && p.Scanner == "":
+		return errors.New("--scan-builds needs --scanner")
+	case p.ScanBuilds && p.Signers.Any():
+		return errors.New("--scan-builds: built images have no signatures, so require signatures in another policy, and limit that with --image")
+	}
 	if p.MaxSeverity == "" {
 		if p.Scanner != "" || len(p.Ignore) > 0 {
 			return errors.New("--scanner and --ignore do nothing without --max-severity")

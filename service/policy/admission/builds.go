@@ -16,12 +16,18 @@ func AdmitBuild(v *store.View, stack, image string) error {
 	s := policy.Subject{Stack: v.Stack(stack), Image: image, NewImage: true}
 	var problems []api.PolicyProblem
 	for _, p := range policiesNamed(v, "") {
-		if policy.Covers(&p.Spec, s) {
-			problems = append(problems, policy.CheckSpec(p, s)...)
-			problems = append(
-				problems,
-				policy.CheckImage(p, s, policy.Facts{NoDigest: fmt.Errorf("images of %s are built on the nodes, and are in no registry", api.BuildRegistry)})...)
+		if !policy.Covers(&p.Spec, s) {
+			continue
 		}
+		problems = append(problems, policy.CheckSpec(p, s)...)
+		if scansBuild(p, image) {
+			continue
+		}
+		why := fmt.Errorf("images of %s are built on the nodes, and are in no registry", api.BuildRegistry)
+		if !p.Spec.Signers.Any() {
+			why = fmt.Errorf("%w; with --scan-builds, the policy sends them to its scanner", why)
+		}
+		problems = append(problems, policy.CheckImage(p, s, policy.Facts{NoDigest: why})...)
 	}
 	if text := refusal(problems); text != "" {
 		return errdefs.ErrPermissionDenied.WithMessage(text)

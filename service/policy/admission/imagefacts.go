@@ -56,6 +56,12 @@ func (e *policyCheck) examine(ctx context.Context, policies []*api.Policy, subje
 		return out
 	}
 	for i, s := range subjects {
+		for _, p := range open[i] {
+			if scansBuild(p, s.Image) {
+				out = append(out, e.examineBuild(ctx, p, s)...)
+			}
+		}
+		open[i] = slices.DeleteFunc(open[i], func(p *api.Policy) bool { return scansBuild(p, s.Image) })
 		if len(open[i]) == 0 {
 			continue
 		}

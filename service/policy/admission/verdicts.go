@@ -79,6 +79,9 @@ func unusedVerdicts(v *store.View, now time.Time) (old []*api.Verdict, wait time
 	}
 	for r := range v.Revisions.All() {
 		note(&r.Spec)
+		for _, id := range r.Images.IDs {
+			used[id] = true
+		}
 	}
 	for verdict := range v.Verdicts.All() {
 		age := now.Sub(verdict.UpdatedAt)

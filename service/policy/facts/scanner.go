@@ -27,15 +27,25 @@ func (*Source) Scan(ctx context.Context, address, image, digest string) (*api.Sc
 	if err != nil {
 		return nil, err
 	}
+	return requestReport(ctx, address, http.Header{"Content-Type": {"application/json"}}, bytes.NewReader(body))
+}
+
+// ScanArchive is Scan for an image that is in no registry. It sends the image itself.
+func (*Source) ScanArchive(ctx context.Context, address, image, id string, archive io.Reader) (*api.ScanReport, error) {
+	header := http.Header{"Content-Type": {"application/x-tar"}, "Shoal-Image": {image}, "Shoal-Image-Id": {id}}
+	return requestReport(ctx, address, header, io.NopCloser(archive))
+}
+
+func requestReport(ctx context.Context, address string, header http.Header, body io.Reader) (*api.ScanReport, error) {
 	host := address
 	if u, err := url.Parse(address); err == nil {
 		host = u.Host // Show only the host in errors, because the rest of the URL may contain a password.
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, address, body)
 	if err != nil {
 		return nil, fmt.Errorf("scanner %s: invalid address", host)
 	}
-	r.Header.Set("Content-Type", "application/json")
+	r.Header = header
 	answer, err := http.DefaultClient.Do(r)
 	if err != nil {
 		if ctx.Err() != nil {
