@@ -23,6 +23,7 @@ var differences = []difference{
 	{"Setup steps", skipsCompletedSetup},
 	{"Anonymous volumes", keepsAnonymousVolumes},
 	{"Replicas", keepsReplicas},
+	{"Replicas with --no-recreate", keepsReplicasWithoutRecreating},
 	{"Volumes of several replicas", replacesUsersOfSharedVolume},
 	{"One-off commands", runsOneOffWithoutHostname},
 	{"Container names", resolvesReplicaNames},
@@ -38,7 +39,9 @@ func keepsPreviousRelease(c comparison, m mismatch) bool {
 	case m.kind == "starts":
 		return m.subject == c.step().Broken
 	}
-	return m.shoal == c.shoalBefore(m.key) || m.kind == "file" && m.shoal == writtenIn(c.index-1)
+	// An update stops at the first replica that fails, so only that replica of the broken service has a new container.
+	hasOneNew := m.isScratchFile() && m.subject == c.step().Broken && m.shoal == absent+" | "+writtenIn(c.index-1)
+	return m.shoal == c.shoalBefore(m.key) || m.kind == "file" && m.shoal == writtenIn(c.index-1) || hasOneNew
 }
 
 // mountedFrom has the file of the project that each path in a container comes from.
@@ -169,6 +172,26 @@ func keepsReplicas(c comparison, m mismatch) bool {
 		return difference == 1 || difference == -1 // The kept replica is replaced, or does not have to be added.
 	}
 	return false
+}
+
+// keepsReplicasWithoutRecreating accepts that --no-recreate leaves the number of replicas as it is, too.
+func keepsReplicasWithoutRecreating(c comparison, m mismatch) bool {
+	if !c.step().hasFlag("--no-recreate") || c.index == 0 {
+		return false
+	}
+	isScaled := func(service string) bool {
+		key := service + " running"
+		return c.shoalNow().get(key) == c.shoalBefore(key) && c.composeNow().count(key) != c.shoalNow().count(key)
+	}
+	switch m.kind {
+	case "running":
+		return isScaled(m.subject)
+	case "starts":
+		return isScaled(m.subject) && c.shoalNow().count(m.key) == 0
+	case "name":
+		return slices.ContainsFunc(scalable, func(s string) bool { return isScaled(s) && m.name == c.step().project.containerName(s, 2) })
+	}
+	return m.isScratchFile() && isScaled(m.subject) && m.shoal == writtenIn(c.index-1)
 }
 
 // scalable are the services that commands scale.

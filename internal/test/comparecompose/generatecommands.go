@@ -38,7 +38,13 @@ func (g *generator) upWithOptions() {
 		g.up("--no-recreate")
 		g.deployed = false
 	default:
-		g.compose("up", []string{g.someServer().name}, slices.Concat([]string{"-d"}, build, g.optional(40, "--no-deps"))...)
+		s := g.someServer()
+		targets := []string{s.name}
+		// shoal reports success only for a healthy service, and the peer of its health check may be stopped.
+		if !g.deployed && g.project.find(s.healthPeer) != nil {
+			targets = append(targets, s.healthPeer)
+		}
+		g.compose("up", targets, slices.Concat([]string{"-d"}, build, g.optional(40, "--no-deps"))...)
 		g.deployed = false
 	}
 }
