@@ -111,7 +111,11 @@ func identityOf(m api.VolumeMount, prefix, suffix string) string {
 
 // eachNamedMount calls visit for the volumes and the writable project files of each slot of a service.
 func eachNamedMount(id string, spec *swarm.ServiceSpec, visit func(slot int, m api.VolumeMount)) {
-	for slot := 1; slot <= max(1, int(min(api.Replicas(spec.Mode), maxListedSlots))); slot++ {
+	slots := max(1, min(api.Replicas(spec.Mode), maxListedSlots))
+	if spec.Labels[api.AutoscaleLabel] != "" {
+		slots = maxListedSlots // The replicas that the autoscaler has removed keep their data.
+	}
+	for slot := 1; slot <= slots; slot++ {
 		for _, m := range slices.Concat(api.VolumeMounts(id, spec, slot), api.ProjectFileMounts(spec)) {
 			visit(slot, m)
 		}
