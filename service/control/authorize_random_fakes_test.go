@@ -24,6 +24,7 @@ const loopback = "127.0.0.1:8099"
 // servers. The engine builds whatever it is asked to, even under an image name that is in use. An image's ID
 // is its Dockerfile.
 type outside struct {
+	control.BuiltImages
 	mu        sync.Mutex
 	images    map[string]string // image IDs by name
 	built     []string          // the IDs of all built images

@@ -10,6 +10,7 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 	"testing"
@@ -78,6 +79,15 @@ func (f *Facts) Signatures(_ context.Context, _, digest string, _ []string) ([]c
 // Scan implements control.ImageFacts.
 func (f *Facts) Scan(context.Context, string, string, string) (*api.ScanReport, error) {
 	return &api.ScanReport{Findings: f.Found}, f.ask("scan")
+}
+
+// ScanArchive implements control.ImageFacts. It notes the content of the archive in Asked.
+func (f *Facts) ScanArchive(_ context.Context, _, _, _ string, archive io.Reader) (*api.ScanReport, error) {
+	content, err := io.ReadAll(archive)
+	if err != nil {
+		return nil, err
+	}
+	return &api.ScanReport{Findings: f.Found}, f.ask("scan " + string(content))
 }
 
 // Public returns the PEM-encoded public key that verifies the image signatures.

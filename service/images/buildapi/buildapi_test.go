@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/internal/test/controltest"
+	"shoal/service/control"
 	"shoal/service/images/buildapi"
 )
 
@@ -23,6 +24,7 @@ import (
 // nodes is recorded.
 type nodes struct {
 	bytes.Buffer
+	control.BuiltImages
 	uses, connects map[string]time.Time
 	permitted      string // the node that may download images, and these images
 }
