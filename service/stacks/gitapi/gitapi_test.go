@@ -45,6 +45,11 @@ type world struct {
 	// unfetched is what each download lacks, and job is the last deployment that has begun.
 	unfetched []api.GitUnfetched
 	job       api.GitJob
+	// branches has the commits of the other branches, and checks the state of the check "test" by commit.
+	branches   map[string]string
+	checks     map[string]api.GitCheckState
+	checksErr  error
+	checkReads int
 
 	registry registry
 }
@@ -53,7 +58,7 @@ var shop = api.GitSpec{Stack: "shop", URL: "https://git.example.com/shop", Crede
 
 func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{World: controltest.New(t), head: "a"}
+		w := &world{World: controltest.New(t), head: "a", branches: map[string]string{}, checks: map[string]api.GitCheckState{}}
 		w.Upgraded("node1", true)
 		w.Repositories = w
 		for name, stack := range map[string]string{"shop_git": "shop", "blog_git": "blog"} {
@@ -71,7 +76,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 func (w *world) lead() {
 	ctx, cancel := context.WithCancel(w.T.Context())
 	var done sync.WaitGroup
-	l := gitapi.Leader{Control: w.Control, Dir: w.T.TempDir(), Every: gitapi.Every, Deploy: w.deploy}
+	l := gitapi.Leader{Control: w.Control, Dir: w.T.TempDir(), Every: gitapi.Every, Deploy: w.deploy, ReadChecks: w.readChecks}
 	l.Registries = func() serviceapi.Registries { return &w.registry }
 	l.SetStatus = func(_ context.Context, _, token string, guarded bool, s git.Status) error {
 		w.set(func() {
@@ -104,6 +109,7 @@ func (w *world) Fetch(ctx context.Context, f api.GitFetch) (found api.GitCommit,
 	w.set(func() { w.guarded = append(w.guarded, f.Guarded) })
 	w.set(func() { w.fetches, found.Hash, err = w.fetches+1, w.head, w.err })
 	w.set(func() { found.Unfetched = w.unfetched })
+	w.set(func() { w.resolveOtherRefs(f, &found) })
 	if found.Hash == "huge" && f.Dir != "" && f.Have != found.Hash {
 		w.set(func() { w.events = append(w.events, "huge downloaded") })
 		found.Refused = "too many files"
