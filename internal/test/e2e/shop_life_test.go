@@ -35,7 +35,7 @@ var shopSteps = []shopStep{
 	{name: "checklist", run: (*shopOwner).followChecklist},
 	{name: "rehearsed-restore", run: (*shopOwner).rehearseRestore, isZeroDowntime: true},
 	{name: "staging", run: (*shopOwner).deployStaging, isZeroDowntime: true},
-	{name: "preview", run: (*shopOwner).deployPreview, workaround: (*shopOwner).deployPreviewWithPassword, isZeroDowntime: true},
+	{name: "preview", run: (*shopOwner).deployPreview, isZeroDowntime: true},
 	{name: "lost-server", run: (*shopOwner).loseFirstServer},
 	{name: "returned-server", run: (*shopOwner).bringBackFirstServer},
 	{name: "retired-server", run: (*shopOwner).retireFirstServer},

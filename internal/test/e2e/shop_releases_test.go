@@ -98,17 +98,9 @@ func (o *shopOwner) deployStaging(t *testing.T) error {
 	return o.expect(t, 0, "shoal down -p staging --volumes")
 }
 
+// deployPreview deploys and removes a preview environment with the limited token of the CI job.
 func (o *shopOwner) deployPreview(t *testing.T) error {
-	return o.previewFromCI(t, "")
-}
-
-func (o *shopOwner) deployPreviewWithPassword(t *testing.T) error {
-	return o.previewFromCI(t, "export DB_PASSWORD=preview-password; ")
-}
-
-// previewFromCI deploys and removes a preview environment with the limited token of the CI job.
-func (o *shopOwner) previewFromCI(t *testing.T, exports string) error {
-	shoal := exports + `shoal --token "$(cat ~/ci.token)"`
+	const shoal = `shoal --token "$(cat ~/ci.token)"`
 	if err := o.expect(t, 0, shoal+" up -p shop --preview pr-42 --ttl 3d"); err != nil {
 		return err
 	}

@@ -96,6 +96,14 @@ func (g *Git) RequireToken(repo, token string) {
 	g.repository(repo).token = token
 }
 
+// AddStatus sets a commit status, as a CI system does.
+func (g *Git) AddStatus(repo string, status CommitStatus) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	r := g.repository(repo)
+	r.statuses = append(r.statuses, status)
+}
+
 // Statuses returns the commit statuses of a repository, the oldest first.
 func (g *Git) Statuses(repo string) []CommitStatus {
 	g.mu.Lock()

@@ -27,6 +27,7 @@ func (g *Git) handler() http.Handler {
 		{regexp.MustCompile(`^GET /(.+)\.git/info/refs$`), "application/x-git-upload-pack-advertisement", (*repository).advertise},
 		{regexp.MustCompile(`^POST /(.+)\.git/git-upload-pack$`), "application/x-git-upload-pack-result", (*repository).uploadPack},
 		{regexp.MustCompile(`^POST /api/v1/repos/(.+)/statuses/(\w+)$`), "application/json", (*repository).addStatus},
+		{regexp.MustCompile(`^GET /api/v1/repos/(.+)/commits/(\w+)/status$`), "application/json", (*repository).listStatuses},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		body, err := io.ReadAll(request.Body)
@@ -111,4 +112,15 @@ func (r *repository) addStatus(match []string, body []byte, out io.Writer) error
 	}
 	r.statuses = append(r.statuses, status)
 	return json.NewEncoder(out).Encode(status)
+}
+
+// listStatuses returns all statuses of a commit on each page.
+func (r *repository) listStatuses(match []string, _ []byte, out io.Writer) error {
+	var list []map[string]any
+	for i, s := range r.statuses {
+		if s.Commit == match[2] {
+			list = append(list, map[string]any{"id": i + 1, "context": s.Context, "status": s.State})
+		}
+	}
+	return json.NewEncoder(out).Encode(map[string]any{"statuses": list})
 }

@@ -16,6 +16,7 @@ var hostPaths = []string{"host-path", "bound-volume"}
 
 // refusals has the only refusals that do not fail a cell.
 var refusals = []refusal{
+	{"preview-branch", []string{"host-path"}, "would write to the same host path", "the preview would change the files of production"},
 	{"preview", []string{"host-path"}, "would write to the same host path", "the preview would change the files of production"},
 	{"preview-with-data", []string{"host-path"}, "would write to the same host path", "the preview would change the files of production"},
 	{"preview-with-data", []string{"token"}, "needs that right", "the role deploy may not read the data of production"},

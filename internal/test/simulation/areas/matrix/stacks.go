@@ -87,21 +87,30 @@ func (t *trial) remove(s stack) {
 	t.await(0, func() error { return t.checkStopped(s.service("")) })
 }
 
+// publishPreview returns the command that deploys a release as a preview by hand, which is always done from a checkout.
+func (t *trial) publishPreview(version release) []string {
+	command := t.publish(version, "feature")
+	if t.project.method == fromGit {
+		command = []string{"up", "--project-name", production.name, "--file", t.composePath()}
+	}
+	return append(command, "--preview", "pr")
+}
+
 func preview(t *trial) {
 	next := t.newRelease()
-	t.develop(append(t.publish(next, "feature"), "--preview", "pr")...)
+	t.develop(t.publishPreview(next)...)
 	t.checkAndRemovePreview(stack{name: production.name + "--pr"}, next)
 }
 
 func previewWithData(t *trial) {
 	next := t.newRelease()
 	copied := stack{name: production.name + "--pr", isIsolated: true}
-	saved := during(func() { t.develop(append(t.publish(next, "feature"), "--preview", "pr", "--with-data")...) })
+	saved := during(func() { t.develop(append(t.publishPreview(next), "--with-data")...) })
 	t.ledger.restore(copied, saved, saved.from)
 	t.expectServing(copied, next)
 	// A deployment without the flag must keep the copy.
 	next = t.newRelease()
-	t.develop(append(t.publish(next, "feature"), "--preview", "pr")...)
+	t.develop(t.publishPreview(next)...)
 	t.checkAndRemovePreview(copied, next)
 }
 
