@@ -70,6 +70,9 @@ func authorsOf(container *swarm.ContainerSpec) (authors []string) {
 }
 
 func (a *area) checkAuthor(r *play.Run, v *store.View, spec *swarm.ServiceSpec, author, what string) {
+	if author == branchAuthor {
+		checkBranch(r, v, spec, what)
+	}
 	g, isToken := grantNamed(author)
 	if !isToken {
 		return

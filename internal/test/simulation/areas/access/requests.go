@@ -6,7 +6,6 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
-	"shoal/internal/test/simulation/outside"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
 	"shoal/internal/test/simulation/world"
@@ -25,6 +24,9 @@ func (a *area) requestActions() []play.Action {
 	return []play.Action{
 		{Name: "token-deploy", Weight: 5, Draw: onStack(drawDeployment), Do: a.sending(a.deployment)},
 		{Name: "token-git", Weight: 1, Draw: a.withToken(drawCommit), Do: a.deployFromGit},
+		{Name: "branch-preview", Weight: 1, Draw: a.withToken(drawCommit), Do: a.previewBranch},
+		{Name: "token-promote", Weight: 1, Draw: a.withToken(drawPromotion), Do: a.sending(a.promotion)},
+		{Name: "token-preview-variable", Weight: 1, Draw: a.withToken(drawPreviewVariable), Do: a.sending(previewVariable)},
 		{Name: "token-service", Weight: 8, Draw: onStack(drawServiceChange), Do: a.sending(a.serviceChange)},
 		{Name: "token-canary-wait", Weight: 2, Draw: a.withToken(drawLatePromotion), Do: waitForPromotion},
 		{Name: "token-rollback", Weight: 4, Draw: onStack(drawRollback), Do: a.sending(rollback)},
@@ -94,11 +96,7 @@ func drawCommit(d *play.Draft, args story.Args) story.Args {
 
 // deployFromGit lets the leader deploy a commit with the rights of a token.
 func (a *area) deployFromGit(r *play.Run, step story.Args) {
-	if a.git == nil {
-		var err error
-		a.git, err = outside.NewGit(outside.IP + ":0")
-		world.Must(err)
-	}
+	a.startGit()
 	stack := step.Get("stack")
 	a.sending(func(r *play.Run, t *token, step story.Args) request {
 		// The commit has no mark, because the leader may deploy it later, when the token has more privileges.
