@@ -161,7 +161,7 @@ bench: build ## measure against Docker and Docker Swarm (as root)
 	PATH="$$PATH:$(CURDIR)/bin/nginx/usr/sbin" $(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(ROUNDS) -volume-gb $(GB)
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime 1s ./cluster ./cluster/store ./service/rules/scheduler ./lb/nft
 	$(GO) test -run '^$$' -bench BetweenNodes ./network/netkit/meshtest
-	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench GitPush -benchtime $(ROUNDS)x ./internal/test/e2e
+	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench 'GitPush|BranchPreview' -benchtime $(ROUNDS)x -timeout 30m ./internal/test/e2e
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench PatroniFailover -benchtime $(ROUNDS)x -timeout 60m ./internal/test/e2e
 	$(GO) test -run '^$$' -bench Search -benchtime 3x ./task/logstore
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench KeepLogs -benchtime 1x ./internal/test/e2e

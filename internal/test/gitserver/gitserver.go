@@ -38,11 +38,14 @@ type Repository struct {
 	Dir string
 	// Away makes the HTTP server respond with status 503 while it is true.
 	Away atomic.Bool
+	// Requests counts the requests to the HTTP server.
+	Requests atomic.Int64
 	// LFSURL is the URL of the Git LFS API that the SSH server refers to.
 	LFSURL string
 
 	mu       sync.Mutex
 	statuses []string
+	checks   sync.Map // checks holds the state of the check "test" by commit.
 	lfs      sync.Map // lfs holds the content of Git LFS files by their hashes.
 }
 
@@ -112,6 +115,7 @@ func (r *Repository) ServeHTTP(l net.Listener) string {
 		Env:    []string{"GIT_PROJECT_ROOT=" + filepath.Dir(filepath.Dir(r.Dir)), "GIT_HTTP_EXPORT_ALL=1"},
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		r.Requests.Add(1)
 		var s struct{ State, Context, Description string }
 		switch _, password, _ := q.BasicAuth(); {
 		case r.Away.Load():
@@ -125,6 +129,8 @@ func (r *Repository) ServeHTTP(l net.Listener) string {
 			defer r.mu.Unlock()
 			r.statuses = append(r.statuses, strings.Join([]string{path.Base(q.URL.Path), s.Context, s.State, s.Description}, " "))
 			w.WriteHeader(http.StatusCreated)
+		case strings.HasPrefix(q.URL.Path, "/api/v1/repos/team/shop/commits/"):
+			r.serveCheck(w, q)
 		default:
 			backend.ServeHTTP(w, q)
 		}
