@@ -105,6 +105,8 @@ func TestAdviceCanBePasted(t *testing.T) {
 func (u projectUser) paste(advice, file string) (flag string) {
 	u.Helper()
 	switch command, isCommand := strings.CutPrefix(advice, "shoal "); {
+	case strings.HasPrefix(command, "volume rm "):
+		u.deleteVolume(strings.TrimPrefix(command, "volume rm ")) // The command would wait for the volume controller.
 	case isCommand:
 		u.run("shop", command, 0)
 	case strings.HasPrefix(advice, "--"):
@@ -119,6 +121,17 @@ func (u projectUser) paste(advice, file string) (flag string) {
 		u.write("shop/compose.yaml", rest+advice)
 	}
 	return ""
+}
+
+func (u projectUser) deleteVolume(name string) {
+	u.Helper()
+	volume, exists := u.store.View().Volumes.One(store.ByName, name)
+	if !exists {
+		u.Fatalf("there is no volume %q", name)
+	}
+	if err := u.store.Update(u.Context(), func(tx *store.Tx) error { return tx.Delete(api.KindVolume, volume.ID) }); err != nil {
+		u.Fatal(err)
+	}
 }
 
 // recordVolumes stores the volumes of a service, as the volume controller would. That controller does not run in these tests.

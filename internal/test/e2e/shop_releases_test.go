@@ -3,6 +3,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -128,5 +129,8 @@ func (o *shopOwner) rollBackWithData(t *testing.T) error {
 	err := o.expect(t, 0, "shoal stack rollback --with-data shop")
 	o.customer.allowLossSince(beforeRelease)
 	o.productionVersion = goodVersion
+	if warnings := o.shell("shoal service ps shop_db").Stderr; strings.Contains(warnings, "earlier data") {
+		t.Errorf("the owner has asked for this data, but gets a warning: %s", warnings)
+	}
 	return err
 }

@@ -25,8 +25,7 @@ func (o *shopOwner) upAtTerminal(t *testing.T, maxLines int) error {
 	t.Logf("$ shoal up\n%s", screen)
 	rows := 0
 	for _, line := range lines {
-		// The test hosts cannot reach Docker Hub, which the first deployment reports.
-		if !strings.Contains(line, "postgres:17") && strings.HasPrefix(line, "Warning:") {
+		if strings.HasPrefix(line, "Warning:") {
 			return fmt.Errorf("the example must deploy without a warning: %s", line)
 		}
 		rows += 1 + (utf8.RuneCountInString(line)-1)/screenWidth
