@@ -140,7 +140,7 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 		if l.Flagged && !l.Flags.AnyChanged(l.Flags.Names()...) {
 			return s.help(c)
 		}
-		if l.Flags.Bool("no-trunc") || l.Flags.Changed("format") {
+		if l.Flags.Bool("no-trunc") || l.Flags.Changed("format") || command.InCI() {
 			s.TableWidth = 0
 		}
 		if slices.Contains(staleCommands, name) {

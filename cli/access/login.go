@@ -194,8 +194,7 @@ func verifyClusterRoot(ctx context.Context, cli *command.CLI, in command.Input, 
 	if pin != "" {
 		return root, nil
 	}
-	terminal, ok := cli.In.(*os.File)
-	if !ok || !term.IsTerminal(int(terminal.Fd())) {
+	if !cli.AtTerminal() {
 		return nil, fmt.Errorf("cannot verify that %s is the right cluster: pass the root certificate's fingerprint with --pin; "+
 			"an administrator can print it with \"shoal swarm update --oidc-issuer URL\"", l.Host)
 	}

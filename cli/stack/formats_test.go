@@ -10,7 +10,7 @@ import (
 // TestFormats pins the fields that --format templates can use.
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
-		"quotas": quotaTable(nil).Headers, "stacks": table(nil, nil, nil).Headers, "plan": new(deploy.Plan),
+		"quotas": quotaTable(nil).Headers, "stacks": table(nil, nil, nil).Headers, "plan": new(deploy.Plan), "outcome": new(outcome),
 		"releases": historyTable(nil, nil, false).Headers, "deployments": deploymentsTable(nil, false).Headers, "variables": variableTable(nil).Headers,
 	})
 }

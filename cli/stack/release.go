@@ -61,6 +61,11 @@ func releaseNumber(text string) (uint64, error) {
 }
 
 func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error {
+	return withOutcome(ctx, cli, in, func(o *outcome) error { return rollBack(ctx, cli, in, o) })
+}
+
+func rollBack(ctx context.Context, cli *command.CLI, in command.Input, o *outcome) error {
+	o.Stack = in.Args[0]
 	if err := validStacks(in.Args); err != nil {
 		return err
 	}
@@ -78,11 +83,9 @@ func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error 
 		return showRollback(ctx, cli, in, options)
 	}
 	options.OnlyNewWarnings = true
-	return withOutcome(ctx, cli, in, func(o *outcome) error {
-		o.Stack, out.outcome = in.Args[0], o
-		out.useScreen(in, o.Stack)
-		return out.finishWithEndpoints(ctx, out.deployer().Rollback(ctx, o.Stack, flags.Get[uint64](in.Set, "to"), options))
-	})
+	out.outcome = o
+	out.useScreen(in, o.Stack)
+	return out.finishWithEndpoints(ctx, out.deployer().Rollback(ctx, o.Stack, flags.Get[uint64](in.Set, "to"), options))
 }
 
 func runHistory(ctx context.Context, cli *command.CLI, in command.Input) error {

@@ -159,8 +159,16 @@ func (s *screen) take(event deploy.Event) bool {
 			s.closing = append(s.closing, e.String())
 		}
 	case deploy.Detached:
+		s.check(s.block.Show(nil, time.Now())) // This also erases the "^C".
 		s.keepRows()
 		return false
+	case deploy.Notice:
+		if !s.services.isReverting {
+			return s.services.update(e, time.Now())
+		}
+		if !s.services.update(e, time.Now()) {
+			s.closing = append(s.closing, e.Text) // The result of a cancellation belongs below the rows.
+		}
 	case deploy.BuildSkipped, deploy.FileUpdated:
 	default:
 		return s.services.update(event, time.Now())

@@ -74,6 +74,13 @@ func (s *serviceRows) update(event deploy.Event, now time.Time) bool {
 			s.observe(service, strings.TrimSpace(state), e.Frame, now)
 		}
 	case deploy.ServiceUnchanged:
+	case deploy.Warning:
+		// Each rollback of a project with a migration has this warning, so it is no news.
+		job, _, isKept := strings.Cut(strings.TrimPrefix(e.Text, "job "), " does not run again, ")
+		if isKept {
+			s.row(job).outcome = rolledBack + ", and not run again"
+		}
+		return isKept
 	case deploy.Notice:
 		return s.notice(e.Text, now)
 	default:
