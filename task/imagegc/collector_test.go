@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/poll"
 	"shoal/task"
 )
 
@@ -145,9 +146,9 @@ func TestCollector(t *testing.T) {
 func TestNothingToRemove(t *testing.T) {
 	r, now := newRig(t), time.Now()
 	r.needed = []string{"web:1", "web:2", "web:3", "web:4"}
-	for range int(retryAfter / diskCheckInterval) {
+	for range int(retryAfter / poll.Relaxed) {
 		r.checkDisk(t.Context(), now)
-		now = now.Add(diskCheckInterval)
+		now = now.Add(poll.Relaxed)
 	}
 	if r.asked != 1 || r.Stuck() == "" {
 		t.Errorf("within a minute, the leader was asked %d times; stuck: %q", r.asked, r.Stuck())
