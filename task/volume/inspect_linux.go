@@ -62,6 +62,12 @@ func (a *Agent) Inspect(ctx context.Context, names []string, measure bool) (api.
 	if !measure {
 		return out, nil
 	}
+	for _, t := range redundantAmong(all) {
+		if f, isAsked := out.Volumes[t.Name]; isAsked {
+			f.ExpiresAt = t.ExpiresAt
+			out.Volumes[t.Name] = f
+		}
+	}
 	root, err := a.Engine.RootDir(ctx)
 	if err != nil {
 		return out, err
@@ -93,7 +99,6 @@ func (a *Agent) inspect(ctx context.Context, name string, measureUntil time.Time
 	found, err := a.Engine.Volume(ctx, name)
 	if err == nil {
 		f = local{found, name}.facts()
-		f.ExpiresAt = local{found, name}.expiry()
 	} else if !errdefs.IsNotFound(err) {
 		return f, err
 	}

@@ -26,6 +26,8 @@ const (
 	replacementFile = "shoal-replacement.json"
 	// fingerprintFile is next to a restored backup that may equal the volume's present data.
 	fingerprintFile = "shoal-fingerprint"
+	// groupGrace is how long redundant data stays in any case, while the rest of its group is being set aside.
+	groupGrace = time.Minute
 )
 
 // replacement describes the data that has replaced data that was set aside.
@@ -54,22 +56,42 @@ func (v local) saveReplacement(r replacement) error {
 	return atomicfile.Write(v.beside(replacementFile), raw, 0o600)
 }
 
-// expiry returns the zero time unless the volume is redundant.
-func (v local) expiry() time.Time {
-	if r, ok := v.replacement(); ok && r.Stamps != "" {
-		return r.ExpiresAt
-	}
-	return time.Time{}
-}
-
+// redundantAmong leaves out data that was set aside together with data that stays. The changed log of a database is
+// useless without its unchanged tables.
 func redundantAmong(all []task.Volume) (redundant []trashed) {
+	stays := map[int64]bool{}
 	for _, found := range all {
 		if r, ok := (local{found, found.Name}).replacement(); ok && r.Stamps != "" {
 			entry := api.TrashEntry{Name: found.Name, DeletedAt: r.At, ExpiresAt: r.ExpiresAt, SetAside: true}
 			redundant = append(redundant, trashed{TrashEntry: entry, dir: found.Dir})
+		} else {
+			stays[setAsideAt(found.Name)] = true
 		}
 	}
-	return redundant
+	return slices.DeleteFunc(redundant, func(t trashed) bool { return stays[setAsideAt(t.Name)] })
+}
+
+// setAsideAt returns the second in the name of data that was set aside, or 0 for other names.
+func setAsideAt(name string) int64 {
+	if _, until, isAside := api.ParseAsideName(name); isAside {
+		return until.Unix()
+	}
+	return 0
+}
+
+// keepGroupOf ends the expiry of all data that was set aside together with data that a user undeletes.
+func (a *Agent) keepGroupOf(ctx context.Context, name string) error {
+	if setAsideAt(name) == 0 {
+		return nil
+	}
+	all, err := a.Engine.Volumes(ctx)
+	for _, found := range all {
+		v := local{found, found.Name}
+		if _, ok := v.replacement(); ok && setAsideAt(v.name) == setAsideAt(name) {
+			err = errors.Join(err, os.Remove(v.beside(replacementFile)))
+		}
+	}
+	return err
 }
 
 // noteReplacement has the data that a volume had until a time compared in the background, so that no service waits.
@@ -80,7 +102,7 @@ func (a *Agent) noteReplacement(ctx context.Context, v api.JobVolume, until time
 	aside, ok, err := a.find(ctx, api.AsideName(v.Name, until))
 	if err == nil && ok {
 		now := time.Now().UTC()
-		err = aside.saveReplacement(replacement{Fingerprint: fingerprint, At: now, ExpiresAt: now.Add(settingsOf(v).Trash)})
+		err = aside.saveReplacement(replacement{Fingerprint: fingerprint, At: now, ExpiresAt: now.Add(max(settingsOf(v).Trash, groupGrace))})
 		a.asideChanged.Notify()
 	}
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/internal/test/testenv"
+	"shoal/task/volume/mirror"
 )
 
 func TestOnlyEqualSetAsideDataExpires(t *testing.T) {
@@ -43,5 +44,27 @@ func TestOnlyEqualSetAsideDataExpires(t *testing.T) {
 				t.Errorf("data that changes %s: kept is %t after %s (error: %v)", change, isKept, age, err)
 			}
 		}
+	}
+}
+
+func TestEqualDataStaysWithItsGroup(t *testing.T) {
+	testenv.Need(t, testenv.Root)
+	a, e := newAgent(t)
+	e.put("tables", "unchanged")
+	e.put("log", "last commits")
+	fingerprint, err := mirror.FingerprintOf(t.Context(), e.data("tables"))
+	must(t, err)
+	for _, name := range []string{"tables", "log"} {
+		_, err = run(t, a, api.VolumeJob{Kind: api.JobSetAside, Until: occasion, ReplacedBy: fingerprint}, name)
+		must(t, err, a.compareSetAside(t.Context()))
+	}
+	for _, name := range []string{"log", "tables"} {
+		_, err = a.emptyTrash(t.Context(), func(trashed) bool { return true })
+		must(t, err)
+		_, err = run(t, a, api.VolumeJob{Kind: api.JobActivate, Undelete: api.AsideName(name, occasion), Until: time.Now()}, name)
+		must(t, err)
+	}
+	if e.text("tables") != "unchanged" {
+		t.Error("the tables were deleted, although their log was kept")
 	}
 }

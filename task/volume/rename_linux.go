@@ -250,6 +250,9 @@ func (a *Agent) undelete(ctx context.Context, job api.VolumeJob) (api.JobResult,
 		return api.JobResult{}, err
 	}
 	defer unlock()
+	if err := a.keepGroupOf(ctx, job.Undelete); err != nil {
+		return api.JobResult{}, err
+	}
 	r, err := a.activate(ctx, job)
 	if errors.Is(err, errRemoved) && a.isUntouched(ctx, job.Volumes[0].Name, job.Until) {
 		return api.JobResult{NothingToUndelete: true}, nil

@@ -110,6 +110,9 @@ func (t trashed) hasExpired(now time.Time) bool {
 
 // isDue reports whether the disk is too full to keep a volume in the trash.
 func (t trashed) isDue(now time.Time, usedPercent float64) bool {
+	if t.SetAside && now.Sub(t.DeletedAt) < groupGrace {
+		return false
+	}
 	return usedPercent > diskFull || usedPercent > diskLow && now.Sub(t.DeletedAt) >= shortTrashTime
 }
 
