@@ -5,8 +5,6 @@ import (
 	"os"
 	"slices"
 
-	"go.uber.org/zap"
-
 	"shoal/task/reclaim"
 )
 
@@ -64,7 +62,6 @@ func (b *Builder) freeCache(ctx context.Context, _ string, isEnough func() bool)
 		if err := b.engine.PruneBuildCache(ctx, part); err != nil {
 			return err
 		}
-		b.log.Info("pruned the build cache to free disk space", zap.Int("records", len(part)))
 	}
 	return nil
 }
