@@ -191,3 +191,10 @@ func TestUpSelectsServices(t *testing.T) {
 	u.wroteOnly()
 	u.run("shop", "down -p shop", 0, "Removing service shop_debug")
 }
+
+func TestCancelAfterRefusedCommandFails(t *testing.T) {
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": "services: {web: {image: 'app:1', " + idle + "}}"})
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "stack rollback --to 9 shop", 1)
+	u.run("shop", "stack cancel shop", 1, "no deployment of stack shop is in progress")
+}
