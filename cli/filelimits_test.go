@@ -62,6 +62,7 @@ func TestFilesAreReadWithALimit(t *testing.T) {
 		"cli/access/audit.go: bufio.NewReader":                "reads the daemon's response",
 		"cli/access/role.go: yaml.NewDecoder":                 "after compose.CheckAliases",
 		"service/buildcontext/context.go: os.Open":            "streamed, within the limits of a context",
+		"cli/multiplex/server.go: bufio.NewReader":            "peeks at the offer, and streams the rest",
 		"cli/command/greeting.go: bufio.NewReader":            "stops at maxGreeting",
 		"service/compose/encrypted/encrypted.go: io.ReadAll":  "decrypts what is in memory",
 		"service/compose/encrypted/yaml.go: yaml.NewDecoder":  "refuses aliases",
