@@ -33,6 +33,7 @@ func TestBackupActions(t *testing.T) {
 			t.Fatal(err)
 		}
 		cluster := newCannedAPI()
+		cluster.answers["/shoal/backups"] = `{"ID": "run"}`
 		cluster.answers["/shoal/restores"] = `{"ID": "r", "Phase": "data"}`
 		cluster.answers["/shoal/restores/r"] = `{"Phase": "ended", "Problems": ["no image"]}`
 		requireTexts(t, c.action, press(t, cluster, c.action, form).Text, c.result)
