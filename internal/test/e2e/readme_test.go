@@ -116,7 +116,7 @@ func (r *readmeReader) follow(t *testing.T, command string) {
 	case strings.HasPrefix(command, "curl "):
 		r.must(t, "shoal http ca >~/ca.pem")
 		command += " --cacert ~/ca.pem --connect-to ::" + r.servers[1].IP.String()
-		shown(t, func() testbed.Result { return r.run(t, command) }, "Welcome")
+		shown(t, func() testbed.Result { return r.run(t, command) }, "Hello! Orders shipped: 0")
 	case strings.HasSuffix(command, " logs -f"):
 		logs := r.must(t, "timeout 15 "+command+"; test $? = 124")
 		if !strings.Contains(logs, "ready to accept connections") || strings.Contains(logs, "does not exist") {
