@@ -63,7 +63,7 @@ var adviceCases = map[string]adviceCase{
 		problem: "keep running", advice: `add (--remove-orphans)`,
 	},
 	"secret from a command": {
-		file: webWith("secrets: [key]") + "secrets: {key: {x-command: 'echo key'}}", code: 1,
+		file: webWith("secrets: [key]") + "secrets: {key: {driver: exec, driver_opts: {command: 'echo key'}}}", code: 1,
 		problem: "this would run", advice: `add (--allow-secret-commands)`,
 	},
 }
