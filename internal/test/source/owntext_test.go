@@ -25,11 +25,21 @@ var ownTextReaders = map[string]string{
 	"service/compose.positionPrefix": "it separates the position from the text of a problem in a Compose file",
 	"service/deploy/decide.state":    "it shortens a line of the progress",
 
+	// These only shorten the output of a deployment. A text that they do not recognize is shown as it is.
+	"cli/stack.notice":                  "it shows a step of the leader in the rows of the services",
+	"cli/stack.observe":                 "it shortens a line of the progress",
+	"cli/stack.setTitle":                "it omits a routine note, with the constant that the note is made from",
+	"cli/stack.taskDetail":              "it does not show a state twice",
+	"cli/stack.update":                  "it shows a routine warning in the row of its job",
+	"service/rules/standing.About":      "it does not show a warning twice, with the constant that the warning is made from",
+	"service/rules/standing.incidental": "it does not repeat a warning in which only a number has changed",
+
 	// These compare a whole value with a constant, so the constant is the code.
 	"service/volumes.DescribeLoss": "nodes of release 0.4.0 report the kind of a loss as this text",
 
 	// These read a format that never changes.
-	"cluster/api.DecodeBlobList": "the text is the header of a stored list",
+	"cluster/api.DecodeBlobList":         "the text is the header of a stored list",
+	"service/deploy/decide.leftNoChange": "stored releases mark a service that was rolled back only with this text",
 
 	// These read the descriptions of labels' values, which are compiled into the same binary.
 	"cli/compose/schema.durationPhrase": "a reworded description makes the published schema stale, which fails a test",

@@ -254,6 +254,7 @@ func rolledBackChanges(v *store.View, stack string, since api.Release, saved *re
 		is, tried := r.service(s, s.Spec, s.Revision), r.service(s, *s.Previous, s.PreviousRevision)
 		if kinds, words := compareService(&is, &tried); kinds != 0 {
 			name := strings.TrimPrefix(s.Spec.Name, stack+"_")
+			// The mark must not change, because decide.Original reads it from stored releases.
 			out = append(out, change{s.Spec.Name, kinds, name + " (rolled back): " + strings.Join(words, ", ")})
 		}
 	}
