@@ -15,11 +15,12 @@ func (s *saver) policy() backuprules.Policy {
 }
 
 // makeRoom removes backups from a full target, and reports whether it has removed any. It applies the retention first.
-// If that removes nothing, an explicit --keep also removes the backups that are kept as a precaution.
+// If that removes nothing, a lowered --keep also removes the backups that are kept as a precaution.
 func (s *saver) makeRoom(ctx context.Context) bool {
 	policy := s.policy()
 	chosen := selectBackups(s.earlier, policy)
-	if len(chosen.remove) == 0 && s.hasExplicitKeep {
+	// After a failed removal, the target may be full only of data that no backup needs.
+	if len(chosen.remove) == 0 && s.hasExplicitKeep && s.outcome.PruneProblem == "" {
 		policy.IsStrict = true
 		chosen = selectBackups(s.earlier, policy)
 	}
@@ -42,7 +43,10 @@ func (s *saver) makeRoom(ctx context.Context) bool {
 
 // adviceForFullTarget says how to free the target.
 func (s *saver) adviceForFullTarget() string {
-	const advice = "if the target is full, free space there, or repeat the backup with lower --keep flags"
+	advice := "if the target is full, free space there, or repeat the backup with lower --keep flags"
+	if isHeld, _ := findHolds(ownedBy(s.history, s.earlier), s.Now()); len(isHeld) > 0 {
+		advice += ", which may also remove the last backup from before a volume shrank"
+	}
 	if len(ownedBy(s.history, s.earlier)) < len(s.earlier) && !s.request.TakeOver {
 		return advice + "; --take-over also removes the backups of other histories"
 	}

@@ -92,6 +92,23 @@ func TestOnlyAnExplicitKeepOnAFullTargetRemovesAHeldBackup(t *testing.T) {
 	}
 }
 
+func TestRepeatedKeepFlagsAreNotLowered(t *testing.T) {
+	for _, c := range []struct {
+		keep, before api.Retention
+		want         bool
+	}{
+		{api.Retention{Last: 1}, api.DefaultRetention(), true},
+		{api.Retention{Daily: 1}, api.Retention{Last: 1}, true},
+		{api.Retention{Last: 2}, api.Retention{Last: 2}, false},
+		{api.Retention{Last: 3}, api.Retention{Last: 2}, false},
+		{api.Retention{Last: 1}, api.Retention{}, false},
+	} {
+		if got := isLowered(c.keep, c.before); got != c.want {
+			t.Errorf("isLowered(%v, %v) = %t, want %t", c.keep, c.before, got, c.want)
+		}
+	}
+}
+
 func TestFailedReadBackDoesNotPreventTheBackup(t *testing.T) {
 	s, a := newSaver(t, 3)
 	a.readErr = errors.New("download cap exceeded")

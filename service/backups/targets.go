@@ -24,10 +24,12 @@ func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackup
 	if err := cmp.Or(validateSave(r), checkFree(v, r)); err != nil {
 		return started, err
 	}
-	hasExplicitKeep := r.Keep != api.Retention{}
+	hasExplicitKeep := false
 	if known := targetAt(v, r.Target); known != nil {
 		r.Target.SSHHostKey = cmp.Or(r.Target.SSHHostKey, known.Plan.Target.SSHHostKey)
 		r.Keep = cmp.Or(r.Keep, known.Plan.Keep)
+		// A script passes the same flags every time, so only lower numbers are a decision to give up backups.
+		hasExplicitKeep = isLowered(r.Keep, known.Plan.Keep)
 		r.ReadBackLimit = cmp.Or(r.ReadBackLimit, known.Plan.ReadBackLimit)
 	}
 	r.Keep = cmp.Or(r.Keep, api.DefaultRetention())
@@ -54,6 +56,12 @@ func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackup
 			return errors.Join(tx.Put(t), forgetOldTargets(tx))
 		})
 	})
+}
+
+// isLowered reports whether any number of a retention is lower than before.
+func isLowered(keep, before api.Retention) bool {
+	return keep.Last < before.Last || keep.Hourly < before.Hourly || keep.Daily < before.Daily ||
+		keep.Weekly < before.Weekly || keep.Monthly < before.Monthly || keep.Yearly < before.Yearly
 }
 
 func validateSave(r api.FullBackupRequest) error {
