@@ -78,12 +78,19 @@ func choose(ctx context.Context, archive Archive, r api.RestoreRequest, v *store
 		return Backup{}, nil, errors.New(r.Target.URL + " has no backup that is finished and readable")
 	}
 	if r.Backup == "" || r.History != "" {
-		h, err := chooseHistory(all, r, ownHistory(v, all))
+		own := ownHistory(v, all)
+		h, err := chooseHistory(all, r, own)
 		if err != nil {
 			return Backup{}, nil, err
 		}
 		if last := all[len(all)-1].forRules(); !h.Includes(last) && r.History == "" {
 			warnings = append(warnings, "the backup is from this cluster's own history; another cluster has a newer one in "+last.DescribeHistory())
+		}
+		// A rehearsal that has outlived the original cluster looks like its replacement.
+		isGuess := r.History == "" && h.ClusterID != own.ClusterID && !h.Began().IsZero()
+		if newest := backuprules.NewestOfEach(forRules(all)); isGuess && len(newest) > 1 {
+			warnings = append(warnings, fmt.Sprintf("the restore uses %s; if that cluster was a rehearsal, --history chooses another one, such as %s",
+				newest[0].DescribeHistory(), newest[1].DescribeHistory()))
 		}
 		all = restorableIn(h, all)
 	}
