@@ -34,9 +34,14 @@ func runBackupList(ctx context.Context, cli *command.CLI, in command.Input) erro
 		return err
 	}
 	table := format.Table{
-		Default: "{{.ID}}\t{{.Saved}}\t{{.Stacks}}\t{{.Size}}\t{{.Status}}\t{{.History}}",
+		Default: "{{.ID}}\t{{.Saved}}\t{{.Stacks}}\t{{.Size}}\t{{.Status}}",
 		Headers: map[string]string{"ID": "ID", "Saved": "SAVED (UTC)", "Stacks": "STACKS", "Size": "SIZE", "Status": "STATUS", "History": "HISTORY"},
 		Wrapped: "Status",
+	}
+	// Scripts read the status from the end of the line, so they get another column only if it tells backups apart.
+	hasSeveralHistories := slices.ContainsFunc(all, func(b api.FullBackup) bool { return b.History != "" && b.History != all[0].History })
+	if hasSeveralHistories || command.IsInteractive(cli.Out) {
+		table.Default += "\t{{.History}}"
 	}
 	for _, b := range all {
 		table.Rows = append(table.Rows, format.Row{
@@ -58,13 +63,24 @@ func listTargets(ctx context.Context, cli *command.CLI, in command.Input) error 
 		return err
 	}
 	table := format.Table{
-		Default: "{{.Target}}\t{{.Every}}\t{{.Keep}}\t{{.Complete}}\t{{.Status}}\t{{.Verified}}",
+		Default: "{{.Target}}\t{{.Every}}\t{{.Keep}}\t{{.Complete}}\t{{.Status}}",
 		Headers: map[string]string{"Target": "TARGET", "Every": "EVERY", "Keep": "KEEP", "Complete": "LAST COMPLETE", "Status": "STATUS", "Verified": "VERIFIED"},
 		Wrapped: "Status",
 	}
+	// Scripts expect one line for each target, which ends with the status as long as no backup is verified.
+	hasStackTable := command.IsInteractive(cli.Out) && !in.Changed("format")
+	if hasStackTable || slices.ContainsFunc(all, func(s api.FullBackupStatus) bool { return s.Verification != nil }) {
+		table.Default += "\t{{.Verified}}"
+	}
 	for _, s := range all {
 		row := format.Row{"Target": s.Target, "Every": "", "Keep": s.Keep.String(), "Complete": "never", "Status": targetState(s)}
-		row["Verified"] = summarizeVerification(s.Verification)
+		verified := summarizeVerification(s.Verification)
+		if s.Verification != nil && !hasStackTable {
+			for _, v := range s.Verification.Stacks {
+				verified += "; " + v.Stack + " last passed: " + lastPassed(v)
+			}
+		}
+		row["Verified"] = verified
 		row["Raw"] = format.Raw{"Verification": s.Verification}
 		if s.Every > 0 {
 			row["Every"] = format.Interval(s.Every)
@@ -74,7 +90,7 @@ func listTargets(ctx context.Context, cli *command.CLI, in command.Input) error 
 		}
 		table.Rows = append(table.Rows, row)
 	}
-	if err := cli.PrintTable(table, in.Text("format")); err != nil || in.Changed("format") {
+	if err := cli.PrintTable(table, in.Text("format")); err != nil || !hasStackTable {
 		return err
 	}
 	return listVerifiedStacks(cli, all)
@@ -131,11 +147,15 @@ func listVerifiedStacks(cli *command.CLI, all []api.FullBackupStatus) error {
 	return cli.PrintTable(table, "")
 }
 
-func verifiedStackRow(target string, v api.StackVerification) format.Row {
-	passed, result := "never", string(v.Result)
-	if !v.PassedAt.IsZero() {
-		passed = format.Ago(v.PassedAt)
+func lastPassed(v api.StackVerification) string {
+	if v.PassedAt.IsZero() {
+		return "never"
 	}
+	return format.Ago(v.PassedAt)
+}
+
+func verifiedStackRow(target string, v api.StackVerification) format.Row {
+	passed, result := lastPassed(v), string(v.Result)
 	if reasons := slices.Concat(v.Problems, v.Skipped); len(reasons) > 0 {
 		result += ": " + strings.Join(reasons, "; ")
 	}
