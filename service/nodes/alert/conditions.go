@@ -137,8 +137,9 @@ func conditions(f facts) (all []condition) {
 	}
 	for t := range f.view.FullBackupTargets.All() {
 		all = append(all, f.fullBackupConditions(t.Status())...)
+		all = append(all, verificationConditions(t.Status())...)
 	}
-	return all
+	return slices.DeleteFunc(all, func(c condition) bool { return isAboutVerificationCopy(f.view, c) })
 }
 
 // maxReason limits the length of an alert's reason, so that messages stay within the size limits of all receivers.
