@@ -145,7 +145,7 @@ func showVerification(cli *command.CLI, status api.VerificationStatus) error {
 	var p format.Page
 	for _, s := range status.Stacks {
 		p.Line("Stack %s: %s (%s, backup %s)", s.Stack, s.Result, s.Duration.Round(time.Second), s.Backup)
-		for _, text := range slices.Concat(s.Problems, s.Skipped, s.Notes) {
+		for _, text := range slices.Concat(s.Problems, s.Notes, s.Skipped) {
 			for line := range strings.SplitSeq(text, "\n") {
 				p.Line("  %s", line)
 			}

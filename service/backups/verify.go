@@ -184,7 +184,17 @@ func (w *verifier) awaitCopy(ctx context.Context, name string) error {
 func resultOf(v *store.View, restore *api.Restore) api.StackVerification {
 	result, status := *restore.Verification, restore.Status
 	result.Duration = max(0, status.EndedAt.Sub(result.At)).Round(time.Millisecond)
-	result.At, result.Problems, result.Notes = status.EndedAt, status.Problems, slices.Concat(result.Notes, status.Notes)
+	result.At = status.EndedAt
+	// Problems appear in tables and alerts, where the output of a task does not belong.
+	var details []string
+	for _, problem := range status.Problems {
+		headline, rest, hasDetails := strings.Cut(problem, "\n")
+		result.Problems = append(result.Problems, headline)
+		if hasDetails {
+			details = append(details, strings.TrimSpace(rest))
+		}
+	}
+	result.Notes = slices.Concat(details, result.Notes, status.Notes)
 	failure := &api.DeploymentError{}
 	if d, exists := v.Deployments.One(store.ByName, restore.ID); exists {
 		failure = cmp.Or(deployments.ErrorOf(v, d), failure)

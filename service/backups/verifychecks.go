@@ -44,10 +44,10 @@ func (r *restorer) checkRoom(ctx context.Context, p *stackPlan) (problems []stri
 			memory[nodeID] += needed / uint64(len(nodes))
 		}
 	}
-	spare, diskSize := map[string]uint64{}, map[string]uint64{}
+	spare, diskUsed := map[string]uint64{}, map[string]uint64{}
 	for _, n := range usage.Nodes {
 		if u := n.Usage; u != nil && u.MemorySize > 0 {
-			spare[n.ID], diskSize[n.ID] = spareMemory(u), u.DiskSize
+			spare[n.ID], diskUsed[n.ID] = spareMemory(u), u.Disk
 			spare[""] += spare[n.ID]
 		}
 	}
@@ -65,8 +65,8 @@ func (r *restorer) checkRoom(ctx context.Context, p *stackPlan) (problems []stri
 		}
 	}
 	for _, nodeID := range slices.Sorted(maps.Keys(disk)) {
-		if free, isKnown := r.freeSpace(ctx, p, nodeID); isKnown && disk[nodeID] > spareDisk(free, diskSize[nodeID]) {
-			lacks(nodeID, "disk space", disk[nodeID], spareDisk(free, diskSize[nodeID]))
+		if free, isKnown := r.freeSpace(ctx, p, nodeID); isKnown && disk[nodeID] > spareDisk(free, diskUsed[nodeID]) {
+			lacks(nodeID, "disk space", disk[nodeID], spareDisk(free, diskUsed[nodeID]))
 		}
 	}
 	return problems
@@ -92,7 +92,7 @@ func spareMemory(u *api.NodeUsage) uint64 {
 }
 
 // spareDisk leaves 15 % of a disk free, because a fuller node begins to delete its trash and its restore points.
-func spareDisk(free, size uint64) uint64 { return free - min(free, size/100*15) }
+func spareDisk(free, used uint64) uint64 { return free - min(free, (free+used)/100*15) }
 
 // registryTimeout limits the question to the registry of one image.
 const registryTimeout = 30 * time.Second

@@ -56,6 +56,11 @@ func TestFullBackup(t *testing.T) {
 	}
 	contains(t, testbed.Must(t, backup(lost, "save", "--all")), "1 stack, 3 volumes")
 	write("two")
+	contains(t, testbed.Must(t, backup(lost, "verify")), "Stack shop: passed")
+	if left := testbed.Must(t, lost.Shoal("volume", "ls")) + testbed.Must(t, lost.Shoal("volume", "ls", "--trash")); strings.Contains(left, "verify-") {
+		t.Errorf("the verification has left volumes:\n%s", left)
+	}
+	contains(t, testbed.Must(t, backup(lost, "restore", "--stack", "shop", "--dry-run")), "volume shop_data", "replaces the present data")
 	testbed.Must(t, backup(lost, "restore", "--stack", "shop", "--as", "copy"))
 	has(lost, "copy", "built sent one one one")
 	has(lost, "shop", "built sent two two two f")
