@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cli/command"
+	swarmcli "shoal/cli/swarm"
 	"shoal/cluster/client"
 )
 
@@ -26,7 +27,10 @@ func chooseDaemon(ctx context.Context, cli *command.CLI, name string, in command
 		cli.PreferIdleDaemon(ctx, nil)
 		cli.PreferHost()
 	case name == "backup restore" && !in.Changed("stack"):
-		cli.PreferIdleDaemon(ctx, awaitsRestore)
+		// Only a full backup can replace an empty cluster. A backup file needs a daemon that is in no cluster.
+		cli.PreferIdleDaemon(ctx, func(ctx context.Context, cluster *command.CLI) bool {
+			return !slices.ContainsFunc(in.Args, swarmcli.IsBackupFile) && awaitsRestore(ctx, cluster)
+		})
 		cli.StayAtHost()
 		cli.ExpectNewManagers()
 	case slices.Contains([]string{"backup ls", "backup verify"}, name) && len(in.Args) > 0:

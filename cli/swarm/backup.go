@@ -280,7 +280,7 @@ func restoreBackup(ctx context.Context, cli *command.CLI, in command.Input, resu
 		return err
 	}
 	isInCluster := info.Swarm.LocalNodeState != swarm.LocalNodeStateInactive
-	if !isBackupFile(in.Args[0]) {
+	if !IsBackupFile(in.Args[0]) {
 		return restoreAll(ctx, cli, in, isInCluster, result)
 	}
 	const why = `needs the TARGET of "backup save --all": an absolute path, ssh://USER@HOST/PATH or s3://BUCKET/PREFIX`

@@ -270,8 +270,8 @@ func showSaved(cli *command.CLI, s api.FullBackupStatus, result *command.BackupR
 	return failed
 }
 
-// isBackupFile reports whether the argument of "backup restore" names a file of "backup save", and not a target.
-func isBackupFile(arg string) bool {
+// IsBackupFile reports whether the argument of "backup restore" names a file of "backup save", and not a target.
+func IsBackupFile(arg string) bool {
 	if info, err := os.Stat(arg); err == nil {
 		return !info.IsDir()
 	}

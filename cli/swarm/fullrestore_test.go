@@ -51,8 +51,8 @@ func TestIsBackupFile(t *testing.T) {
 		"backup@nas:shoal":           false,
 		"backup@[fd00::1]:shoal":     false,
 	} {
-		if got := isBackupFile(arg); got != want {
-			t.Errorf("isBackupFile(%q) = %t, want %t", arg, got, want)
+		if got := IsBackupFile(arg); got != want {
+			t.Errorf("IsBackupFile(%q) = %t, want %t", arg, got, want)
 		}
 	}
 }
