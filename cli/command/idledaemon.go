@@ -77,6 +77,13 @@ func (c *CLI) PreferIdleDaemon(ctx context.Context, suits func(context.Context, 
 	}
 }
 
+// AnnounceBypass names the login if the command uses it instead of an idle daemon.
+func (c *CLI) AnnounceBypass() {
+	if l := c.Login(); l != nil && c.bypassesDaemon {
+		c.announceLogin(l)
+	}
+}
+
 // announceLogin says that the command does not use the daemon of this machine. It prints at most once.
 func (c *CLI) announceLogin(l *login.Login) {
 	c.announced.Do(func() {
