@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -43,7 +41,7 @@ func withWaitTimeout(name string, spec command.Spec) command.Spec {
 		}
 		// With --git, --timeout is stored for all later commits.
 		if !slices.Contains(deployingCommands, name) || in.Changed("git") {
-			return interruptAfter(ctx, timeout, func(ctx context.Context) error { return run(ctx, cli, in) })
+			return command.InterruptAfter(ctx, timeout, func(ctx context.Context) error { return run(ctx, cli, in) })
 		}
 		if err := in.Assign("--timeout=" + timeout.String()); err != nil {
 			return err
@@ -51,21 +49,4 @@ func withWaitTimeout(name string, spec command.Spec) command.Spec {
 		return run(ctx, cli, in)
 	}
 	return spec
-}
-
-// interruptAfter ends a command in the same way as Ctrl-C does, but with the exit code for a timeout.
-func interruptAfter(ctx context.Context, timeout time.Duration, run func(context.Context) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	timer := time.AfterFunc(timeout, cancel)
-	err := run(ctx)
-	if timer.Stop() {
-		return err
-	}
-	message := fmt.Sprintf("not finished after --wait-timeout %s; the cluster continues the changes that have started", timeout)
-	// The command's own error may say how to continue.
-	if err != nil && !errors.Is(err, command.ErrInterrupted) && err.Error() != context.Canceled.Error() {
-		message += "\n" + err.Error()
-	}
-	return command.ExitError{Code: command.ExitTimedOut, Msg: message}
 }

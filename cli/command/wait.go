@@ -1,6 +1,9 @@
 package command
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -27,6 +30,27 @@ func SecondsOrDuration(text string) (time.Duration, error) {
 		text += "s"
 	}
 	return flags.ParseDuration(text)
+}
+
+// InterruptAfter ends a command in the same way as Ctrl-C does, but with the exit code for a timeout. A timeout of 0 means
+// no limit.
+func InterruptAfter(ctx context.Context, timeout time.Duration, run func(context.Context) error) error {
+	if timeout == 0 {
+		return run(ctx)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timer := time.AfterFunc(timeout, cancel)
+	err := run(ctx)
+	if timer.Stop() {
+		return err
+	}
+	message := fmt.Sprintf("not finished after --wait-timeout %s; the cluster continues the changes that have started", timeout)
+	// The command's own error may say how to continue.
+	if err != nil && !errors.Is(err, ErrInterrupted) && err.Error() != context.Canceled.Error() {
+		message += "\n" + err.Error()
+	}
+	return ExitError{Code: ExitTimedOut, Msg: message}
 }
 
 // Manage returns the API client for changing services and nodes. The client prints any warnings to the user.

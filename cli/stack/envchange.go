@@ -131,7 +131,9 @@ func changeVariables(ctx context.Context, cli *command.CLI, in command.Input, st
 	if err := out.finishWithEndpoints(ctx, err); err != nil || result.Git == nil || options.Detach {
 		return err
 	}
-	return awaitCommit(ctx, cli, *result.Git, out.quiet)
+	return command.InterruptAfter(ctx, options.Timeout, func(ctx context.Context) error {
+		return awaitCommit(ctx, cli, *result.Git, out.quiet)
+	})
 }
 
 // describeChange says which variables have changed.
