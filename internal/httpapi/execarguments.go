@@ -3,7 +3,9 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/docker/docker/api/types/container"
@@ -73,7 +75,9 @@ func (t *translation) hideExecArguments(path string) {
 		t.edit = withoutInstanceArguments
 		return
 	}
-	t.edit = withoutProcessArguments
+	t.edit = func(ctx context.Context, answer []byte) []byte {
+		return withoutProcessArguments(answer, t.mainPID(ctx, strings.TrimSuffix(path, "/top")))
+	}
 	// With "=" or a format such as "%a", ps can print the command under another title.
 	if query := t.URL.Query(); strings.ContainsAny(strings.NewReplacer("%cpu", "", "%mem", "").Replace(query.Get("ps_args")), "=%") {
 		query.Del("ps_args")
@@ -91,14 +95,48 @@ func withoutInstanceArguments(_ context.Context, answer []byte) []byte {
 	return raw(instance)
 }
 
-func withoutProcessArguments(_ context.Context, answer []byte) []byte {
+// mainPID returns the PID of a container's main process, or "" if it is unknown.
+func (t *translation) mainPID(ctx context.Context, containerPath string) string {
+	var found struct{ State struct{ Pid int } }
+	inspect := url.URL{Path: containerPath + "/json"}
+	if err := t.engine.getJSON(ctx, inspect.EscapedPath(), &found); err != nil || found.State.Pid == 0 {
+		return ""
+	}
+	return strconv.Itoa(found.State.Pid)
+}
+
+// ownProcesses returns the rows of the main process and, if the list has the column PPID, of its descendants. The parent of an
+// exec command is outside the container.
+func ownProcesses(top container.TopResponse, mainPID string) map[int]bool {
+	rows := map[int]bool{}
+	pid, parent := slices.Index(top.Titles, "PID"), slices.Index(top.Titles, "PPID")
+	if pid < 0 || mainPID == "" {
+		return rows
+	}
+	for queue := []string{mainPID}; len(queue) > 0; queue = queue[1:] {
+		for i, process := range top.Processes {
+			if rows[i] || len(process) <= max(pid, parent) {
+				continue
+			}
+			if process[pid] == mainPID || parent >= 0 && process[parent] == queue[0] {
+				rows[i] = true
+				queue = append(queue, process[pid])
+			}
+		}
+	}
+	return rows
+}
+
+// withoutProcessArguments hides the arguments of the processes that may belong to an exec command.
+func withoutProcessArguments(answer []byte, mainPID string) []byte {
 	var top container.TopResponse
 	if json.Unmarshal(answer, &top) != nil {
 		return []byte("{}")
 	}
 	column := slices.IndexFunc(top.Titles, func(title string) bool { return title == "CMD" || title == "COMMAND" })
-	for _, process := range top.Processes {
-		if column >= 0 && column < len(process) {
+	isOwn := ownProcesses(top, mainPID)
+	for i, process := range top.Processes {
+		if !isOwn[i] && column >= 0 && column < len(process) {
 			process[column], _, _ = strings.Cut(process[column], " ")
 			clear(process[column+1:]) // The engine splits rows at spaces, so later columns may have arguments.
 		}

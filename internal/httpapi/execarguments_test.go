@@ -15,8 +15,8 @@ func TestViewSeesNoExecArguments(t *testing.T) {
 	t.Parallel()
 	answers := map[string]string{
 		"events": `{"Type":"container","status":"exec_start: mysql -phunter2","Action":"exec_start: mysql -phunter2","timeNano":1500000000}`,
-		"json":   `{"ID":"e1","ProcessConfig":{"entrypoint":"mysql","arguments":["-phunter2"]}}`,
-		"top":    `{"Titles":["PID","CMD"],"Processes":[["7","mysql -phunter2"]]}`,
+		"json":   `{"ID":"e1","ProcessConfig":{"entrypoint":"mysql","arguments":["-phunter2"]},"State":{"Pid":5}}`,
+		"top":    `{"Titles":["PID","PPID","CMD"],"Processes":[["3","5","worker --own"],["5","4","server --own"],["7","4","mysql -phunter2"]]}`,
 	}
 	engine := newFakeEngine(t, "1.50", "1.24", func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, answers[path.Base(r.URL.Path)]+"\n") // The client checks the response.
@@ -41,6 +41,9 @@ func TestViewSeesNoExecArguments(t *testing.T) {
 			}
 			if text := string(body); !strings.Contains(text, "mysql") || strings.Contains(text, "hunter2") != sees {
 				t.Errorf("%s with the role %s: %s", target, role, text)
+			}
+			if path.Base(target) == "top" && strings.Count(string(body), "--own") != 2 {
+				t.Errorf("the role %s does not see the arguments of the container's own processes: %s", role, body)
 			}
 		}
 	}
