@@ -16,16 +16,11 @@ func verify(r *play.Run, args story.Args) {
 	run(r, args, Command(r, "verify")...)
 }
 
-// planRestores requires that the dry runs of both kinds of restores name the volumes.
+// planRestores requires that the dry run of a restore names the volumes.
 func planRestores(r *play.Run, _ story.Args) {
-	ofStack := r.Shoal(Command(r, "restore", "--dry-run", "--stack", stack)...)
-	h := r.BootHost()
-	ofCluster := h.Run(world.Command{Args: Command(r, "restore", "--dry-run")})
-	h.Unplug()
-	for _, outcome := range []world.Outcome{ofStack, ofCluster} {
-		if !outcome.OK() || !strings.Contains(outcome.Stdout, "volume "+stack+"_data") {
-			r.Violationf(checker, "the dry run does not name the volumes: %s", outcome)
-		}
+	outcome := r.Shoal(Command(r, "restore", "--dry-run", "--stack", stack)...)
+	if !outcome.OK() || !strings.Contains(outcome.Stdout, "volume "+stack+"_data") {
+		r.Violationf(checker, "the dry run does not name the volumes: %s", outcome)
 	}
 	if r.State().Restores.Len() > 0 {
 		r.Violationf(checker, "a dry run has started a restore")

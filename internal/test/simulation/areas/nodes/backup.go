@@ -100,6 +100,9 @@ func (b *clusterBackup) restoreOn(r *play.Run, h *world.Host, force bool) error 
 	if b.file != "" || b.isFull {
 		command := []string{"backup", "restore", "--passphrase-file", passphraseFile(r), b.file}
 		if b.isFull {
+			if planned := h.Shoal(fullbackups.Command(r, "restore", "--dry-run")...); !planned.OK() {
+				return errors.New(planned.String())
+			}
 			command = fullbackups.Command(r, "restore")
 		}
 		outcome := h.Shoal(append(command, "--advertise-addr", h.Addr.String(), fmt.Sprint("--force=", force))...)
