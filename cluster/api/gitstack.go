@@ -220,8 +220,8 @@ type GitFetch struct {
 	Have string
 	// ForBuild is true if the repository is for a build. Errors then give advice for builds instead of naming flags.
 	ForBuild bool `json:",omitempty"`
-	// Branches has patterns for the branches that the response lists.
-	Branches []string `json:",omitempty"`
+	// Branches has patterns for the branches that the response lists, separated by spaces. A slice would make the type incomparable.
+	Branches string `json:",omitempty"`
 	// OwnRepositoryOnly withholds the credentials from submodules, and from a Git LFS server that the commit names.
 	OwnRepositoryOnly bool `json:",omitempty"`
 	// GuardsOthers is Guarded for the servers that the commit names, apart from that of the repository itself.

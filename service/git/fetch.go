@@ -38,7 +38,7 @@ func fetchCommit(ctx context.Context, f api.GitFetch) (api.GitCommit, error) {
 	}
 	defer s.Close()
 	want, hash, err := resolve(s.refs, f.Ref)
-	found := api.GitCommit{Hash: hash.String(), HostKey: s.hostKey, Branches: matchingBranches(s.refs, f.Branches, f.Ref)}
+	found := api.GitCommit{Hash: hash.String(), HostKey: s.hostKey, Branches: matchingBranches(s.refs, strings.Fields(f.Branches), f.Ref)}
 	if err != nil || f.Dir == "" || found.Hash == f.Have {
 		return found, err
 	}

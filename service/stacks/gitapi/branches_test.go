@@ -35,7 +35,7 @@ func (w *world) resolveOtherRefs(f api.GitFetch, found *api.GitCommit) {
 	}
 	found.Branches = map[string]string{}
 	for name, commit := range w.branches {
-		if git.MatchesBranch(f.Branches, name) {
+		if git.MatchesBranch(strings.Fields(f.Branches), name) {
 			found.Branches[name] = commit
 		}
 	}

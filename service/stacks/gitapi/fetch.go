@@ -66,10 +66,10 @@ func (f *follower) downloadChecked(ctx context.Context, g *api.GitStack, from so
 // askRepository sends a request to the git server, and passes on the branches in the response.
 func (f *follower) askRepository(ctx context.Context, g *api.GitStack, request api.GitFetch) (api.GitCommit, error) {
 	if request.Ref == g.Ref {
-		request.Branches = g.PreviewBranches
+		request.Branches = strings.Join(g.PreviewBranches, " ")
 	}
 	found, err := f.Control.Repositories.Fetch(ctx, request)
-	if err == nil && len(request.Branches) > 0 {
+	if err == nil && request.Branches != "" {
 		f.offerBranches(branchList{given: g.Given, commits: found.Branches})
 	}
 	return found, err
