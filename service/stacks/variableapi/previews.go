@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
@@ -17,6 +18,11 @@ import (
 func changeForPreviews(ctx context.Context, c *control.Control, of string, change api.VariableChange) (result api.VariableResult, err error) {
 	if err := mayChange(c, of, change); err != nil {
 		return result, err
+	}
+	if g, ok := c.View().GitStacks.One(store.ByName, of); ok && len(g.PreviewAllow) > 0 {
+		if err := mayChangeGitStack(c, g); err != nil {
+			return result, err
+		}
 	}
 	owner := of + api.AllPreviews
 	err = c.Update(ctx, func(tx *store.Tx) error {
@@ -71,7 +77,8 @@ func ForPreview(ctx context.Context, c *control.Control, request api.StackPrevie
 	}
 	preview, exists := v.StackPreviews.One(store.ByName, stack)
 	exists = exists && !preview.Ending
-	if request.WithData || exists && preview.HasData {
+	inputs.hasData = exists && preview.HasData
+	if inputs.copiesData || inputs.hasData {
 		if err := c.MayReadData(request.Of); err != nil {
 			return endpoint.PreviewValues{}, err
 		}
@@ -80,6 +87,9 @@ func ForPreview(ctx context.Context, c *control.Control, request api.StackPrevie
 		inputs.last, inputs.hasRemains = last, HasRemains(v, stack)
 	}
 	values := inputs.values(c.AuthorIn(stack))
+	if c.Caller().Means == access.Branch {
+		values.Questions = nil // No person could answer, so changeForPreviews checks the authors.
+	}
 	if len(values.Variables) == 0 {
 		return values, nil
 	}
@@ -93,7 +103,8 @@ type previewInputs struct {
 	// last is what the preview's last deployment has read. hasRemains is the result of HasRemains for the preview.
 	last       *api.ComposeSources
 	hasRemains bool
-	copiesData bool
+	// copiesData is set if this deployment copies the original stack's data, and hasData if an earlier one has.
+	copiesData, hasData bool
 }
 
 func (in previewInputs) values(caller api.Author) endpoint.PreviewValues {
@@ -106,15 +117,18 @@ func (in previewInputs) values(caller api.Author) endpoint.PreviewValues {
 		provide(v)
 	}
 	for _, v := range in.original {
-		if _, isSet := api.FindVariable(slices.Concat(in.shared, in.own), v.Name); isSet {
-			continue
-		}
+		_, isOwn := api.FindVariable(in.own, v.Name)
+		_, isShared := api.FindVariable(in.shared, v.Name)
 		earlier, hadValue := api.FindVariable(in.last.Variables, v.Name)
 		switch {
+		case isOwn:
+		case v.Generated && in.copiesData:
+			provide(v)
+		case v.Generated && in.hasData && hadValue:
+			provide(earlier)
+		case isShared:
 		case !v.Generated:
 			out.Withheld = append(out.Withheld, v.Name)
-		case in.copiesData:
-			provide(v)
 		case hadValue:
 			provide(earlier)
 		case in.hasRemains && slices.Contains(slices.Concat(in.last.Uses, in.last.SecretOnly), v.Name):
