@@ -12,6 +12,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/service/git"
 	"shoal/service/rules/specs"
+	"shoal/service/stacks/releaseapi"
 )
 
 // This file decides what the previews of branches need. It does no I/O.
@@ -42,10 +43,10 @@ func previewSpec(original api.GitSpec, branch string) api.GitSpec {
 	spec.Stack = api.PreviewStack(original.Stack, previewName(original.Stack, branch))
 	spec.PreviewOf, spec.Ref, spec.Prune = original.Stack, git.BranchPrefix+branch, true
 	spec.PreviewBranches, spec.WaitForChecks, spec.Set = nil, nil, nil
-	// These variables select the files and profiles. All others are the original stack's own.
-	spec.Env = nil
+	// These variables select the files and profiles. All others, and the env files, may name the original stack's database.
+	spec.Env, spec.EnvFiles = nil, nil
 	for _, variable := range original.Env {
-		if strings.HasPrefix(variable, "COMPOSE_") {
+		if strings.HasPrefix(variable, "COMPOSE_") && !strings.HasPrefix(variable, "COMPOSE_ENV_FILES=") {
 			spec.Env = append(spec.Env, variable)
 		}
 	}
@@ -85,6 +86,9 @@ func planBranches(g *api.GitStack, previews []*api.GitStack, listed map[string]s
 		isPushed := b.Commit != listed[name]
 		if isPushed {
 			b = api.GitBranch{Name: name, Commit: listed[name], SeenAt: now, Stack: previewSpec(g.GitSpec, name).Stack}
+		}
+		if now.Sub(b.SeenAt) >= cmp.Or(g.PreviewTTL, releaseapi.DefaultTTL) {
+			b.Problem = "" // Its preview would have expired by now, so an abandoned branch takes no free place.
 		}
 		plan.branches[i] = b
 		if isPushed || b.Problem != "" || isOutdated[name] {

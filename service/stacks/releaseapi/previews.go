@@ -18,9 +18,11 @@ import (
 	"shoal/service/records/releases"
 )
 
-// These constants are the defaults and limits of preview environments.
+// DefaultTTL is how long a preview environment stays after its last deployment.
+const DefaultTTL = 7 * 24 * time.Hour
+
+// These constants are the limits of preview environments.
 const (
-	defaultTTL   = 7 * 24 * time.Hour
 	maxTTL       = 90 * 24 * time.Hour
 	maxPreviews  = 10 // per parent stack
 	maxVolumes   = 500
@@ -59,7 +61,7 @@ func BeginPreviewWith(
 			if err := mayBecomePreview(v, req.Of, stack); err != nil {
 				return err
 			}
-			old = &api.StackPreview{Meta: api.Meta{ID: api.NewID()}, Stack: stack, Of: req.Of, TTL: defaultTTL}
+			old = &api.StackPreview{Meta: api.Meta{ID: api.NewID()}, Stack: stack, Of: req.Of, TTL: DefaultTTL}
 		case old.Ending:
 			made = *old
 			return nil
