@@ -95,6 +95,7 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 			return err
 		}
 	}
+	warnOfDroppedChecks(ctx, cli, &spec)
 	// The leader sends the credentials during the request, even if the request then fails.
 	warn(cli, git.PlainHTTPWarning(&spec))
 	g, err := cli.Cluster().SetGitStack(ctx, spec)
@@ -129,13 +130,13 @@ func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quie
 		if err != nil || g.Looked < asked.Asked {
 			continue
 		}
-		if g.Last == nil || g.Last.Given < asked.Given {
-			if g.Waiting != nil && g.Problem == "" {
-				if err := checks.observe(&g.GitStack); err != nil {
-					return err
-				}
-				continue
+		if checks.isBlocked(&asked, &g.GitStack) {
+			if err := checks.observe(&g.GitStack); err != nil {
+				return err
 			}
+			continue
+		}
+		if g.Last == nil || g.Last.Given < asked.Given {
 			return fmt.Errorf("repository %s: %s; the managers try again each minute", g.URL, g.Problem)
 		}
 		if !quiet {

@@ -32,6 +32,7 @@ func (f *follower) awaitedChecks(ctx context.Context, g *api.GitStack, from sour
 	if g.Waiting != nil && g.Waiting.Commit == commit {
 		wait.Since = g.Waiting.Since
 	}
+	f.hasToken = from.statusToken != ""
 	limit := &git.RateLimitError{}
 	if now.Before(f.limitedUntil) && f.limitedGiven == g.Given {
 		wait.Problem = limit.Error()

@@ -121,6 +121,8 @@ type follower struct {
 
 	// waiting is the value for api.GitStack.Waiting during a poll.
 	waiting *api.GitWait
+	// hasToken is set if the checks are read with a token. Without one, GitHub allows only 60 requests an hour.
+	hasToken bool
 	// limitedUntil is the end of a rate limit of the server's API. New settings, which limitedGiven counts, may have another token.
 	limitedUntil time.Time
 	limitedGiven uint64
@@ -153,7 +155,7 @@ func (f *follower) run(ctx context.Context) {
 		if g, ok := v.GitStacks.Get(f.id); ok && !f.poll(ctx, g, deployed(v, g, running, f.Control.Now()), running) {
 			// Back off, so that a download that always fails does not run all day.
 			pause = min(max(pause, 10*time.Since(began)), maxPause)
-		} else if expectsChecksSoon(f.waiting, f.Control.Now()) {
+		} else if f.hasToken && expectsChecksSoon(f.waiting, f.Control.Now()) {
 			pause /= eagerPolls
 		}
 		awaited = nil
@@ -182,7 +184,7 @@ func (f *follower) poll(ctx context.Context, g *api.GitStack, have string, runni
 	d, err := f.fetch(ctx, g, have, nil)
 	recheck, recheckProblem := recheckOf(g), ""
 	// A failed poll ends a new call, but not a call that has been waiting for a deployment.
-	if recheck != 0 && d == nil && have != "" && !running && f.waiting == nil && (err == nil || g.PendingRecheck != 0) {
+	if recheck != 0 && d == nil && have != "" && !running && (err == nil || g.PendingRecheck != 0) {
 		var again *repeat
 		if again, recheckProblem = f.recheck(ctx, g, recheck); again != nil {
 			if d, err = f.fetch(ctx, g, "", again); err != nil {

@@ -46,7 +46,10 @@ func checkWorkflow(c *control.Control, s *api.GitSpec) error {
 
 // forgetWorkflow drops what the leader has learned with settings that are being replaced.
 func forgetWorkflow(g *api.GitStack, next *api.GitSpec) {
-	g.Waiting, g.Passed, g.BranchProblem = nil, "", ""
+	g.Waiting, g.BranchProblem = nil, ""
+	if g.URL != next.URL || g.Ref != next.Ref || !slices.Equal(g.WaitForChecks, next.WaitForChecks) {
+		g.Passed = ""
+	}
 	if g.URL != next.URL || len(next.PreviewBranches) == 0 {
 		g.Branches = nil
 	}

@@ -101,9 +101,10 @@ func (w *waiter) result(c *control.Control) (result api.HookResult, ended bool) 
 		return finalResult(result, w.hook.Problem)
 	case g.Looked < w.asked:
 		return result, false
-	case g.Waiting != nil && (g.Waiting.HasFailed() || g.Waiting.Problem != ""):
-		return finalResult(result, g.Waiting.String())
-	case g.Waiting != nil:
+	case g.Waiting != nil && g.Problem == "" && !w.looked: // A commit that is pushed later is not this call's.
+		if g.Waiting.HasFailed() || g.Waiting.Problem != "" {
+			return finalResult(result, g.Waiting.String())
+		}
 		return result, false
 	case g.Problem != "" && !w.looked || g.Last == nil:
 		return finalResult(result, fmt.Sprintf("repository %s: %s", g.URL, g.Problem))
