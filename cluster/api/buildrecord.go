@@ -50,7 +50,7 @@ type BuildRecord struct {
 	// different image since that build.
 	Tag      string
 	Receipts []BuildReceipt
-	// Options is a hash of the build arguments and the target. Releases before 0.6.0 did not record it.
+	// Options is a hash of the Dockerfile, the build arguments and the target. Releases before 0.6.0 did not record it.
 	Options string
 }
 

@@ -137,7 +137,7 @@ func (b *imageBuild) link() {
 		images[name] = base.spec.TaskTemplate.ContainerSpec.Image
 	}
 	b.inputs = b.recipe
-	b.options = api.BuildInputs(api.BuildOptions{Args: b.Args, Target: b.Target}, nil, nil)
+	b.options = api.BuildInputs(api.BuildOptions{Dockerfile: strings.ReplaceAll(b.Dockerfile, "\r\n", "\n"), Args: b.Args, Target: b.Target}, nil, nil)
 	if len(images) > 0 {
 		b.Dockerfile = imagerefs.Replace(b.Dockerfile, b.imageOptions(), images)
 		b.inputs = b.files.Inputs(b.BuildOptions, b.Platforms)
@@ -264,6 +264,9 @@ func (d *imageBuilder) setImages(ctx context.Context, isDryRun bool, build func(
 	}
 	inactive := d.inactiveBuilds()
 	if wanted = d.withOwners(wanted, inactive); len(wanted) == 0 {
+		if d.Options.Build.From != "" {
+			d.warn("--images-from has no effect, because none of these services has a build section")
+		}
 		return nil
 	}
 	if d.Options.Build.Never {

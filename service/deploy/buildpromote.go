@@ -35,7 +35,7 @@ func (d *imageBuilder) promote(ctx context.Context, builds []*imageBuild, isDryR
 				released.Release, from, strings.TrimPrefix(b.spec.Name, d.stack.Name+"_"))
 		case source.Record.Hash() == b.inputs:
 		case source.Record.Options != "" && source.Record.Options != b.options:
-			differences = append(differences, fmt.Sprintf("%s has other build arguments or another target (here: %s)", b.key, b.optionNames()))
+			differences = append(differences, fmt.Sprintf("%s has other build arguments, another target or another Dockerfile (arguments here: %s)", b.key, b.optionNames()))
 		case len(differences) == 0 && (!isSameCode || source.Record.Options == ""):
 			differences = append(differences, b.key+" was built from other files or settings")
 		}
