@@ -25,6 +25,7 @@ var notInConsole = map[string][]string{
 		"PortForward", "CopyFiles", "CreateClientCert", "SaveBackup", "RecordBackup", "SetRole", "SetPolicy", "StackOrigin",
 		"PlanRestore", "PlanClusterRestore", "VerifyBackup",
 		"StageUpgrade", "UpgradeNodes",
+		"PreviewVariables", "ReleasedBuilds", "PromoteImage",
 	},
 	"it repairs or rewires the cluster, and the console may be unreachable meanwhile": {
 		"RestoreBackup", "RestoreCluster", "Reconnect", "MoveToWireGuard", "SetDefaultIPv6", "DisableIPv6",
