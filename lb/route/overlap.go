@@ -26,6 +26,11 @@ func within(host, domain string) bool {
 	return strings.HasPrefix(domain, ".") && strings.HasSuffix(host, domain)
 }
 
+// OnlyBelow reports whether the route matches only domains that begin with a label, or their subdomains.
+func (r *Route) OnlyBelow(label string) bool {
+	return r.keys != nil && !slices.ContainsFunc(r.keys, func(k string) bool { return !strings.HasPrefix(strings.TrimPrefix(k, "."), label+".") })
+}
+
 // AnyHost reports whether the route may match any host, or any host in a whole top-level domain.
 func (r *Route) AnyHost() bool {
 	return r.keys == nil || slices.ContainsFunc(r.keys, func(k string) bool { return strings.LastIndexByte(k, '.') == 0 })

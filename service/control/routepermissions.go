@@ -2,6 +2,7 @@ package control
 
 import (
 	"slices"
+	"strings"
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
@@ -51,6 +52,9 @@ func (p *routePermissions) hosts() error {
 		if p.owns(r.By()) && p.mayRouteTo(r.Service) || r.SendsAllToHTTPS() || !slices.ContainsFunc(own, r.Overlaps) {
 			continue
 		}
+		if p.isLeftToBranch(r, own) {
+			continue
+		}
 		of := r.Service
 		if p.mayRouteTo(of) {
 			of = r.By()
@@ -60,6 +64,18 @@ func (p *routePermissions) hosts() error {
 		}
 	}
 	return nil
+}
+
+// isLeftToBranch reports whether the preview of a branch takes only its own domains from a wildcard route of its original stack.
+func (p *routePermissions) isLeftToBranch(other *route.Route, own []*route.Route) bool {
+	s, ok := p.view.Services.Get(other.By())
+	if !ok || p.caller.Means != access.Branch {
+		return false
+	}
+	original := p.view.Stack(p.caller.ID).PreviewOf
+	name := strings.TrimPrefix(p.caller.ID, api.PreviewStack(original, ""))
+	takesMore := func(r *route.Route) bool { return r.Overlaps(other) && !r.OnlyBelow(name) }
+	return s.Spec.Labels[api.StackLabel] == original && !slices.ContainsFunc(own, takesMore)
 }
 
 // anyHost rejects routes that match every host, because they would receive requests for hosts that other

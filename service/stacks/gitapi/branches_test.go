@@ -196,3 +196,22 @@ func TestBranchGetsOnlyWhatTheOwnerAllows(t *testing.T) {
 		}
 	})
 }
+
+func TestBranchGetsOnlyItsOwnDomains(t *testing.T) {
+	inWorldWithBranches(t, func(t *testing.T, w *world) {
+		w.Create(controltest.Spec("shop_web", controltest.InStack("shop", api.HTTPLabel, "shop.test, *.shop.test")))
+		w.Create(controltest.Spec("blog_web", controltest.InStack("blog", api.HTTPLabel, "*.blog.test")))
+		w.pushBranch("feature/a", "f1")
+		g, _ := w.View().GitStacks.One(store.ByName, w.status().Branches[0].Stack)
+		branch, err := w.For(g.Requester)
+		if err != nil {
+			t.Fatal(err)
+		}
+		id, name := w.Create(controltest.Spec(g.Stack+"_web", controltest.InStack(g.Stack))).ID, strings.TrimPrefix(g.Stack, "shop--")
+		for domain, want := range map[string]bool{name + ".shop.test": true, "shop.test/a": false, "www.shop.test": false, name + ".blog.test": false} {
+			if err := w.ChangeAs(branch, id, controltest.InStack(g.Stack, api.HTTPLabel, domain)); (err == nil) != want {
+				t.Errorf("%s: got %v, want allowed: %t", domain, err, want)
+			}
+		}
+	})
+}
