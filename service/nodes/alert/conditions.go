@@ -99,6 +99,9 @@ func conditions(f facts) (all []condition) {
 		}
 	}
 	for stack := range f.view.Deployments.Keys(store.ByStack) {
+		if g, ok := f.view.GitStacks.One(store.ByName, stack); ok && g.PreviewOf != "" {
+			continue // The commit status tells the author of the branch.
+		}
 		all = append(all, deploymentConditions(deployments.Last(f.view, stack))...)
 		all = append(all, f.watchConditions(deployments.Last(f.view, stack))...)
 	}
