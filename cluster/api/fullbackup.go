@@ -97,7 +97,7 @@ type FullBackupRun struct {
 	Request   FullBackupRequest
 	Since     time.Time
 	Scheduled bool `json:",omitempty"`
-	// HasExplicitKeep is true if the user has given a retention for this run. On a full target, it has no exceptions.
+	// HasExplicitKeep is true if the user has lowered the retention for this run. On a full target, it has no exceptions.
 	HasExplicitKeep bool `json:",omitempty"`
 }
 

@@ -73,7 +73,7 @@ var unguardedWriters = map[string]string{
 	"service/nodes/maintenance.AfterRecovery": leaderJob,
 
 	"service/policy/admission.CollectVerdicts": leaderJob,
-	"service/policy/admission.reportOnBuild": "stores only what the scanner of a policy has answered",
+	"service/policy/admission.reportOnBuild":   "stores only what the scanner of a policy has answered",
 
 	"service/rollout/serviceapi.CheckTogether":    "the store exists only for the check",
 	"service/rollout/serviceapi.abortCanary":      leaderJob,

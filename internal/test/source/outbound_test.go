@@ -23,6 +23,8 @@ var connectingFiles = map[string]string{
 	"cli/command/clienttls.go":            clientOnly,
 	"internal/console/page.go":            clusterAddress,
 	"cli/command/failover.go":             clientOnly,
+	"cli/command/idledaemon.go":           clientOnly,
+	"cli/multiplex/client.go":             clientOnly,
 	"cli/dialstdio.go":                    clientOnly,
 	"cli/login/pin.go":                    clientOnly,
 	"internal/idprovider/provider.go":     adminAddress,

@@ -58,6 +58,7 @@ var foreignPhrases = []string{
 	"HTTP response to HTTPS client", "no application protocol", "executable file not found", // Go
 	"address already in use", "no space left on device", "no such file or directory", "permission denied", // the kernel
 	"authentication required", "authorization token has expired", "manifest unknown", "no basic auth", // registries
+	"rate limit",              // GitHub
 	"host key", "is required", // SSH and sudo
 	" has no ", "unknown name ", // the library for the expressions of policies
 }
