@@ -108,7 +108,9 @@ func haWarnings(survey *volumes.Survey, u *volumes.Use, reader *api.Service) (ou
 	for _, member := range g {
 		var unfenced []string
 		for _, s := range member.Writers {
-			if !api.NeedsLease(&s.Spec) {
+			// A stack file labels the volume for all its services, which a deployment updates one after the other.
+			getsLabel := api.IsHA(member.Labels) && isOfSameStack(s, reader) && api.NeedsLease(&reader.Spec)
+			if !api.NeedsLease(&s.Spec) && !getsLabel {
 				unfenced = append(unfenced, serviceName(s, reader))
 			}
 		}
@@ -120,6 +122,11 @@ func haWarnings(survey *volumes.Survey, u *volumes.Use, reader *api.Service) (ou
 		}
 	}
 	return out
+}
+
+func isOfSameStack(s, reader *api.Service) bool {
+	stack := s.Spec.Labels[api.StackLabel]
+	return reader != nil && stack != "" && stack == reader.Spec.Labels[api.StackLabel]
 }
 
 func countManagers(v *store.View) (count int) {
