@@ -56,6 +56,7 @@ func (p *stackPlan) makeCopy(as string, allow []string) error {
 	p.isolation = &api.StackIsolation{Allowed: isolation.Union(allowed, nil)}
 	// The sources name the original's folder and volumes.
 	p.stack, p.sources, p.variables = as, nil, api.WithoutGitFlags(p.variables)
+	p.previewVariables = nil // The previews belong to the original.
 	return nil
 }
 

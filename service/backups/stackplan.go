@@ -29,6 +29,8 @@ type stackPlan struct {
 	variables []api.Variable
 	sources   *api.ComposeSources
 	notes     []string
+	// previewVariables are the variables for all previews of the stack.
+	previewVariables []api.Variable
 	// isolation is nil unless the stack is a copy.
 	isolation *api.StackIsolation
 	// skipped describes the services that a verification leaves out.
@@ -77,6 +79,7 @@ func planStack(saved *store.View, b Backup, r api.RestoreRequest, isVerification
 	}
 	p := &stackPlan{stack: r.Stack, variables: saved.VariablesOf(r.Stack), sources: state.Sources}
 	p.isolation = releases.IsolationOf(saved, r.Stack)
+	p.previewVariables = saved.VariablesOf(r.Stack + api.AllPreviews)
 	p.addServices(state.Services)
 	for _, f := range slices.Concat(state.Files, state.Older) {
 		stored, _ := saved.Files(f.Kind).Get(f.ID)

@@ -109,6 +109,11 @@ func (s *stackSource) Commit(ctx context.Context) error {
 			return err
 		}
 	}
+	if len(p.previewVariables) > 0 {
+		if err := variableapi.Restore(ctx, s.Control, p.stack+api.AllPreviews, p.previewVariables, nil); err != nil {
+			return err
+		}
+	}
 	return variableapi.Restore(ctx, s.Control, p.stack, p.variables, p.sources)
 }
 
