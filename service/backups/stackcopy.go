@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"path"
@@ -225,7 +226,7 @@ func (c copier) copyMount(original string, m *mount.Mount) {
 	switch d := options.DriverConfig; {
 	case m.Type == mount.TypeBind:
 		hostPath = path.Clean(m.Source)
-	case m.Type != mount.TypeVolume || m.Source == "":
+	case m.Type != mount.TypeVolume, m.Source == "" && d == nil:
 		return
 	case d != nil:
 		hostPath = api.VolumeHostPath(d.Name, d.Options)
@@ -248,10 +249,12 @@ func (c copier) copyMount(original string, m *mount.Mount) {
 		return
 	default:
 		if d := options.DriverConfig; d != nil && d.Options["type"] != "tmpfs" && api.DriverKeepsData(d.Name, d.Options) {
-			c.note("service %s gets an empty volume for %s, because its driver would write to the original", service, m.Source)
+			c.note("service %s gets an empty volume for %s, because its driver would write to the original", service, cmp.Or(m.Source, m.Target))
 			options.DriverConfig = nil
 		}
-		m.Source = c.rename(serviceNamePlaceholder().ReplaceAllLiteralString(m.Source, original))
+		if m.Source != "" {
+			m.Source = c.rename(serviceNamePlaceholder().ReplaceAllLiteralString(m.Source, original))
+		}
 	}
 	options.Labels = c.volumeLabels(options.Labels)
 	m.VolumeOptions = &options
