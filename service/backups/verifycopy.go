@@ -29,6 +29,11 @@ func (p *stackPlan) makeVerificationCopy(as string) error {
 		}
 		return ""
 	})
+	for _, s := range p.services {
+		if (&api.Service{Spec: s.Spec}).Settings().Stopped && !api.Job(s.Spec.Mode) {
+			p.skipped = append(p.skipped, fmt.Sprintf("service %s was not started, because it is stopped in the backup", s.Name))
+		}
+	}
 	notes := p.notes
 	if err := p.makeCopy(as, nil); err != nil {
 		return err
