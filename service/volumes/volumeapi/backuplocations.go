@@ -170,10 +170,17 @@ func holderOf(all []listing, id string) (nodeID string, found api.VolumeSnapshot
 	return nodeID, found
 }
 
+// hasSeveralHistories is the error for a volume that has backups, of which none counts as the latest.
+const hasSeveralHistories = `several clusters have saved backups of volume %s, so the latest one may not have the real data: ` +
+	`see "shoal volume backups %[1]s", and choose a backup with --backup`
+
 // notListed returns the error for a backup that was not found on any node.
 func notListed(survey *volumes.Survey, all []listing, locations []api.BackupLocation, name, id string) error {
 	if err := listingError(survey, all, locations); err != nil {
 		return err
+	}
+	if id == "" && slices.ContainsFunc(all, func(l listing) bool { return len(l.snapshots) > 0 }) {
+		return refuse(hasSeveralHistories, name)
 	}
 	reasons := []string{fmt.Sprintf("no such backup: %s has none with ID %q", name, cmp.Or(id, "latest"))}
 	for _, l := range all {

@@ -79,6 +79,9 @@ func (r *restorePlanner) requireBackup(ctx context.Context, found api.VolumeSnap
 		return found, refuse("%v", listed.err)
 	}
 	if _, found = holderOf([]listing{listed}, own.snapshotID()); found.ID == "" {
+		if own.snapshotID() == "" && len(listed.snapshots) > 0 {
+			return found, refuse(hasSeveralHistories, own.Source)
+		}
 		return found, refuse(`volume %s has no backup %q at %s: see "shoal volume backups %[1]s"`,
 			own.Source, cmp.Or(own.Snapshot, latestBackup), own.Plan.Target.URL)
 	}
