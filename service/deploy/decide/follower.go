@@ -42,6 +42,8 @@ type Follower struct {
 	// isRestored is set by FollowRestore. firstFailed is when such a service would otherwise have failed.
 	isRestored  bool
 	firstFailed time.Time
+	// restoredAt is the time of the first observation of a restored service.
+	restoredAt time.Time
 }
 
 // NewFollower returns the follower of a service that a deployment has just written, or has found unchanged.
@@ -61,6 +63,7 @@ func (f *Follower) Observe(o health.Observation, now time.Time) {
 	f.hasReadyTask = slices.ContainsFunc(o.Tasks, func(t swarm.Task) bool { return o.Task(t).Serves() })
 	f.Rollout.Observe(f.withoutUnplaced(o), now)
 	f.excuseRestored(o, now)
+	f.limitRestored(now)
 	u := o.Update()
 	f.Update = u
 	f.LastRollout = o.Rollouts.Current().ID

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -14,6 +15,10 @@ import (
 // restoreGrace is how long a restored service may keep failing. A database may have to recover its data first, and its
 // clients need not declare that they depend on it.
 const restoreGrace = 2 * time.Minute
+
+// restoreTimeout is how long a restored service may take to start. Its dependents, other deployments and further
+// verifications all wait for it.
+const restoreTimeout = 20 * time.Minute
 
 // FollowRestore makes the follower accept what is normal after the restore of a backup: failures for a while, and replicas
 // without a node in a cluster that has become smaller.
@@ -34,5 +39,19 @@ func (f *Follower) excuseRestored(o health.Observation, now time.Time) {
 	isRestarted := f.Failure != nil && now.Sub(f.Failure.Status.Timestamp).Abs() < stableAfter
 	if (isTrying || isRestarted) && now.Sub(f.firstFailed) < restoreGrace {
 		f.Result, f.Why = health.Pending, ""
+	}
+}
+
+// limitRestored fails a restored service that has no result after restoreTimeout. Its tasks keep running.
+func (f *Follower) limitRestored(now time.Time) {
+	if !f.isRestored || f.Done() {
+		return
+	}
+	if f.restoredAt.IsZero() {
+		f.restoredAt = now
+	}
+	if now.Sub(f.restoredAt) >= restoreTimeout {
+		f.Result = health.Failed
+		f.Why = "not ready after " + restoreTimeout.String() + healthWait(cmp.Or(f.Blocked, f.Checking), now)
 	}
 }
