@@ -175,7 +175,7 @@ func setBuilt(spec *swarm.ServiceSpec, image, record string, platforms []swarm.P
 func (b *imageBuild) keep(receipts []api.BuildReceipt) {
 	inputs := b.inputs
 	if record := api.BuildRecordOf(b.had.Labels); record.Hash() == inputs {
-		inputs = record.Inputs // The recorded inputs include the suffix that marks a build without the cache.
+		inputs = record.Inputs     // The recorded inputs include the suffix that marks a build without the cache.
 		b.options = record.Options // The label of an earlier release stays as it is.
 	}
 	b.use(b.had.Labels[compose.LabelImage], inputs, receipts)

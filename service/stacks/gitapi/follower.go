@@ -115,8 +115,8 @@ type follower struct {
 	told uint64
 	// lost is the list of images that no node has anymore, as of the last time that this poller was woken
 	// because of such images.
-	lost    []api.LostImage
-	fetches chan struct{}
+	lost     []api.LostImage
+	fetches  chan struct{}
 	branches chan branchList
 
 	// waiting is the value for api.GitStack.Waiting during a poll.
