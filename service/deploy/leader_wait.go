@@ -140,7 +140,7 @@ func (w *waiter) applyReady(ctx context.Context) error {
 		f := decide.NewFollower(step.Service, done.id, change)
 		f.UnplacedBefore = w.start.Unplaced[done.id]
 		if w.backup != nil {
-			f.FollowRestore()
+			f.FollowRestore(w.migrations)
 		}
 		w.Followers = append(w.Followers, f)
 	}

@@ -44,6 +44,9 @@ type Follower struct {
 	firstFailed time.Time
 	// restoredAt is the time of the first observation of a restored service.
 	restoredAt time.Time
+	// isBackgroundJob is set for a restored job whose completion no service waits for. It has run since runningSince.
+	isBackgroundJob bool
+	runningSince    time.Time
 }
 
 // NewFollower returns the follower of a service that a deployment has just written, or has found unchanged.
@@ -63,6 +66,7 @@ func (f *Follower) Observe(o health.Observation, now time.Time) {
 	f.hasReadyTask = slices.ContainsFunc(o.Tasks, func(t swarm.Task) bool { return o.Task(t).Serves() })
 	f.Rollout.Observe(f.withoutUnplaced(o), now)
 	f.excuseRestored(o, now)
+	f.acceptBackgroundJob(o, now)
 	f.limitRestored(now)
 	u := o.Update()
 	f.Update = u

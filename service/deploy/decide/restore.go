@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/service/compose"
 	"shoal/service/health"
 )
 
@@ -21,9 +22,11 @@ const restoreGrace = 2 * time.Minute
 const restoreTimeout = 20 * time.Minute
 
 // FollowRestore makes the follower accept what is normal after the restore of a backup: failures for a while, and replicas
-// without a node in a cluster that has become smaller.
-func (f *Follower) FollowRestore() {
+// without a node in a cluster that has become smaller. migrations is the result of Migrations.
+func (f *Follower) FollowRestore(migrations []compose.Dependency) {
 	f.isRestored = true
+	isAwaited := slices.Contains(migrations, compose.Dependency{Key: f.Service.Key, Condition: compose.Completed})
+	f.isBackgroundJob = api.Job(f.Service.Spec.Mode) && !isAwaited
 	f.UnplacedBefore = math.MaxInt
 }
 
@@ -39,6 +42,18 @@ func (f *Follower) excuseRestored(o health.Observation, now time.Time) {
 	isRestarted := f.Failure != nil && now.Sub(f.Failure.Status.Timestamp).Abs() < stableAfter
 	if (isTrying || isRestarted) && now.Sub(f.firstFailed) < restoreGrace {
 		f.Result, f.Why = health.Pending, ""
+	}
+}
+
+// acceptBackgroundJob ends the wait for a restored job once it runs steadily, because its work may take hours.
+func (f *Follower) acceptBackgroundJob(o health.Observation, now time.Time) {
+	if !f.isBackgroundJob || f.Done() {
+		return
+	}
+	isRunning := slices.ContainsFunc(o.Tasks, func(t swarm.Task) bool { return t.Status.State == swarm.TaskStateRunning })
+	f.runningSince = health.Since(f.runningSince, isRunning, now)
+	if isRunning && now.Sub(f.runningSince) >= stableAfter {
+		f.Result = health.Succeeded
 	}
 }
 
