@@ -241,7 +241,7 @@ func (d Deployer) executionOf(job Job) (*execution, error) {
 // stackOf returns the stack of a request. The request comes from a client, so it checks what the planner relies on.
 func stackOf(name string, request *api.DeploymentRequest) (*compose.Stack, error) {
 	stack := &compose.Stack{}
-	if len(request.Stack) > 0 {
+	if len(request.Stack) > 0 && request.Backup == "" { // A restore reads its stack from the backup.
 		if err := json.Unmarshal(request.Stack, stack); err != nil {
 			return nil, fmt.Errorf("invalid stack in the deployment: %w", err)
 		}
