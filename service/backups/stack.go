@@ -185,6 +185,20 @@ func (r *restorer) freeSpace(ctx context.Context, p *stackPlan, nodeID string) (
 	return answer.Free, answer.Free > 0
 }
 
+// checkFiles returns an error if the cluster would refuse to replace a secret or config.
+func (r *restorer) checkFiles(p *stackPlan) error {
+	for _, f := range p.files {
+		had, exists := r.View().Files(f.kind).One(store.ByName, f.spec.Name)
+		if !exists || !p.owns(f.spec.Labels) {
+			continue
+		}
+		if _, err := secrets.WouldReplace(r.Control, f.kind, had.ID, f.spec); err != nil {
+			return fmt.Errorf("%s %s cannot be restored: %w", f.kind, f.spec.Name, err)
+		}
+	}
+	return nil
+}
+
 // writeFiles stores the secrets and configs. Those from outside the stack keep their present data.
 func (r *restorer) writeFiles(ctx context.Context, p *stackPlan) error {
 	for _, f := range p.files {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
@@ -74,6 +75,9 @@ func (s *stackSource) Prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkFiles(s.plan); err != nil {
+		return err
+	}
 	if err := s.download(ctx, s.plan); err != nil {
 		return err
 	}
@@ -90,24 +94,12 @@ func (s *stackSource) Commit(ctx context.Context) error {
 		return err
 	}
 	p := s.plan
+	// The data comes first: if it is refused, the present services start again, and need their present secrets.
+	if err := s.commitData(ctx); err != nil {
+		return err
+	}
 	if err := s.writeFiles(ctx, p); err != nil {
 		return err
-	}
-	// Real data is never without its isolation: that begins before the data arrives, and ends after it has gone.
-	putIsolation := func(tx *store.Tx) error { return releases.PutIsolation(tx, p.stack, p.isolation) }
-	if p.isolation != nil {
-		if err := s.Update(ctx, putIsolation); err != nil {
-			return err
-		}
-	}
-	restoration, _ := s.placeData(p)
-	if err := restoration.Commit(ctx, s.Control); err != nil {
-		return err
-	}
-	if p.isolation == nil {
-		if err := s.Update(ctx, putIsolation); err != nil {
-			return err
-		}
 	}
 	if len(p.previewVariables) > 0 {
 		if err := variableapi.Restore(ctx, s.Control, p.stack+api.AllPreviews, p.previewVariables, nil); err != nil {
@@ -115,6 +107,32 @@ func (s *stackSource) Commit(ctx context.Context) error {
 		}
 	}
 	return variableapi.Restore(ctx, s.Control, p.stack, p.variables, p.sources)
+}
+
+// commitData replaces the data and the isolation. Real data is never without its isolation: that begins before the data
+// arrives, and ends after it has gone.
+func (s *stackSource) commitData(ctx context.Context) error {
+	p := s.plan
+	putIsolation := func(to *api.StackIsolation) error {
+		return s.Update(ctx, func(tx *store.Tx) error { return releases.PutIsolation(tx, p.stack, to) })
+	}
+	restoration, _ := s.placeData(p)
+	if p.isolation == nil {
+		if err := restoration.Commit(ctx, s.Control); err != nil {
+			return err
+		}
+		return putIsolation(nil)
+	}
+	before := releases.StoredIsolation(s.View(), p.stack)
+	if err := putIsolation(p.isolation); err != nil {
+		return err
+	}
+	err := restoration.Commit(ctx, s.Control)
+	isInterrupted := ctx.Err() != nil || errdefs.IsUnavailable(err) // The commit may still take effect.
+	if err != nil && !isInterrupted && !restoration.IsCommitted(s.View()) {
+		return errors.Join(err, putIsolation(before))
+	}
+	return err
 }
 
 func (s *stackSource) Cancel(ctx context.Context) error {
