@@ -208,6 +208,9 @@ func resultOf(v *store.View, restore *api.Restore) api.StackVerification {
 		result.Result = api.VerifyPassed
 	case len(status.Problems) == 0:
 		result.Result = api.VerifyPartial
+		if hasStartedService(v, status.Stack) {
+			result.PassedAt = result.At
+		}
 	case len(failure.Services) == 0 || slices.ContainsFunc(failure.Services, hasNoContainer):
 		result.Result = api.VerifyFailed
 	case failure.Result == api.ReleaseUnplaceable:
@@ -216,6 +219,18 @@ func resultOf(v *store.View, restore *api.Restore) api.StackVerification {
 		result.Result = api.VerifyUnhealthy
 	}
 	return result
+}
+
+// hasStartedService reports whether a task of a stack runs or has completed.
+func hasStartedService(v *store.View, stack string) bool {
+	for s := range v.Services.By(store.ByStack, stack) {
+		for t := range v.Tasks.By(store.ByService, s.ID) {
+			if t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateComplete {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // maxResultLines limits each list in the result of a stack, because one object has the results of all stacks.
@@ -235,8 +250,8 @@ func record(state *api.Verification, result api.StackVerification, copyName stri
 	if !exists {
 		all = slices.Insert(all, i, api.StackVerification{})
 	}
-	result.PassedAt = all[i].PassedAt
-	if result.Result.HasPassed() {
+	result.PassedAt = cmp.Or(result.PassedAt, all[i].PassedAt) // resultOf decides whether a partial result counts.
+	if result.Result == api.VerifyPassed {
 		result.PassedAt = result.At
 	}
 	all[i] = result

@@ -49,6 +49,18 @@ func TestVerificationStartsNothingThatCouldBypassTheIsolation(t *testing.T) {
 	}
 }
 
+func TestVerificationThatStartsNoServiceIsNoProof(t *testing.T) {
+	restore := &api.Restore{
+		Verification: &api.StackVerification{Stack: "shop", Skipped: []string{"service shop_db was not started"}},
+		Status:       api.RestoreStatus{Stack: "verify-1", EndedAt: time.Unix(1000, 0)},
+	}
+	state := &api.Verification{}
+	record(state, resultOf(controltest.New(t).View(), restore), "verify-1")
+	if got := state.Results.Stacks[0]; got.Result != api.VerifyPartial || !got.PassedAt.IsZero() {
+		t.Errorf("the result is %q, last passed at %s", got.Result, got.PassedAt)
+	}
+}
+
 func TestFailedVerificationKeepsTheTimeOfTheLastProof(t *testing.T) {
 	first, second := time.Unix(1000, 0), time.Unix(2000, 0)
 	state := &api.Verification{}
