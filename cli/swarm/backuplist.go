@@ -109,9 +109,12 @@ func summarizeVerification(v *api.VerificationStatus) string {
 		return "never"
 	}
 	text := format.Ago(v.StartedAt)
-	if v.InProgress {
+	switch {
+	case v.InProgress:
 		text = "in progress"
-	} else if v.Error != "" || len(v.Failures()) > 0 {
+	case v.Error == health.VerificationCanceled && len(v.Failures()) == 0:
+		text = "canceled"
+	case v.Error != "" || len(v.Failures()) > 0:
 		text = "failed"
 	}
 	if v.Every > 0 {
@@ -132,7 +135,7 @@ func listVerifiedStacks(cli *command.CLI, all []api.FullBackupStatus) error {
 			continue
 		}
 		if s.Verification.Error != "" {
-			cli.Warnf("the last verification of %s has failed: %s", s.Target, s.Verification.Error)
+			cli.Warnf("the last verification of %s did not finish: %s", s.Target, s.Verification.Error)
 		}
 		for _, v := range s.Verification.Stacks {
 			table.Rows = append(table.Rows, verifiedStackRow(s.Target, v))
