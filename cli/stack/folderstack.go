@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/filters"
 
@@ -66,7 +67,14 @@ func stackOfFolder(ctx context.Context, cli *command.CLI, changes bool) (string,
 			own = append(own, name)
 		}
 	}
-	return claim.chooseStack(all, own, changes)
+	stack, err := claim.chooseStack(all, own, changes)
+	if err != nil || !changes {
+		return stack, err
+	}
+	if other := claim.otherUnfinished(stack, time.Now()); other != "" {
+		return "", fmt.Errorf("a deployment of this folder as %s is running or has failed: name the stack, such as %[1]s or %[2]s", other, stack)
+	}
+	return stack, nil
 }
 
 // chooseStack chooses among the project's own stacks. all has the stacks of all projects.

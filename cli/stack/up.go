@@ -152,6 +152,10 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	}
 	project := files.input.Discovery
 	claim := claimOf(project, in)
+	unmark := func() {}
+	if !in.Bool("dry-run") && !hooks.OneOff && !hooks.DeploysNothing {
+		unmark = claim.markUnfinished()
+	}
 	result := cmp.Or(hooks.outcome, &outcome{})
 	result.Stack = claim.stack
 	files.input.Selection = selectionOf(in)
@@ -231,6 +235,9 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	out.isOnNode = func() bool { return options.Preview == nil && cli.LocalNode(ctx) != "" }
 	if err := out.finish(ctx, out.deployer().Deploy(ctx, stack, options)); err != nil {
 		return err
+	}
+	if ctx.Err() == nil {
+		unmark()
 	}
 	prepared.deployed(cli, in, stack)
 	if out.quiet || hooks.NoEndpoints || ctx.Err() != nil {
