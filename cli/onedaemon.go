@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -29,7 +30,7 @@ func chooseDaemon(ctx context.Context, cli *command.CLI, name string, in command
 	case name == "backup restore" && !in.Changed("stack"):
 		// Only a full backup can replace an empty cluster. A backup file needs a daemon that is in no cluster.
 		cli.PreferIdleDaemon(ctx, func(ctx context.Context, cluster *command.CLI) bool {
-			return !slices.ContainsFunc(in.Args, swarmcli.IsBackupFile) && awaitsRestore(ctx, cluster)
+			return !slices.ContainsFunc(in.Args, swarmcli.IsBackupFile) && awaitsRestore(ctx, cluster, in.Bool("dry-run"))
 		})
 		cli.StayAtHost()
 		cli.ExpectNewManagers()
@@ -63,16 +64,18 @@ func answers(ctx context.Context, cli *command.CLI) bool {
 	return err == nil
 }
 
-// awaitsRestore reports whether a cluster is empty, or has got a restore before. The daemon makes the exact check.
-func awaitsRestore(ctx context.Context, cli *command.CLI) bool {
+// awaitsRestore reports whether a cluster is empty, or has recently got a restore. The daemon makes the exact check.
+func awaitsRestore(ctx context.Context, cli *command.CLI, isDryRun bool) bool {
 	l := cli.Login()
 	if l == nil {
 		return false
 	}
 	services, err := client.GetDocker[[]swarm.Service](ctx, cli.Cluster(), "/services")
 	if err == nil && len(services) == 0 {
-		_ = l.MarkRestored() // The home directory of a CI job may be read-only.
+		if !isDryRun {
+			_ = l.BeginRestore(time.Now()) // The home directory of a CI job may be read-only.
+		}
 		return true
 	}
-	return l.WasRestored()
+	return l.HasRecentRestore(time.Now())
 }

@@ -108,6 +108,9 @@ func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInClu
 		return err
 	}
 	result.set(status)
+	if l := cli.Login(); l != nil && r.Stack == "" && len(status.Problems) == 0 {
+		_ = l.FinishRestore(time.Now()) // After a failure, the record only expires later.
+	}
 	return showRestore(ctx, cli, r, status)
 }
 
