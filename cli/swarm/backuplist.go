@@ -112,8 +112,8 @@ func summarizeVerification(v *api.VerificationStatus) string {
 	switch {
 	case v.InProgress:
 		text = "in progress"
-	case v.Error == health.VerificationCanceled && len(v.Failures()) == 0:
-		text = "canceled"
+	case v.Error != "" && v.Every == 0 && len(v.Failures()) == 0:
+		text = "not finished" // A cancellation also removes the schedule.
 	case v.Error != "" || len(v.Failures()) > 0:
 		text = "failed"
 	}

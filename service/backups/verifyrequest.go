@@ -14,7 +14,6 @@ import (
 	"shoal/cluster/lib/backuprules"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/health"
 )
 
 // Verify starts the verification of the newest backup at a target, or stops the target's verifications. A repeated request
@@ -154,7 +153,7 @@ func stopVerifications(ctx context.Context, c *control.Control, url string) erro
 			err = errors.Join(err, putVerification(tx, t, func(state *api.Verification) {
 				state.Plan = nil
 				if state.Run != nil {
-					state.Results.Error = health.VerificationCanceled // The run ends once its copy is removed.
+					state.Results.Error = "it was canceled" // The run ends once its copy is removed.
 				}
 			}))
 		}
