@@ -295,7 +295,7 @@ func TestRights(t *testing.T) {
 		if r.Method == "" && r.Who.Rule != endpoint.Engine || r.Method == "HEAD" {
 			continue // there is no endpoint to test for this route
 		}
-		fmt.Fprintf(&out, "%-46s", r.Method+" "+r.Pattern)
+		fmt.Fprintf(&out, "%-45s ", r.Method+" "+r.Pattern)
 		for _, token := range tokens {
 			var lets []string
 			for _, stack := range []string{"shop", "blog"} {
