@@ -25,7 +25,7 @@ var notInConsole = map[string][]string{
 		"PortForward", "CopyFiles", "CreateClientCert", "SaveBackup", "RecordBackup", "SetRole", "SetPolicy", "StackOrigin",
 		"PlanRestore", "PlanClusterRestore", "VerifyBackup",
 		"StageUpgrade", "UpgradeNodes",
-		"PreviewVariables", "ReleasedBuilds", "PromoteImage",
+		"PreviewVariables",
 	},
 	"it repairs or rewires the cluster, and the console may be unreachable meanwhile": {
 		"RestoreBackup", "RestoreCluster", "Reconnect", "MoveToWireGuard", "SetDefaultIPv6", "DisableIPv6",
@@ -33,7 +33,7 @@ var notInConsole = map[string][]string{
 	"it attaches the user's terminal to a new container; the console has a shell and logs for existing tasks": {
 		"CheckRunCommand", "RunCommand", "TaskOutput", "Debug",
 	},
-	"the console shows the same data from another source": {"LoginOffer", "Quota", "Policy", "Network", "RebalanceStatus"},
+	"the console shows the same data from another source": {"LoginOffer", "Quota", "Policy", "Network", "RebalanceStatus", "AllTrash"},
 }
 
 // TestEveryOperationIsReachable fails for an endpoint that is neither used by the console nor listed in notInConsole.

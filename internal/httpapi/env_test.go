@@ -287,7 +287,7 @@ func TestEnvRights(t *testing.T) {
 	u.run("shop", ci+"env set --stack blog A=1", 1, "may not")
 	u.run("shop", "audit", 0, "use", "MODE", "!stored-")
 
-	u.run("shop", ci+"up --pull never --preview pr-1", 0, "!shoal env")
+	u.run("shop", ci+"up --pull never --preview pr-1", 0, "!Using variables", "Previews do not get MODE")
 	u.hasSecret("shop--pr-1_db", "first-password")
 	u.hasEnv("shop--pr-1_web", "MODE=slow", "URL=db://first-host/shop")
 

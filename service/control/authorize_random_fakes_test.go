@@ -14,6 +14,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/outbound"
 	"shoal/internal/test/controltest"
+	"shoal/service/control"
 )
 
 // loopback is an address that only the stack-limited caller in TestNoWayAround specifies. No real connection
