@@ -327,3 +327,11 @@ func TestUpNamesManualChanges(t *testing.T) {
 	u.write("shop/compose.yaml", strings.Replace(file, "A: file", "A: next", 1))
 	u.run("shop", "up --pull never --dry-run", 0, "environment.A", "!by hand")
 }
+
+func TestDryRunOfRollbackHidesVariables(t *testing.T) {
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": "services: {web: {image: 'app:1', " + idle + ", environment: [PASSWORD]}}"})
+	u.run("shop", "env set PASSWORD=earlier-password", 0)
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "env set PASSWORD=current-password", 0)
+	u.run("shop", "stack rollback --dry-run", 0, "environment.PASSWORD", "!earlier-password", "!current-password")
+}

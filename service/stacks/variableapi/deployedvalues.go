@@ -1,10 +1,13 @@
 package variableapi
 
 import (
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/access"
 	"shoal/cluster/endpoint"
 	"shoal/service/compose"
 	"shoal/service/control"
+	"shoal/service/records/releases"
 )
 
 // DeployedValues returns the values in a stack's specs that a dry run must hide. It reveals nothing that the specs do not.
@@ -13,5 +16,17 @@ func DeployedValues(c *control.Control, stack string) (endpoint.PrivateValues, e
 		return endpoint.PrivateValues{}, err
 	}
 	v := c.View()
-	return endpoint.PrivateValues{Values: compose.PrivateValuesIn(runningSpecs(v, stack), keptSources(v, stack))}, nil
+	values := compose.PrivateValuesIn(runningSpecs(v, stack), keptSources(v, stack))
+	for _, r := range releases.Of(v, stack) { // The dry run of a rollback shows the specs of a release.
+		state, err := releases.StateOf(v, r)
+		if err != nil || state.Sources == nil {
+			continue // No rollback can return to a release without a state.
+		}
+		var specs []swarm.ServiceSpec
+		for _, s := range state.Services {
+			specs = append(specs, s.Spec)
+		}
+		values = append(values, compose.PrivateValuesIn(specs, state.Sources)...)
+	}
+	return endpoint.PrivateValues{Values: values}, nil
 }
