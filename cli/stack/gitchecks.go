@@ -33,6 +33,8 @@ func (w *checkWaiter) observe(g *api.GitStack) error {
 	const outlook = "\nThis commit was not deployed. The managers deploy the newest commit as soon as its checks have succeeded."
 	text := g.Waiting.String()
 	switch {
+	case g.Problem != "":
+		return fmt.Errorf("repository %s: %s; the managers try again each minute", g.URL, g.Problem)
 	case g.Waiting.HasFailed() || g.Waiting.Problem != "":
 		return command.ExitError{Code: command.ExitFailed, Msg: text + outlook}
 	case time.Since(w.began) > g.ConvergeWithin():

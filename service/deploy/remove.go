@@ -140,9 +140,14 @@ func (d *deployment) stackObjects(ctx context.Context) (objects []Object, err er
 func (d *deployment) unfollow(ctx context.Context) (bool, error) {
 	// Check before deleting, so that a user who is only allowed to remove services can still remove a stack
 	// that is not deployed from git.
-	_, err := d.cluster.GitStack(ctx, d.stack.Name)
+	g, err := d.cluster.GitStack(ctx, d.stack.Name)
 	if err == nil {
 		err = d.cluster.RemoveGitStack(ctx, d.stack.Name)
+	}
+	for _, b := range g.Branches {
+		if err == nil && b.Problem == "" {
+			d.warn(fmt.Sprintf(`the preview of branch %s stays until it expires: to remove it now, run "shoal stack rm %s"`, b.Name, b.Stack))
+		}
 	}
 	if errdefs.IsNotFound(err) {
 		return false, nil
