@@ -72,6 +72,9 @@ func planRestore(ctx context.Context, cli *command.CLI, r api.RestoreRequest, is
 	for _, note := range plan.Notes {
 		p.Line("Note: %s", note)
 	}
+	if plan.NeedsForce && r.Stack != "" {
+		p.Line("The images, secrets and variables return to those of the backup, too.")
+	}
 	if plan.NeedsForce && !r.Force {
 		p.Line("The restore needs --force.")
 	}

@@ -39,7 +39,7 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 				v.Name,
 				fmt.Sprintf("node %s has old data of this volume that the swarm has not used since %s", old.Node, old.Until.UTC().Format(time.DateTime+" MST")),
 				fmt.Sprintf(`copy what you need from the old data, then %s; `+
-					`or run "shoal volume undelete %s" to make the old data a volume again`, removal, old.Volume),
+					`or run "shoal volume undelete %s --to NEW_NAME" to make the old data a volume again`, removal, old.Volume),
 			)
 		}
 		if settings, _ := api.ReadVolumeSettings(v.Labels); v.Backup == nil && len(v.Services) > 0 && !settings.NoBackup {

@@ -75,7 +75,7 @@ func planStack(saved *store.View, b Backup, r api.RestoreRequest, isVerification
 		return nil, err
 	}
 	if len(state.Services) == 0 {
-		return nil, fmt.Errorf("the backup of %s has no stack %s, but: %s", b.At().UTC().Format(timeFormat), r.Stack, listOrNone(stacksOf(saved)))
+		return nil, fmt.Errorf("the backup of %s has no stack %s; its stacks are: %s", b.At().UTC().Format(timeFormat), r.Stack, listOrNone(stacksOf(saved)))
 	}
 	p := &stackPlan{stack: r.Stack, variables: saved.VariablesOf(r.Stack), sources: state.Sources}
 	p.isolation = releases.IsolationOf(saved, r.Stack)

@@ -83,7 +83,7 @@ func checkStacks(b Backup, selected []string) error {
 	}
 	for _, stack := range selected {
 		if !slices.Contains(b.Stacks, stack) {
-			return fmt.Errorf("--stack %q: backup %s has no such stack, but: %s", stack, b.ID, listOrNone(b.Stacks))
+			return fmt.Errorf("--stack %q: backup %s has no such stack; its stacks are: %s", stack, b.ID, listOrNone(b.Stacks))
 		}
 	}
 	return nil

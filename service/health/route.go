@@ -142,7 +142,7 @@ func OfRoutes(status *api.RouteStatus) Verdict {
 // Refusal says that a task does not accept connections on a port of its routes, and what to do about it.
 func Refusal(p *api.RouteProbe, port uint16) string {
 	if port == api.ExposedPort {
-		const text = "the route has no port, and the image does not expose exactly one: %s; set the port in the route's labels"
+		const text = "the route has no port, and the image does not expose exactly one: %s; set the port in the route's labels, as in shoal.http.port"
 		return fmt.Sprintf(text, listensOn(p, port))
 	}
 	advice := "set the route's port to the port that the program uses"

@@ -47,7 +47,7 @@ func ReleasedBuilds(c *control.Control, stack string) (builds endpoint.StackBuil
 		}
 	}
 	if builds.Release == 0 {
-		return builds, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(`stack %s has no successful release: see "shoal stack ls"`, stack))
+		return builds, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(`stack %s does not exist, or has no successful release: see "shoal stack ls"`, stack))
 	}
 	return builds, nil
 }
