@@ -33,7 +33,7 @@ var notInConsole = map[string][]string{
 	"it attaches the user's terminal to a new container; the console has a shell and logs for existing tasks": {
 		"CheckRunCommand", "RunCommand", "TaskOutput", "Debug",
 	},
-	"the console shows the same data from another source": {"LoginOffer", "Quota", "Policy", "Network", "RebalanceStatus", "AllTrash"},
+	"the console shows the same data from another source": {"LoginOffer", "Quota", "Policy", "Network", "RebalanceStatus"},
 }
 
 // TestEveryOperationIsReachable fails for an endpoint that is neither used by the console nor listed in notInConsole.

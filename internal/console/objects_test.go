@@ -35,7 +35,7 @@ func newCannedAPI() *cannedAPI {
 		"/shoal/volumes":              "[" + volume + "]",
 		"/shoal/volumes/data":         volume,
 		"/shoal/volumes/data/backups": `[{"ID": "1-abc", "At": "2026-01-02T03:04:05Z"}, {"ID": "2-def"}]`,
-		"/shoal/trash":                `[{"Name": "shoal-trash.data", "Volume": "data", "Reason": "MARKUP"}]`,
+		"/shoal/trash/all":            `[{"Name": "shoal-trash.data", "Volume": "data", "Reason": "MARKUP"}]`,
 		"/shoal/registries":           `[{"Host": "registry.test", "Username": "MARKUP"}]`,
 		"/shoal/hooks":                `[{"ID": "h", "Name": "push", "Stack": "shop", "Problem": "MARKUP"}]`,
 		"/shoal/receivers":            `[{"Name": "ops", "Problem": "MARKUP"}]`,

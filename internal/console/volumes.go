@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
@@ -174,7 +176,10 @@ func volumeTrash(v *visit) (any, error) {
 		return nil, err
 	}
 	all, err := cachedForVisit(v, "trash", trashEvery, func() ([]api.TrashEntry, error) {
-		all, err := v.cluster.Trash(v.Context())
+		all, err := v.cluster.AllTrash(v.Context())
+		if errdefs.IsNotFound(err) { // The leader is older than api.Version06.
+			all, err = v.cluster.Trash(v.Context())
+		}
 		slices.Reverse(all)
 		return all, err
 	})
