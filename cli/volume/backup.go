@@ -152,19 +152,6 @@ func request(cli *command.CLI, in command.Input, isNew bool) (r api.BackupReques
 	return r, err
 }
 
-// backupCall is a method of the client that sends a request about the backups of a volume.
-type backupCall[Response any] = func(ctx context.Context, volume string, r api.BackupRequest) (Response, error)
-
-// startWithPassphrase sends a request that starts a volume backup, and shows the progress until
-// the operation finishes. The request may include a passphrase.
-func startWithPassphrase(ctx context.Context, cli *command.CLI, send backupCall[api.Started], name string, r api.BackupRequest, detach bool) error {
-	started, err := send(ctx, name, r)
-	if err != nil {
-		return err
-	}
-	return follow(ctx, cli, markWarnings(cli, started), detach)
-}
-
 // markWarnings prints the warnings of an operation with the prefix "Warning", and returns the operation without them.
 func markWarnings(cli *command.CLI, started api.Started) api.Started {
 	for _, warning := range started.Warnings {

@@ -66,7 +66,7 @@ func TestSelect(t *testing.T) {
 		"drain/ha matrix/drain/ha": 1,
 		"ha":                       len(operations),
 		"drain":                    len(settings) + len(combinations),
-		"preview*/git run/ha":      3,
+		"preview*/git run/ha":      4,
 		"drain/ha drain/typo":      0,
 		"[":                        0,
 	} {
