@@ -113,17 +113,17 @@ func (p *planner) replacesTasks(op Operation, spec swarm.ServiceSpec) bool {
 
 // keepImageVolumes mounts named volumes at the VOLUME paths of a service's image, so that their data survives updates.
 // It looks at the image only if the service gets new tasks anyway: a new mount would otherwise replace the tasks, and
-// discard the data that it is meant to keep. Jobs, canaries and preview environments are temporary, and keep nothing.
+// discard the data that it is meant to keep. Jobs and canaries are temporary, and keep nothing.
 // It returns warnings about data that is not kept.
 func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings []string) {
 	spec := op.service.Spec
-	if api.Job(spec.Mode) || spec.Labels[api.CanaryOfLabel] != "" || p.Preview != nil {
+	if api.Job(spec.Mode) || spec.Labels[api.CanaryOfLabel] != "" {
 		return nil
 	}
 	last := p.result.lastSpec(op.Name, op.had)
 	kept := compose.KeptImageVolumes(last)
 	unchanged := *op.service
-	unchanged.KeepImageVolumes(kept)
+	p.mountImageVolumes(&unchanged, kept)
 	image := spec.TaskTemplate.ContainerSpec.Image
 	if strings.HasSuffix(image, plannedTag) || op.ID != "" && !p.replacesTasks(op, unchanged.Spec) {
 		*op.service = unchanged
@@ -143,7 +143,7 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 			"does not list in volumes is lost when a task is replaced"}
 	}
 	// A scratch path that has a volume keeps it, because the application may rely on that by now.
-	op.service.KeepImageVolumes(slices.DeleteFunc(found.Paths, func(path string) bool {
+	p.mountImageVolumes(op.service, slices.DeleteFunc(found.Paths, func(path string) bool {
 		return api.HasNoHome(spec.Labels, path) || api.IsScratchPath(path) && !slices.Contains(kept, path)
 	}))
 	if op.ID == "" || !sameImage(spec, op.had.Spec) {
@@ -155,6 +155,19 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 		}
 	}
 	return warnings
+}
+
+// mountImageVolumes is compose.Service.KeepImageVolumes with the names that the volumes of a preview environment need.
+func (p *planner) mountImageVolumes(s *compose.Service, paths []string) {
+	had := len(s.Spec.TaskTemplate.ContainerSpec.Mounts)
+	s.KeepImageVolumes(paths)
+	if p.Preview == nil {
+		return
+	}
+	added := s.Spec.TaskTemplate.ContainerSpec.Mounts[had:]
+	for i := range added {
+		added[i].Source += api.PreviewVolumeSuffix
+	}
 }
 
 // restartReason returns why a service must get new tasks although its spec does not change them, or "".
