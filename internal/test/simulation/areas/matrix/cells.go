@@ -61,9 +61,6 @@ func newCell(o operation, name string, settingNames []string) Cell {
 	if o.needsThreeManagers {
 		cluster = story.NewArgs("managers", 3, "workers", 0)
 	}
-	if o.needs != "" && !slices.Contains(settingNames, o.needs) {
-		settingNames = append(settingNames, o.needs)
-	}
 	steps := []story.Step{
 		{Action: "cluster", Args: cluster},
 		{Action: cellAction, Args: story.NewArgs("operation", o.name, "settings", strings.Join(settingNames, ","))},

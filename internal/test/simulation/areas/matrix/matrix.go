@@ -45,7 +45,7 @@ func playCell(r *play.Run, l *ledger, args story.Args) error {
 	if i < 0 {
 		return fmt.Errorf("there is no operation %q", args.Get("operation"))
 	}
-	p, err := newProject(strings.Split(args.Get("settings"), ","))
+	p, err := newProject(append(strings.Split(args.Get("settings"), ","), operations[i].needs...))
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@ type operation struct {
 	do   func(*trial)
 	// needsThreeManagers replaces the usual cluster of one manager and one worker.
 	needsThreeManagers bool
-	// needs names a setting that all cells of the operation have.
-	needs string
+	// needs names the settings that all cells of the operation have.
+	needs []string
 }
 
 var operations = []operation{
@@ -22,9 +22,9 @@ var operations = []operation{
 	{name: "down-up", do: downAndUp},
 	{name: "preview", do: preview},
 	{name: "preview-with-data", do: previewWithData},
-	{name: "preview-branch", do: previewBranch, needs: "git"},
-	{name: "wait-for-check", do: waitForCheck, needs: "git"},
-	{name: "promote", do: promote, needs: "build"},
+	{name: "preview-branch", do: previewBranch, needs: []string{"git"}},
+	{name: "wait-for-check", do: waitForCheck, needs: []string{"git"}},
+	{name: "promote", do: promote, needs: []string{"build"}},
 	{name: "drain", do: drain},
 	{name: "failover", do: failOver, needsThreeManagers: true},
 	{name: "forecast", do: loseWorstNode, needsThreeManagers: true},

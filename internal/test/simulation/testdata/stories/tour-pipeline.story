@@ -1,0 +1,16 @@
+# A branch gets no privilege of its stack's owner, and a promotion needs rights to both stacks.
+seed 1
+cluster managers=1 workers=1
+owner-deploy stack=vault build=true
+token-create token=ci
+token-create token=release
+token-create token=bob
+
+token-preview-variable token=ci stack=red
+token-preview-variable token=ci stack=vault
+token-preview-variable token=bob stack=red
+branch-preview token=ci stack=red
++1m branch-preview token=ci stack=red with=secret
+
+token-promote token=ci stack=red build=true
+token-promote token=release stack=red build=true
