@@ -109,10 +109,11 @@ func identityOf(m api.VolumeMount, prefix, suffix string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(m.Name, prefix), suffix)
 }
 
-// eachNamedMount calls visit for the volumes and the writable project files of each slot of a service.
+// eachNamedMount calls visit for the volumes and the writable project files of each slot of a service. id is "" for a
+// service that is yet to be deployed.
 func eachNamedMount(id string, spec *swarm.ServiceSpec, visit func(slot int, m api.VolumeMount)) {
 	slots := max(1, min(api.Replicas(spec.Mode), maxListedSlots))
-	if spec.Labels[api.AutoscaleLabel] != "" {
+	if id != "" && spec.Labels[api.AutoscaleLabel] != "" {
 		slots = maxListedSlots // The replicas that the autoscaler has removed keep their data.
 	}
 	for slot := 1; slot <= slots; slot++ {

@@ -96,6 +96,9 @@ func chooseForPreview(s *volumes.Survey, stack string, names []string) (c choice
 // isVolumeOf reports whether a stack mounts some data as a volume. A host path counts only if a named volume is bound to
 // it, because a service is also a user of the paths above its bind mounts.
 func isVolumeOf(u *volumes.Use, stack string) bool {
+	if len(u.Users) == 0 { // The autoscaler may have removed the replica that owns the volume.
+		return !u.IsHostPath() && u.Labels[api.StackLabel] == stack && api.IsAnonymousVolume(u.Labels)
+	}
 	return slices.ContainsFunc(u.Users, func(svc *api.Service) bool {
 		isBound := slices.ContainsFunc(api.VolumeMounts(svc.ID, &svc.Spec, 1), func(m api.VolumeMount) bool {
 			return m.Name == u.Name && path.Clean(m.HostPath) == u.HostPath
