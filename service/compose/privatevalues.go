@@ -33,6 +33,9 @@ func PrivateValuesIn(services []swarm.ServiceSpec, sources *api.ComposeSources) 
 		}
 	}
 	for _, v := range sources.Variables {
+		if v.FromGitFlag && !looksSecret(v.Name, v.Value.Reveal()) {
+			continue // The value of a flag is no more private than one from the environment.
+		}
 		if !slices.Contains(sources.SecretOnly, v.Name) { // A caller could otherwise test guesses by putting them into a spec.
 			add(v.Name, v.Value.Reveal())
 		}
