@@ -113,7 +113,8 @@ func (p *planner) planTakeovers(ctx context.Context, had map[string]swarm.Servic
 		if p.stack.Defines(name) {
 			continue
 		}
-		t := findTakeover(had[name], p.result.operations, !isComplete)
+		newcomers := slices.DeleteFunc(slices.Clone(p.result.operations), func(op Operation) bool { return p.returnsBeside(op, had[name]) })
+		t := findTakeover(had[name], newcomers, !isComplete)
 		if t != nil && !slices.ContainsFunc(checks, t.isRemoval) && !t.concernsData(p.unwrittenFiles(ctx, t.old)) {
 			p.result.addQuestions(t.twinQuestions()...)
 			t = nil
@@ -142,6 +143,16 @@ func (p *planner) planTakeovers(ctx context.Context, had map[string]swarm.Servic
 		p.result.addTakeover(t)
 	}
 	return checks, nil
+}
+
+// returnsBeside reports whether an operation creates a service again that shared the same data with another program until "down".
+func (p *planner) returnsBeside(op Operation, other swarm.Service) bool {
+	if op.service == nil || op.ID != "" || writers.SameProgram(&other.Spec, &op.service.Spec) {
+		return false
+	}
+	last := p.result.lastSpec(op.Name, op.had)
+	return last.TaskTemplate.ContainerSpec != nil && writers.IsActive(&last) &&
+		slices.Equal(writers.SharedData(&other.Spec, &last), writers.SharedData(&other.Spec, &op.service.Spec))
 }
 
 // unwrittenFiles returns the project paths of a service that the leader knows to have no written files.
