@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -202,4 +203,29 @@ func TestMigrationAfterDownAsksForPoints(t *testing.T) {
 func (u projectUser) prepareRun(dir, args string) {
 	u.Helper()
 	u.run(dir, "compose run -w relative "+args, 1, "must be an absolute path")
+}
+
+func TestReturningServiceStopsOnlyItsReplacement(t *testing.T) {
+	const writer = `{image: %s, volumes: ["data:/data"], deploy: {replicas: 1}}`
+	web, other := "web: "+fmt.Sprintf(writer, "wiki"), "other: "+fmt.Sprintf(writer, "other")
+	for name, c := range map[string]struct{ beforeDown, afterDown, want string }{
+		"a neighbor":    {beforeDown: web + ", " + other, want: "!takes over"},
+		"a replacement": {beforeDown: web, afterDown: other, want: "takes over"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			u := newWikiUser(t)
+			write := func(services string) { u.write("wiki/compose.yaml", "{services: {"+services+"}, volumes: {data: {}}}") }
+			const deploy = "stack deploy --detach -c compose.yaml wiki"
+			write(c.beforeDown)
+			u.run("wiki", deploy, 0)
+			write(web)
+			u.run("wiki", "compose down", 0)
+			if c.afterDown != "" {
+				write(c.afterDown)
+				u.run("wiki", deploy, 0)
+			}
+			write(web)
+			u.run("wiki", "up --dry-run", 0, c.want)
+		})
+	}
 }

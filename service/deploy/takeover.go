@@ -145,13 +145,13 @@ func (p *planner) planTakeovers(ctx context.Context, had map[string]swarm.Servic
 	return checks, nil
 }
 
-// returnsBeside reports whether an operation creates a service again that shared the same data with another program until "down".
+// returnsBeside reports whether an operation creates a service again that wrote the same data beside another service until "down".
 func (p *planner) returnsBeside(op Operation, other swarm.Service) bool {
-	if op.service == nil || op.ID != "" || writers.SameProgram(&other.Spec, &op.service.Spec) {
+	if op.service == nil || op.ID != "" {
 		return false
 	}
 	last := p.result.lastSpec(op.Name, op.had)
-	return last.TaskTemplate.ContainerSpec != nil && writers.IsActive(&last) &&
+	return slices.Contains(strings.Split(last.Labels[writers.RanBesideLabel], ","), other.Spec.Name) && writers.IsActive(&last) &&
 		slices.Equal(writers.SharedData(&other.Spec, &last), writers.SharedData(&other.Spec, &op.service.Spec))
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/service/rules/writers"
 )
 
 // ended returns the releases of a stack that have a state, the oldest first.
@@ -44,12 +45,23 @@ func DownServices(v *store.View, stack string) (down []Service) {
 				continue
 			}
 			if !isDecided[s.Name] && wasRemoved {
+				s.RanBeside = remainingWriters(state, &s, newest.Down)
 				down = append(down, s)
 			}
 			isDecided[s.Name] = true
 		}
 	}
 	return down
+}
+
+// remainingWriters names the services of a release that share data with a service, and were not removed.
+func remainingWriters(state *State, of *Service, removed []string) (names []string) {
+	for _, s := range state.Services {
+		if !slices.Contains(removed, s.Name) && writers.IsActive(&s.Spec) && len(writers.SharedData(&s.Spec, &of.Spec)) > 0 {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }
 
 // WrittenData returns the names of the volumes, host paths and project files that some services may write.

@@ -53,6 +53,8 @@ type Service struct {
 	// Requester is the user who submitted the spec. A rollback keeps that user's restrictions. Releases
 	// recorded by shoal version 0.3.0 have no Requester.
 	Requester *api.Requester `json:",omitempty"`
+	// RanBeside is set by DownServices; see writers.RanBesideLabel.
+	RanBeside []string `json:"-"`
 }
 
 // Service returns the service with the given name, or nil if there is none.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -13,6 +14,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/service/control"
 	"shoal/service/records/releases"
+	"shoal/service/rules/writers"
 )
 
 // This file lets a stack outlive "down". The last release notes which of its services were removed, and the releases stay
@@ -146,6 +148,9 @@ func DownServices(c *control.Control, stack string) ([]swarm.ServiceSpec, error)
 		return specs, nil // The leader is about to delete the releases.
 	}
 	for _, s := range releases.DownServices(h.view, stack) {
+		if len(s.RanBeside) > 0 {
+			s.Spec.Labels[writers.RanBesideLabel] = strings.Join(s.RanBeside, ",")
+		}
 		specs = append(specs, s.Spec)
 	}
 	return specs, nil
