@@ -113,11 +113,11 @@ func (p *planner) replacesTasks(op Operation, spec swarm.ServiceSpec) bool {
 
 // keepImageVolumes mounts named volumes at the VOLUME paths of a service's image, so that their data survives updates.
 // It looks at the image only if the service gets new tasks anyway: a new mount would otherwise replace the tasks, and
-// discard the data that it is meant to keep. Jobs and canaries are temporary, and keep nothing.
+// discard the data that it is meant to keep. Jobs, canaries and manual previews are temporary, and keep nothing.
 // It returns warnings about data that is not kept.
 func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings []string) {
 	spec := op.service.Spec
-	if api.Job(spec.Mode) || spec.Labels[api.CanaryOfLabel] != "" {
+	if api.Job(spec.Mode) || spec.Labels[api.CanaryOfLabel] != "" || p.Preview != nil && !p.Unattended {
 		return nil
 	}
 	last := p.result.lastSpec(op.Name, op.had)
