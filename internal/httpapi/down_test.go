@@ -214,6 +214,7 @@ func TestReturningServiceStopsOnlyItsReplacement(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			u := newWikiUser(t)
+			u.run("wiki", "service rm wiki_web wiki_cache", 0)
 			write := func(services string) { u.write("wiki/compose.yaml", "{services: {"+services+"}, volumes: {data: {}}}") }
 			const deploy = "stack deploy --detach -c compose.yaml wiki"
 			write(c.beforeDown)
