@@ -74,6 +74,7 @@ func TestFilesAreReadWithALimit(t *testing.T) {
 		"cli/dockersocket.go: os.ReadFile":                    "a file that shoal wrote",
 		"cli/login/dockerfiles.go: os.ReadFile":               "Docker's own configuration",
 		"cli/login/login.go: os.ReadFile":                     "files that shoal wrote",
+		"cli/login/restore.go: os.ReadFile":                   "a file that shoal wrote",
 		"cli/swarm/backupseal.go: os.Open":                    "streamed",
 		"cli/maintenance/upgrade.go: os.Open":                 "streamed",
 		"cli/swarmimport/journal.go: os.ReadFile":             "a file that shoal wrote",
