@@ -332,13 +332,13 @@ func TestFinishedJobIsNotRebuilt(t *testing.T) {
 	inWorld(t, "a", func(w *world) {
 		w.put(&api.GitStack{Meta: api.Meta{ID: "g"}, GitSpec: api.GitSpec{Stack: "shop"}})
 		w.build("a", "x")
+		w.prune("a") // After the deployment, this would race with the copy into the content store.
 		r := w.deploy("migrate", "x")
 		s, _ := w.store.View().Services.Get("migrate")
 		s = api.Clone(s)
 		s.Spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}
 		w.put(s)
 		w.addTask(r, "a", swarm.TaskStateComplete)
-		w.prune("a")
 		w.after(time.Hour)
 		if g, _ := w.store.View().GitStacks.Get("g"); len(g.LostImages) > 0 {
 			t.Fatalf("lost images %+v, want none", g.LostImages)
