@@ -20,6 +20,7 @@ func TestVariablesOfPreviews(t *testing.T) {
 	u.run("shop", "env set --generate PASSWORD", 0, "kept PASSWORD")
 	u.run("shop", up+"a --dry-run", 0)
 	u.run("shop", up+"a", 0)
+	u.run("shop", "env set PASSWORD=rotated", 0)
 	u.run("shop", up+"b", 0)
 	u.run("shop", "service inspect shop--a_web", 0, "hpreview", "!production", "!from-an-earlier-release")
 	u.run("shop", "env ls --previews", 0, "deployed", "!PASSWORD")

@@ -137,7 +137,7 @@ func changed(variables []api.Variable, change api.VariableChange, author api.Aut
 			if !isSet {
 				value = generate()
 			}
-			variables = with(variables, api.Variable{Name: name, Value: value, SetAt: now, Author: author, Generated: !isSet})
+			variables = with(variables, api.Variable{Name: name, Value: value, SetAt: now, Author: author, Generated: had.Generated || !isSet})
 		}
 	}
 	return variables, nil
