@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// InCI reports whether the variable CI is true. Many CI systems give their jobs a terminal, but nobody answers questions
+// InCI reports whether the variable CI is true. Many CI systems give their jobs a terminal, but no user answers questions
 // there, and their logs cannot be repainted. Some systems set the variable to their name.
 func InCI() bool {
 	return !slices.Contains([]string{"", "0", "false", "no", "off"}, strings.ToLower(os.Getenv("CI")))

@@ -48,7 +48,7 @@ const (
 	GitCheckSkipped   GitCheckState = "skipped or canceled"
 )
 
-// HasFailed reports whether the commit will only be deployed if somebody runs a check again.
+// HasFailed reports whether the commit will only be deployed after a rerun of a check.
 func (w *GitWait) HasFailed() bool {
 	return slices.ContainsFunc(w.Checks, func(c GitCheck) bool { return c.State == GitCheckFailed || c.State == GitCheckSkipped })
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // hideDeployedValues redacts from the differences of a plan the values that the running services have got from env files
-// and variables. These values may come from another checkout, so the client cannot tell by itself that they are private.
+// and variables. These values may come from another checkout, so the client does not know that they are private.
 func (d *deployment) hideDeployedValues(ctx context.Context, plan *Plan) error {
 	if !slices.ContainsFunc(plan.Changes, func(c Change) bool { return len(c.Differences) > 0 }) {
 		return nil
