@@ -19,9 +19,8 @@ import (
 type printer struct {
 	cli *command.CLI
 	// quiet hides progress and the output of successful builds. detach hides only the progress of tasks.
-	quiet, detach  bool
-	warnsOfOrphans bool
-	hidesDetached  bool
+	quiet, detach bool
+	hidesDetached bool
 	// applying, if it is not nil, is called when the command begins to change the cluster.
 	applying func()
 	// isOnNode, if it is not nil, reports whether the project's folder is on a node. newVolumes has the paths that become volumes.
@@ -105,9 +104,6 @@ func (p *printer) printEvent(event deploy.Event) {
 		p.explainNewVolumes()
 		if p.applying != nil {
 			p.applying()
-		}
-		if p.warnsOfOrphans {
-			warnOfOrphans(p.cli, e.Plan)
 		}
 		p.printLine(p.cli.Out, e)
 	default:

@@ -277,7 +277,7 @@ func (f *stackFiles) convert(ctx context.Context, name string) (*compose.Stack, 
 	if f.clusterErr != nil && err == nil && stack.Refused() == nil {
 		return nil, cmp.Or(requireManager(ctx, f.cli), f.clusterErr)
 	}
-	f.warnOfFiles(ctx, stack, project.Warnings)
+	f.warnOfFiles(ctx, stack, project.Warnings...)
 	if err == nil {
 		err = f.confirmInputs(ctx, project)
 	}

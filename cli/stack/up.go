@@ -14,7 +14,6 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
 	"shoal/service/compose"
 	"shoal/service/deploy"
 )
@@ -207,10 +206,10 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	if err := adaptToRunning(ctx, cli, in, stack); err != nil {
 		return reportUpFailure(ctx, cli, in, claim, err)
 	}
-	options.RegistryAuth = projectRegistryAuth(cli, in, stack)
+	options.RegistryAuth = projectRegistryAuth(files, in, stack)
 	options.RenewAnonymousVolumes = servicesToRenew(in, stack)
 	out := &printer{
-		cli: cli, quiet: in.Bool("quiet"), detach: hooks.NoProgress, ask: cli.Asker(in), warnsOfOrphans: true, applying: hooks.Applying,
+		cli: cli, quiet: in.Bool("quiet"), detach: hooks.NoProgress, ask: cli.Asker(in), applying: hooks.Applying,
 		outcome: result,
 	}
 	out.hidesDetached, options.NoStartWarning = hooks.StopsLater, hooks.StartsStopped
@@ -225,10 +224,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 		options.Build.Keep = hooks.KeepBuilds()
 	}
 	if in.Bool("dry-run") {
-		return showPlan(ctx, cli, in, stack, options, func(plan *deploy.Plan) *format.Page {
-			warnOfOrphans(cli, plan)
-			return upPlanPage(plan)
-		})
+		return showPlan(ctx, cli, in, stack, options, upPlanPage)
 	}
 	out.useScreen(in, stack.Name)
 	out.announce(stack, project.Files)
@@ -280,6 +276,7 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 	}
 	options.KeepImagesAfterDown = true
 	options.OnlyNewWarnings = true
+	options.WarnOfOrphans = true
 	options.Build.Always = in.Bool("build")
 	options.Build.From, options.Build.AcceptsDifferences = in.Text("images-from"), in.Bool("yes")
 	switch in.Text("pull") {
@@ -305,12 +302,6 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 	options.Allow = allowancesOf(in)
 	options.Preview, err = previewOf(in, project.Name)
 	return options, err
-}
-
-func warnOfOrphans(cli *command.CLI, plan *deploy.Plan) {
-	if orphans := strings.Join(plan.RunningOrphans(), ", "); orphans != "" {
-		warn(cli, "these services are not in the Compose files, and keep running: "+orphans+"; add --remove-orphans to remove them")
-	}
 }
 
 // servicesToRenew returns the keys of the services that get new anonymous volumes. The dependencies of named services keep

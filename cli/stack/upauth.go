@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,20 +23,20 @@ const registryTimeout = 10 * time.Second
 // Users of Docker Compose expect their "docker login" to work. But the cluster has to store the credentials of a
 // service, because any node may pull its image later. So a service gets them only if its image cannot be found
 // without them. Builds always get the credentials for their base images, because builds do not store them.
-func projectRegistryAuth(cli *command.CLI, in command.Input, stack *compose.Stack) func(context.Context, string) (string, error) {
+func projectRegistryAuth(files *stackFiles, in command.Input, stack *compose.Stack) func(context.Context, string) (string, error) {
 	switch {
 	case in.Bool("with-registry-auth"):
 		return registry.Auth
 	case in.Changed("with-registry-auth") || !registry.MayHaveLogins():
 		return nil
 	}
-	logins := &neededLogins{cli: cli, stack: stack, found: map[string]string{}}
+	logins := &neededLogins{files: files, stack: stack, found: map[string]string{}}
 	return logins.auth
 }
 
 // neededLogins finds the user's registry credentials for the images of a stack.
 type neededLogins struct {
-	cli   *command.CLI
+	files *stackFiles
 	stack *compose.Stack
 	found map[string]string // the encoded credentials by image; "" if none are sent
 	// warned is set after the first failure to read credentials, which usually has the same cause for all images.
@@ -53,8 +54,11 @@ func (l *neededLogins) auth(ctx context.Context, image string) (string, error) {
 		if l.resolves(ctx, image, "") || !l.resolves(ctx, image, auth) {
 			auth = ""
 		} else {
-			warn(l.cli, fmt.Sprintf("image %s is private, so deploying it stores your \"docker login\" credentials for %s in the cluster: "+
-				"to use other credentials, run \"shoal registry login %[2]s\"", image, api.ImageHost(image)))
+			// The text names the machine, so that the warning is new for a user who would store other credentials.
+			const text = `image %s is private, so deploying it from %s stores the "docker login" credentials for %s in the cluster: ` +
+				`to use other credentials, run "shoal registry login %[3]s"`
+			machine := cmp.Or(l.stack.Origin.Host, "this machine")
+			l.files.warnOfFiles(ctx, l.stack, fmt.Sprintf(text, image, machine, api.ImageHost(image)))
 		}
 	}
 	l.found[image] = auth
@@ -67,7 +71,7 @@ func (l *neededLogins) userLogin(ctx context.Context, image string) string {
 	auth, err := registry.Auth(ctx, image)
 	if err != nil {
 		if !l.warned {
-			warn(l.cli, "your \"docker login\" credentials are not used: "+err.Error())
+			l.files.warnOfFiles(ctx, l.stack, `your "docker login" credentials are not used: `+err.Error())
 		}
 		l.warned = true
 		return ""
@@ -81,7 +85,7 @@ func (l *neededLogins) userLogin(ctx context.Context, image string) string {
 
 // resolves reports whether the cluster finds an image in its registry, with the given credentials or with its own.
 func (l *neededLogins) resolves(ctx context.Context, image, auth string) bool {
-	docker, err := l.cli.API()
+	docker, err := l.files.cli.API()
 	if err != nil {
 		return false
 	}

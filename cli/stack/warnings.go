@@ -14,10 +14,10 @@ import (
 
 // warnOfFiles prints the warnings about a project's files, and adds them to what its deployment records. stack is nil if the
 // files have an error, which a known warning may explain.
-func (f *stackFiles) warnOfFiles(ctx context.Context, stack *compose.Stack, warnings []string) {
+func (f *stackFiles) warnOfFiles(ctx context.Context, stack *compose.Stack, warnings ...string) {
 	var known deploy.KnownWarnings
 	if stack != nil && stack.Sources != nil && stack.Sources.Compose && len(warnings) > 0 {
-		stack.Sources.Warnings = warnings
+		stack.Sources.Warnings = append(stack.Sources.Warnings, warnings...)
 		if f.onlyNewWarnings {
 			known = deploy.Deployer{Cluster: f.cli.Cluster()}.KnownWarnings(ctx, stack.Name)
 		}
@@ -37,6 +37,9 @@ func warnOfUnchanged(ctx context.Context, cli *command.CLI, plan *deploy.Plan) {
 	}
 	var texts []string
 	for _, w := range all {
+		if w.Text == standing.Orphan {
+			continue // The plan has the orphans of the local files.
+		}
 		isUnchanged := func(c deploy.Change) bool {
 			return c.Kind == string(api.KindService) && c.Name == w.Service && c.Action == deploy.Unchanged
 		}

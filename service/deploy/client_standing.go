@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
@@ -65,10 +66,36 @@ func (d *submission) isKnown(event Event) bool {
 	return false
 }
 
-// warnOfFiles reports warnings that apply until the project's files change.
+// warnOfFiles reports warnings that apply until the project is deployed differently. A deployment may plan twice, but
+// reports each warning once.
 func (d *deployment) warnOfFiles(warnings ...string) {
-	d.fileWarnings = append(d.fileWarnings, warnings...)
-	d.warn(warnings...)
+	for _, text := range warnings {
+		if !slices.Contains(d.fileWarnings, text) {
+			d.fileWarnings = append(d.fileWarnings, text)
+			d.warn(text)
+		}
+	}
+}
+
+// warnOfOrphans names all orphans if one of them is new, because the suggested flag removes them all.
+func (d *submission) warnOfOrphans(plan *Plan) {
+	isNew := func(service string) bool { return !d.known.ids[standing.OrphanID(service)] }
+	if d.WarnOfOrphans && slices.ContainsFunc(plan.orphans, isNew) {
+		d.warn("these services are not in the Compose files, and keep running: " + strings.Join(plan.orphans, ", ") +
+			"; add --remove-orphans to remove them")
+	}
+}
+
+// withOrphans replaces the IDs of the earlier orphans by those of a plan's orphans.
+func withOrphans(ids []string, plan *Plan) []string {
+	for _, service := range plan.existing {
+		orphanID := standing.OrphanID(service)
+		ids = slices.DeleteFunc(ids, func(id string) bool { return id == orphanID })
+		if slices.Contains(plan.orphans, service) {
+			ids = append(ids, orphanID)
+		}
+	}
+	return ids
 }
 
 // maxRecordedWarnings limits each list of warnings in the sources, in bytes. Further warnings are shown each time.
@@ -84,6 +111,9 @@ func (d *submission) withWarnings(sources api.ComposeSources, plan *Plan) *api.C
 		ofFiles[i] = d.Decrypted.Text(text)
 	}
 	ofServices := slices.Clone(d.known.ofServices)
+	if d.WarnOfOrphans {
+		ofServices = withOrphans(ofServices, plan)
+	}
 	for _, c := range plan.Changes {
 		if c.Preview == nil {
 			continue

@@ -31,6 +31,7 @@ func (d *submission) warnOfPlan(plan *Plan) {
 		}
 	}
 	d.warn(texts...)
+	d.warnOfOrphans(plan)
 }
 
 // warnedOf returns the warnings that the user has got for a plan, by the name of their service.

@@ -144,7 +144,7 @@ func TestFixedAddressesThatAreNotAvailable(t *testing.T) {
 			refusal = err.Error()
 		}
 		matches := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
-		if warning := strings.Join(p.result.warnings, "\n"); !matches(warning, c.warning) || !matches(refusal, c.refusal) {
+		if warning := strings.Join(p.fileWarnings, "\n"); !matches(warning, c.warning) || !matches(refusal, c.refusal) {
 			t.Errorf("%s: warning %q, refusal %q", c.services, warning, refusal)
 		}
 	}

@@ -102,6 +102,8 @@ type Options struct {
 	// OnlyNewWarnings omits the warnings about a Compose project that an earlier deployment has shown; see KnownWarnings.
 	// The deployment's log still has them.
 	OnlyNewWarnings bool
+	// WarnOfOrphans reports Plan.RunningOrphans as a warning, with the advice for "shoal up".
+	WarnOfOrphans bool
 	// NoStartWarning omits the warning that the deployment starts a service that was stopped by hand.
 	NoStartWarning bool
 	// NoGitWarning omits the warning that the stack is deployed from git, and that the next commit overwrites it.
@@ -335,7 +337,8 @@ func StackFilter(name string) filters.Args {
 	return filters.NewArgs(filters.Arg("label", compose.LabelNamespace+"="+name))
 }
 
-// cloneStack copies all parts of a stack that a deployment modifies.
+// cloneStack copies all parts of a stack that a deployment modifies. The sources stay shared, because Options.RegistryAuth
+// may add warnings to them.
 func cloneStack(stack *compose.Stack) (*compose.Stack, error) {
 	clone := *stack
 	clone.Secrets, clone.Configs = slices.Clone(stack.Secrets), slices.Clone(stack.Configs)

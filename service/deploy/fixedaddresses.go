@@ -37,7 +37,7 @@ func (p *planner) checkFixedAddresses(ctx context.Context) (wrong error) {
 			switch user := p.stack.AddressUser(addr); {
 			case why == "":
 			case user == "":
-				p.result.warnings = append(p.result.warnings, fmt.Sprintf("service %s does not get its address %s: %s", s.Spec.Name, addr, why))
+				p.warnOfFiles(fmt.Sprintf("service %s does not get its address %s: %s", s.Spec.Name, addr, why))
 			default:
 				wrong = errors.Join(wrong, p.stack.ErrorAt("service", s.Spec.Name, "service %s cannot get its address %s, which service %s uses: %s",
 					s.Spec.Name, addr, user, why))

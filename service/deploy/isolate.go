@@ -32,7 +32,7 @@ func (p *planner) anticipateIsolation() error {
 		}
 	}
 	if text := isolation.Describe(p.stack.Name, stack.Allowed); isChanged && text != "" {
-		p.warn(text)
+		p.warnOfFiles(text)
 	}
 	return nil
 }

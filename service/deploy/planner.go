@@ -65,6 +65,7 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 		return nil, err
 	}
 	plan.Index, plan.Notes = index.Index, slices.Concat(stack.Notes, plan.Notes)
+	run.warnOfOrphans(plan)
 	plan.describePaths(run.mounted)
 	plan.addQuestions(open...)
 	for i, c := range plan.Changes {

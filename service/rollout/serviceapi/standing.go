@@ -12,12 +12,13 @@ import (
 	"shoal/service/control"
 	"shoal/service/control/feature"
 	"shoal/service/networks/routeapi"
+	"shoal/service/policy/admission"
 	"shoal/service/rules/standing"
 	"shoal/service/volumes/volumeapi"
 )
 
 // handleStandingWarnings lists the stored warnings about the files of projects. It evaluates the services again, so that
-// their warnings disappear with the cause. Violations of policies are left out, because each deployment must repeat them.
+// their warnings disappear with the cause.
 func handleStandingWarnings(
 	_ context.Context, c *control.Control, in feature.Query[endpoint.WarningParams],
 ) ([]endpoint.StandingWarning, error) {
@@ -41,6 +42,10 @@ func handleStandingWarnings(
 				wasShown := slices.Contains(project.Sources.ShownWarnings, standing.ID(standing.About(s.Spec.Name, text)))
 				all = append(all, endpoint.StandingWarning{Stack: project.Stack, Service: s.Spec.Name, Text: text, IsNew: !wasShown})
 			}
+			// Only a client knows which services the files define.
+			if slices.Contains(project.Sources.ShownWarnings, standing.OrphanID(s.Spec.Name)) {
+				all = append(all, endpoint.StandingWarning{Stack: project.Stack, Service: s.Spec.Name, Text: standing.Orphan})
+			}
 			for _, text := range unplannedWarnings(v, s) {
 				all = append(all, endpoint.StandingWarning{Stack: project.Stack, Service: s.Spec.Name, Text: text})
 			}
@@ -55,6 +60,7 @@ func handleStandingWarnings(
 // plannedWarnings returns the standing warnings that a dry run has, too. A deployment records which of them it has shown.
 func plannedWarnings(v *store.View, s *api.Service) []string {
 	warnings := slices.Concat(
+		admission.Warnings(v, s.Problems),
 		absentClients(v, s),
 		volumeapi.Warnings(v, s),
 		routeapi.UnreadLabelWarnings(v, s),
