@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"golang.org/x/oauth2"
-	"golang.org/x/term"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
@@ -152,14 +151,11 @@ func askToken(cli *command.CLI, in command.Input, host string) (string, error) {
 	if token = cmp.Or(token, command.Env("SHOAL_TOKEN", "")); token != "" || strings.HasPrefix(host, "ssh:") {
 		return token, nil
 	}
-	terminal, ok := cli.In.(*os.File)
-	if !ok || !term.IsTerminal(int(terminal.Fd())) {
+	if !cli.AtTerminal() {
 		return "", errors.New("no token given: use --token-stdin, or --oidc to log in with a browser; " +
 			"to create a token, run \"shoal token create\" on a manager")
 	}
-	fmt.Fprint(cli.Err, "Token: ")
-	raw, err := term.ReadPassword(int(terminal.Fd()))
-	fmt.Fprintln(cli.Err)
+	raw, err := cli.AskHidden("Token: ")
 	if err != nil {
 		return "", fmt.Errorf("read the token: %w", err)
 	}

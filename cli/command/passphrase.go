@@ -125,9 +125,12 @@ func (c *CLI) readHidden(prompt string) (string, error) {
 	return string(text), nil
 }
 
-// AskHidden reads one line from the terminal without echo; see AtTerminal. The prompt goes to stderr, because a command
+// AskHidden reads one line from the terminal without echo; see ReadsTerminal. The prompt goes to stderr, because a command
 // may write data to stdout.
 func (c *CLI) AskHidden(prompt string) ([]byte, error) {
+	if InCI() {
+		return nil, errPromptInCI
+	}
 	fmt.Fprint(c.Err, prompt)
 	defer fmt.Fprintln(c.Err)
 	return term.ReadPassword(int(c.In.(*os.File).Fd()))

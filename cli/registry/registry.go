@@ -6,11 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/docker/go-units"
-	"golang.org/x/term"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
@@ -102,8 +100,7 @@ func askLogin(cli *command.CLI, in command.Input) (user, password string, err er
 		command.PrintWarning(cli.Err, "WARNING! Using --password via the CLI is insecure. Use --password-stdin.")
 		return user, password, nil
 	}
-	terminal, ok := cli.In.(*os.File)
-	if !ok || !term.IsTerminal(int(terminal.Fd())) {
+	if !cli.AtTerminal() {
 		return "", "", errors.New("a user name and password are required: use --username and --password-stdin")
 	}
 	if user == "" {
@@ -112,9 +109,7 @@ func askLogin(cli *command.CLI, in command.Input) (user, password string, err er
 			return "", "", fmt.Errorf("read the user name: %w", err)
 		}
 	}
-	fmt.Fprint(cli.Err, "Password: ")
-	raw, err := term.ReadPassword(int(terminal.Fd()))
-	fmt.Fprintln(cli.Err)
+	raw, err := cli.AskHidden("Password: ")
 	if err != nil {
 		return "", "", fmt.Errorf("read the password: %w", err)
 	}

@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"os/exec"
 	"time"
-
-	"github.com/moby/term"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
@@ -36,8 +33,8 @@ func secretCommandRunner(ctx context.Context, cli *command.CLI, in command.Input
 		cmd.Dir = dir
 		cmd.Stderr = visible.Raw(cli.Err)
 		// A vault may ask for a password. Other input is not for the command: it may be a Compose file or a script.
-		if file, ok := cli.In.(*os.File); ok && term.IsTerminal(file.Fd()) {
-			cmd.Stdin = file
+		if cli.AtTerminal() {
+			cmd.Stdin = cli.In
 		}
 		output := &limitedOutput{exceeded: cancel}
 		cmd.Stdout = output

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
-	"golang.org/x/term"
 
 	"shoal/cli/command"
 	"shoal/cli/flags"
@@ -142,10 +140,8 @@ func runUnlock(ctx context.Context, cli *command.CLI, api command.API, _ command
 
 // readKey reads the unlock key as one line of input. On a terminal, the input is not echoed.
 func readKey(cli *command.CLI, prompt string) (string, error) {
-	if f, ok := cli.In.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		fmt.Fprint(cli.Out, prompt)
-		key, err := term.ReadPassword(int(f.Fd()))
-		fmt.Fprintln(cli.Out)
+	if cli.ReadsTerminal() {
+		key, err := cli.AskHidden(prompt)
 		if err != nil {
 			return "", fmt.Errorf("read the unlock key: %w", err)
 		}
