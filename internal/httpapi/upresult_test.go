@@ -62,6 +62,9 @@ func TestRevertNamesTheReleaseThatWorked(t *testing.T) {
 		result := s.begin(version, wholeStack)
 		s.failJob()
 		wantRollout(t, result(), api.ReleaseFailed, "stack shop was rolled back to release 1\n")
+		if got := s.last().Status.ReturnedTo; got != 1 {
+			t.Errorf("the deployment of version %d has returned to release %d, want 1", version, got)
+		}
 	}
 }
 

@@ -43,10 +43,10 @@ func (d *execution) conclude(ctx context.Context, release *openRelease, err erro
 		if report, ok := errors.AsType[*RolloutError](revertErr); ok {
 			report.Next = decide.WaysOut(d.stack.Name, d.hasRestorePoint(ctx))
 		}
-		state := d.describeRelease(ctx, target.Release)
+		state := decide.DescribeState(d.knownReleases(ctx), target.Release)
 		return outcome, withFailedRevert(err, fmt.Sprintf("the rollback of stack %s to %s has failed, too:\n%v", d.stack.Name, state, revertErr))
 	case done.isChanged:
-		outcome.ReturnedTo = target.Release
+		outcome.ReturnedTo = decide.Original(d.knownReleases(ctx), target.Release).Number
 	}
 	return outcome, withNotes(err, done.notes, target.Next)
 }
@@ -134,7 +134,7 @@ func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (don
 	if scope.IsEmpty() && !back.start.Recorded {
 		return done, d.restoreSources(ctx, back, target.Release)
 	}
-	state := d.describeRelease(ctx, target.Release)
+	state := decide.DescribeState(d.knownReleases(ctx), target.Release)
 	d.emit(Notice{Text: fmt.Sprintf("Rolling back stack %s to %s", d.stack.Name, state)})
 	release := back.beginRelease(ctx)
 	release.report.After = scope.After
@@ -154,13 +154,13 @@ func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (don
 	return done, release.end(ctx, err)
 }
 
-// describeRelease names the target of a revert for people. The target itself may be the record of an earlier failure.
-func (d *execution) describeRelease(ctx context.Context, number uint64) string {
+// knownReleases returns the history for naming the target of a revert, which may be the record of an earlier failure.
+func (d *execution) knownReleases(ctx context.Context) []api.Release {
 	history, err := d.cluster.Releases(ctx, d.stack.Name)
 	if err != nil {
-		return fmt.Sprintf("release %d", number)
+		return nil // The target is then named by its own number.
 	}
-	return decide.DescribeState(history, number)
+	return history
 }
 
 // RollsBack reports whether a policy returns a stack to the previous release if the service with this spec fails.

@@ -18,6 +18,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/health"
 	"shoal/service/records/deployments"
+	"shoal/service/records/releases"
 	"shoal/service/volumes/volumeapi"
 )
 
@@ -102,7 +103,7 @@ func conditions(f facts) (all []condition) {
 		if g, ok := f.view.GitStacks.One(store.ByName, stack); ok && g.PreviewOf != "" {
 			continue // The commit status tells the author of the branch.
 		}
-		all = append(all, deploymentConditions(deployments.Last(f.view, stack))...)
+		all = append(all, deploymentConditions(f.view, deployments.Last(f.view, stack))...)
 		all = append(all, f.watchConditions(deployments.Last(f.view, stack))...)
 	}
 	for g := range f.view.GitStacks.All() {
@@ -259,7 +260,7 @@ func occasionOf(r *api.Rollout) string {
 
 // deploymentConditions returns a condition if a stack's last deployment was reverted, or has failed while no user was
 // waiting for it.
-func deploymentConditions(d *api.StoredDeployment) []condition {
+func deploymentConditions(v *store.View, d *api.StoredDeployment) []condition {
 	s := d.Status
 	summary := "the deployment of stack " + s.Stack
 	switch {
@@ -271,7 +272,11 @@ func deploymentConditions(d *api.StoredDeployment) []condition {
 	case s.Result == api.ReleaseRollbackFailed:
 		summary += " has failed, and so has its rollback"
 	case s.ReturnedTo != 0:
-		summary += fmt.Sprintf(" has failed, and was rolled back to release %d", s.ReturnedTo)
+		summary += " has failed, and was rolled back"
+		isWorkingTarget := func(r *api.StoredRelease) bool { return r.Number == s.ReturnedTo && r.Worked() }
+		if slices.ContainsFunc(releases.Of(v, s.Stack), isWorkingTarget) {
+			summary += fmt.Sprintf(" to release %d", s.ReturnedTo)
+		}
 	case s.FailedLater || len(d.Images) > 0 && s.Result != api.ReleaseRolledBack: // The service's alert reports its rollback.
 		summary += " has failed"
 	default:
