@@ -118,7 +118,7 @@ func briefChanges(changes []string) string {
 	var order []string
 	subjects := map[string][]string{}
 	for _, change := range changes {
-		subject, what, _ := strings.Cut(newBuild().ReplaceAllString(shortDigests(shortBuilds(change)), "build"), ": ")
+		subject, what, _ := strings.Cut(newBuild().ReplaceAllString(shortDigests(shortBuilds(change)), "image"), ": ")
 		if subjects[what] == nil {
 			order = append(order, what)
 		}

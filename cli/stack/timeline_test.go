@@ -15,7 +15,7 @@ func TestTimelineHasOneRowForEachCommand(t *testing.T) {
 	both := []string{"web" + newImage, "worker" + newImage}
 	history := []api.Release{
 		{ID: "a", Result: api.ReleaseSucceeded, Changes: []string{"+web", "+worker"}},
-		{ID: "b", Result: api.ReleaseSucceeded, Changes: both},
+		{ID: "b", Result: api.ReleaseSucceeded, Source: "staging release 4", Changes: both},
 		{ID: "c", Result: api.ReleaseFailed, Changes: both, Problem: "task shop_worker.1 failed: exit 1; skipped: shop_web"},
 		{ID: "c" + api.RevertSuffix, Result: api.ReleaseRolledBack, RollbackTo: 2, Changes: both},
 		{ID: "d", Result: api.ReleaseRolledBack, Changes: []string{"web (rolled back): command"}, Problem: "unhealthy"},
@@ -37,14 +37,14 @@ func TestTimelineHasOneRowForEachCommand(t *testing.T) {
 		got = append(got, fmt.Sprint(row["Release"], " ", row["Story"]))
 	}
 	want := []string{
-		"13 (now) rolled back to release 1: web, worker (build)",
+		"13 (now) rolled back to release 1: web, worker (image)",
 		"11-12 failed, and its rollback did not succeed: exit 1",
 		"9-10 failed, back to the state after the failed release 8: exit 1",
 		"8 failed: paused",
-		"6-7 canceled, back to release 2: web, worker (build)",
+		"6-7 canceled, back to release 2: web, worker (image)",
 		"5 failed, back to release 2: unhealthy",
 		"3-4 failed, back to release 2: task worker.1 failed: exit 1",
-		"2 deployed: web, worker (build)",
+		"2 deployed from staging release 4: web, worker (image)",
 		"1 deployed: +web, +worker",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -35,7 +36,8 @@ func (d *imageBuilder) promote(ctx context.Context, builds []*imageBuild, isDryR
 				released.Release, from, strings.TrimPrefix(b.spec.Name, d.stack.Name+"_"))
 		case source.Record.Hash() == b.inputs:
 		case source.Record.Options != "" && source.Record.Options != b.options:
-			differences = append(differences, fmt.Sprintf("%s has other build arguments, another target or another Dockerfile (arguments here: %s)", b.key, b.optionNames()))
+			const text = "%s has other build arguments, another target or another Dockerfile (arguments here: %s)"
+			differences = append(differences, fmt.Sprintf(text, b.key, b.optionNames()))
 		case len(differences) == 0 && (!isSameCode || source.Record.Options == ""):
 			differences = append(differences, b.key+" was built from other files or settings")
 		}
@@ -50,6 +52,7 @@ func (d *imageBuilder) promote(ctx context.Context, builds []*imageBuild, isDryR
 	if !isDryRun {
 		d.emit(Notice{Text: fmt.Sprintf("Using the images of release %d of stack %s", released.Release, from)})
 	}
+	d.stack.Source = cmp.Or(d.stack.Source, fmt.Sprintf("%s release %d", from, released.Release))
 	promoted := map[string]endpoint.ReleasedBuild{}
 	for _, b := range builds {
 		source := sourceOf(b)
