@@ -40,11 +40,11 @@ func chooseDaemon(ctx context.Context, cli *command.CLI, name string, in command
 			_, err := os.Stat(in.Args[0])
 			return err != nil && answers(ctx, cluster)
 		})
+	case name == "doctor" && in.Bool("quiet"):
+		cli.StayAtHost() // The exit code cannot say that it is about another server.
 	case name == "doctor":
-		cli.StayAtHost()
-		if !in.Bool("quiet") {
-			cli.AnnounceBypass() // The findings speak of "this node".
-		}
+		cli.AnnounceBypass() // The findings speak of "this node".
+		cli.StayUnlessRetired()
 	case slices.Contains([]string{"swarm unlock", "import", "login"}, name):
 		cli.StayAtHost()
 	case slices.Contains([]string{"node demote", "node promote", "node rm"}, name), name == "node update" && in.Changed("role"):

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net"
 	"net/http"
 	"slices"
@@ -99,6 +100,17 @@ func (f *failover) prefer(host string) {
 // StayAtHost is for a command about the daemon at the login's address, which must not go to another manager. It must be
 // called before any request.
 func (c *CLI) StayAtHost() { c.staysAtHost = true }
+
+// StayUnlessRetired is StayAtHost for as long as the login's server is a manager, also one that is locked or does not answer.
+func (c *CLI) StayUnlessRetired() {
+	l := c.Login()
+	if l == nil || !l.Managers().IsRetired(l.Host) {
+		c.StayAtHost()
+		return
+	}
+	_, _ = fmt.Fprintf(c.Err, "Using %s, because %s is no longer a manager. For that server, use \"shoal --host %[2]s\".\n",
+		l.Hosts()[0], l.Host)
+}
 
 // PreferHost is for a command that describes the daemon at the login's address, and another manager only if that daemon does
 // not answer. It must be called before any request.

@@ -105,3 +105,16 @@ func TestLoginOverSSHMeetsAnotherCluster(t *testing.T) {
 		t.Errorf("after its server has retired, the login reached %q, and printed %q", host, said)
 	}
 }
+
+func TestCommandLeavesOnlyARetiredServer(t *testing.T) {
+	l := newSSHLogin(t, "lost", "healthy")
+	if host, _ := answeringHost(t, l, (*CLI).StayUnlessRetired); host != "" {
+		t.Errorf("a command for a manager that is down reached %q", host)
+	}
+	if err := l.StoreManagers(l.Managers().WithDestinations(login.Destination{URL: l.Host, NodeID: "lost"})); err != nil {
+		t.Fatal(err)
+	}
+	if host, said := answeringHost(t, l, (*CLI).StayUnlessRetired); host != "healthy" || !strings.Contains(said, "Using ssh://healthy") {
+		t.Errorf("after the server has retired, the command reached %q, and printed %q", host, said)
+	}
+}

@@ -84,6 +84,11 @@ func (m Managers) WithManagers(nodes []swarm.Node, addrs []string) Managers {
 	return m
 }
 
+// IsRetired reports whether the server at a URL is known not to be a manager.
+func (m Managers) IsRetired(host string) bool {
+	return slices.ContainsFunc(m.Destinations, func(d Destination) bool { return d.URL == host && !d.IsManager })
+}
+
 // Managers returns what StoreManagers has stored. Without a readable file, the login has only its own address.
 func (l *Login) Managers() (managers Managers) {
 	if l.Dir == "" {
@@ -105,7 +110,7 @@ func (l *Login) Hosts() (hosts []string) {
 		}
 	}
 	for _, host := range []string{m.Last, l.Host} {
-		if !slices.ContainsFunc(m.Destinations, func(d Destination) bool { return d.URL == host && !d.IsManager }) {
+		if !m.IsRetired(host) {
 			add(host)
 		}
 	}
