@@ -61,7 +61,11 @@ func releaseNumber(text string) (uint64, error) {
 }
 
 func runRollback(ctx context.Context, cli *command.CLI, in command.Input) error {
-	return withOutcome(ctx, cli, in, func(o *outcome) error { return rollBack(ctx, cli, in, o) })
+	err := withOutcome(ctx, cli, in, func(o *outcome) error { return rollBack(ctx, cli, in, o) })
+	if n, numberErr := releaseNumber(in.Args[0]); numberErr == nil && api.ReasonOf(err).Code == api.ReasonNoReleases {
+		return fmt.Errorf("%w\nThe argument names a stack. For release %d, run \"shoal stack rollback --to %[2]d\"", err, n)
+	}
+	return err
 }
 
 func rollBack(ctx context.Context, cli *command.CLI, in command.Input, o *outcome) error {

@@ -187,6 +187,9 @@ func Load(ctx context.Context, in Input) (*Project, error) {
 			(pos.File == "" || p.checker.refuses(pos) || strings.Contains(err.Error(), "additional properties") || strings.Contains(err.Error(), "false schema")) {
 			return nil, refused
 		}
+		if required, ok := errors.AsType[*template.MissingRequiredError](err); ok {
+			located = &UnsetVariableError{Name: required.Variable, Err: located}
+		}
 		return nil, errors.Join(refused, located, r.withheld())
 	}
 	warnings, refused := p.checker.warningsAndErrors(func(service string) bool {

@@ -22,6 +22,18 @@ func (p Problem) Error() string {
 	return p.Pos.String() + ": " + p.Text
 }
 
+// UnsetVariableError marks an error that a value for the variable Name would fix.
+type UnsetVariableError struct {
+	Name string
+	Err  error
+}
+
+// Error returns the message of Err.
+func (e *UnsetVariableError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *UnsetVariableError) Unwrap() error { return e.Err }
+
 // Problems splits an error from package compose or package deploy into individual problems, each with its
 // position in the Compose files.
 func Problems(err error) (problems []Problem) {
@@ -29,6 +41,8 @@ func Problems(err error) (problems []Problem) {
 	case nil:
 	case Problem:
 		problems = append(problems, e)
+	case *UnsetVariableError:
+		return Problems(e.Err)
 	case interface{ Unwrap() []error }:
 		if errors.Join(e.Unwrap()...).Error() != err.Error() {
 			return ProblemsIn(err.Error())

@@ -423,7 +423,8 @@ func (c converter) data(path string, o types.FileObjectConfig) ([]byte, error) {
 	case o.Environment != "":
 		value, ok := c.objectVariable(path, o.Environment)
 		if !ok {
-			return nil, c.checker.errorAt(path+".environment", "the variable %s is not set", o.Environment)
+			err := c.checker.errorAt(path+".environment", "the variable %s is not set", o.Environment)
+			return nil, &UnsetVariableError{Name: o.Environment, Err: err}
 		}
 		return []byte(value), nil
 	}

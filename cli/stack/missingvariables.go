@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -20,7 +21,7 @@ func (f *stackFiles) explainWithheld(stack *compose.Stack, err error) error {
 			compose.FillsSecretLocally(stack.Sources, name)
 	})
 	if len(missing) == 0 {
-		return err
+		return f.explainUnset(err)
 	}
 	text := fmt.Sprintf(`previews do not get %s from stack %s: run "shoal env set --stack %[2]s --previews %[3]s=VALUE", `+
 		`or "shoal env set --stack %[2]s --generate %[3]s" if each preview can have a random value`,
@@ -30,4 +31,18 @@ func (f *stackFiles) explainWithheld(stack *compose.Stack, err error) error {
 	}
 	stack.Notes = append(stack.Notes, text)
 	return nil
+}
+
+// explainUnset adds the command that stores a required variable to an error. That command prompts for the value.
+func (f *stackFiles) explainUnset(err error) error {
+	unset, ok := errors.AsType[*compose.UnsetVariableError](err)
+	usesCluster := f.input.Semantics == compose.ComposeSemantics && f.input.Cluster != nil && f.clusterErr == nil
+	if !ok || !usesCluster {
+		return err
+	}
+	target := f.input.Name
+	if f.preview != nil {
+		target = f.preview.Of + " --previews"
+	}
+	return fmt.Errorf("%w\nTo store a value in the cluster, run \"shoal env set --stack %s %s\"", err, target, unset.Name)
 }
