@@ -48,8 +48,8 @@ func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
 		removal.Services = fullNames(services)
 	}
 	if len(kept) > 0 && len(in.Args) == 0 {
-		cli.Warnf(`these services are orphans or belong to other profiles, and stay with the project's networks: %s; "shoal down" removes everything`,
-			strings.Join(fullNames(kept), ", "))
+		cli.Warnf(`these services are orphans or belong to other profiles, and stay with the project's networks: %s; `+
+			`"shoal down -p %s" removes everything`, strings.Join(fullNames(kept), ", "), p.Stack)
 	}
 	return asComposeError(ctx, stack.Down(ctx, cli, forStack(in, nil), removal))
 }

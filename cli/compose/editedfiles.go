@@ -27,7 +27,7 @@ func (p *project) warnOfEditedFiles(ctx context.Context, in command.Input, servi
 	}
 	slices.Sort(edited)
 	if len(edited) > 0 {
-		p.cli.Warnf(`a restart does not send edited files to the nodes: to deploy %s, run "shoal compose up -d"`,
+		p.cli.Warnf(`a restart does not send edited files to the nodes: to deploy %s, use "up -d" instead of "restart"`,
 			strings.Join(slices.Compact(edited), ", "))
 	}
 }

@@ -66,11 +66,11 @@ func runStart(ctx context.Context, cli *command.CLI, in command.Input) error {
 	services = filter(services, func(s *deployed) bool { return !s.isOnlyForRun() })
 	for _, name := range in.Args {
 		if !slices.Contains(services, p.find(name)) {
-			return fmt.Errorf(`service %q has no container to start: run "shoal compose up -d %s"`, name, name)
+			return fmt.Errorf(`service %q has no container to start: use "up -d" instead of "start"`, name)
 		}
 	}
 	if len(services) == 0 {
-		return fmt.Errorf(`project %q has no container to start: run "shoal compose up -d"`, p.Stack)
+		return fmt.Errorf(`project %q has no container to start: use "up -d" instead of "start"`, p.Stack)
 	}
 	waiting := ctx
 	if seconds := flags.Get[uint64](in.Set, "wait-timeout"); seconds > 0 {

@@ -143,7 +143,7 @@ func showRestore(ctx context.Context, cli *command.CLI, r api.RestoreRequest, s 
 	case len(s.Problems) > 0:
 	case r.As != "":
 		p.Line("Stack %s is up, as a copy of %s.", r.As, r.Stack)
-		p.Line(`It is isolated: "shoal stack allow %s routes|ports|schedules|outbound" lifts a restriction.`, r.As)
+		p.Line(`It is isolated (routes, ports, schedules, outbound): lift a restriction as in "shoal stack allow %s routes".`, r.As)
 	case r.Stack != "":
 		p.Line("Stack %s is restored, and up.", r.Stack)
 	default:

@@ -31,18 +31,14 @@ func (p *planner) findLocalNetwork(name string) (network.Summary, bool) {
 // planLocalNetwork plans to replace an external network that is local to a node, or explains how the user can do that.
 func (p *planner) planLocalNetwork(ctx context.Context, local network.Summary) error {
 	if local.Driver != network.NetworkBridge {
-		return p.stack.ErrorAt("network", local.Name, "network %q is declared as external, but it is a %s network of one node: remove it, "+
-			`and create it for the cluster with "shoal network create --scope swarm -d %[2]s" and its other options`, local.Name, local.Driver)
+		const text = `network %q is declared as external, but it is a %s network of one node: replace it with "shoal network rm %[1]s" ` +
+			`and "shoal network create --scope swarm -d %[2]s %[1]s", to which you must add the network's other options`
+		return p.stack.ErrorAt("network", local.Name, text, local.Name, local.Driver)
 	}
 	if why := p.whyBridgeStays(ctx, local); why != "" {
-		subnets := ""
-		for _, pool := range local.IPAM.Config {
-			if p.hasFixedAddressOn(local.Name) {
-				subnets += " --subnet " + pool.Subnet
-			}
-		}
-		return p.stack.ErrorAt("network", local.Name, "network %q is declared as external, but it is a bridge on one node%s: replace it with "+
-			`"shoal network rm %[1]s" and "shoal network create -d overlay --attachable%[3]s %[1]s"`, local.Name, why, subnets)
+		const text = `network %q is declared as external, but it is a bridge on one node%s: once no container is connected to it, ` +
+			`replace it with "shoal network rm %[1]s" and "shoal network create -d overlay --attachable%[3]s %[1]s"`
+		return p.stack.ErrorAt("network", local.Name, text, local.Name, why, p.overlayFlags(local))
 	}
 	p.result.bridges = append(p.result.bridges, local)
 	p.created.Networks = append(p.created.Networks, network.CreateRequest{Name: local.Name, CreateOptions: overlayFor(local)})
@@ -52,6 +48,22 @@ func (p *planner) planLocalNetwork(ctx context.Context, local network.Summary) e
 			"with the same name and another subnet", local.Name),
 	})
 	return nil
+}
+
+// overlayFlags returns the flags of "network create" that keep what services rely on in a bridge.
+func (p *planner) overlayFlags(bridge network.Summary) (flags string) {
+	if bridge.Internal {
+		flags += " --internal"
+	}
+	if bridge.EnableIPv6 {
+		flags += " --ipv6"
+	}
+	if p.hasFixedAddressOn(bridge.Name) {
+		for _, pool := range bridge.IPAM.Config {
+			flags += " --subnet " + pool.Subnet
+		}
+	}
+	return flags
 }
 
 // whyBridgeStays returns the end of a sentence that says why a deployment must not replace a bridge, or "".

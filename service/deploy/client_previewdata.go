@@ -71,8 +71,8 @@ func (c *previewConverter) describeIsolation(allowed []api.Allowance) {
 		c.hosts = nil
 	}
 	if len(withheld) > 0 {
-		c.note("it has real data, so it gets no %s: use 'shoal port-forward', or 'shoal stack allow %s %s'",
-			strings.Join(withheld, ", "), c.stack.Name, strings.Join(words, "|"))
+		c.note("it has real data, so it gets no %s: use 'shoal port-forward', or allow some of that (%s) as in 'shoal stack allow %s %s'",
+			strings.Join(withheld, ", "), strings.Join(words, ", "), c.stack.Name, words[0])
 	}
 }
 

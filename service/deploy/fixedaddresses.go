@@ -71,10 +71,14 @@ func (p *planner) whyNotAt(ctx context.Context, s *compose.Service, name string,
 	if why := whyNotIn(pools, addr); why != "" {
 		return why + " of network " + name, nil
 	}
-	if holder := p.holderOf(ctx, has.ID, addr, s.Spec.Name); holder != "" {
-		return holder + ` has it; to assign all addresses again, run "shoal down -p ` + p.stack.Name + `", and deploy again`, nil
+	holder, service := p.holderOf(ctx, has.ID, addr, s.Spec.Name)
+	if holder == "" {
+		return "", nil
 	}
-	return "", nil
+	if _, isOwn := p.had[service]; !isOwn {
+		return holder + " has it, and is not in this stack: choose another address", nil
+	}
+	return holder + ` has it; to assign all addresses again, run "shoal down -p ` + p.stack.Name + `", and deploy again`, nil
 }
 
 // whyNotIn returns why no host can have an address in the subnets of a network, or "".
@@ -99,24 +103,24 @@ func whyNotIn(pools []network.IPAMConfig, addr netip.Addr) string {
 }
 
 // holderOf describes what has an address on an existing network and keeps it during this deployment, or returns "".
-func (p *planner) holderOf(ctx context.Context, networkID string, addr netip.Addr, except string) string {
+func (p *planner) holderOf(ctx context.Context, networkID string, addr netip.Addr, except string) (holder, service string) {
 	if networkID == "" {
-		return ""
+		return "", ""
 	}
 	// Without the right to inspect the network, nothing is known about its addresses.
 	found, _ := p.docker.NetworkInspect(ctx, networkID, network.InspectOptions{Verbose: true})
 	for name, info := range found.Services {
 		if info.VIP == addr.String() && name != except && !p.givesUp(name, found.Name, addr) {
-			return "service " + name
+			return "service " + name, name
 		}
 		for _, t := range info.Tasks {
 			// A service's own task is replaced when the service asks for the address.
 			if t.EndpointIP == addr.String() && name != except {
-				return "task " + t.Name
+				return "task " + t.Name, name
 			}
 		}
 	}
-	return ""
+	return "", ""
 }
 
 // givesUp reports whether the deployment takes a virtual IP from a service, by removing it or giving it another address.

@@ -130,7 +130,8 @@ func (a *applier) createObject(ctx context.Context, op Operation) error {
 		a.ids.networks[op.Name] = made.ID
 		if errdefs.IsConflict(err) && a.stack.Semantics == compose.ComposeSemantics {
 			// "docker compose stop" leaves the project's bridge, which has the same name.
-			return fmt.Errorf(`%w: if the network belongs to Docker Compose, run "docker compose down" without --volumes, and deploy again`, err)
+			const text = `%w: if the network belongs to Docker Compose, run "docker compose -p %s down" without --volumes, and deploy again`
+			return fmt.Errorf(text, err, a.stack.Name)
 		}
 		return err
 	case api.KindSecret:

@@ -17,7 +17,7 @@ func (p *planner) checkLostMounts() (wrong error) {
 		name := s.Spec.Name
 		if lost := compose.LostMounts(p.had[name].Spec, s.Spec); len(lost) > 0 {
 			wrong = errors.Join(wrong, p.stack.ErrorAt("service", name, "service %s was deployed with the semantics of Docker Compose, and "+
-				`with those of Swarm it would no longer mount %s: use "shoal up", or add --compose. To deploy it with Swarm's semantics `+
+				`with those of Swarm it would no longer mount %s: add --compose. To deploy it with Swarm's semantics `+
 				`anyway, first run "shoal service rm %[1]s", which keeps its volumes`, name, strings.Join(lost, ", ")))
 		}
 	}

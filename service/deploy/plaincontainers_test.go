@@ -136,7 +136,7 @@ func TestNetworkOfDockerCompose(t *testing.T) {
 	op := Operation{network: &compose.Network{}}
 	op.Kind, op.Name = api.KindNetwork, "shop_default"
 	err = a.createObject(t.Context(), op)
-	if err == nil || !strings.Contains(err.Error(), "docker compose down") {
+	if err == nil || !strings.Contains(err.Error(), "docker compose -p shop down") {
 		t.Errorf("the error does not say what to do: %v", err)
 	}
 }

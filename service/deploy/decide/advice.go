@@ -18,13 +18,15 @@ func MemoryStep(service string, t *swarm.Task, inStackFile bool) string {
 	if t == nil || !api.TaskStatusReason(t.Status, nil).Involves(api.ReasonOOMKilled) {
 		return ""
 	}
-	problem, field, flag := "has no memory limit, and its node ran out of memory: reserve memory", "reservations", "--reserve-memory"
+	problem := "has no memory limit, and its node ran out of memory: reserve memory"
+	// Compose refuses a file in which the two fields differ, so the user must change the field that the file has.
+	field, flag := "mem_reservation or deploy.resources.reservations.memory", "--reserve-memory"
 	if r := t.Spec.Resources; r != nil && r.Limits != nil && r.Limits.MemoryBytes > 0 {
 		problem = "ran out of memory with a limit of " + units.BytesSize(float64(r.Limits.MemoryBytes)) + ": raise the limit"
-		field, flag = "limits", "--limit-memory"
+		field, flag = "mem_limit or deploy.resources.limits.memory", "--limit-memory"
 	}
 	if inStackFile {
-		return fmt.Sprintf("%s %s (deploy.resources.%s.memory), and deploy again", service, problem, field)
+		return fmt.Sprintf("%s %s (%s), and deploy again", service, problem, field)
 	}
 	return fmt.Sprintf("%[1]s %[2]s with 'shoal service update %[3]s SIZE %[1]s'", service, problem, flag)
 }

@@ -26,7 +26,7 @@ func TestNextStep(t *testing.T) {
 		{Aftermath{paused: "shop_web"}, api.ReleaseFailed, nil, "'shoal service update shop_web'"},
 		{Aftermath{CanRollBack: true}, api.ReleaseUnplaceable, nil, "'shoal service explain shop_web'"},
 		{Aftermath{CanRollBack: true}, api.ReleaseTimedOut, nil, "'shoal ps shop'"},
-		{Aftermath{CanRollBack: true}, api.ReleaseFailed, &limited, "16MiB: raise the limit (deploy.resources.limits.memory)"},
+		{Aftermath{CanRollBack: true}, api.ReleaseFailed, &limited, "16MiB: raise the limit (mem_limit or deploy.resources.limits.memory)"},
 		{Aftermath{FromFolder: true}, api.ReleaseRolledBack, &limited, "--limit-memory SIZE shop_web"},
 		{Aftermath{}, api.ReleaseFailed, &killed, "its node ran out of memory"},
 	} {

@@ -61,6 +61,6 @@ func Describe(stack string, allowed []api.Allowance) string {
 	if len(withheld) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("stack %s has a copy of real data, and stays isolated: 'shoal stack allow %[1]s %s' lifts a restriction",
-		stack, strings.Join(withheld, "|"))
+	return fmt.Sprintf("stack %s has a copy of real data, and stays isolated (%s): lift a restriction as in 'shoal stack allow %[1]s %[3]s'",
+		stack, strings.Join(withheld, ", "), withheld[0])
 }

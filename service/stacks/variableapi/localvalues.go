@@ -45,7 +45,7 @@ func mayGenerate(v *store.View, stack string, names []string) error {
 		}
 		if compose.LocalValues(sources)[name] != "" || compose.FillsSecretLocally(sources, name) {
 			return control.Invalid("variable %s was not generated, because stack %s already has a value for it from an env file or the environment: "+
-				`store that value with "shoal env import", or replace it with "shoal env set %[1]s"`, name, stack)
+				`store that value with "shoal env import --stack %[2]s FILE", or replace it with "shoal env set --stack %[2]s %[1]s"`, name, stack)
 		}
 	}
 	return nil
