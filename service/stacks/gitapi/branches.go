@@ -77,7 +77,8 @@ func (f *follower) updatePreviews(ctx context.Context, g *api.GitStack, listed m
 	previews := slices.DeleteFunc(slices.Collect(owner.View().GitStacks.All()), func(p *api.GitStack) bool { return p.PreviewOf != g.Stack })
 	plan := planBranches(g, previews, listed, owner.Now().UTC())
 	for _, stack := range plan.remove {
-		failed = errors.Join(failed, releaseapi.EndPreview(ctx, owner, stack))
+		_, err := releaseapi.EndPreview(ctx, owner, stack)
+		failed = errors.Join(failed, err)
 	}
 	var refused []api.GitBranch
 	for _, b := range plan.deploy {

@@ -165,15 +165,9 @@ func Previews(c *control.Control) []api.StackPreview {
 	return out
 }
 
-// EndPreview marks a preview environment for removal by the leader. It does nothing for other stacks.
-func EndPreview(ctx context.Context, c *control.Control, stack string) error {
-	_, err := endPreview(ctx, c, stack)
-	return err
-}
-
-// endPreview marks a preview environment for removal by the leader, and reports whether the stack is a
+// EndPreview marks a preview environment for removal by the leader, and reports whether the stack is a
 // preview. It does nothing for other stacks.
-func endPreview(ctx context.Context, c *control.Control, stack string) (preview bool, err error) {
+func EndPreview(ctx context.Context, c *control.Control, stack string) (preview bool, err error) {
 	err = c.Update(ctx, func(tx *store.Tx) error {
 		p, ok := tx.StackPreviews.One(store.ByName, stack)
 		if preview = ok; !ok || p.Ending {

@@ -288,7 +288,7 @@ func Forget(ctx context.Context, c *control.Control, stack string) (preview bool
 	if err := c.May(access.Remove, access.Services, "", stack); err != nil {
 		return false, err
 	}
-	if preview, err = endPreview(ctx, c, stack); err != nil || hasServices(c.View(), stack) {
+	if preview, err = EndPreview(ctx, c, stack); err != nil || hasServices(c.View(), stack) {
 		return preview, err
 	}
 	return preview, errors.Join(forget(ctx, c, stack), removeUnusedOrigins(ctx, c), removeUnusedInputs(ctx, c, stack))
