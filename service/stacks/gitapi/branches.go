@@ -91,7 +91,11 @@ func (f *follower) updatePreviews(ctx context.Context, g *api.GitStack, listed m
 			refused = append(refused, *b)
 		}
 	}
-	f.reportRefusals(ctx, owner, g, refused)
+	for _, b := range refused {
+		if !f.reportNoPreview(ctx, g, b) {
+			break
+		}
+	}
 	return plan.branches, failed
 }
 
@@ -120,17 +124,43 @@ func askPreview(ctx context.Context, owner *control.Control, g *api.GitStack, br
 	return err
 }
 
-// reportRefusals says in the commit statuses why branches have no preview.
-func (f *follower) reportRefusals(ctx context.Context, owner *control.Control, g *api.GitStack, refused []api.GitBranch) {
+// reportNoPreview says in a commit status why a branch of stack g has no preview. It returns false if that has failed.
+func (f *follower) reportNoPreview(ctx context.Context, g *api.GitStack, b api.GitBranch) bool {
+	owner, err := f.Control.For(g.Requester)
+	if err != nil {
+		return false // The stack's next poll reports this error, and the following one.
+	}
 	given, err := secretsOf(owner, &g.GitSpec)
 	if err != nil || given.statusToken == "" {
-		return // The next poll reports the error.
+		return false
 	}
-	for _, b := range refused {
-		status := git.Status{Commit: b.Commit, Context: statusContext(b.Stack), State: git.Failure, Description: "no preview: " + b.Problem, API: g.StatusURL}
-		if err := f.SetStatus(ctx, g.URL, given.statusToken, owner.IsGuarded(g.Stack), status); err != nil {
-			f.log.Warn("cannot set the commit status of a branch", zap.String("branch", b.Name), zap.Error(err))
-			return
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	status := git.Status{
+		Commit: b.Commit, Context: statusContext(b.Stack), State: git.Failure, Description: "no preview: " + b.Problem, API: g.StatusURL,
+	}
+	if err := f.SetStatus(ctx, g.URL, given.statusToken, owner.IsGuarded(g.Stack), status); err != nil {
+		f.log.Warn("cannot set the commit status of a branch", zap.String("branch", b.Name), zap.Error(err))
+		return false
+	}
+	return true
+}
+
+// reportFailedDownload sets the status of the commit that a preview cannot download, once. Only the original stack knows
+// that commit. The status does not quote the error, because it may be public.
+func (f *follower) reportFailedDownload(ctx context.Context, preview *api.GitStack) {
+	g, ok := f.Control.View().GitStacks.One(store.ByName, preview.PreviewOf)
+	if !ok {
+		return
+	}
+	for _, b := range g.Branches {
+		hasStatus := b.Commit == f.reportedCommit || preview.Last != nil && b.Commit == preview.Last.Commit
+		if b.Stack != preview.Stack || hasStatus {
+			continue
+		}
+		b.Problem = fmt.Sprintf("the download has failed; see 'shoal stack status %s'", b.Stack)
+		if f.reportNoPreview(ctx, g, b) {
+			f.reportedCommit = b.Commit
 		}
 	}
 }

@@ -110,6 +110,25 @@ func TestPreviewFollowsItsBranch(t *testing.T) {
 	})
 }
 
+func TestFailedDownloadOfABranchGetsOneStatus(t *testing.T) {
+	inWorldWithBranches(t, func(t *testing.T, w *world) {
+		for _, next := range []string{"f1", "f2"} { // The second round has a running preview.
+			w.depose()
+			w.lead()
+			w.set(func() { w.statuses = nil })
+			w.pushBranch("feature/a", "truncated")
+			w.after(10 * time.Minute)
+			w.set(func() {
+				if len(w.statuses) != 1 || !strings.Contains(w.statuses[0], "truncated failure no preview: the download has failed") {
+					t.Errorf("the statuses are %q", w.statuses)
+				}
+			})
+			w.pushBranch("feature/a", next)
+			w.after(time.Minute, next)
+		}
+	})
+}
+
 func TestPreviewsAtTheQuota(t *testing.T) {
 	inWorldWithBranches(t, func(t *testing.T, w *world) {
 		requestsWhileIdle := func() (requests int) {

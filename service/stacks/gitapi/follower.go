@@ -126,6 +126,8 @@ type follower struct {
 	// limitedUntil is the end of a rate limit of the server's API. New settings, which limitedGiven counts, may have another token.
 	limitedUntil time.Time
 	limitedGiven uint64
+	// reportedCommit is the last commit whose status says that its download has failed.
+	reportedCommit string
 
 	last *deployment // the last deployment that this leader started
 }
@@ -205,6 +207,9 @@ func (f *follower) poll(ctx context.Context, g *api.GitStack, have string, runni
 	if err != nil {
 		if problem = err.Error(); problem != g.Problem {
 			f.log.Warn("cannot read a stack's git repository", zap.Error(err))
+		}
+		if g.PreviewOf != "" {
+			f.reportFailedDownload(ctx, g)
 		}
 	}
 	if d != nil {

@@ -110,6 +110,9 @@ func (w *world) Fetch(ctx context.Context, f api.GitFetch) (found api.GitCommit,
 	w.set(func() { w.fetches, found.Hash, err = w.fetches+1, w.head, w.err })
 	w.set(func() { found.Unfetched = w.unfetched })
 	w.set(func() { w.resolveOtherRefs(f, &found) })
+	if found.Hash == "truncated" && f.Dir != "" {
+		return api.GitCommit{}, io.ErrUnexpectedEOF
+	}
 	if found.Hash == "huge" && f.Dir != "" && f.Have != found.Hash {
 		w.set(func() { w.events = append(w.events, "huge downloaded") })
 		found.Refused = "too many files"
