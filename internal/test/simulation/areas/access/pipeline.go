@@ -35,13 +35,26 @@ func (a *area) previewBranch(r *play.Run, step story.Args) {
 	a.git.Commit(repository, "main", a.stackFiles(r, story.NewArgs("stack", redStack), owner, ""))
 	a.git.Commit(repository, "feature", a.stackFiles(r, step, branchAuthor, ""))
 	a.admin(r, "stack", "deploy", "--quiet", "--timeout", "15s", "--git", a.git.URL(repository), "--ref", "main", "--preview-branches", "*", redStack)
-	time.Sleep(5 * time.Second)
+	// During a fault there may be no result. The checker judges whatever has run.
+	world.Until(time.Minute, func() bool { return hasBranchResult(r.State()) })
 	a.admin(r, "stack", "unfollow", redStack)
 	for _, g := range slices.Collect(r.State().GitStacks.All()) {
 		if g.PreviewOf == redStack {
 			a.admin(r, "stack", "rm", g.Stack)
 		}
 	}
+}
+
+// hasBranchResult reports whether the preview of a branch was deployed or refused, or whether none is to be expected.
+func hasBranchResult(v *store.View) bool {
+	g, ok := v.GitStacks.One(store.ByName, redStack)
+	if !ok || g.Problem != "" || g.BranchProblem != "" {
+		return true
+	}
+	return slices.ContainsFunc(g.Branches, func(b api.GitBranch) bool {
+		p, exists := v.GitStacks.One(store.ByName, b.Stack)
+		return b.Problem != "" || exists && p.Last != nil && p.Last.Commit == b.Commit && p.Last.State != api.GitDeploying
+	})
 }
 
 // checkBranch requires that the code of a branch runs only in a preview, and without privileges.
