@@ -61,7 +61,8 @@ func checked(spec command.Spec) func(context.Context, *command.CLI, command.Inpu
 	run := stack.HidingDecrypted(spec.Run, spec.Name != "up")
 	return func(ctx context.Context, cli *command.CLI, in command.Input) error {
 		if in.Bool("dry-run") && spec.Flags.Lookup("dry-run") == nil {
-			return fmt.Errorf(`--dry-run is not supported for "%s", so nothing was done: only "up", "create", "scale", "down" and "rm" have a dry run`, spec.Name)
+			return fmt.Errorf(`--dry-run is not supported for "%s", so nothing was done: `+
+				`only "up", "create", "scale", "down" and "rm" have a dry run`, spec.Name)
 		}
 		if err := checkRefusedFlags(spec.Name, in); err != nil {
 			return err

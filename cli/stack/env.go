@@ -22,7 +22,8 @@ func EnvCommands() []command.Spec {
 	return []command.Spec{
 		{
 			Name: "set", Args: "NAME[=VALUE] [NAME=VALUE...]", Usage: "Set variables, and redeploy the services that use them",
-			Flags: envChangeFlags(flags.Bool("generate", "", "Give each NAME without a VALUE a random value, unless it has a value already; each preview gets its own")),
+			Flags: envChangeFlags(flags.Bool("generate", "",
+				"Give each NAME without a VALUE a random value, unless it has a value already; each preview gets its own")),
 			Arity: command.AtLeastOne, Run: runEnvSet,
 			Examples: []command.Example{
 				{Purpose: "Set variables of the project in this folder", Command: "shoal env set DOMAIN=shop.example.com WORKERS=4"},
