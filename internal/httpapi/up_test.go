@@ -31,6 +31,11 @@ type projectUser struct {
 
 func newProjectUser(t *testing.T, files map[string]string) projectUser {
 	h, recorder := recordWrites(t)
+	return h.newProjectUser(recorder, files)
+}
+
+func (h *harness) newProjectUser(recorder *writeRecorder, files map[string]string) projectUser {
+	t := h.t
 	u := projectUser{T: t, harness: h, recorder: recorder, store: h.node.store, root: t.TempDir()}
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("DOCKER_CONFIG", filepath.Join(u.root, "docker"))

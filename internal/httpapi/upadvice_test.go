@@ -85,8 +85,8 @@ func TestAdviceCanBePasted(t *testing.T) {
 			}
 			u.write("shop/compose.yaml", c.file)
 			out := u.output("shop", up, c.code)
-			found := regexp.MustCompile(c.advice).FindAllStringSubmatch(out, -1)
-			if len(found) == 0 || !strings.Contains(out, c.problem) {
+			found := u.findAdvice(out, c.advice)
+			if !strings.Contains(out, c.problem) {
 				t.Fatalf("want %q with the advice %q:\n%s", c.problem, c.advice, out)
 			}
 			u.recordVolumes("staging_web")
@@ -98,6 +98,24 @@ func TestAdviceCanBePasted(t *testing.T) {
 				t.Errorf("the advice has changed the other stack (-before +after):\n%s", diff)
 			}
 		})
+	}
+}
+
+// findAdvice returns the matches of a pattern in an output, which must have at least one.
+func (u projectUser) findAdvice(out, pattern string) [][]string {
+	u.Helper()
+	found := regexp.MustCompile(pattern).FindAllStringSubmatch(out, -1)
+	if len(found) == 0 {
+		u.Fatalf("want the advice %q:\n%s", pattern, out)
+	}
+	return found
+}
+
+// pasteCommands runs the commands with the given first words that an output suggests.
+func (u projectUser) pasteCommands(out, words string) {
+	u.Helper()
+	for _, match := range u.findAdvice(out, `["']shoal (`+words+` [^"']+)["']`) {
+		u.run("shop", match[1], 0)
 	}
 }
 
@@ -142,9 +160,6 @@ func (u projectUser) recordVolumes(service string) {
 		return
 	}
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
-		volume := &api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: m.Name, Labels: m.Labels, SpecLabels: m.Labels}
-		if err := u.store.Update(u.Context(), func(tx *store.Tx) error { return tx.Put(volume) }); err != nil {
-			u.Fatal(err)
-		}
+		u.put(&api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: m.Name, Labels: m.Labels, SpecLabels: m.Labels})
 	}
 }

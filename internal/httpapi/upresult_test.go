@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
 	shoalcli "shoal/cli"
@@ -95,4 +96,9 @@ func TestAdviceAfterAFailureCanBePasted(t *testing.T) {
 	result = s.begin(3, deploy.Options{RollBackOnFailure: true, Timeout: 300 * time.Millisecond})
 	s.follow(result(), "stack cancel")
 	s.wantImages("api=app:1 migrate=app:1 web=app:1")
+
+	timedOut := s.begin(4, deploy.Options{RollBackOnFailure: true, Timeout: 300 * time.Millisecond})()
+	s.addJobTask(swarm.TaskStateComplete)
+	s.follow(timedOut, "stack watch")
+	s.wantImages("api=app:4 migrate=app:4 web=app:4")
 }

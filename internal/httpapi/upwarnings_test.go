@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"shoal/cluster/api"
 	"shoal/cluster/client"
 	"shoal/cluster/endpoint"
 )
@@ -74,6 +75,60 @@ func TestWarningsAboutFilesAppearOnce(t *testing.T) {
 		t.Errorf("standing warnings after the fix (-want +got):\n%s", diff)
 	}
 	u.run("ci", upOffline, 0, "TWO is not set")
+}
+
+// warnsOnce requires a warning from the next deployment, and afterwards only from a dry run and for doctor.
+func (u projectUser) warnsOnce(warning string) {
+	u.Helper()
+	u.run("shop", upOffline, 0, warning)
+	for _, command := range []string{upOffline, "env set TAG=2", upOffline + " --force-recreate"} {
+		u.run("shop", command, 0, "!"+warning)
+	}
+	for _, out := range []string{u.output("shop", planOfCompose, 0), strings.Join(u.standingWarnings(), "\n")} {
+		if strings.Count(out, warning) != 1 {
+			u.Fatalf("want %q once:\n%s", warning, out)
+		}
+	}
+}
+
+const taggedProject = "services:\n  web: {image: 'registry.invalid/app:${TAG:-1}', " + idle + "}\n"
+
+func TestOrphansAreReportedOnce(t *testing.T) {
+	const warning = "not in the Compose files, and keep"
+	u := newProjectUser(t, nil)
+	for range 2 { // The service is an orphan again after the files have defined it.
+		u.write("shop/compose.yaml", taggedProject+"  old: {image: 'app:1', "+idle+"}")
+		u.run("shop", upOffline, 0, "!"+warning)
+		u.write("shop/compose.yaml", taggedProject)
+		u.warnsOnce(warning)
+	}
+	u.run("shop", "service rm shop_old", 0)
+	if got := u.standingWarnings(); len(got) > 0 {
+		t.Errorf("the standing warnings after the removal are %q", got)
+	}
+}
+
+func TestPoliciesAreReportedOnce(t *testing.T) {
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": taggedProject})
+	u.run("shop", "policy set first --mode warn --require false", 0)
+	u.warnsOnce("would refuse")
+	u.run("shop", "policy set second --mode warn --require false", 0)
+	u.run("shop", "env set TAG=3", 0, "second", "!first")
+}
+
+func TestStoredCredentialsAreReportedOnce(t *testing.T) {
+	u := new(usedEngine).newUser(t, taggedProject)
+	u.write("docker/config.json", `{"auths": {"registry.invalid": {"auth": "dTpw"}}}`)
+	u.warnsOnce("is private")
+}
+
+func TestIsolationIsReportedOnce(t *testing.T) {
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": taggedProject})
+	u.run("shop", upOffline, 0)
+	u.run("shop", "service update --detach --label-add "+api.IsolationLabel+"={} shop_web", 0)
+	u.warnsOnce("stays isolated")
+	u.pasteCommands(u.output("shop", planOfCompose, 0), "stack allow")
+	u.run("shop", planOfCompose, 0, "stays isolated (ports,")
 }
 
 func TestDryRunHidesTheValuesOfAnotherCheckout(t *testing.T) {

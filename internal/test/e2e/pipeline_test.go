@@ -183,6 +183,7 @@ func TestBranchToProduction(t *testing.T) {
 	scanned, tested := p.scanBuilds(), p.runningImage("staging_web")
 	p.follow("Promote staging")
 	p.serves("https://shop.test", "Cart!")
+	p.awaitOutput("shoal stack history shop", "staging release ")
 	if _, wasScanned := scanned.Load(tested); !wasScanned || p.runningImage("shop_web") != tested {
 		t.Errorf("production runs %s, and staging %s; scanned: %t", p.runningImage("shop_web"), tested, wasScanned)
 	}
