@@ -37,7 +37,7 @@ func warnOfUnchanged(ctx context.Context, cli *command.CLI, plan *deploy.Plan) {
 	}
 	var texts []string
 	for _, w := range all {
-		if w.Text == standing.Orphan {
+		if standing.ID(standing.About(w.Service, w.Text)) == standing.OrphanID(w.Service) {
 			continue // The plan has the orphans of the local files.
 		}
 		isUnchanged := func(c deploy.Change) bool {
