@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -11,6 +12,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/registry"
+
+	"shoal/cluster/api"
 )
 
 // usedEngine is an engine on which Docker Compose has left a network or a container. Its registry requires a login.
@@ -89,6 +92,11 @@ func TestAdviceAboutLocalNetworksCanBePasted(t *testing.T) {
 				IPAM: network.IPAM{Config: []network.IPAMConfig{{Subnet: "172.28.0.0/24"}, {Subnet: "fd00:28::/64"}}},
 			}}}
 			u := e.newUser(t, webWith("networks: {proxy: {ipv4_address: 172.28.0.9}}")+"networks: {proxy: {external: true}}")
+			for node := range u.store.View().Nodes.All() {
+				node = api.Clone(node)
+				node.Features = append(slices.Clone(node.Features), api.FeatureIPv6)
+				u.put(node)
+			}
 			u.pasteCommands(u.output("shop", upOffline, 1), "network")
 			u.run("shop", upOffline, 0, "!does not get its address")
 			u.run("shop", "network inspect proxy", 0, want...)

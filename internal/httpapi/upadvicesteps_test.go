@@ -10,6 +10,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
+	"shoal/service/deploy"
 	"shoal/service/deploy/decide"
 )
 
@@ -45,13 +46,6 @@ var adviceSteps = map[string]func(u projectUser){
 		if u.spec("staging_web").TaskTemplate.ContainerSpec.Mounts[0].Source == earlier {
 			u.Errorf("the service still mounts %s", earlier)
 		}
-	},
-	"stopped by hand": func(u projectUser) {
-		u.stage(webWith("init: true"), 0)
-		u.run("shop", "service stop --detach staging_web", 0)
-		const deploy = "stack deploy --detach --resolve-image never -c compose.yaml staging"
-		u.pasteCommands(u.output("shop", deploy, 0), "service start")
-		u.run("shop", deploy, 0, "!stays stopped")
 	},
 	"required variable": func(u projectUser) {
 		command := u.findAdvice(u.stage(webWith("environment: ['A=${KEY:?}']"), 1), `"shoal (env set [^"]+)"`)[0][1]
@@ -124,11 +118,15 @@ func (u projectUser) followRename(fields, problem string) {
 func (u projectUser) followFixedAddress() {
 	u.run("shop", "network create -d overlay --subnet 172.28.0.0/24 proxy", 0)
 	const networks = "networks: {proxy: {external: true}}"
-	const other = "services: {other: {image: 'app:1', networks: [proxy], " + idle + "}}\n" + networks
-	u.stage(other, 0)
-	vip := u.output("shop", "service inspect staging_other", 0)
-	addr := netip.MustParsePrefix(u.findAdvice(vip, `172\.28\.0\.\d+/24`)[0][0]).Addr()
-	out := u.stage(webWith("networks: {proxy: {ipv4_address: "+addr.String()+"}}")+networks, 0)
+	u.stage("services: {other: {image: 'app:1', networks: [proxy], "+quickly+"}}\n"+networks, 0)
+	// The orchestrator of these tests assigns no addresses.
+	proxy := u.spec("staging_other").TaskTemplate.Networks[0].Target
+	for task := range u.store.View().Tasks.All() {
+		task = api.Clone(task)
+		task.Networks = []api.Attachment{{NetworkID: proxy, Addr: netip.MustParsePrefix("172.28.0.9/24")}}
+		u.put(task)
+	}
+	out := u.stage(webWith("networks: {proxy: {ipv4_address: 172.28.0.9}}")+networks, 0)
 	u.run("shop", planOfCompose, 0, "choose another address", "!shoal down")
 	u.pasteCommands(out, "down")
 	u.run("shop", upStaging+" --dry-run", 0, "!does not get its address")
@@ -158,4 +156,27 @@ func TestAdviceAboutAMovedTagCanBePasted(t *testing.T) {
 	u.run("wiki", "down", 0)
 	u.run("wiki", "up "+u.findAdvice(u.output("wiki", "up", 0), `add "(--pull [^"]+)"`)[0][1], 0)
 	u.runsImage(2)
+}
+
+func TestAdviceOfUnattendedDeploymentsCanBePasted(t *testing.T) {
+	m := newMovingTag(t)
+	u := m.newProjectUser(m.recorder, map[string]string{"shop/FILE": ""})
+	deployCommit := func() string {
+		t.Helper()
+		warnings, err := m.deploy("image: app", deploy.Options{Unattended: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return warnings
+	}
+	m.pushed.Store(2)
+	deployCommit()
+	for _, change := range []string{"rollback", "stop"} {
+		u.run("shop", "service "+change+" --detach shop_web", 0)
+		u.run("shop", u.findAdvice(deployCommit(), `"shoal (service [^"]+)"`)[0][1]+" --detach", 0)
+		if warnings := deployCommit(); strings.Contains(warnings, "shoal service") {
+			t.Errorf("after a %s and the advice, the warnings are:\n%s", change, warnings)
+		}
+	}
+	u.run("shop", "service inspect --format {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web", 0, numberedDigest(2))
 }
