@@ -16,7 +16,7 @@ type exchange struct {
 	start  time.Time
 
 	// original is a copy of the unmodified request, kept if the request is likely to wait for a task. passed
-	// is set when another router process handles the request.
+	// is set when another router process or a tunnel has taken over the request, and will count and log it.
 	original *http.Request
 	passed   bool
 

@@ -1,33 +1,32 @@
 package router
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // halfOpenTime is how long a WebSocket may stay open after one side has closed it.
 const halfOpenTime = 10 * time.Second
 
-// switchProtocols copies data between the client and the task after a protocol upgrade, until they close the
-// connection.
+// switchProtocols completes a protocol upgrade, and starts a tunnel between the client and the task.
 func (s *handler) switchProtocols(x *exchange, resp *http.Response) error {
 	task, ok := resp.Body.(io.ReadWriteCloser)
 	if !ok || !strings.EqualFold(resp.Header.Get("Upgrade"), x.upgrade) {
 		_ = resp.Body.Close()
 		return fmt.Errorf("the client requested protocol %q, but the task switched to %q", x.upgrade, resp.Header.Get("Upgrade"))
 	}
-	defer task.Close()
 	conn, rw, err := http.NewResponseController(x.ResponseWriter).Hijack()
 	if err != nil {
+		_ = task.Close()
 		return fmt.Errorf("switch protocols: %w", err)
 	}
-	defer conn.Close()
 	x.status = resp.StatusCode
 	for i := len(x.hooks) - 1; i >= 0; i-- {
 		x.hooks[i](resp.StatusCode, resp.Header)
@@ -35,23 +34,74 @@ func (s *handler) switchProtocols(x *exchange, resp *http.Response) error {
 	resp.Body = nil  // Response.Write would otherwise read the body.
 	resp.Status = "" // Drop the status text from the task, because Response.Write does not validate it.
 	if err := errors.Join(resp.Write(rw), rw.Flush()); err != nil {
+		_ = conn.Close()
+		_ = task.Close()
 		return nil // The client disconnected.
 	}
-	var both sync.WaitGroup
-	both.Go(func() {
-		s.relay(task, rw.Reader)
-		s.closeWrite(x, task)
-	})
-	x.bytes = s.relay(conn, task)
-	s.closeWrite(x, conn)
-	both.Wait()
+	buffered, _ := rw.Peek(rw.Reader.Buffered()) // This cannot fail, because it reads nothing.
+	t := &tunnel{x: x.detach(), client: conn, task: task}
+	go t.copyToTask(bytes.Clone(buffered))
+	go t.copyToClient()
 	return nil
 }
 
+// tunnel is an upgraded connection. It outlives the call of the handler, whose large stack and buffers would otherwise
+// stay in memory for each idle WebSocket. The process waits for tunnels as for other open requests.
+type tunnel struct {
+	x            *exchange
+	client, task io.ReadWriteCloser
+	isHalfClosed atomic.Bool
+}
+
+// detach returns a copy of the exchange that has only what the counters and the access log need. The request stays open
+// until finishDetached is called on the copy.
+func (x *exchange) detach() *exchange {
+	x.of.open.Add(1)
+	x.target.count.open.Add(1)
+	x.backend.open.Add(1)
+	rest := *x
+	rest.r = &http.Request{Method: x.r.Method, Host: x.r.Host, Proto: x.r.Proto}
+	rest.ResponseWriter, rest.original, rest.hooks, rest.table, rest.members = nil, nil, nil, nil, nil
+	x.passed = true
+	return &rest
+}
+
+func (x *exchange) finishDetached() {
+	x.backend.done()
+	x.of.finish(x)
+	x.of.open.Add(-1)
+}
+
+// copyToTask starts with the bytes that arrived together with the request.
+func (t *tunnel) copyToTask(buffered []byte) {
+	defer t.endDirection(t.task)
+	if len(buffered) > 0 {
+		if _, err := t.task.Write(buffered); err != nil {
+			return
+		}
+	}
+	t.x.of.relay(t.task, t.client)
+}
+
+func (t *tunnel) copyToClient() {
+	t.x.bytes = t.x.of.relay(t.client, t.task)
+	t.endDirection(t.client)
+}
+
+// endDirection tells one side that no more data follows. The second call closes the tunnel.
+func (t *tunnel) endDirection(to io.Closer) {
+	t.closeWrite(to)
+	if t.isHalfClosed.Swap(true) {
+		_ = t.client.Close()
+		_ = t.task.Close()
+		t.x.finishDetached()
+	}
+}
+
 // closeWrite closes one direction of a connection. For a WebSocket, it also limits how long the other direction stays open.
-func (s *handler) closeWrite(x *exchange, to io.Closer) {
+func (t *tunnel) closeWrite(to io.Closer) {
 	if w, ok := to.(interface{ CloseWrite() error }); ok && w.CloseWrite() == nil {
-		if c, ok := to.(net.Conn); ok && strings.EqualFold(x.upgrade, "websocket") {
+		if c, ok := to.(net.Conn); ok && strings.EqualFold(t.x.upgrade, "websocket") {
 			_ = c.SetReadDeadline(time.Now().Add(halfOpenTime))
 		}
 		return
