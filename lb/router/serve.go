@@ -13,7 +13,6 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"time"
@@ -72,9 +71,7 @@ func silent() *log.Logger { return log.New(io.Discard, "", 0) }
 
 func serve(ctx context.Context, path string, complain func(string, ...any), compile func([]route.Service) routes) error {
 	signal.Ignore(unix.SIGPIPE) // The proxy process can outlive the process that reads its log output.
-	// The proxy keeps little data between requests. With such a small heap, the default setting would run the
-	// garbage collector constantly.
-	debug.SetGCPercent(400)
+	tuneGC()
 	// Use only half of the CPUs and leave the others to tasks. A request also costs a third less CPU time
 	// when fewer threads wake each other to handle it.
 	if os.Getenv("GOMAXPROCS") == "" {
