@@ -33,8 +33,8 @@ type conn struct {
 	// mayBeUploading is set from the start of a request with a body until the connection is idle again.
 	mayBeUploading atomic.Bool
 
-	pushMode        atomic.Int32
-	isPushScheduled atomic.Bool
+	pushMode atomic.Int32
+	batch    batch
 }
 
 func newConnections(most int) *connections {
@@ -136,16 +136,21 @@ func (c *conn) Close() (err error) {
 		c.of.mu.Lock()
 		c.markActive()
 		c.of.mu.Unlock()
-		if !c.mayBeUploading.Load() {
+		switch {
+		case c.mayBeUploading.Load():
+			go c.releaseAfter(c.discardUpload)
+		case c.batch.data.Load() != nil:
+			go c.releaseAfter(c.pushLast)
+		default:
 			err = c.release()
-			return
 		}
-		go func() {
-			c.discardUpload()
-			_ = c.release()
-		}()
 	})
 	return err
+}
+
+func (c *conn) releaseAfter(wait func()) {
+	wait()
+	_ = c.release()
 }
 
 func (c *conn) release() error {

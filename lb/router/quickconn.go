@@ -123,12 +123,6 @@ func call(number, fd uintptr, p []byte, flags uintptr) (int, error) {
 	}
 }
 
-// setNoDelay sets TCP_NODELAY with a raw system call.
-func setNoDelay(fd uintptr) {
-	on := int32(1)
-	_, _, _ = syscall.RawSyscall6(unix.SYS_SETSOCKOPT, fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, uintptr(unsafe.Pointer(&on)), unsafe.Sizeof(on), 0)
-}
-
 // shutdownWrite sends the pending data and the FIN with a raw system call.
 func shutdownWrite(fd uintptr) {
 	_, _, _ = syscall.RawSyscall(unix.SYS_SHUTDOWN, fd, unix.SHUT_WR, 0)
