@@ -37,6 +37,9 @@ const challengePath = "/.well-known/acme-challenge/"
 
 // ServeHTTP implements http.Handler.
 func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.ProtoMajor == 2 {
+		growStack(0)
+	}
 	s.open.Add(1)
 	defer s.open.Add(-1)
 	if next := s.passOn.Load(); next != nil {
@@ -105,6 +108,16 @@ func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	s.forward(x)
+}
+
+// growStack gives a new goroutine, such as that of an HTTP/2 stream, the stack that a request needs. Growing a stack costs
+// time for each call on it, so it is cheaper once at the start than twice in the middle. The index and the result keep the
+// compiler from removing the array.
+//
+//go:noinline
+func growStack(index int) byte {
+	var frame [4 << 10]byte
+	return frame[index]
 }
 
 // succeed makes the replacement of this router process handle all further requests.
