@@ -135,7 +135,7 @@ func (a *App) bytes(w http.ResponseWriter, r *http.Request) {
 	left := number(r, "n", 1<<20)
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.Itoa(max(left, 0)))
-	chunk := make([]byte, 64<<10)
+	chunk := make([]byte, min(max(left, 0), 64<<10))
 	for left > 0 {
 		n, err := w.Write(chunk[:min(left, len(chunk))])
 		if err != nil {
