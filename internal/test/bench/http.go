@@ -80,7 +80,7 @@ func httpRoutes(ctx context.Context, l *lab) (err error) {
 	}{
 		{"1 KB, a connection for each request", "bytes?n=1024", false, []string{"-c", "64", "-H", "Connection: close"}},
 		{"1 KB over TLS, connections kept alive", "bytes?n=1024", true, []string{"-c", "64"}},
-		{"1 KB over TLS, a connection for each request", "bytes?n=1024", true, []string{"-c", "64", "-H", "Connection: close"}},
+		{"1 KB over TLS, a resumed connection for each request", "bytes?n=1024", true, []string{"-c", "64", "-H", "Connection: close"}},
 		{"1 MB, connections kept alive", "bytes?n=1048576", false, []string{"-c", "8"}},
 	} {
 		if err := l.compareRouters(ctx, routers, kind.name, kind.page, one[0], kind.tls, kind.flags); err != nil {
@@ -152,6 +152,29 @@ func (l *lab) startRouters(ctx context.Context, w *ways, others []rival, task st
 	}
 	// The first proxy, which is nginx, is the reference of the ratios.
 	return append(routers, router{"shoal", 80, 443, testbed.IsRouter}), nil
+}
+
+// clientTLS is an OpenSSL configuration that leaves the proxies no choice of the key exchange or the cipher. With the
+// machine's configuration, a client may offer P-384 first, which is much slower, and which only some proxies accept.
+const clientTLS = `openssl_conf = init
+[init]
+ssl_conf = ssl
+[ssl]
+system_default = client
+[client]
+MinProtocol = TLSv1.3
+Groups = X25519
+Ciphersuites = TLS_AES_128_GCM_SHA256
+`
+
+// runLoad runs a load generator with the settings of clientTLS, and returns its output.
+func runLoad(ctx context.Context, from *testbed.Host, argv ...string) (string, error) {
+	config := filepath.Join(from.Dir(), "openssl.cnf")
+	if err := os.WriteFile(config, []byte(clientTLS), 0o644); err != nil {
+		return "", err
+	}
+	result := from.Run(ctx, append([]string{"env", "OPENSSL_CONF=" + config}, argv...)...)
+	return result.Stdout, result.Err()
 }
 
 // compareRouters measures all reverse proxies with one kind of request.

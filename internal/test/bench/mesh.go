@@ -212,11 +212,11 @@ func wrk(ctx context.Context, from *testbed.Host, url string, flags []string) ([
 // wrkFor runs the wrk load generator against a URL and parses its output with read.
 func wrkFor(ctx context.Context, from *testbed.Host, url string, flags []string, read func(string) ([]float64, error)) ([]float64, error) {
 	args := append([]string{"wrk", "--latency", "-t", "1", "-c", strconv.Itoa(connections), "-d", loadTime.String(), "--timeout", patience.String()}, flags...)
-	r := from.Run(ctx, append(args, url)...)
-	if err := r.Err(); err != nil {
+	said, err := runLoad(ctx, from, append(args, url)...)
+	if err != nil {
 		return nil, err
 	}
-	return read(r.Stdout)
+	return read(said)
 }
 
 // parseLoad parses wrk's output. It returns an error if any request failed.

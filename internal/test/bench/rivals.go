@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"shoal/internal/test/testbed"
 )
@@ -125,6 +126,9 @@ func (r rival) start(ctx context.Context, on *testbed.Host, dir, task string, ho
 		argv = append(argv, fill.Replace(a))
 	}
 	cmd := on.Command(ctx, argv...)
+	cmd.Env = append(cmd.Env, "XDG_CONFIG_HOME="+dir, "XDG_DATA_HOME="+dir) // Caddy would write to the home directory.
+	// Linux can share the processors between sessions. shoal's proxy has its own session, apart from the client.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := on.StartOn(cmd); err != nil {
 		return err
 	}

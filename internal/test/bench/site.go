@@ -71,11 +71,11 @@ func (l *lab) h2load(ctx context.Context, r router) ([]float64, error) {
 	log := filepath.Join(l.client.Dir(), "h2load.log")
 	defer func() { _ = os.Remove(log) }()
 	before, beforeErr := l.shoal.CPUTime(r.is)
-	result := l.client.Run(ctx, "h2load", "-c", "16", "-m", "4", "-D", loadTime.String(), "--log-file", log,
+	said, loadErr := runLoad(ctx, l.client, "h2load", "-c", "16", "-m", "4", "-D", loadTime.String(), "--log-file", log,
 		"--connect-to", fmt.Sprintf("%s:%d", l.shoal.IP, r.tls), fmt.Sprintf("https://%s:%d/bytes?n=1024", routed, r.tls))
 	after, afterErr := l.shoal.CPUTime(r.is)
 	lines, readErr := os.ReadFile(log)
-	if err := errors.Join(result.Err(), beforeErr, afterErr, readErr); err != nil {
+	if err := errors.Join(loadErr, beforeErr, afterErr, readErr); err != nil {
 		return nil, err
 	}
 	var latencies []float64
@@ -86,8 +86,8 @@ func (l *lab) h2load(ctx context.Context, r router) ([]float64, error) {
 		}
 		latencies = append(latencies, float64(microseconds)/1000)
 	}
-	if len(latencies) == 0 || !strings.Contains(result.Stdout, "Application protocol: h2") {
-		return nil, fmt.Errorf("h2load said:\n%s", result.Stdout)
+	if len(latencies) == 0 || !strings.Contains(said, "Application protocol: h2") || !strings.Contains(said, "X25519") {
+		return nil, fmt.Errorf("h2load said:\n%s", said)
 	}
 	slices.Sort(latencies)
 	requests := float64(len(latencies))
