@@ -20,7 +20,8 @@ import (
 	"shoal/service/rollout/serviceapi"
 )
 
-// Feature returns the endpoints for full backups and restores, and the job that runs them. self is the ID of this node.
+// Feature returns the endpoints for full backups and restores, and the job that runs them and schedules all backups.
+// self is the ID of this node.
 func Feature(open Opener, self string, registries func() serviceapi.Registries) feature.Feature {
 	save := func(ctx context.Context, c *control.Control, r api.FullBackupRequest) (api.Started, error) {
 		return Save(ctx, c, open, r)
@@ -66,9 +67,6 @@ func (l leader) run(ctx context.Context) error {
 	defer workers.Wait()
 	return l.Store.RunOnChange(ctx, func() time.Duration {
 		wait := l.startDue(ctx)
-		if next := l.startDueVerification(ctx); next > 0 && (wait == 0 || next < wait) {
-			wait = next
-		}
 		wanted := map[string]bool{}
 		start := func(id string, do func(context.Context) error) {
 			wanted[id] = true
@@ -90,7 +88,7 @@ func (l leader) run(ctx context.Context) error {
 		}
 		workers.Retain(func(id string) bool { return wanted[id] })
 		return wait
-	}, api.KindFullBackupTarget, api.KindRestore)
+	}, api.KindFullBackupTarget, api.KindRestore, api.KindVolume, api.KindNode)
 }
 
 // work repeats do until it has stored a result.

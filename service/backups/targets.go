@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"go.uber.org/zap"
-
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/backuprules"
@@ -173,52 +171,6 @@ func Targets(c *control.Control) []api.FullBackupStatus {
 	}
 	slices.SortFunc(all, func(a, b api.FullBackupStatus) int { return strings.Compare(a.Target, b.Target) })
 	return all
-}
-
-// scheduleOf returns the schedule of a target. A backup that is incomplete or has found damage counts as failed.
-func scheduleOf(t *api.FullBackupTarget) backuprules.Schedule {
-	s := backuprules.Schedule{Every: t.Plan.Every, DueFrom: t.DueFrom}
-	if o := t.Outcome; o != nil && (!o.IsComplete() || o.Damage != "") {
-		s.FailedAt = o.At
-	}
-	return s
-}
-
-// maxSleep limits the wait for a schedule, because a timer does not notice when the clock is changed.
-const maxSleep = 10 * time.Minute
-
-// startDue begins the scheduled backups that are due, and returns the time until the next one, or 0.
-func (l leader) startDue(ctx context.Context) (wait time.Duration) {
-	v, now := l.View(), l.Now()
-	for t := range v.FullBackupTargets.All() {
-		if t.Plan.Every == 0 || t.Run != nil || isRestoringCluster(v) {
-			continue
-		}
-		left := scheduleOf(t).Next(now).Sub(now)
-		if left <= 0 {
-			err := l.beginScheduled(ctx, t)
-			if err == nil || ctx.Err() != nil {
-				continue
-			}
-			l.Log.Log(store.LogLevel(err), "cannot start a scheduled backup", zap.Error(err))
-			left = retryDelay
-		}
-		wait = min(cmp.Or(wait, maxSleep), left)
-	}
-	return wait
-}
-
-func (l leader) beginScheduled(ctx context.Context, due *api.FullBackupTarget) error {
-	return l.Store.Update(ctx, func(tx *store.Tx) error {
-		t, exists := tx.FullBackupTargets.Get(due.ID)
-		if !exists || t.Version != due.Version {
-			return nil // The change causes another round.
-		}
-		t = api.Clone(t)
-		t.Run = &api.FullBackupRun{ID: api.NewID(), Request: t.Plan, Since: l.Now().UTC(), Scheduled: true}
-		t.Run.Request.TakeOver = false // The user has decided that only for the first backup.
-		return tx.Put(t)
-	})
 }
 
 // withOutcome returns a target's record after its backup in progress has ended. saved is nil if no backup was saved.

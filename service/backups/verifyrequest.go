@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"go.uber.org/zap"
-
 	"shoal/cluster/api"
 	"shoal/cluster/lib/backuprules"
 	"shoal/cluster/store"
@@ -162,34 +160,4 @@ func stopVerifications(ctx context.Context, c *control.Control, url string) erro
 		}
 		return err
 	})
-}
-
-// startDueVerification begins a scheduled verification that is due, and returns the time until the next one, or 0.
-func (l leader) startDueVerification(ctx context.Context) (wait time.Duration) {
-	v, now := l.View(), l.Now()
-	if checkNoVerification(v) != nil {
-		return 0 // The end of the other work causes another round.
-	}
-	for t := range v.FullBackupTargets.All() {
-		if t.Verification == nil || t.Verification.Plan == nil {
-			continue
-		}
-		r := *t.Verification.Plan
-		if left := (backuprules.Schedule{Every: r.Every, DueFrom: t.Verification.DueFrom}).Next(now).Sub(now); left > 0 {
-			wait = min(cmp.Or(wait, maxSleep), left)
-			continue
-		}
-		r.FullBackupAccess = accessOf(t)
-		err := l.Store.Update(ctx, func(tx *store.Tx) error {
-			if same, exists := tx.FullBackupTargets.Get(t.ID); !exists || same.Version != t.Version {
-				return nil
-			}
-			return beginVerification(tx, api.NewID(), r, now)
-		})
-		if err != nil && ctx.Err() == nil {
-			l.Log.Log(store.LogLevel(err), "cannot start a scheduled verification", zap.Error(err))
-		}
-		return retryDelay
-	}
-	return wait
 }

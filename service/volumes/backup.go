@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/backuprules"
 	"shoal/cluster/lib/format"
 )
 
@@ -16,13 +15,11 @@ import (
 // without the check such a result would crash one leader after another.
 const noSnapshot = "the node did not report the ID of the backup: check its log"
 
-// backUp starts a volume's scheduled backups when they are due, and runs the backup in progress on the
-// volume's home node.
+// backUp runs the backup in progress on a volume's home node.
 func (p *planner) backUp(u *Use) {
 	if u.Operation == nil {
 		u.noteLocations()
-		p.schedule(u)
-		return // The backup job starts after the operation has been stored.
+		return
 	}
 	op := u.Operation
 	if !p.Nodes.Up(u.Home) {
@@ -87,38 +84,6 @@ func (p *planner) planForJob(u *Use, op *api.VolumeOperation) *api.BackupPlan {
 		plan.Keep = 0
 	}
 	return plan
-}
-
-// schedule starts a scheduled backup if a backup target is due. If several targets are due, the target that
-// has waited longest goes first, so that a target with a short interval does not starve the others.
-func (p *planner) schedule(u *Use) {
-	if !u.Created || !p.Nodes.Up(u.Home) {
-		return
-	}
-	var next *api.VolumeBackup
-	for _, b := range u.Backups() {
-		if p.isBackupDue(&b) && (next == nil || lastAttempt(&b).Before(lastAttempt(next))) {
-			next = &b
-		}
-	}
-	if next != nil && !u.isInOtherBackup() {
-		u.BeginBackup(api.VolumeOperation{ID: p.newID(), Backup: &next.Plan, Scheduled: true}, p.now)
-	}
-}
-
-func (p *planner) isBackupDue(b *api.VolumeBackup) bool {
-	if b.Plan.Every == 0 {
-		return false
-	}
-	next := backuprules.Schedule{Every: b.Plan.Every, DueFrom: b.DueFrom, FailedAt: b.FailedAt}.Next(p.now)
-	return p.due(p.now, next.Sub(p.now))
-}
-
-func lastAttempt(b *api.VolumeBackup) time.Time {
-	if b.FailedAt.After(b.DueFrom) {
-		return b.FailedAt
-	}
-	return b.DueFrom
 }
 
 // backedUp records a completed backup in the volume and ends the backup operation.

@@ -21,9 +21,7 @@ const evacuateAgain = time.Minute
 
 // evacuate begins to move a highly available group if its home node is being emptied, and reports whether it did.
 func (p *planner) evacuate(g Group) bool {
-	home := p.Nodes.get(g[0].Home)
-	isEmptied := p.Nodes.Up(g[0].Home) && (home.Rebooting || home.Spec.Availability == swarm.NodeAvailabilityDrain)
-	if !isEmptied || !g.MovesAutomatically() {
+	if !p.mustEvacuate(g) {
 		g.setStranded("")
 		if g.FailedMove() == nil { // A failed move cancels a reboot, and the next reboot should try another node.
 			g.setTriedTargets(nil)
@@ -43,8 +41,15 @@ func (p *planner) evacuate(g Group) bool {
 	}
 	others := slices.DeleteFunc(slices.Clone(g[0].TriedTargets), func(id string) bool { return id == to })
 	g.setTriedTargets(append(others, to))
-	g.Begin(api.VolumeOperation{ID: p.newID(), Kind: api.OperationMove, From: home.ID, To: to, Limit: g.Settings().CopyLimit}, p.now)
+	g.Begin(api.VolumeOperation{ID: p.newID(), Kind: api.OperationMove, From: g[0].Home, To: to, Limit: g.Settings().CopyLimit}, p.now)
 	return true
+}
+
+// mustEvacuate reports whether a group has to leave its home node for a drain or a planned reboot.
+func (s *Survey) mustEvacuate(g Group) bool {
+	home := s.Nodes.get(g[0].Home)
+	isEmptied := s.Nodes.Up(g[0].Home) && (home.Rebooting || home.Spec.Availability == swarm.NodeAvailabilityDrain)
+	return isEmptied && g.MovesAutomatically()
 }
 
 // MovesAutomatically reports whether a drain or a planned reboot of the home node moves the group.

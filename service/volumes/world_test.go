@@ -18,6 +18,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 	"shoal/internal/test/controltest"
+	"shoal/service/backups"
 	"shoal/service/orchestrator"
 	"shoal/service/volumes"
 )
@@ -117,6 +118,7 @@ func (w *world) lead() {
 	var parts sync.WaitGroup
 	parts.Go(func() { _ = w.orchestrator.Run(ctx) })
 	parts.Go(func() { _ = volumes.New(w.Store, w, zap.NewNop()).Run(ctx) })
+	parts.Go(func() { _ = backups.Feature(nil, "", nil).Jobs[0].Run(ctx, w.Control) })
 	w.stopLeader = func() { cancel(); parts.Wait() }
 }
 
