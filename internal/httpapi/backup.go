@@ -65,12 +65,8 @@ func (s *server) restoreBackup(w http.ResponseWriter, r *request) error {
 // restoreCluster restores a full backup, with this machine as the manager. It returns once the cluster runs. The leader
 // then restores the data, and starts the services.
 func (s *server) restoreCluster(r *request, in feature.Input[endpoint.RestoreParams, api.RestoreRequest]) (api.RestoreStatus, error) {
-	if c := s.node.Control(); c != nil {
-		if err := backups.CheckEmpty(c.View()); err != nil {
-			return api.RestoreStatus{}, err
-		}
-	} else if s.inSwarm() {
-		return api.RestoreStatus{}, errdefs.ErrFailedPrecondition.WithMessage(backup.NotHere)
+	if err := s.checkReplaceable(); err != nil {
+		return api.RestoreStatus{}, err
 	}
 	at := backup.Addresses{Listen: in.Params.ListenAddr, Advertise: in.Params.AdvertiseAddr, DataPath: in.Params.DataPathAddr}
 	status, err := backups.RestoreCluster(r.Context(), archive.Open, in.Body, backups.Machine{
@@ -84,6 +80,24 @@ func (s *server) restoreCluster(r *request, in feature.Input[endpoint.RestorePar
 		s.note(r.Context(), "restore", "backup", status.Backup)
 	}
 	return status, err
+}
+
+func (s *server) planClusterRestore(r *request, in feature.Body[api.RestoreRequest]) (api.RestorePlan, error) {
+	if err := s.checkReplaceable(); err != nil {
+		return api.RestorePlan{}, err
+	}
+	return backups.PlanClusterRestore(r.Context(), archive.Open, in.Body)
+}
+
+// checkReplaceable returns an error unless this machine is in no cluster, or alone in an empty one.
+func (s *server) checkReplaceable() error {
+	if c := s.node.Replica(); c != nil {
+		return backups.CheckEmpty(c.View(), s.node.Status().NodeID)
+	}
+	if s.inSwarm() {
+		return errdefs.ErrFailedPrecondition.WithMessage(backup.NotHere)
+	}
+	return nil
 }
 
 // listFullBackups lists the backups at a target. It needs no cluster, so that a user can choose a backup to restore.

@@ -31,7 +31,7 @@ func (s *server) serverRoutes() routeTable {
 		bind(endpoint.Diagnose, s.diagnose),
 		bind(endpoint.StackIndex, s.stackIndex),
 		bind(endpoint.RestoreCluster, s.restoreCluster),
-		bind(endpoint.PlanClusterRestore, planClusterRestore),
+		bind(endpoint.PlanClusterRestore, s.planClusterRestore),
 		bind(endpoint.FullBackups, s.listFullBackups),
 
 		bindRaw(endpoint.CallWebhook.Spec, s.hookCall),

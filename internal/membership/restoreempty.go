@@ -38,7 +38,7 @@ func (l *nodeLoop) leaveEmptyCluster(
 		return at, err
 	}
 	// Reading the backup has taken time, in which a user may have deployed something.
-	if err := backups.CheckEmpty(p.Manager.cfg.Control.View()); err != nil {
+	if err := backups.CheckEmpty(p.Manager.cfg.Control.View(), p.Record.Get().NodeID); err != nil {
 		return at, err
 	}
 	l.log.Info("leaving the empty cluster for a restore")

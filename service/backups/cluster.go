@@ -182,7 +182,7 @@ func repeatClusterRestore(
 
 // errInCluster says why the leader of a cluster does not restore another cluster.
 func errInCluster(v *store.View) error {
-	if err := CheckEmpty(v); err != nil {
+	if err := checkNoContent(v); err != nil {
 		return err
 	}
 	// Only the node itself can replace its cluster, so the client has to send the request to another endpoint.

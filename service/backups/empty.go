@@ -3,6 +3,7 @@ package backups
 import (
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
 	"shoal/cluster/api"
@@ -11,16 +12,32 @@ import (
 	"shoal/service/control"
 )
 
-// CheckEmpty returns an error unless a cluster is as "shoal node add" leaves it on one server. The restore of a whole
-// cluster may replace such a cluster.
-func CheckEmpty(v *store.View) error {
+// CheckEmpty returns an error unless the node with the ID self is alone in a cluster without content. The restore of a whole
+// cluster may replace such a cluster. Other nodes would keep their certificates, and continue as a second cluster.
+func CheckEmpty(v *store.View, self string) error {
+	if err := checkNoContent(v); err != nil {
+		return err
+	}
+	var others []string
+	for n := range v.Nodes.All() {
+		if n.ID != self && !n.HasLeft() {
+			others = append(others, control.NodeName(v, n.ID))
+		}
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	slices.Sort(others)
+	return refuse(`a restore begins with one server, but %s is in an empty cluster with other nodes. Nothing was changed. To continue:
+  1. Run "shoal swarm leave --force" on %s.
+  2. Repeat this command.
+  3. Repeat "shoal node add" with all servers`, control.NodeName(v, self), strings.Join(others, ", then on "))
+}
+
+func checkNoContent(v *store.View) error {
 	if contents := contentsOf(v); len(contents) > 0 {
 		return refuse("this server is already in a cluster, which has %s: restore one stack into it with --stack NAME, "+
 			"or restore everything on a new server", strings.Join(contents, ", "))
-	}
-	if n := v.Nodes.Len(); n > 1 {
-		return refuse("this server is already in a cluster of %d nodes, and a restore begins with one: remove the other nodes "+
-			`with "shoal swarm leave --force" and "shoal node rm", and add them again after the restore`, n)
 	}
 	return nil
 }

@@ -171,7 +171,7 @@ func TestClusterWithAServiceIsNotEmpty(t *testing.T) {
 		t.Errorf("a new cluster has %q", got)
 	}
 	w.Create(controltest.Spec("web"))
-	if err := CheckEmpty(w.View()); err == nil || !strings.Contains(err.Error(), "1 service") {
+	if err := CheckEmpty(w.View(), "node1"); err == nil || !strings.Contains(err.Error(), "1 service") {
 		t.Errorf("the error is %v", err)
 	}
 }

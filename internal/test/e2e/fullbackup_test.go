@@ -75,8 +75,18 @@ func TestFullBackup(t *testing.T) {
 	testbed.Must(t, fresh.Shoal("node", "ls"))
 
 	testbed.Must(t, lost.Shoal("swarm", "leave", "--force"))
+	// In an empty cluster of several managers, each one names the others, and the steps of its error work.
+	join := func() {
+		token := strings.TrimSpace(testbed.Must(t, fresh.Shoal("swarm", "join-token", "--quiet", "manager")))
+		testbed.Must(t, lost.Shoal("swarm", "join", "--token", token, fresh.IP.String()+":2377"))
+	}
+	join()
+	contains(t, backup(lost, "restore", "--dry-run").Stderr, `"shoal swarm leave --force" on h2.`)
+	contains(t, backup(fresh, "restore").Stderr, `"shoal swarm leave --force" on h1.`)
+	testbed.Must(t, lost.Shoal("swarm", "leave", "--force"))
 	contains(t, testbed.Must(t, backup(fresh, "restore")), "shop.example.com.  A  "+fresh.IP.String(), "shop_cache starts empty")
 	has(fresh, "shop", "built sent one one one")
 	contains(t, testbed.Must(t, backup(fresh, "save", "--all", "--keep", "1", "--format", "json")), `{"Status":"complete"`)
 	contains(t, testbed.Must(t, backup(fresh, "ls")), "(h1, this cluster)", "(h2, restored ")
+	join()
 }
