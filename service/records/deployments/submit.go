@@ -119,8 +119,9 @@ func (sub Submission) objects() (*api.StoredDeployment, []*api.Chunk, error) {
 func (sub Submission) takeOver(tx *store.Tx) (number uint64, err error) {
 	order, _ := releases.OrderOf(&tx.View, sub.Stack)
 	number = sub.Request.Number
+	mayBeBuilding := order.Last > max(order.Winner, order.Canceled)
 	switch {
-	case len(sub.Request.Images) > 0 && order.Winner > 0, sub.MayOnlyCreate:
+	case len(sub.Request.Images) > 0 && order.Winner > 0, sub.MayOnlyCreate, sub.Request.Backup != "" && mayBeBuilding:
 		// These submissions share the number of the last deployment. A new number would stop a user's deployment that
 		// is still building its images.
 		number = order.Winner

@@ -49,6 +49,9 @@ func handleSubmit(r feature.Request) (any, error) {
 	if err := checkIndex(r.Control, r.Ref, &request); err != nil {
 		return nil, err
 	}
+	if err := checkRestoredVariables(r.Control.View(), r.Ref, &request); err != nil {
+		return nil, err
+	}
 	return r.Control.SubmitDeployment(r.HTTP.Context(), r.Ref, request)
 }
 
@@ -59,6 +62,24 @@ func checkIndex(c *control.Control, stack string, request *api.DeploymentRequest
 		return nil
 	}
 	return c.Holds(control.Precondition{Stack: stack, Index: *request.Options.IfIndex})
+}
+
+// checkRestoredVariables refuses a deployment that has read a variable before a restore replaced it. The restored database
+// would not accept the other password, for example.
+func checkRestoredVariables(v *store.View, stack string, request *api.DeploymentRequest) error {
+	last := deployments.Last(v, stack)
+	if last == nil || last.Status.Backup == "" {
+		return nil
+	}
+	var sent struct{ Sources api.ComposeSources }
+	_ = json.Unmarshal(request.Stack, &sent) // A rollback has no stack, and the plan reports an invalid one.
+	for _, read := range sent.Sources.Variables {
+		if stored, exists := api.FindVariable(v.VariablesOf(stack), read.Name); exists && stored.Value != read.Value {
+			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s was restored from backup %s, and variable %s no longer "+
+				"has the value that this deployment has read; nothing was deployed: repeat the command", stack, last.Status.Backup, read.Name))
+		}
+	}
+	return nil
 }
 
 // checkStack checks the name of a stack, and the caller's right to do something with its services.
