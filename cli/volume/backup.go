@@ -217,10 +217,8 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	r.Source, r.Snapshot, r.Node, r.Force, r.Limit = in.Args[0], in.Text("backup"), in.Text("node"), in.Bool("force"), flags.Get[uint64](in.Set, "limit")
 	r.Partial = in.Bool("partial")
-	r.DryRun = in.Bool("dry-run")
-	started, err := cli.Cluster().RestoreVolume(ctx, cmp.Or(in.Text("to"), r.Source), r)
-	if err != nil {
-		return err
-	}
-	return followReplacement(ctx, cli, in, markWarnings(cli, started))
+	return replaceData(ctx, cli, in, func(isDryRun bool) (api.Started, error) {
+		r.DryRun = isDryRun
+		return cli.Cluster().RestoreVolume(ctx, cmp.Or(in.Text("to"), r.Source), r)
+	})
 }

@@ -3,6 +3,8 @@ package volume
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
 
@@ -21,14 +23,27 @@ func dryRunFlag() *flags.Flag {
 	return flags.Bool("dry-run", "", "Show which data would be replaced, and change nothing")
 }
 
-// followReplacement names the volumes that get other data, and then shows the operation's progress, except in a dry run.
-func followReplacement(ctx context.Context, cli *command.CLI, in command.Input, started api.Started) error {
+// replaceData names the volumes that get other data, starts the operation, and shows its progress.
+func replaceData(ctx context.Context, cli *command.CLI, in command.Input, start func(isDryRun bool) (api.Started, error)) error {
+	planned, err := start(true)
 	if in.Bool("dry-run") {
-		cli.Warn(started.Warnings)
-		return printDryRun(cli, started)
+		if err != nil {
+			return err
+		}
+		return printDryRun(cli, markWarnings(cli, planned))
 	}
-	announceReplacements(cli, started)
-	return follow(ctx, cli, started, in.Bool("detach"))
+	// A leader before api.Version06 refuses the dry run. The real request reports any other error again.
+	announceReplacements(cli, planned)
+	started, err := start(false)
+	if err != nil {
+		return err
+	}
+	started.Replacements = slices.DeleteFunc(started.Replacements, func(r api.VolumeReplacement) bool {
+		isSame := func(p api.VolumeReplacement) bool { return p.Volume == r.Volume && p.OldNode == r.OldNode }
+		return started.Node == planned.Node && slices.ContainsFunc(planned.Replacements, isSame)
+	})
+	announceReplacements(cli, started) // The cluster may have changed between the two requests.
+	return follow(ctx, cli, markWarnings(cli, started), in.Bool("detach"))
 }
 
 func printDryRun(cli *command.CLI, started api.Started) error {
@@ -54,19 +69,52 @@ func announceReplacements(cli *command.CLI, started api.Started) {
 	}
 }
 
-// rehearseHome is the dry run of "volume update".
-func rehearseHome(ctx context.Context, cli *command.CLI, name string, change api.VolumeChange) error {
+// planHome returns what "volume update --home" replaces.
+func planHome(ctx context.Context, cli *command.CLI, name string, change api.VolumeChange) (api.Started, error) {
 	change.DryRun = true
 	if err := cli.Cluster().UpdateVolume(ctx, name, change); err != nil {
-		return err
+		return api.Started{}, err
 	}
 	status, err := cli.Cluster().Volume(ctx, name, endpoint.VolumeParams{})
 	if err != nil && !errdefs.IsNotFound(err) {
-		return err
+		return api.Started{}, err
 	}
 	replacement := api.VolumeReplacement{Volume: name, With: "the data that is"}
 	if status.Node != change.Home && status.NodeID != change.Home && status.State != api.VolumeStateMissing {
 		replacement.OldNode = status.Node
 	}
-	return printDryRun(cli, api.Started{Node: change.Home, Replacements: []api.VolumeReplacement{replacement}})
+	return api.Started{Node: change.Home, Replacements: []api.VolumeReplacement{replacement}}, nil
+}
+
+// planConfirmations is the dry run of "volume confirm".
+func planConfirmations(ctx context.Context, cli *command.CLI, names []string) error {
+	text := ""
+	for _, name := range names {
+		status, err := cli.Cluster().Volume(ctx, name, endpoint.VolumeParams{Size: true})
+		if err != nil {
+			return err
+		}
+		text += describeConfirmation(status) + "\n"
+	}
+	_, err := fmt.Fprintln(cli.Out, text+DryRunNote)
+	return err
+}
+
+// describeConfirmation says what "volume confirm" does to a volume.
+func describeConfirmation(s api.VolumeStatus) string {
+	hasShrunk := slices.ContainsFunc(s.Copies, func(c api.CopyStatus) bool { return c.Shrunk })
+	if !hasShrunk && s.State != api.VolumeStateMissing {
+		return s.Name + ": no task and no volume replica was waiting for a confirmation"
+	}
+	var nodes []string
+	for _, c := range s.Copies {
+		if !c.At.IsZero() {
+			nodes = append(nodes, c.Node)
+		}
+	}
+	text := fmt.Sprintf("Volume %s continues with the data that is now on node %s", s.Name, s.Node)
+	if len(nodes) > 0 {
+		text += "; that replaces its volume replicas on " + strings.Join(nodes, ", ") + ", which go to the trash"
+	}
+	return text
 }

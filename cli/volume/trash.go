@@ -26,12 +26,11 @@ func undeleteCommand() command.Spec {
 }
 
 func runUndelete(ctx context.Context, cli *command.CLI, in command.Input) error {
-	request := api.Undelete{To: in.Text("to"), Force: in.Bool("force"), DryRun: in.Bool("dry-run")}
-	started, err := cli.Cluster().UndeleteVolume(ctx, in.Args[0], request)
-	if err != nil {
-		return err
-	}
-	return followReplacement(ctx, cli, in, markWarnings(cli, started))
+	request := api.Undelete{To: in.Text("to"), Force: in.Bool("force")}
+	return replaceData(ctx, cli, in, func(isDryRun bool) (api.Started, error) {
+		request.DryRun = isDryRun
+		return cli.Cluster().UndeleteVolume(ctx, in.Args[0], request)
+	})
 }
 
 // trashMatching returns the entries in the volume trash that match the filters of "volume ls".

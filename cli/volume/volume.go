@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -45,7 +44,11 @@ func Commands() []command.Spec {
 		moveCommand(),
 		{
 			Name: "failover", Args: "VOLUME [NODE]", Usage: "Promote a volume replica after the volume's node has failed", Arity: upToTwo, Run: runFailover,
-			Flags:    flags.Set{flags.Bool("force", "f", "Promote the volume replica even if the volume's home node has not failed"), dryRunFlag(), detachFlag()},
+			Flags: flags.Set{
+				flags.Bool("force", "f", "Promote the volume replica even if the volume's home node has not failed"),
+				dryRunFlag(),
+				detachFlag(),
+			},
 			Examples: failoverExamples,
 		},
 		{
@@ -65,6 +68,7 @@ func Commands() []command.Spec {
 			Args:     "VOLUME [VOLUME...]",
 			Usage:    "Continue without the data of a volume whose disk or directory is missing",
 			Arity:    command.AtLeastOne,
+			Flags:    flags.Set{dryRunFlag()},
 			Run:      runConfirm,
 			Examples: confirmExamples,
 		},
@@ -113,15 +117,14 @@ func parseLabel(text string) ([2]string, error) {
 }
 
 func runFailover(ctx context.Context, cli *command.CLI, in command.Input) error {
-	m := api.VolumeMove{Names: in.Args[:1], Force: in.Bool("force"), DryRun: in.Bool("dry-run")}
+	m := api.VolumeMove{Names: in.Args[:1], Force: in.Bool("force")}
 	if len(in.Args) > 1 {
 		m.Node = in.Args[1]
 	}
-	started, err := cli.Cluster().FailOverVolume(ctx, m)
-	if err != nil {
-		return err
-	}
-	return followReplacement(ctx, cli, in, started)
+	return replaceData(ctx, cli, in, func(isDryRun bool) (api.Started, error) {
+		m.DryRun = isDryRun
+		return cli.Cluster().FailOverVolume(ctx, m)
+	})
 }
 
 func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -131,7 +134,15 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 		change.AddLabels[label[0]] = label[1]
 	}
 	if in.Bool("dry-run") {
-		return rehearseHome(ctx, cli, in.Args[0], change)
+		planned, err := planHome(ctx, cli, in.Args[0], change)
+		if err != nil {
+			return err
+		}
+		return printDryRun(cli, planned)
+	}
+	if change.Home != "" {
+		planned, _ := planHome(ctx, cli, in.Args[0], change) // The real request reports an error again.
+		announceReplacements(cli, planned)
 	}
 	return cli.Each(in.Args, func(name string) error { return cli.Cluster().UpdateVolume(ctx, name, change) })
 }
@@ -141,17 +152,17 @@ func runCancel(ctx context.Context, cli *command.CLI, in command.Input) error {
 }
 
 func runConfirm(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if in.Bool("dry-run") {
+		return planConfirmations(ctx, cli, in.Args)
+	}
 	return cli.Each(in.Args, func(name string) error {
 		before, err := cli.Cluster().Volume(ctx, name, endpoint.VolumeParams{Size: true})
 		if err != nil {
 			return err
 		}
+		_, _ = fmt.Fprintln(cli.Err, describeConfirmation(before))
 		if err := cli.Cluster().ConfirmVolume(ctx, name); err != nil {
 			return err
-		}
-		shrunk := slices.ContainsFunc(before.Copies, func(c api.CopyStatus) bool { return c.Shrunk })
-		if !shrunk && before.State != api.VolumeStateMissing {
-			fmt.Fprintf(cli.Err, "%s: no task and no volume replica was waiting for a confirmation\n", name)
 		}
 		// This command does not confirm the removal of old backups, which needs --confirm-prune. Only print
 		// why old backups are not being removed.
