@@ -190,6 +190,12 @@ func (p *stackPlan) addData(saved *store.View, b Backup) error {
 				users = append(users, s.Spec.Name)
 			}
 		}
+		isMounted := len(users) > 0
+		for _, s := range p.services {
+			if u.BelongsToIdleReplica("", &s.Spec) {
+				users = append(users, s.Name)
+			}
+		}
 		switch d, isSaved := b.data(u.Name); {
 		case len(users) == 0:
 		case isSaved:
@@ -197,7 +203,7 @@ func (p *stackPlan) addData(saved *store.View, b Backup) error {
 			if d.IsEarlier {
 				p.note("volume %s has its data of %s, because the backup could not save it", d.Name, d.At.UTC().Format(timeFormat))
 			}
-		case slices.Contains(b.Absent, u.Name):
+		case isMounted && slices.Contains(b.Absent, u.Name):
 			return lacks(u.Name)
 		case u.Created:
 			p.note("volume %s was not restored, because it was left out of the backup", u.Name)

@@ -33,10 +33,14 @@ func nameOf(u *volumes.Use) string {
 // anything else. Programs on the host may use a host path, too, so only a point that the user has demanded has them.
 func chooseForStack(s *volumes.Survey, stack string, policy api.PointPolicy) (c choice) {
 	isOwn := func(svc *api.Service) bool { return svc.Spec.Labels[api.StackLabel] == stack }
-	writtenBeforeDown := releases.WrittenData(releases.DownServices(s.View(), stack))
+	down := releases.DownServices(s.View(), stack)
+	writtenBeforeDown := releases.WrittenData(down)
 	for _, u := range s.Volumes {
+		isWritten := slices.ContainsFunc(u.Writers, isOwn) || writtenBeforeDown[u.Name]
 		switch {
-		case !slices.ContainsFunc(u.Writers, isOwn) && !writtenBeforeDown[u.Name]:
+		case !isWritten && !isOfIdleReplica(s, u, stack, down):
+		case !isWritten && u.Created && !s.Nodes.Up(u.Home): // No task waits for this node, so the point must not either.
+			c.leaveOut(nameOf(u) + " (its node is not available)")
 		case u.State == api.VolumeShared:
 			if !u.IsHostPath() || api.MayHoldData(u.HostPath) {
 				c.leaveOut(nameOf(u) + " (it has no home node)")
@@ -63,6 +67,16 @@ func chooseForStack(s *volumes.Survey, stack string, policy api.PointPolicy) (c 
 	return c
 }
 
+// isOfIdleReplica reports whether a volume belongs to a replica of a stack that the autoscaler has removed.
+func isOfIdleReplica(s *volumes.Survey, u *volumes.Use, stack string, down []releases.Service) bool {
+	for svc := range s.View().Services.By(store.ByStack, stack) {
+		if u.BelongsToIdleReplica(svc.ID, &svc.Spec) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(down, func(svc releases.Service) bool { return u.BelongsToIdleReplica("", &svc.Spec) })
+}
+
 // isSharedWithOthers reports whether replacing some data would undo what another stack has written.
 func isSharedWithOthers(s *volumes.Survey, u *volumes.Use, stack string) bool {
 	isForeign := func(svc *api.Service) bool { return svc.Spec.Labels[api.StackLabel] != stack }
@@ -84,7 +98,7 @@ func chooseForPreview(s *volumes.Survey, stack string, names []string) (c choice
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		switch u := s.Volume(name); {
 		case u == nil && api.IsProjectFilesName(name): // No container has written to the files.
-		case u == nil || !isVolumeOf(u, stack) || u.State == api.VolumeShared:
+		case u == nil || !isVolumeOf(u, stack) && !isOfIdleReplica(s, u, stack, nil) || u.State == api.VolumeShared:
 			c.leaveOut("volume " + name + " (it has no home node)")
 		case u.Created:
 			c.volumes = append(c.volumes, u)
@@ -96,9 +110,6 @@ func chooseForPreview(s *volumes.Survey, stack string, names []string) (c choice
 // isVolumeOf reports whether a stack mounts some data as a volume. A host path counts only if a named volume is bound to
 // it, because a service is also a user of the paths above its bind mounts.
 func isVolumeOf(u *volumes.Use, stack string) bool {
-	if len(u.Users) == 0 { // The autoscaler may have removed the replica that owns the volume.
-		return !u.IsHostPath() && u.Labels[api.StackLabel] == stack && api.IsAnonymousVolume(u.Labels)
-	}
 	return slices.ContainsFunc(u.Users, func(svc *api.Service) bool {
 		isBound := slices.ContainsFunc(api.VolumeMounts(svc.ID, &svc.Spec, 1), func(m api.VolumeMount) bool {
 			return m.Name == u.Name && path.Clean(m.HostPath) == u.HostPath
