@@ -10,6 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
+	"shoal/service/deploy"
 	"shoal/service/records/deployments"
 	"shoal/service/volumes/volumeapi"
 )
@@ -45,9 +46,11 @@ const unreadableStack = `"backup"`
 func (r *restorer) submit(ctx context.Context, stored *api.Restore) error {
 	status := stored.Status
 	submission := deployments.Submission{
-		Stack:   status.Stack,
-		Request: api.DeploymentRequest{ID: r.id, Backup: status.Backup, Source: "backup " + status.Backup, Stack: []byte(unreadableStack)},
-		Who:     cmp.Or(stored.Who, r.CallerName()),
+		Stack: status.Stack,
+		Request: api.DeploymentRequest{
+			ID: r.id, Backup: status.Backup, Source: deploy.BackupSource + status.Backup, Stack: []byte(unreadableStack),
+		},
+		Who: cmp.Or(stored.Who, r.CallerName()),
 		Also: func(tx *store.Tx) error {
 			now, exists := tx.Restores.Get(r.id)
 			if !exists {

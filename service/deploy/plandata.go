@@ -37,6 +37,28 @@ func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollba
 	return nil
 }
 
+// BackupSource precedes the ID of a backup in the source of the release that has restored it.
+const BackupSource = "backup "
+
+// warnOfRestoredData warns if a rollback without data returns to a release from before the restore of a backup.
+func (d *deployment) warnOfRestoredData(ctx context.Context, plan *Plan) {
+	history, _ := d.cluster.Releases(ctx, d.stack.Name) // An error costs only the warning.
+	var restore api.Release
+	for _, r := range history {
+		if r.Number > max(plan.release, restore.Number) && strings.HasPrefix(r.Source, BackupSource) {
+			restore = r
+		}
+	}
+	if restore.Number == 0 {
+		return
+	}
+	text := fmt.Sprintf("this rollback does not undo the restore of %s: the code and passwords of release %d may not fit the "+
+		"restored data. For the data from before the restore, see 'shoal volume ls --trash --all' and 'shoal volume undelete'",
+		restore.Source, plan.release)
+	plan.warnings = append(plan.warnings, text)
+	plan.Notes = append(plan.Notes, text)
+}
+
 // choosePoint returns the point with an ID, or the target's newest point if id is empty. Its warnings name the older points
 // of the same release, which one-off commands have made.
 func choosePoint(stack string, target api.Rollback, points []api.PointStatus, id string) (api.PointStatus, error) {

@@ -42,10 +42,14 @@ func (d *deployment) planRollbackTo(ctx context.Context, to uint64) (*Plan, erro
 		return nil, err
 	}
 	plan, err := d.planRollback(ctx, target)
-	if err == nil && d.WithData {
-		err = d.planData(ctx, plan, target)
+	if err != nil {
+		return nil, err
 	}
-	return plan, err
+	if d.WithData {
+		return plan, d.planData(ctx, plan, target)
+	}
+	d.warnOfRestoredData(ctx, plan)
+	return plan, nil
 }
 
 // PlanRollback returns what Rollback would do, as a plan for Apply.
