@@ -61,7 +61,7 @@ func (p *planner) downloadMember(g Group, u *Use, member api.JobVolume) bool {
 	next.Sent = from.Bytes
 	// Tasks show the notice as a warning. A restore point is restored only by a deployment that has asked for that data.
 	if op.Backup == nil || !op.Backup.IsForPoints() || r.Missing != "" {
-		next.Notice = restoreNotice(from, r.Missing)
+		next.Notice = restoreNotice(op, from, r.Missing)
 	}
 	next.Incomplete = r.Missing != ""
 	if len(next.Hostnames) == 0 {
@@ -168,8 +168,12 @@ func (g Group) summarizeRestore() {
 
 // restoreNotice returns a notice that names the backup from which a volume was restored, and any problems
 // with that backup.
-func restoreNotice(from api.VolumeSnapshot, missing string) string {
-	notice := fmt.Sprintf("backup %s of %s", from.ID, from.At.UTC().Format(timeFormat))
+func restoreNotice(op *api.VolumeOperation, from api.VolumeSnapshot, missing string) string {
+	name := "backup " + from.ID
+	if op.Restoration != "" {
+		name = "the backup" // The user has chosen a full backup, whose ID differs from those of its volumes.
+	}
+	notice := name + " of " + from.At.UTC().Format(timeFormat)
 	if missing != "" {
 		notice += api.PartialRestore + missing
 	}

@@ -67,7 +67,7 @@ func TestFullBackup(t *testing.T) {
 	contains(t, backup(lost, "restore", "--stack", "shop").Stderr, "add --force")
 	testbed.Must(t, lost.Shoal("http", "maintenance", "on", "shop"))
 	testbed.Must(t, lost.Shoal("service", "update", "--env-add", "PASSWORD=new", "shop_web"))
-	testbed.Must(t, backup(lost, "restore", "--stack", "shop", "--force"))
+	contains(t, testbed.Must(t, backup(lost, "restore", "--stack", "shop", "--force")), "shop_data is on h1: the backup of ")
 	contains(t, testbed.Must(t, lost.Shoal("stack", "rollback", "--dry-run", "shop")), "does not undo the restore of backup")
 	contains(t, testbed.Must(t, lost.Shoal("exec", "shop_web", "cat", "/data/f")), "one")
 	contains(t, testbed.Must(t, lost.Shoal("http", "ls")), "in maintenance mode")
