@@ -99,7 +99,8 @@ func saveState(ctx context.Context, cli *command.CLI, in command.Input, result *
 		return err
 	}
 	if len(passphrase.Earlier.Reveal()) < backuprules.MinPassphrase {
-		return fmt.Errorf("the passphrase is too short: anyone who guesses it can read all secrets of the cluster; use %d characters or more", backuprules.MinPassphrase)
+		return fmt.Errorf("the passphrase is too short: anyone who guesses it can read all secrets of the cluster; "+
+			"use %d characters or more", backuprules.MinPassphrase)
 	}
 	response, err := cli.Cluster().SaveBackup(ctx)
 	if err != nil {

@@ -64,7 +64,9 @@ func listTargets(ctx context.Context, cli *command.CLI, in command.Input) error 
 	}
 	table := format.Table{
 		Default: "{{.Target}}\t{{.Every}}\t{{.Keep}}\t{{.Complete}}\t{{.Status}}",
-		Headers: map[string]string{"Target": "TARGET", "Every": "EVERY", "Keep": "KEEP", "Complete": "LAST COMPLETE", "Status": "STATUS", "Verified": "VERIFIED"},
+		Headers: map[string]string{
+			"Target": "TARGET", "Every": "EVERY", "Keep": "KEEP", "Complete": "LAST COMPLETE", "Status": "STATUS", "Verified": "VERIFIED",
+		},
 		Wrapped: "Status",
 	}
 	// Scripts expect one line for each target, which ends with the status as long as no backup is verified.

@@ -112,8 +112,9 @@ func prepareState(ctx context.Context, state *store.Store, restore *api.Restore,
 	for t := range v.FullBackupTargets.All() {
 		t = resumedTarget(t, restore.Request.FullBackupAccess, repository, b)
 		if t.Plan.Every > 0 {
-			restore.Status.Notes = append(restore.Status.Notes, fmt.Sprintf("the scheduled backups to %s continue from this server, as a history of their own; "+
-				`if this is a rehearsal, run "shoal backup save --all --every 0 %[1]s"`, t.Plan.Target.URL))
+			note := fmt.Sprintf("the scheduled backups to %s continue from this server, as a history of their own; "+
+				`if this is a rehearsal, run "shoal backup save --all --every 0 %[1]s"`, t.Plan.Target.URL)
+			restore.Status.Notes = append(restore.Status.Notes, note)
 		}
 		put(t)
 	}

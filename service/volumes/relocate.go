@@ -184,7 +184,8 @@ func (u *Use) arrive(now, until time.Time, replaced ...api.DataIdentity) {
 func (p *planner) activate(g Group, op *api.VolumeOperation) {
 	problem := p.Nodes.WhyUnavailable(op.To)
 	if p.Nodes.Up(op.To) {
-		if slices.ContainsFunc(g[0].Former, func(h api.FormerHome) bool { return h.Aside == "" && p.Nodes.inUse(g, h.NodeID) }) && !p.due(op.Since, stopTimeout) {
+		isInUse := func(h api.FormerHome) bool { return h.Aside == "" && p.Nodes.inUse(g, h.NodeID) }
+		if slices.ContainsFunc(g[0].Former, isInUse) && !p.due(op.Since, stopTimeout) {
 			return
 		}
 		// After a user's failover, no service of a highly available group may start while another one still writes.

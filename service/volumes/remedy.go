@@ -31,7 +31,8 @@ func (fr FailoverRules) Remedy(g Group) string {
 	if blocked := g.onDisk(to); blocked != nil {
 		return fmt.Sprintf("a disk is mounted on volume %s on %s, so there is no failover until you unmount the disk", blocked.Name, fr.nodes.Name(to))
 	}
-	text := fmt.Sprintf("\"shoal volume failover %s\" promotes the volume replica of %s on %s", u.Name, g.CopiedAt(to).UTC().Format(timeFormat), fr.nodes.Name(to))
+	text := fmt.Sprintf("\"shoal volume failover %s\" promotes the volume replica of %s on %s",
+		u.Name, g.CopiedAt(to).UTC().Format(timeFormat), fr.nodes.Name(to))
 	if t := fr.stayingTask(g); t != nil {
 		return fmt.Sprintf("%s has the label %s and may still be serving, so there is no automatic failover; %s", taskName(fr.view, t), api.StayLabel, text)
 	}

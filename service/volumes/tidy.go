@@ -28,7 +28,8 @@ func (p *planner) tidy(u *Use, g Group) {
 		if op := u.Operation; p.homeUnavailable(u) && u.State != api.VolumeRemoving && (op == nil || op.To != c.NodeID) {
 			unwanted = false // even a partial replica may be all that is left of the data
 		}
-		if p.Nodes.get(c.NodeID) == nil || unwanted && p.runCleanupJob(u, c.NodeID, api.VolumeJob{Kind: api.JobDropCopy, Purge: u.Purge}, stamp(c.TriedAt)) != nil {
+		drop := api.VolumeJob{Kind: api.JobDropCopy, Purge: u.Purge}
+		if p.Nodes.get(c.NodeID) == nil || unwanted && p.runCleanupJob(u, c.NodeID, drop, stamp(c.TriedAt)) != nil {
 			u.Edit().Copies = slices.Delete(u.Edit().Copies, i, i+1)
 			if op := u.Operation; op != nil && op.To == c.NodeID && p.Nodes.get(c.NodeID) != nil {
 				u.editCopy(c.NodeID) // the operation was waiting for the old replica to be removed

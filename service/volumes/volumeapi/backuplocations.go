@@ -230,7 +230,8 @@ func restoreNode(
 	for _, l := range locations {
 		if id == "" && l.NodeID != nodeID && l.At.Sub(found.At) > recordDelay && !sharesDirectory(all, l, found) {
 			warnings = append(warnings, fmt.Sprintf("restoring backup %s of %s from node %s; node %s has a newer backup, of %s, unless the nodes share %s",
-				found.ID, found.At.UTC().Format(timeFormat), survey.Nodes.Name(nodeID), survey.Nodes.Name(l.NodeID), l.At.UTC().Format(timeFormat), plan.Target.URL))
+				found.ID, found.At.UTC().Format(timeFormat), survey.Nodes.Name(nodeID),
+				survey.Nodes.Name(l.NodeID), l.At.UTC().Format(timeFormat), plan.Target.URL))
 		}
 	}
 	return nodeID, warnings, nil

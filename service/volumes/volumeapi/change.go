@@ -371,7 +371,8 @@ func toConfirm(c *control.Control, survey *volumes.Survey, name string) (*volume
 	case u.Home == "":
 		return nil, refuse("volume %s has no data yet", name)
 	case !survey.Nodes.Up(u.Home):
-		return nil, refuse("the data of volume %s cannot be confirmed: %s; %s", name, survey.Nodes.WhyUnavailable(u.Home), survey.Failover.Remedy(volumes.GroupOf(u)))
+		return nil, refuse("the data of volume %s cannot be confirmed: %s; %s",
+			name, survey.Nodes.WhyUnavailable(u.Home), survey.Failover.Remedy(volumes.GroupOf(u)))
 	}
 	return u, nil
 }

@@ -188,7 +188,8 @@ func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g 
 		case !here.Exists || !u.Created:
 			return refuse("node %s does not have volume %s, so there is nothing to move", survey.Nodes.Name(from), u.Name)
 		case len(here.Others) > 0:
-			return refuse("volume %s is in use by container %s on node %s, which would not move with it: stop it first", u.Name, here.Others[0], survey.Nodes.Name(from))
+			return refuse("volume %s is in use by container %s on node %s, which would not move with it: stop it first",
+				u.Name, here.Others[0], survey.Nodes.Name(from))
 		case len(there.Others) > 0:
 			return refuse("container %s on node %s uses its own volume named %s: stop the container first", there.Others[0], survey.Nodes.Name(to), u.Name)
 		case there.Mounted:
@@ -205,7 +206,8 @@ func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g 
 		}
 	}
 	if needed > target.Free {
-		return refuse("node %s has %s free, and the data takes %s", survey.Nodes.Name(to), units.HumanSize(float64(target.Free)), units.HumanSize(float64(needed)))
+		return refuse("node %s has %s free, and the data takes %s",
+			survey.Nodes.Name(to), units.HumanSize(float64(target.Free)), units.HumanSize(float64(needed)))
 	}
 	return nil
 }
