@@ -53,6 +53,8 @@ const evacuationGap = 10 * time.Second
 
 // yieldsToEvacuation keeps backups that take longer than their interval from blocking a drain or a reboot.
 func (s *Survey) yieldsToEvacuation(g Group, now time.Time) bool {
-	wasJustBusy := func(u *Use) bool { return u.Operation != nil || u.Outcome != nil && now.Sub(u.Outcome.At).Abs() < evacuationGap }
+	wasJustBusy := func(u *Use) bool {
+		return u.Operation != nil || u.Outcome != nil && now.Sub(u.Outcome.At).Abs() < evacuationGap
+	}
 	return s.mustEvacuate(g) && slices.ContainsFunc(g, wasJustBusy)
 }

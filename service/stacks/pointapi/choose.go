@@ -67,7 +67,7 @@ func chooseForStack(s *volumes.Survey, stack string, policy api.PointPolicy) (c 
 	return c
 }
 
-// isOfIdleReplica reports whether a volume belongs to a replica of a stack that the autoscaler has removed.
+// isOfIdleReplica reports whether a volume belongs to one of a stack's replicas that has no task.
 func isOfIdleReplica(s *volumes.Survey, u *volumes.Use, stack string, down []releases.Service) bool {
 	for svc := range s.View().Services.By(store.ByStack, stack) {
 		if u.BelongsToIdleReplica(svc.ID, &svc.Spec) {
