@@ -29,6 +29,12 @@ type Machine struct {
 	Restore func(state io.Reader) error
 }
 
+var (
+	errStackWithoutCluster = refuse(`--stack restores into a running cluster, and this server is in none: ` +
+		`run "shoal swarm init" first, or leave out --stack to restore everything`)
+	errRestoringCluster = refuse(`the cluster is still being restored: "shoal backup restore" waits for that`)
+)
+
 // RestoreCluster makes a server the manager of the cluster in a backup. The state that it starts from keeps all services
 // waiting, and asks the leader to restore the rest, so the restore goes on after a crash.
 func RestoreCluster(ctx context.Context, open Opener, r api.RestoreRequest, m Machine) (status api.RestoreStatus, _ error) {
@@ -36,8 +42,7 @@ func RestoreCluster(ctx context.Context, open Opener, r api.RestoreRequest, m Ma
 		return status, err
 	}
 	if r.Stack != "" {
-		return status, refuse(`--stack restores into a running cluster, and this server is in none: run "shoal swarm init" first, ` +
-			"or leave out --stack to restore everything")
+		return status, errStackWithoutCluster
 	}
 	archive, err := openForRequest(ctx, open, OpenOptions{FullBackupAccess: r.FullBackupAccess})
 	if err != nil {
@@ -51,10 +56,7 @@ func RestoreCluster(ctx context.Context, open Opener, r api.RestoreRequest, m Ma
 	if err != nil {
 		return status, refusal(fmt.Errorf("%w; nothing was changed", err))
 	}
-	for _, missing := range b.Missing {
-		notes = append(notes, "the backup is incomplete: "+missing)
-	}
-	restore := newRestore(r, archive, b, notes)
+	restore := newRestore(r, archive, b, slices.Concat(notes, b.missingNotes()))
 	restore.Status.Phase = api.RestoreNodes
 	restore.Status.Volumes = clusterPlan(b).Volumes
 	err = readState(ctx, archive, b.ID, func(state *store.Store, rest *bufio.Reader) error {

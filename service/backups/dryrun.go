@@ -40,7 +40,7 @@ func PlanRestore(ctx context.Context, c *control.Control, open Opener, r api.Res
 // PlanClusterRestore returns what RestoreCluster would do.
 func PlanClusterRestore(ctx context.Context, open Opener, r api.RestoreRequest) (api.RestorePlan, error) {
 	if r.Stack != "" {
-		return api.RestorePlan{}, refuse(`--stack restores into a running cluster, and this server is in none: run "shoal swarm init" first`)
+		return api.RestorePlan{}, errStackWithoutCluster
 	}
 	return dryRun(ctx, open, r, nil, func(_ Archive, b Backup) (api.RestorePlan, error) { return clusterPlan(b), nil })
 }
@@ -70,10 +70,15 @@ func clusterPlan(b Backup) api.RestorePlan {
 	for _, d := range b.Data {
 		plan.Volumes = append(plan.Volumes, api.RestoredVolume{Name: d.Name, HostPath: d.HostPath, Bytes: uint64(d.Size.Bytes)})
 	}
-	for _, missing := range b.Missing {
-		plan.Notes = append(plan.Notes, "the backup is incomplete: "+missing)
-	}
+	plan.Notes = append(plan.Notes, b.missingNotes()...)
 	return plan
+}
+
+func (b Backup) missingNotes() (notes []string) {
+	for _, missing := range b.Missing {
+		notes = append(notes, "the backup is incomplete: "+missing)
+	}
+	return notes
 }
 
 // summary compares the plan of a stack with the cluster.

@@ -86,7 +86,7 @@ func checkFree(v *store.View, r api.FullBackupRequest) error {
 	}
 	switch {
 	case isRestoringCluster(v):
-		return refuse(`the cluster is still being restored: "shoal backup restore" waits for that`)
+		return errRestoringCluster
 	case known != nil && known.Run != nil:
 		return refuse(`a backup to %s is in progress: wait for it, or cancel it and its schedule with --every 0; see "shoal backup ls"`, r.Target.URL)
 	case r.Every > 0 && schedules >= backuprules.MaxSchedules:

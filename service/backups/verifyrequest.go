@@ -97,7 +97,7 @@ func isSameVerification(state *api.Verification, r api.VerifyRequest) bool {
 // checkNoVerification returns an error if a verification cannot begin now. One at a time limits the room that copies take.
 func checkNoVerification(v *store.View) error {
 	if isRestoringCluster(v) {
-		return refuse(`the cluster is still being restored: "shoal backup restore" waits for that`)
+		return errRestoringCluster
 	}
 	for t := range v.FullBackupTargets.All() {
 		if t.Verification != nil && t.Verification.Run != nil {
