@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/store"
 	"shoal/service/health"
 	"shoal/service/volumes/volumeapi"
 )
@@ -137,6 +138,22 @@ func TestHAEvacuation(t *testing.T) {
 			w.ends("log", false, "moved from n1 to n2")
 			w.runs("db", "n2")
 			w.copied("data", "n3")
+		},
+		"backups take longer than their interval": func(w *world) {
+			w.withHA()
+			setEvery := func(every time.Duration) {
+				w.edit(func(tx *store.Tx) error {
+					v, _ := tx.Volumes.One(store.ByName, "data")
+					v = api.Clone(v)
+					v.Backup = &api.VolumeBackup{Plan: plan(every)}
+					return tx.Put(v)
+				})
+			}
+			setEvery(time.Millisecond)
+			w.await("a backup runs", func() bool { return w.volume("data").Operation != nil })
+			w.availability("n1", swarm.NodeAvailabilityDrain)
+			w.runs("db", "n2")
+			setEvery(0)
 		},
 		"a reboot": func(w *world) {
 			w.withHA()

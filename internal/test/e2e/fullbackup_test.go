@@ -92,3 +92,41 @@ func TestFullBackup(t *testing.T) {
 	contains(t, testbed.Must(t, backup(fresh, "ls")), "(h1, this cluster)", "(h2, restored ")
 	join()
 }
+
+// TestVerificationFails breaks a backup in each of the ways that only a restore shows.
+func TestVerificationFails(t *testing.T) {
+	t.Parallel()
+	h := testbed.Start(t, 1).Host(0)
+	testbed.Must(t, h.Shoal("swarm", "init"))
+	project := testbed.NewProject(t, h, "shop")
+	project.Write("Dockerfile", fmt.Sprintf("FROM %s\nRUN echo built >/version\n", testbed.WebV1))
+	project.Write("passphrase", "correct horse\n")
+	project.Write("compose.yaml", `
+services:
+  db:
+    build: .
+    entrypoint: [sh, -c, "test ! -e /data/broken && exec sleep 1000"]
+    healthcheck: {test: "true", interval: 1s}
+    stop_grace_period: 0s
+    volumes: ["data:/data"]
+volumes: {data: {}}
+`)
+	testbed.Must(t, project.Shoal("up"))
+	testbed.Must(t, h.Shoal("exec", "shop_db", "sh", "-c", "echo yes >/data/broken"))
+	target := t.TempDir()
+	testbed.Must(t, project.Shoal("backup", "save", "--all", "--passphrase-file", "passphrase", target))
+	fails := func(want ...string) {
+		t.Helper()
+		r := project.Shoal("backup", "verify", "--passphrase-file", "passphrase", target)
+		if r.Code != 1 {
+			t.Errorf("the verification exits with %d", r.Code)
+		}
+		contains(t, r.Stdout+r.Stderr, want...)
+	}
+	fails("Stack shop: unhealthy in isolation", "service shop_db")
+	damage := `for p in $(find %s -type f -path '*/%s*/packs/*'); do %s; done`
+	testbed.Must(t, project.Shell(fmt.Sprintf(damage, target, "shop_data", "echo damage | dd of=$p bs=1 seek=30 conv=notrunc")))
+	fails("Stack shop: failed", "shop_data")
+	testbed.Must(t, project.Shell(fmt.Sprintf(damage, target, "_images", "rm $p")))
+	fails("Stack shop: failed", "of service shop_db cannot be restored")
+}
