@@ -80,7 +80,7 @@ const (
 	ReasonVolumeInUse          ReasonCode = "VolumeInUse"          // A container on the node uses the volume. Fields: Name.
 	ReasonVolumeShrunk         ReasonCode = "VolumeShrunk"         // A node that is not upgraded yet refuses to replicate a volume that has shrunk. Fields: Name.
 	ReasonTargetFull           ReasonCode = "TargetFull"           // A backup target has refused a write, probably because it is full.
-	ReasonClusterEmpty         ReasonCode = "ClusterEmpty"         // The cluster has one node and no content, so the restore of a whole cluster can replace it.
+	ReasonClusterEmpty         ReasonCode = "ClusterEmpty"         // The cluster has no content, so a restore can replace it once it has only one node.
 	ReasonNotManager           ReasonCode = "NotManager"           // The node is not a manager, or cannot serve as one at the moment.
 	ReasonNoAdvertiseAddress   ReasonCode = "NoAdvertiseAddress"   // The node cannot choose an IP address to advertise: the request must name one.
 	ReasonNodeNotConnected     ReasonCode = "NodeNotConnected"     // The node has no connection to the leader. Fields: Name.
