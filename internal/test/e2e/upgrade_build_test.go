@@ -1,15 +1,13 @@
 package e2e
 
 import (
-	"fmt"
+	"errors"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
-	shoalrelease "shoal/cluster/lib/release"
 	"shoal/internal/test/releasetest"
 	"shoal/internal/test/testenv"
 )
@@ -41,24 +39,11 @@ func buildCommit(t *testing.T, commit string) string {
 	testenv.Need(t, testenv.Request, testenv.Root)
 	building.Lock()
 	defer building.Unlock()
-	root := checkout(t)
-	binary := filepath.Join(root, "bin", "releases", commit, "shoal")
-	if _, err := os.Stat(binary); err == nil {
-		return binary
+	binary, err := releasetest.Build(t.Context(), checkout(t), commit)
+	if errors.Is(err, releasetest.ErrNoCommit) {
+		testenv.Need(t, testenv.Available("git and a full clone with release "+commit, err))
 	}
-	err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run()
-	testenv.Need(t, testenv.Available("git and a full clone with release "+commit, err))
-	source, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
-	run(t, root, "git", "archive", "-o", archive, commit)
-	run(t, source, "tar", "-xf", archive)
-	// An interrupted build must not leave a partial file under the final name.
-	partial := fmt.Sprintf("%s.%d", binary, os.Getpid())
-	stamp := "main.commit=" + commit[:7]
-	if shoalrelease.Name(commit) != commit { // Releases before 0.4.0 report their commit as their version.
-		stamp = "main.version=" + commit[:7]
-	}
-	run(t, source, "go", "build", "-buildvcs=false", "-trimpath", "-ldflags=-s -w -X "+stamp, "-o", partial, ".")
-	if err := os.Rename(partial, binary); err != nil {
+	if err != nil {
 		t.Fatal(err)
 	}
 	return binary

@@ -1,4 +1,4 @@
-// Package releasetest writes small signed releases of shoal for tests.
+// Package releasetest writes small signed releases of shoal for tests, and builds earlier releases.
 package releasetest
 
 import (
