@@ -40,6 +40,8 @@ type Config struct {
 	// Engines has the directory of the engine for each host, in order, or "" for the machine's engine. Further hosts
 	// follow EngineEnv.
 	Engines []string
+	// QuietEngines turns off the engines' debug log, whose cost would distort measurements.
+	QuietEngines bool
 }
 
 // Bed is a testbed: a set of simulated hosts on one network.
@@ -58,6 +60,8 @@ type Bed struct {
 	// reexec is a faster helper that the engines run instead of re-executing dockerd. It is nil if the
 	// engines re-execute themselves.
 	reexec *reexec
+	// quietEngines is Config.QuietEngines.
+	quietEngines bool
 }
 
 // validName restricts testbed names, because they become part of interface names, paths and cgroups.
@@ -89,9 +93,11 @@ func New(cfg Config) (*Bed, error) {
 		}
 		engines[fmt.Sprintf("h%d", i+1)] = dir
 	}
-	return build(State{
+	b := build(State{
 		Name: cfg.Name, Hosts: cfg.Hosts, Shoal: shoal, Engine: os.Getenv(EngineEnv), Engines: engines, Owner: ownerOf(cfg.Owner),
-	}, cfg.Log), nil
+	}, cfg.Log)
+	b.quietEngines = cfg.QuietEngines
+	return b, nil
 }
 
 // Open returns a testbed that another process created.

@@ -41,7 +41,7 @@ func (h *Host) engineConfig() string {
 		// this testbed host.
 		"exec-opts":           []string{"native.cgroupdriver=cgroupfs"},
 		"insecure-registries": []string{h.bed.state.Subnet.String(), registry},
-		"debug":               true,
+		"debug":               !h.bed.quietEngines,
 	}, "", "  ")
 	if err != nil {
 		panic(err) // strings and booleans always encode
