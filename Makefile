@@ -167,6 +167,18 @@ bench: build ## measure against Docker and Docker Swarm (as root)
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench KeepLogs -benchtime 1x ./internal/test/e2e
 	$(GO) test -run '^$$' -bench Meter -benchtime 60x ./network/netkit/meshtest
 
+.PHONY: bench-swarm bench-released
+
+# Each round of these comparisons creates two clusters, so ROUNDS has a lower default than for `make bench`.
+BENCH_PAIR := $(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(if $(filter file,$(origin ROUNDS)),3,$(ROUNDS))
+
+bench-swarm: setup build ## measure shoal beside Docker Swarm, print the table and draw docs/images/swarm.svg (ROUNDS=3; as root)
+	$(BENCH_PAIR) -against swarm -svg docs/images/swarm.svg
+
+bench-released: setup build ## measure this build beside the last release, and mark what is worse (ROUNDS=3; as root)
+	@scripts/setup.sh wrk
+	$(BENCH_PAIR) -against released
+
 NODES     ?= 100,200,400,800
 PER       ?= 10
 SCENARIOS ?= join,idle,place,record,one,crash,update,loss,leader,restart

@@ -70,11 +70,7 @@ func compareEdits(ctx context.Context, l *lab, title string, hosts []*testbed.Ho
 		ports: "8091-8093", urls: []string{url("8091"), url("8092"), url("8093")},
 		command: []string{"env", "DOCKER_HOST=unix:///run/docker.sock", "docker-compose"}, up: []string{"up", "--detach", "--build"},
 	}
-	shoal := &editedApp{
-		dir: filepath.Join(dir, "edited"), hosts: hosts, client: client, sizeMB: sizeMB,
-		ports: "8090", urls: []string{url("8090")},
-		command: []string{h.ShoalBinary()}, up: []string{"up"}, mustServe: true,
-	}
+	shoal := newShoalApp(filepath.Join(dir, "edited"), hosts, client, sizeMB)
 	subjects := []*subject{
 		{name: "docker-compose up -d --build", measure: compose.measure},
 		{name: "shoal up", measure: shoal.measure},
@@ -106,6 +102,15 @@ type editedApp struct {
 	// mustServe makes a failed request an error, once the app has been deployed.
 	mustServe bool
 	round     int
+}
+
+// newShoalApp returns the project that "shoal up" deploys from the first host.
+func newShoalApp(dir string, hosts []*testbed.Host, client *testbed.Host, sizeMB int) *editedApp {
+	return &editedApp{
+		dir: dir, hosts: hosts, client: client, sizeMB: sizeMB,
+		ports: "8090", urls: []string{"http://" + hosts[0].IP.String() + ":8090"},
+		command: []string{hosts[0].ShoalBinary()}, up: []string{"up"}, mustServe: true,
+	}
 }
 
 func (a *editedApp) run(ctx context.Context, args ...string) error {

@@ -126,8 +126,13 @@ func (m *many) loseWorker(ctx context.Context, all *workerLosses) error {
 	if err := api.ServiceRemove(ctx, made.ID); err != nil {
 		return err
 	}
+	return awaitNoContainers(ctx, m.hosts)
+}
+
+// awaitNoContainers waits until no container runs on the hosts.
+func awaitNoContainers(ctx context.Context, hosts []*testbed.Host) error {
 	return testbed.Poll(ctx, convergence, func() error {
-		for _, h := range m.hosts {
+		for _, h := range hosts {
 			if out := h.EngineDocker("ps", "-q"); out.Err() != nil || out.Stdout != "" {
 				return fmt.Errorf("%s still runs %q (%v)", h.Name, out.Stdout, out.Err())
 			}
@@ -166,6 +171,11 @@ func awaitElsewhere(ctx context.Context, api *client.Client, nodeID string) (err
 
 // runsBut returns an error unless all tasks are running and none of them runs on the given node.
 func runsBut(ctx context.Context, api *client.Client, nodeID string) error {
+	return tasksRunBut(ctx, api, spreadTasks, nodeID)
+}
+
+// tasksRunBut is like runsBut for any number of tasks.
+func tasksRunBut(ctx context.Context, api *client.Client, want int, nodeID string) error {
 	all, err := api.TaskList(ctx, swarm.TaskListOptions{Filters: filters.NewArgs(filters.Arg("desired-state", "running"))})
 	if err != nil {
 		return err
@@ -176,8 +186,8 @@ func runsBut(ctx context.Context, api *client.Client, nodeID string) error {
 			up++
 		}
 	}
-	if up != spreadTasks {
-		return fmt.Errorf("%d of %d tasks run", up, spreadTasks)
+	if up != want {
+		return fmt.Errorf("%d of %d tasks run", up, want)
 	}
 	return nil
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -28,7 +26,7 @@ const (
 // idleCost measures what idle nodes cost, all during the same minute:
 //
 //   - The CPU time and the wake-ups of all shoal processes on the only node of a cluster without services. The CPU time is the
-//     scheduler's count for each thread, plus that of programs such as iptables that the processes ran. A
+//     kernel's clock for each process, plus that of programs such as iptables that the processes ran. A
 //     wake-up is a voluntary context switch of a thread.
 //   - The same for swarm mode: the difference between an engine in swarm mode and the engine below shoal.
 //   - The traffic of a worker in a WireGuard cluster with one manager and two workers. It is all that the worker's
@@ -92,42 +90,30 @@ type activity struct {
 func (a activity) minus(b activity) activity { return activity{a.cpu - b.cpu, a.wakeups - b.wakeups} }
 
 // activityOf adds up the activity of a host's processes whose name begins with program.
-func activityOf(h *testbed.Host, program string) (sum activity, err error) {
-	pids, err := h.PIDs(func(argv []string) bool { return len(argv) > 0 && strings.HasPrefix(filepath.Base(argv[0]), program) })
+func activityOf(h *testbed.Host, program string) (activity, error) {
+	sum, err := activityOfProcesses(h, func(argv []string) bool { return len(argv) > 0 && strings.HasPrefix(filepath.Base(argv[0]), program) })
+	if err == nil && sum.cpu == 0 {
+		err = fmt.Errorf("%s does not run on %s", program, h.Name)
+	}
+	return sum, err
+}
+
+// activityOfProcesses adds up the activity of some processes of a host, including the programs that they have run.
+func activityOfProcesses(h *testbed.Host, filter processFilter) (sum activity, err error) {
+	pids, err := h.PIDs(filter)
 	if err != nil {
 		return sum, err
 	}
-	if len(pids) == 0 {
-		return sum, fmt.Errorf("%s does not run on %s", program, h.Name)
+	if sum.cpu, err = h.CPUTime(filter); err != nil {
+		return sum, err
 	}
 	for _, pid := range pids {
-		u, errUsage := usageOf(pid)
-		own, errOwn := threadTime(pid)
-		if err := errors.Join(errUsage, errOwn); err != nil {
+		u, err := usageOf(pid)
+		if err != nil {
 			return sum, err
 		}
-		sum.cpu += own + u.all - u.cpu
+		sum.cpu += u.all - u.cpu
 		sum.wakeups += u.wakeups
-	}
-	return sum, nil
-}
-
-// threadTime returns the CPU time of a process's threads. /proc/PID/stat counts only in steps of 10 ms.
-func threadTime(pid int) (sum time.Duration, err error) {
-	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
-	if err != nil || len(threads) == 0 {
-		return 0, fmt.Errorf("read the scheduler's statistics of process %d: %w", pid, fs.ErrNotExist)
-	}
-	for _, path := range threads {
-		raw, err := os.ReadFile(path)
-		if err != nil {
-			return 0, err
-		}
-		var nanoseconds int64
-		if _, err := fmt.Sscan(string(raw), &nanoseconds); err != nil {
-			return 0, fmt.Errorf("%s: %w", path, err)
-		}
-		sum += time.Duration(nanoseconds)
 	}
 	return sum, nil
 }

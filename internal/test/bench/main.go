@@ -28,6 +28,9 @@ func main() {
 		bed    = flag.String("bed", "bench", "name of the testbed, which is removed afterwards; another one permits measurements at the same time")
 		only   = flag.String("only", "", "measure only these, by name, with commas between: "+strings.Join(names(), ", "))
 
+		against = flag.String("against", "", `run only the comparison with "swarm", or with the last release ("released")`)
+		picture = flag.String("svg", "", "file for a picture of the comparison with Docker Swarm")
+
 		volumeGB     = flag.Float64("volume-gb", 10, "size of the large file of volumes; the disk needs twice that")
 		volumeRounds = flag.Int("volume-rounds", 1, "how often volumes are copied")
 		volumeParts  = flag.String("volume-parts", "large,small,limit,postgres", "what to measure of volumes")
@@ -43,7 +46,18 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := l.measure(ctx, *bed, *only); err != nil {
+	var err error
+	switch *against {
+	case "":
+		err = l.measure(ctx, *bed, *only)
+	case "swarm":
+		err = l.againstSwarm(ctx, *picture)
+	case "released":
+		err = l.againstReleased(ctx)
+	default:
+		err = fmt.Errorf(`invalid value %q for -against: use "swarm" or "released"`, *against)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
@@ -60,6 +74,7 @@ func experiments() []experiment {
 		{"memory", memory},
 		{"size", size},
 		{"idlecost", idleCost},
+		{"idleservices", inStartLab(idleServices)},
 		{"start", inStartLab(start)},
 		{"stopfirst", inStartLab(stopFirst)},
 		{"wake", inStartLab(wake)},
@@ -121,7 +136,7 @@ func (l *lab) measure(ctx context.Context, bedName, only string) (err error) {
 	if err := testbed.Remove(ctx, bedName, zap.NewNop()); err != nil {
 		return err
 	}
-	bed, err := testbed.New(testbed.Config{Name: bedName, Hosts: 2, Shoal: l.shoalPath, Owner: os.Getpid()})
+	bed, err := testbed.New(testbed.Config{Name: bedName, Hosts: 2, Shoal: l.shoalPath, Owner: os.Getpid(), QuietEngines: true})
 	if err != nil {
 		return err
 	}

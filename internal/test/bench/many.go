@@ -29,12 +29,14 @@ func withMany(ctx context.Context, l *lab, managers, workers int, run func(*many
 	return withCluster(ctx, l, managers, workers, nil, run, flags...)
 }
 
-// withCluster is like withMany, and passes initFlags to "swarm init".
+// withCluster is like withMany, and passes initFlags to "swarm init". If l has no shoal binary, the cluster runs Docker Swarm.
 func withCluster(ctx context.Context, l *lab, managers, workers int, initFlags []string, run func(*many) error, flags ...string) (err error) {
 	if err := testbed.Remove(ctx, l.manyName, zap.NewNop()); err != nil {
 		return err
 	}
-	bed, err := testbed.New(testbed.Config{Name: l.manyName, Hosts: managers + workers, Shoal: l.shoalPath, Owner: os.Getpid()})
+	bed, err := testbed.New(testbed.Config{
+		Name: l.manyName, Hosts: managers + workers, Shoal: l.shoalPath, Owner: os.Getpid(), QuietEngines: true,
+	})
 	if err != nil {
 		return err
 	}
@@ -57,12 +59,11 @@ func withCluster(ctx context.Context, l *lab, managers, workers int, initFlags [
 		}
 	}
 	for i, h := range m.hosts {
-		if err := h.StartShoal(ctx, flags...); err != nil {
+		api, err := startOrchestrator(ctx, h, flags)
+		if err != nil {
 			return err
 		}
-		if m.apis[h], err = h.API(); err != nil {
-			return err
-		}
+		m.apis[h] = api
 		if m.engines[h], err = h.Engine(); err != nil {
 			return err
 		}
@@ -76,11 +77,41 @@ func withCluster(ctx context.Context, l *lab, managers, workers int, initFlags [
 	return run(m)
 }
 
+// runsSwarm reports whether a host's orchestrator is Docker Swarm instead of shoal.
+func runsSwarm(h *testbed.Host) bool { return h.ShoalBinary() == "" }
+
+// startOrchestrator starts shoal if the host has it, and returns a client of the host's orchestrator.
+func startOrchestrator(ctx context.Context, h *testbed.Host, flags []string) (*client.Client, error) {
+	if runsSwarm(h) {
+		return h.Engine()
+	}
+	if err := h.StartShoal(ctx, flags...); err != nil {
+		return nil, err
+	}
+	return h.API()
+}
+
+// clusterCommand runs a command of the host's orchestrator.
+func clusterCommand(h *testbed.Host, args ...string) testbed.Result {
+	if runsSwarm(h) {
+		return h.EngineDocker(args...)
+	}
+	return h.Shoal(args...)
+}
+
+// clusterSocket returns the API socket of the host's orchestrator.
+func clusterSocket(h *testbed.Host) string {
+	if runsSwarm(h) {
+		return h.EngineSocket()
+	}
+	return h.Socket()
+}
+
 // enter initializes the cluster if h is the first host, and otherwise joins h to the cluster.
 func (m *many) enter(h *testbed.Host, manager bool, initFlags ...string) error {
 	first := m.hosts[0]
 	if h == first {
-		return h.Shoal(append([]string{"swarm", "init"}, initFlags...)...).Err()
+		return clusterCommand(h, append([]string{"swarm", "init"}, initFlags...)...).Err()
 	}
 	role := "worker"
 	if manager {
@@ -90,11 +121,11 @@ func (m *many) enter(h *testbed.Host, manager bool, initFlags ...string) error {
 }
 
 func join(h, manager *testbed.Host, role string) error {
-	token := manager.Shoal("swarm", "join-token", "-q", role)
+	token := clusterCommand(manager, "swarm", "join-token", "-q", role)
 	if err := token.Err(); err != nil {
 		return err
 	}
-	return h.Shoal("swarm", "join", "--token", strings.TrimSpace(token.Stdout), manager.IP.String()+":2377").Err()
+	return clusterCommand(h, "swarm", "join", "--token", strings.TrimSpace(token.Stdout), manager.IP.String()+":2377").Err()
 }
 
 // rest is how long the cluster runs undisturbed before the next fault is injected. A manager that has joined

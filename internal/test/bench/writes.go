@@ -49,14 +49,33 @@ func writes(ctx context.Context, l *lab) error {
 
 // write lets the given number of clients create services, prints the results and removes the services.
 func (m *many) write(ctx context.Context, data string, clients int, replicas uint64) error {
-	_, leader, err := m.look(ctx)
+	r, err := m.createServices(ctx, clients, replicas)
 	if err != nil {
 		return err
 	}
+	fmt.Printf("writes clients=%d managers=%d replicas=%d data=%s services_per_s=%.0f failed=%d ",
+		clients, len(m.hosts), replicas, data, r.perSecond, r.failed)
+	fmt.Printf("cpu_us_leader=%s cpu_us_followers=%s cpu_us_clients=%s\n", digits(r.cpu[0]), digits(r.cpu[1]), digits(r.cpu[2]))
+	return nil
+}
+
+// writeResult is the result of createServices.
+type writeResult struct {
+	perSecond float64
+	failed    int64
+	cpu       [3]float64 // microseconds for each service, in the order of cpuTimes
+}
+
+// createServices lets clients create services through the leader for writeFor, and then removes all services.
+func (m *many) createServices(ctx context.Context, clients int, replicas uint64) (r writeResult, err error) {
+	_, leader, err := m.look(ctx)
+	if err != nil {
+		return r, err
+	}
 	writers := make([]*writer, clients)
 	for i := range writers {
-		if writers[i], err = newWriter(ctx, leader.Socket()); err != nil {
-			return err
+		if writers[i], err = newWriter(ctx, clusterSocket(leader)); err != nil {
+			return r, err
 		}
 		defer writers[i].close()
 	}
@@ -64,11 +83,11 @@ func (m *many) write(ctx context.Context, data string, clients int, replicas uin
 	service.Mode.Replicated.Replicas = &replicas
 	spec, err := json.Marshal(&service)
 	if err != nil {
-		return err
+		return r, err
 	}
 	before, err := m.cpuTimes(leader)
 	if err != nil {
-		return err
+		return r, err
 	}
 	var done, failed atomic.Int64
 	begin := time.Now()
@@ -84,15 +103,14 @@ func (m *many) write(ctx context.Context, data string, clients int, replicas uin
 	took := time.Since(begin)
 	after, err := m.cpuTimes(leader)
 	if err != nil {
-		return err
+		return r, err
 	}
-	each := func(who int) string {
-		return digits(float64((after[who] - before[who]).Microseconds()) / float64(done.Load()))
+	r = writeResult{perSecond: float64(done.Load()) / took.Seconds(), failed: failed.Load()}
+	for i := range r.cpu {
+		r.cpu[i] = float64((after[i] - before[i]).Microseconds()) / float64(done.Load())
 	}
-	fmt.Printf("writes clients=%d managers=%d replicas=%d data=%s services_per_s=%.0f failed=%d cpu_us_leader=%s cpu_us_followers=%s cpu_us_clients=%s\n",
-		clients, len(m.hosts), replicas, data, float64(done.Load())/took.Seconds(), failed.Load(), each(0), each(1), each(2))
 	eachWriter(writers, func(_ int, w *writer) { w.removeAll() })
-	return m.tidy(ctx, m.apis[leader]) // Remove any services that the writers failed to remove.
+	return r, m.tidy(ctx, m.apis[leader]) // Remove any services that the writers failed to remove.
 }
 
 func eachWriter(writers []*writer, do func(i int, w *writer)) {
