@@ -14,21 +14,21 @@ func (m *mesh) flows(state *api.NodeState, do func(netkit.Flow)) error {
 	if m.replacedBy != nil {
 		return m.replacedBy.Flows(do)
 	}
-	if err := netkit.IPv4.Flows(do); err != nil || state == nil || !m.ServesIPv6() {
-		return err
+	if state == nil || !m.ServesIPv6() {
+		return netkit.IPv4.Flows(do)
 	}
 	var subnets []netip.Prefix
 	for _, n := range state.Networks {
 		subnets = append(subnets, n.IPv6Subnets()...)
 	}
 	ipv4 := func(a netip.Addr) netip.Addr {
-		if !slices.ContainsFunc(subnets, func(s netip.Prefix) bool { return s.Contains(a) }) {
+		if a.Is4() || !slices.ContainsFunc(subnets, func(s netip.Prefix) bool { return s.Contains(a) }) {
 			return a
 		}
 		b := a.As16()
 		return netip.AddrFrom4([4]byte(b[api.IPv6Bits/8:]))
 	}
-	return netkit.IPv6.Flows(func(f netkit.Flow) {
+	return netkit.AllFlows(func(f netkit.Flow) {
 		f.From, f.Answers = ipv4(f.From), ipv4(f.Answers)
 		do(f)
 	})

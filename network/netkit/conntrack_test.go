@@ -72,6 +72,10 @@ func testConntrack(t *testing.T, family netkit.Family) {
 	if want := []string{ip("192.0.2.1") + " " + ip("10.0.0.1"), ip("192.0.2.1") + " " + ip("10.0.0.2"), ip("192.0.2.2") + " " + ip("10.0.0.1"), ip("192.0.2.2") + " " + ip("10.0.0.2")}; !slices.Equal(all, want) {
 		t.Errorf("all connections are %q, want %q", all, want)
 	}
+	both := 0
+	if err := netkit.AllFlows(func(netkit.Flow) { both++ }); err != nil || both != len(all) {
+		t.Errorf("the listing of both IP versions has %d connections, want %d; error: %v", both, len(all), err)
+	}
 	list := func(f netkit.FlowFilter) (out []string) {
 		t.Helper()
 		if err := c.Delete([]netkit.FlowFilter{f}, func(f netkit.Flow) bool {

@@ -10,9 +10,15 @@ import (
 
 // Flows calls the given callback for each entry in the kernel's connection tracking table. It streams the
 // kernel's reply, because a busy host has hundreds of thousands of entries.
-func (f Family) Flows(do func(Flow)) error {
+func (f Family) Flows(do func(Flow)) error { return dumpFlows(uint8(f), do) }
+
+// AllFlows is like Flows for both IP versions. The kernel walks its whole hash table for each listing, so one listing
+// costs half as much as two.
+func AllFlows(do func(Flow)) error { return dumpFlows(unix.NFPROTO_UNSPEC, do) }
+
+func dumpFlows(family uint8, do func(Flow)) error {
 	req := nl.NewNetlinkRequest(unix.NFNL_SUBSYS_CTNETLINK<<8|ctMsgGet, unix.NLM_F_DUMP)
-	req.AddData(&nl.Nfgenmsg{NfgenFamily: uint8(f), Version: unix.NFNETLINK_V0})
+	req.AddData(&nl.Nfgenmsg{NfgenFamily: family, Version: unix.NFNETLINK_V0})
 	var unreadable error
 	err := req.ExecuteIter(unix.NETLINK_NETFILTER, 0, func(message []byte) bool {
 		flow, err := decodeFlow(message)
