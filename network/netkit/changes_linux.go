@@ -73,19 +73,27 @@ func (c *Changes) takeEvents() (changed bool) {
 	return true
 }
 
-// These are the positions in a netlink message of its type, a neighbor's state, and an interface's IPv6 address.
+// These are the positions in a netlink message of its type and flags, a route's IP version and protocol, a neighbor's
+// state, and an interface's IPv6 address.
 const (
-	typeOffset  = 4
-	stateOffset = unix.SizeofNlMsghdr + 8
-	addrOffset  = unix.SizeofNlMsghdr + unix.SizeofIfAddrmsg + unix.SizeofRtAttr
+	typeOffset     = 4
+	flagsOffset    = 6
+	familyOffset   = unix.SizeofNlMsghdr
+	protocolOffset = unix.SizeofNlMsghdr + 5
+	stateOffset    = unix.SizeofNlMsghdr + 8
+	addrOffset     = unix.SizeofNlMsghdr + unix.SizeofIfAddrmsg + unix.SizeofRtAttr
 )
 
 // isRoutine reports whether an event also occurs on an unchanged host. Ordinary traffic updates the neighbors
-// that the kernel has learned, and each check of the overlay renews the lifetime of the IPv6 gateway address.
+// that the kernel has learned, and each check of the overlay renews the lifetime of the IPv6 gateway address. A repair
+// replaces shoal's routes, which the kernel reports for IPv6 even if they stay the same.
 func isRoutine(head []byte) bool {
 	switch binary.NativeEndian.Uint16(head[typeOffset:]) {
 	case unix.RTM_NEWNEIGH:
 		return binary.NativeEndian.Uint16(head[stateOffset:])&unix.NUD_PERMANENT == 0
+	case unix.RTM_NEWROUTE:
+		isReplaced := binary.NativeEndian.Uint16(head[flagsOffset:])&unix.NLM_F_REPLACE != 0
+		return isReplaced && head[familyOffset] == unix.AF_INET6 && head[protocolOffset] == byte(RouteProtocol)
 	case unix.RTM_NEWADDR:
 		addr, _ := netip.AddrFromSlice(head[addrOffset:])
 		return addr == Gateway6

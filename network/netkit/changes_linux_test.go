@@ -34,6 +34,11 @@ func testChanges(t *testing.T) {
 	expect("removed route", netkit.RemoveGateway(), true)
 	expect("new address", netlink.AddrAdd(lo, gateway), true)
 	expect("removed address", netlink.AddrDel(lo, gateway), true)
+	route := netkit.LocalhostRoute6(lo.Attrs().Index)
+	expect("new IPv6 route", netlink.RouteReplace(&route), true)
+	expect("same IPv6 route", netlink.RouteReplace(&route), false)
+	route.Protocol = unix.RTPROT_STATIC
+	expect("IPv6 route replaced by another program", netlink.RouteReplace(&route), true)
 	changes.Close()
 	expect("no subscription", nil, true)
 }

@@ -36,13 +36,26 @@ func Dump[T any](list func() (T, error)) (T, error) {
 // flush caches on every write.
 func Sysctl(value string, path ...string) error {
 	p := filepath.Join(append([]string{"/proc/sys"}, path...)...)
-	if old, err := os.ReadFile(p); err == nil && strings.TrimSpace(string(old)) == value {
+	if hasValue(p, value) {
 		return nil
 	}
 	if err := os.WriteFile(p, []byte(value), 0o644); err != nil {
 		return fmt.Errorf("set sysctl: %w", err)
 	}
 	return nil
+}
+
+// hasValue reports whether a file in /proc/sys has a short value. Periodic repairs read several of these files for each
+// container, and os.ReadFile needs three times as many system calls.
+func hasValue(path, value string) bool {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = unix.Close(fd) }()
+	var text [256]byte
+	n, err := unix.Read(fd, text[:])
+	return err == nil && n < len(text) && strings.TrimSpace(string(text[:n])) == value
 }
 
 // IPNet converts a prefix to the type that netlink uses, and keeps the host bits.

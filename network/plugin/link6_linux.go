@@ -18,10 +18,6 @@ const ownMetric = 1
 // connectIPv6 adds the IPv6 gateway address and the route to the container to the host side of a veth pair.
 func connectIPv6(link netlink.Link, e Endpoint) error {
 	name := link.Attrs().Name
-	// The host answers neighbor discovery for the container's next hop.
-	if err := errors.Join(netkit.Sysctl("1", "net", "ipv6", "conf", name, "proxy_ndp"), netkit.Sysctl("0", "net", "ipv6", "neigh", name, "proxy_delay")); err != nil {
-		return fmt.Errorf("interface %s: %w", name, err)
-	}
 	if err := netkit.AddGateway6(link); err != nil {
 		return err
 	}
@@ -59,4 +55,16 @@ func restoreNextHop(linkIndex int, e Endpoint) error {
 		return nil
 	}
 	return netlink.NeighSet(&netlink.Neigh{LinkIndex: linkIndex, Family: unix.AF_INET6, Flags: netlink.NTF_PROXY, IP: e.nextHop6().AsSlice()})
+}
+
+// tuneIPv6 sets the IPv6 sysctls on the host side of a container's interface.
+func tuneIPv6(name string, on bool) error {
+	if err := netkit.TuneIPv6(name, on); err != nil || !on {
+		return err
+	}
+	// The host answers neighbor discovery for the container's next hop.
+	return errors.Join(
+		netkit.Sysctl("1", "net", "ipv6", "conf", name, "proxy_ndp"),
+		netkit.Sysctl("0", "net", "ipv6", "neigh", name, "proxy_delay"),
+	)
 }

@@ -16,8 +16,12 @@ import (
 	"shoal/network/netkit"
 )
 
-// repairInterval is the interval at which container interfaces are checked when no change event arrives.
-const repairInterval = 30 * time.Second
+const (
+	// repairInterval is the interval at which container interfaces are checked when no change event arrives.
+	repairInterval = 30 * time.Second
+	// fullRepairInterval is the interval at which that check also covers what the kernel would have reported.
+	fullRepairInterval = 10 * time.Minute
+)
 
 // hardwareAddr derives an endpoint's MAC address from its ID. A MAC derived from the IP address would be the
 // same when the address is reused on another host, so stale neighbor entries would look valid.
@@ -64,7 +68,7 @@ func connect(id string, e Endpoint, siblings map[string]Endpoint) error {
 		return fmt.Errorf("find interface %s: %w", name, err)
 	}
 	dual := e.IPv6.IsValid() && !netkit.IPv6Disabled()
-	if err := errors.Join(tune(name), netkit.TuneIPv6(name, dual)); err != nil {
+	if err := errors.Join(tune(name), tuneIPv6(name, dual)); err != nil {
 		return fmt.Errorf("interface %s: %w", name, err)
 	}
 	if err := netlink.LinkSetUp(link); err != nil {
@@ -142,8 +146,11 @@ func (p *Plugin) repairLoop(ctx context.Context) error {
 	}); err != nil {
 		p.log.Warn("cannot watch interfaces", zap.Error(err))
 	}
+	changes := netkit.WatchChanges(fullRepairInterval)
+	defer changes.Close()
 	tick := time.NewTicker(repairInterval)
 	defer tick.Stop()
+	repaired := false
 	p.repair()
 	var taken <-chan time.Time
 	for {
@@ -151,7 +158,11 @@ func (p *Plugin) repairLoop(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			p.repair()
+			scope := repairUnreported
+			if changes.Due() || !repaired {
+				scope = repairAll
+			}
+			repaired = p.repairEndpoints(p.records.endpoints(), scope)
 		case <-p.revisits:
 			taken = time.After(interfaceMoveTime)
 		case <-taken:
@@ -167,7 +178,7 @@ func (p *Plugin) repairLoop(ctx context.Context) error {
 			if !ok {
 				routes = nil // The subscription has ended, but periodic repairs continue.
 			} else if u.Type == unix.RTM_DELROUTE && u.Protocol == netkit.RouteProtocol {
-				p.repairEndpoints(endpointsThatNeed(u.Route, p.records.endpoints()))
+				p.repairEndpoints(endpointsThatNeed(u.Route, p.records.endpoints()), repairAll)
 			}
 		}
 	}
@@ -212,24 +223,58 @@ func endpointsThatNeed(r netlink.Route, all map[string]Endpoint) map[string]Endp
 	return found
 }
 
-func (p *Plugin) repair() { p.repairEndpoints(p.records.endpoints()) }
+// repairScope says how much of an endpoint a repair sets again.
+type repairScope int
 
-func (p *Plugin) repairEndpoints(endpoints map[string]Endpoint) {
+const (
+	repairAll repairScope = iota
+	// repairUnreported covers what can change without an event on the host: sysctls, the proxy entry of the IPv6 next
+	// hop, and the container's own routes.
+	repairUnreported
+)
+
+func (p *Plugin) repair() { p.repairEndpoints(p.records.endpoints(), repairAll) }
+
+// repairEndpoints repairs the endpoints, and reports whether all repairs succeeded.
+func (p *Plugin) repairEndpoints(endpoints map[string]Endpoint, scope repairScope) bool {
+	ok := true
 	for id := range endpoints {
-		if err := p.repairOne(id); err != nil {
+		if err := p.repairOne(id, scope); err != nil {
 			p.log.Warn("cannot repair a container's interface", zap.String("endpoint", id), zap.Error(err))
+			ok = false
 		}
 	}
+	return ok
 }
 
 // repairOne repairs the interface and routes of one endpoint. It reads the endpoint again under the lock,
 // because the container may have left the network.
-func (p *Plugin) repairOne(id string) error {
+func (p *Plugin) repairOne(id string, scope repairScope) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e, ok := p.records.endpoint(id)
-	if !ok || e.Sandbox == "" || !linkExists(netkit.HostIface(id)) {
+	if !ok || e.Sandbox == "" {
 		return nil
 	}
-	return errors.Join(connect(id, e, p.siblings(id, e)), p.addRoutes(id, e), p.loosenFilters(id, e))
+	link, err := netlink.LinkByName(netkit.HostIface(id))
+	switch {
+	case errors.As(err, &netlink.LinkNotFoundError{}):
+		return nil
+	case err != nil:
+		return fmt.Errorf("find interface %s: %w", netkit.HostIface(id), err)
+	case scope == repairAll:
+		err = connect(id, e, p.siblings(id, e))
+	default:
+		err = restoreUnreported(link.Attrs(), e)
+	}
+	return errors.Join(err, p.addRoutes(id, e), p.loosenFilters(id, e))
+}
+
+// restoreUnreported is the part of connect whose results can change without an event.
+func restoreUnreported(link *netlink.LinkAttrs, e Endpoint) error {
+	dual := e.IPv6.IsValid() && !netkit.IPv6Disabled()
+	if err := errors.Join(tune(link.Name), tuneIPv6(link.Name, dual)); err != nil || !dual {
+		return err
+	}
+	return restoreNextHop(link.Index, e)
 }

@@ -246,6 +246,30 @@ func TestKeep(t *testing.T) {
 	}
 }
 
+// TestRepairUnreported checks that the cheap periodic repair restores what changes without an event.
+func TestRepairUnreported(t *testing.T) {
+	p := newPlugin(t, t.TempDir())
+	addresses := `{"Address":"10.0.0.7/24","AddressIPv6":"` + ipv6 + `/128"}`
+	call(t, p, "NetworkDriver.CreateEndpoint", `{"NetworkID":"e1","EndpointID":"`+endpointID+`","Interface":`+addresses+`}`)
+	join(t, p)
+	defer call(t, p, "NetworkDriver.DeleteEndpoint", `{"EndpointID":"`+endpointID+`"}`)
+	host := netkit.HostIface(endpointID)
+	e, _ := p.records.endpoint(endpointID)
+	localnet, acceptRA := "/proc/sys/net/ipv4/conf/"+host+"/route_localnet", "/proc/sys/net/ipv6/conf/"+host+"/accept_ra"
+	for damage, show := range map[string]string{
+		"echo 0 >" + localnet: "cat " + localnet,
+		"echo 1 >" + acceptRA: "cat " + acceptRA,
+		"ip -6 neigh del proxy " + e.nextHop6().String() + " dev " + host: "ip -6 neigh show proxy dev " + host,
+	} {
+		want := run(t, show)
+		run(t, damage)
+		ok := p.repairEndpoints(p.records.endpoints(), repairUnreported)
+		if got := run(t, show); !ok || got != want {
+			t.Errorf("after %q: success is %t, got %q, want %q", damage, ok, got, want)
+		}
+	}
+}
+
 // TestListen checks that the plugin takes over the socket of a dead daemon, but not the socket of a running daemon.
 func TestListen(t *testing.T) {
 	dir := t.TempDir()
