@@ -166,7 +166,7 @@ func (r *routeWatchers) watch(ctx context.Context, w *routeWatcher, early bool) 
 			return
 		case <-w.wake: // An inspection has just checked the task, so the next check may be due earlier.
 			continue
-		case <-time.After(w.pause()):
+		case <-time.After(alignedPause(w.pause())):
 		}
 		w.mu.Lock()
 		was := w.found

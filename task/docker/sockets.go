@@ -13,6 +13,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/poll"
 	"shoal/task"
 )
 
@@ -130,7 +131,7 @@ func (s *socketWatchers) watcherFor(c *task.Container) *socketWatcher {
 // watch polls a task's listening sockets until the task can no longer have IPv6 clients.
 func (s *socketWatchers) watch(ctx context.Context, w *socketWatcher) {
 	started := time.Now()
-	for needed := true; needed && notify.Sleep(ctx, min(max(time.Since(started)/20, probeMin), probeMax)); {
+	for needed := true; needed && notify.Sleep(ctx, alignedPause(min(max(time.Since(started)/20, probeMin), probeMax))); {
 		needed = s.mayPublishOnIPv6(w.taskID)
 		if s.look(w) {
 			s.probes.announce(w.taskID)
@@ -142,6 +143,16 @@ func (s *socketWatchers) watch(ctx context.Context, w *socketWatcher) {
 	if s.of[w.taskID] == w {
 		delete(s.of, w.taskID)
 	}
+}
+
+// alignedPause shortens a pause of a second or more, so that the checks of all tasks share the wake-ups of package poll.
+func alignedPause(pause time.Duration) time.Duration {
+	for _, step := range []time.Duration{poll.Relaxed, time.Second} {
+		if pause >= step {
+			return pause.Truncate(step) - step + poll.Delay(step)
+		}
+	}
+	return pause
 }
 
 // nodeState returns the current state of this node, or nil if the state is not known yet.
