@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/poll"
 	"shoal/cluster/store"
 	"shoal/service/control"
@@ -44,26 +45,31 @@ func WatchTraffic(ctx context.Context, c *control.Control) error {
 	)
 	services := c.Store.Watch(api.KindService)
 	defer services.Close()
-	for range poll.Every(ctx, updateTrafficEvery) {
+	for ctx.Err() == nil {
 		services.Take()
 		wasUpdating := updating // Ask once more after an update, because a webhook may be waiting for its result.
 		if v := c.View(); v != seen {
 			seen = v
 			routed, updating = hasRoutes(v)
 		}
-		if !routed {
-			select {
-			case <-ctx.Done():
-			case <-services.Ready():
+		isDue := !time.Now().Truncate(trafficEvery).Equal(askedAt.Truncate(trafficEvery))
+		if routed && (updating || wasUpdating || isDue) {
+			askedAt = time.Now()
+			if err := CheckTraffic(ctx, c); err != nil && ctx.Err() == nil {
+				c.Log.Warn("cannot record the errors of a route; retrying", zap.Error(err))
 			}
-			continue
 		}
-		if !updating && !wasUpdating && time.Since(askedAt) < trafficEvery {
-			continue
+		var next <-chan time.Time
+		if updating {
+			next = poll.Next(updateTrafficEvery)
+		} else if routed {
+			next = poll.Next(trafficEvery)
 		}
-		askedAt = time.Now()
-		if err := CheckTraffic(ctx, c); err != nil && ctx.Err() == nil {
-			c.Log.Warn("cannot record the errors of a route; retrying", zap.Error(err))
+		select {
+		case <-ctx.Done():
+		case <-next:
+		case <-services.Ready(): // Changes are collected, because hasRoutes reads all services.
+			notify.Sleep(ctx, poll.Delay(updateTrafficEvery))
 		}
 	}
 	return nil
