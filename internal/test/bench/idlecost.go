@@ -91,7 +91,9 @@ func (a activity) minus(b activity) activity { return activity{a.cpu - b.cpu, a.
 
 // activityOf adds up the activity of a host's processes whose name begins with program.
 func activityOf(h *testbed.Host, program string) (activity, error) {
-	sum, err := activityOfProcesses(h, func(argv []string) bool { return len(argv) > 0 && strings.HasPrefix(filepath.Base(argv[0]), program) })
+	sum, err := activityOfProcesses(h, func(argv []string) bool {
+		return len(argv) > 0 && strings.HasPrefix(filepath.Base(argv[0]), program)
+	})
 	if err == nil && sum.cpu == 0 {
 		err = fmt.Errorf("%s does not run on %s", program, h.Name)
 	}

@@ -56,7 +56,8 @@ func (w *writer) removeAll() {
 // request names no API version, so that shoal and every engine accept the same bytes.
 func (w *writer) request(method, path string, want int, body []byte) ([]byte, error) {
 	var out bytes.Buffer
-	fmt.Fprintf(&out, "%s %s HTTP/1.1\r\nHost: shoal\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n", method, path, len(body))
+	fmt.Fprintf(&out, "%s %s HTTP/1.1\r\nHost: shoal\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n",
+		method, path, len(body))
 	out.Write(body)
 	if _, err := w.conn.Write(out.Bytes()); err != nil {
 		return nil, err
