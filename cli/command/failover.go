@@ -104,7 +104,8 @@ func (c *CLI) StayAtHost() { c.staysAtHost = true }
 // StayUnlessRetired is StayAtHost for as long as the login's server is a manager, also one that is locked or does not answer.
 func (c *CLI) StayUnlessRetired() {
 	l := c.Login()
-	if l == nil || !l.Managers().IsRetired(l.Host) {
+	// A server that has joined again counts as retired, because it has a new node ID, but it can be the first to try.
+	if l == nil || !l.Managers().IsRetired(l.Host) || l.Hosts()[0] == l.Host {
 		c.StayAtHost()
 		return
 	}

@@ -118,3 +118,15 @@ func TestCommandLeavesOnlyARetiredServer(t *testing.T) {
 		t.Errorf("after the server has retired, the command reached %q, and printed %q", host, said)
 	}
 }
+
+func TestCommandStaysAtAServerThatHasJoinedAgain(t *testing.T) {
+	l := newSSHLogin(t, "healthy")
+	managers := l.Managers().WithDestinations(login.Destination{URL: l.Host, NodeID: "former", Addr: "192.0.2.1"})
+	managers.Addrs = []string{"192.0.2.1"}
+	if err := l.StoreManagers(managers); err != nil {
+		t.Fatal(err)
+	}
+	if host, said := answeringHost(t, l, (*CLI).StayUnlessRetired); host != "healthy" || said != "" {
+		t.Errorf("the command reached %q, and printed %q", host, said)
+	}
+}
