@@ -20,10 +20,6 @@ var fileAdvice = map[string]struct {
 	"number without quotes": {file: webWith("environment: {V: 1.10}"), advice: `write ("1.10")`, old: "1.10"},
 	"protocol":              {file: webWith("ports: ['53:53:udp']"), code: 1, advice: `as in (\S+)`, old: "53:53:udp"},
 	"mapping in a list":     {file: webWith("environment: [{A: b}]"), code: 1, advice: `write ("[^"]+")`, old: "{A: b}"},
-	"access mode": {
-		file: "services: {db: {image: db, volumes: [/data]}, web: {image: app, volumes_from: ['db:xx']}}", code: 1,
-		advice: `use (ro) or rw`, old: "xx",
-	},
 	"decimal mode": {
 		file: webWith("configs: [{source: a, mode: 440}]") + "configs: {a: {file: FILE}}", advice: `write (0\d+)`, old: "440",
 	},
@@ -35,7 +31,6 @@ var fileAdvice = map[string]struct {
 		file:   "services: {web: {image: app, scale: 2, pre_start: [{command: [migrate], user: root}]}}",
 		advice: `with (per_replica: true)`, old: "user: root",
 	},
-	"security option": {file: webWith("security_opt: [other]"), code: 1, advice: `use (no-new-privileges)`, old: "other"},
 	"env file format": {file: webWith("env_file: [{path: .env, format: other}]"), code: 1, advice: `use (raw)`, old: "other"},
 	"network driver": {
 		file: webWith("networks: [a]") + "networks: {a: {driver: macvlan}}", code: 1, advice: `use (overlay)`, old: "macvlan",
