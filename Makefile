@@ -158,7 +158,9 @@ compare-compose: setup build $(COMPOSE) ## compare shoal compose with Docker Com
 bench: build ## measure against Docker and Docker Swarm (as root)
 	@scripts/setup.sh wrk h2load=nghttp2-client haproxy openssl docker-compose restic mmdebstrap zstd
 	-@command -v nginx >/dev/null || $(MAKE) -s bin/nginx/usr/sbin/nginx
-	PATH="$$PATH:$(CURDIR)/bin/nginx/usr/sbin" $(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(ROUNDS) -volume-gb $(GB)
+	-@command -v caddy >/dev/null || $(MAKE) -s bin/caddy/usr/bin/caddy
+	PATH="$$PATH:$(CURDIR)/bin/nginx/usr/sbin:$(CURDIR)/bin/caddy/usr/bin" \
+		$(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(ROUNDS) -volume-gb $(GB)
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime 1s ./cluster ./cluster/store ./service/rules/scheduler ./lb/nft
 	$(GO) test -run '^$$' -bench BetweenNodes ./network/netkit/meshtest
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench 'GitPush|BranchPreview' -benchtime $(ROUNDS)x -timeout 30m ./internal/test/e2e
@@ -190,9 +192,9 @@ bench-scale: ## measure what changes cost the leader of a large cluster (NODES=4
 	SHOAL_SCALE_NODES=$(NODES) SHOAL_SCALE_PER=$(PER) SHOAL_SCALE_SCENARIOS=$(SCENARIOS) SHOAL_SCALE_PORTS=$(PORTS) SHOAL_SCALE_PROFILE=$(abspath $(PROFILE)) SHOAL_SCALE_SVG=$(CURDIR)/docs/images/scale.svg \
 		$(GO) test -count=1 -v -timeout 170m -run 'TestScale$$' ./internal/daemon
 
-# The package is only unpacked, because installing it would start a web server on this machine.
-bin/nginx/usr/sbin/nginx:
-	mkdir -p bin/nginx && cd bin/nginx && apt-get download -qq nginx && dpkg-deb -x nginx_*.deb .
+# These packages are only unpacked, because installing them would start web servers on this machine.
+bin/nginx/usr/sbin/nginx bin/caddy/usr/bin/caddy:
+	mkdir -p bin/$(@F) && cd bin/$(@F) && apt-get download -qq $(@F) && dpkg-deb -x $(@F)_*.deb .
 
 bench-growth: ## measure whether requests, plans and logs cost more per item the more there are
 	$(GO) test -run '^$$' -bench Growth -benchtime 1x ./service/compose ./internal/console ./service/rollout/serviceapi ./service/volumes ./internal/httpapi
