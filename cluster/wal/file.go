@@ -192,14 +192,34 @@ func (f *file) flush() error {
 // step.
 func (f *file) grow(end int64) error {
 	size := (end + step - 1) / step * step
-	if err := allocate(f.File, f.size, size-f.size); err != nil {
+	reserved, err := allocate(f.File, f.size, size-f.size)
+	if err != nil {
 		return err
 	}
 	if err := f.Truncate(size); err != nil {
 		return err
 	}
 	f.size = size
+	if reserved && overwritesInPlace(f.File) {
+		// The first write to a reserved block changes the filesystem's metadata, which the next sync must write too.
+		// Writing all blocks now leaves that cost to one sync.
+		if err := f.writeZeros(end, size); err != nil {
+			return err
+		}
+	}
 	return f.mark()
+}
+
+// writeZeros fills a range of the file with zeros, in ascending order. The writes are small, because the kernel
+// caches a large write in large pages, which make each later sync slower.
+func (f *file) writeZeros(from, to int64) error {
+	zeros := make([]byte, 32<<10)
+	for at := from; at < to; at += int64(len(zeros)) {
+		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), to-at)], at); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // mark records in the file header that all data up to the current end of the log is on disk.

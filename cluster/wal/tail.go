@@ -32,12 +32,9 @@ func (f *file) cutTail() error {
 		return fmt.Errorf("at byte %d: %w", f.end, err)
 	}
 	// Overwrite with zeros in ascending order, so that the remaining data still looks like an unfinished
-	// write if this loop is interrupted.
-	zeros := make([]byte, 64<<10)
-	for at := int64(0); at < used; at += int64(len(zeros)) {
-		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), used-at)], f.end+at); err != nil {
-			return err
-		}
+	// write if this call is interrupted.
+	if err := f.writeZeros(f.end, f.end+used); err != nil {
+		return err
 	}
 	return f.sync()
 }
