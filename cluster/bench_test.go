@@ -49,6 +49,7 @@ func BenchmarkWrites(b *testing.B) {
 			b.StopTimer()
 			b.ReportMetric(float64((processorTime()-before)/time.Microsecond)/float64(b.N), "cpu-µs/write")
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "writes/s")
+			b.ReportMetric(float64(b.N)/float64(s.View().Index), "writes/entry")
 			m.stop(b)
 		})
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 
 	"github.com/containerd/errdefs"
 )
@@ -15,8 +14,9 @@ import (
 // entry.
 
 const (
-	// entriesAtOnce is how many raft log entries are committed concurrently. While the leader waits for the
-	// followers to acknowledge one entry, it writes the next.
+	// entriesAtOnce is how many transactions are committed concurrently before batching begins. While the leader
+	// waits for the followers to acknowledge one entry, it writes the next. Batches are committed one at a time,
+	// because two concurrent batches would be half as large, and need twice as many disk syncs.
 	entriesAtOnce = 2
 
 	// maxShared is the maximum total size, in bytes, of the changes that are batched into one raft log entry.
@@ -52,14 +52,11 @@ type proposal struct {
 type group struct {
 	mu      sync.Mutex
 	waiting []*proposal
-	size    int // size is the total size of the waiting transactions' JSON.
-	open    int // open counts the log entries that are being committed or assembled.
-
-	// committing counts the raft log entries that have been submitted to raft and whose commit has not finished yet.
-	committing int
-	expected   int // expected counts the callers whose batched entry has just been committed, and who may soon write again.
-	// gathered is signaled when the next batch of transactions may be ready to be proposed to raft; see complete.
-	gathered sync.Cond
+	direct  int // direct counts the transactions that are being committed without having waited.
+	// batching is true while Store.proposeAll runs.
+	batching bool
+	// callers counts the callers of the current batch that have not returned from Store.commit.
+	callers sync.WaitGroup
 }
 
 // enter reports whether a proposal may get its own log entry immediately. Otherwise the proposal is queued
@@ -67,69 +64,43 @@ type group struct {
 func (g *group) enter(p *proposal) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.expected = max(0, g.expected-1)
-	p.alone = g.open < entriesAtOnce
+	p.alone = !g.batching && g.direct < entriesAtOnce
 	if p.alone {
-		g.open++
-		g.committing++
+		g.direct++
 	} else {
-		g.waiting, g.size = append(g.waiting, p), g.size+len(p.text)
-	}
-	if g.complete() {
-		g.gathered.Broadcast()
+		g.waiting = append(g.waiting, p)
 	}
 	return p.alone
 }
 
-// complete reports whether the next log entry should be proposed now. An entry cannot overtake an entry that
-// is still being committed, so it uses that time to wait for callers that just got their result and may write
-// again. Otherwise each of those callers would have to wait for one more disk sync.
-func (g *group) complete() bool { return g.committing == 0 || g.expected == 0 || g.size >= maxShared }
-
-// committed records that the commit of a log entry has finished. It is called before the entry's callers get
-// their result.
-func (g *group) committed(callers int) {
+// endDirect records the end of a commit that did not wait. It reports whether the caller must start batching.
+func (g *group) endDirect() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.committing--; callers > 1 {
-		g.expected = callers
+	g.direct--
+	if g.batching || len(g.waiting) == 0 {
+		return false
 	}
-	g.gathered.Broadcast()
+	g.batching = true
+	return true
 }
 
 // next returns the waiting transactions that are batched into the next raft log entry. If no transactions are
-// waiting, next releases the caller's slot for committing log entries.
+// waiting, batching ends.
 func (g *group) next() []*proposal {
+	// The callers of the last batch have their results, and need only a CPU to return. Letting them run first
+	// adds their next transactions to this batch, which saves them the wait for one more disk sync.
+	g.callers.Wait()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for !g.complete() {
-		g.gathered.Wait()
-	}
 	var shared []*proposal
 	shared, g.waiting = share(g.waiting)
-	if len(shared) == 0 {
-		g.open--
-		return nil
-	}
-	g.committing++
-	for _, p := range shared {
-		g.size -= len(p.text)
-	}
+	g.batching = len(shared) > 0
+	g.callers.Add(len(shared))
 	if len(shared) == 1 {
 		shared[0].alone = true
 	}
 	return shared
-}
-
-// idle releases the caller's slot for a log entry if no proposal is waiting, and reports whether it did so.
-func (g *group) idle() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if len(g.waiting) > 0 {
-		return false
-	}
-	g.open--
-	return true
 }
 
 // leave removes a proposal from the queue, and reports whether the proposal was still waiting. A removed
@@ -139,7 +110,7 @@ func (g *group) leave(p *proposal) bool {
 	defer g.mu.Unlock()
 	for i, w := range g.waiting {
 		if w == p {
-			g.waiting, g.size = append(g.waiting[:i:i], g.waiting[i+1:]...), g.size-len(p.text)
+			g.waiting = append(g.waiting[:i:i], g.waiting[i+1:]...)
 			return true
 		}
 	}
@@ -150,7 +121,7 @@ func (g *group) leave(p *proposal) bool {
 // version checks run before any change is applied, so no transaction in a batch may depend on an object that
 // another transaction in the batch changes.
 func share(waiting []*proposal) (shared, rest []*proposal) {
-	written, size := map[key]bool{}, 0
+	written, size := make(map[key]bool, len(waiting)), 0
 	for _, p := range waiting {
 		if len(shared) > 0 && (size+len(p.text) > maxShared || p.touches(written)) {
 			rest = append(rest, p)
@@ -180,20 +151,22 @@ func (s *Store) commit(ctx context.Context, changes []Change, text []byte) error
 	p := &proposal{ctx: ctx, changes: changes, text: text, ended: make(chan error, 1)}
 	if s.group.enter(p) {
 		err := s.proposer.Apply(ctx, s.entry(p))
-		if s.group.committed(1); !s.group.idle() {
+		if s.group.endDirect() {
 			go s.proposeAll()
 		}
 		return err
 	}
 	select {
 	case err := <-p.ended:
+		s.group.callers.Done()
 		return err
 	case <-ctx.Done():
 	}
-	switch {
-	case s.group.leave(p):
+	if s.group.leave(p) {
 		return ctx.Err()
-	case p.alone:
+	}
+	s.group.callers.Done()
+	if p.alone {
 		return <-p.ended // Wait for the proposer's result, because only the proposer knows whether the transaction was proposed.
 	}
 	return &UnknownOutcomeError{Cause: ctx.Err()}
@@ -209,7 +182,6 @@ func (s *Store) proposeAll() {
 			err = s.proposer.Apply(ctx, s.entry(next...))
 			done()
 		}
-		s.group.committed(len(next))
 		if len(next) > 1 && refused(err) {
 			s.proposeEach(next)
 			continue
@@ -256,22 +228,17 @@ func whileAnyWaits(all []*proposal) (ctx context.Context, done func()) {
 		return all[0].ctx, func() {}
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(all[0].ctx))
-	var left atomic.Int64
-	left.Store(int64(len(all)))
-	stops := make([]func() bool, len(all))
-	for i, p := range all {
-		stops[i] = context.AfterFunc(p.ctx, func() {
-			if left.Add(-1) == 0 {
-				cancel()
+	go func() {
+		defer cancel()
+		for _, p := range all {
+			select {
+			case <-p.ctx.Done():
+			case <-ctx.Done():
+				return
 			}
-		})
-	}
-	return ctx, func() {
-		for _, stop := range stops {
-			stop()
 		}
-		cancel()
-	}
+	}()
+	return ctx, cancel
 }
 
 // entry encodes transactions as one raft log entry.

@@ -76,6 +76,7 @@ func TestSharedEntry(t *testing.T) {
 		if n := l.View().Services.Len(); n != len(errs)/2 {
 			t.Errorf("%d services", n)
 		}
+		synctest.Wait() // Batching ends after the last caller has returned.
 		before := l.entries
 		l.gate = make(chan struct{})
 		for i := range errs {
@@ -161,45 +162,64 @@ func TestGivenUp(t *testing.T) {
 	})
 }
 
-// TestAnsweredCallersShareAgain checks the batching of writes. While another log entry is being committed,
-// the next entry waits for the callers of a just-committed shared entry to write again, and no longer.
-func TestAnsweredCallersShareAgain(t *testing.T) {
-	for _, returning := range []int{3, 1} {
-		synctest.Test(t, func(t *testing.T) {
-			l, written := newSlowLog(), 0
-			var clients sync.WaitGroup
-			write := func(n int) {
-				for range n {
-					written++
-					id := fmt.Sprint("s", written)
-					clients.Go(func() {
-						if err := l.put(t.Context(), service(id, id)); err != nil {
-							t.Error(err)
-						}
-					})
-					synctest.Wait()
-				}
-			}
-			commitOldest := func() {
-				l.gate <- struct{}{}
+// TestOneBatchAtATime checks that all transactions that arrive during the commit of a batch share the next entry, and
+// that transactions stop waiting for each other afterwards.
+func TestOneBatchAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, written := newSlowLog(), 0
+		var clients sync.WaitGroup
+		write := func(n int) {
+			for range n {
+				written++
+				id := fmt.Sprint("s", written)
+				clients.Go(func() {
+					if err := l.put(t.Context(), service(id, id)); err != nil {
+						t.Error(err)
+					}
+				})
 				synctest.Wait()
 			}
+		}
+		commit := func(sizes ...int) {
+			t.Helper()
+			for _, want := range sizes {
+				before := l.View().Services.Len()
+				l.gate <- struct{}{}
+				synctest.Wait()
+				if got := l.View().Services.Len() - before; got != want {
+					t.Errorf("entry %d has %d transactions, want %d", l.entries, got, want)
+				}
+			}
+		}
+		for range 2 {
 			write(entriesAtOnce + 3)
-			commitOldest() // the three waiting writes share the next entry
-			write(1)
-			commitOldest()
-			commitOldest() // the three writes return, and the single write is being committed
-			write(returning)
-			if got, want := l.group.committing, map[int]int{3: 2, 1: 1}[returning]; got != want {
-				t.Errorf("%d of three have written again: %d entries are being committed, want %d", returning, got, want)
-			}
-			close(l.gate)
-			clients.Wait()
-			if l.entries != 5 {
-				t.Errorf("%d of three have written again: %d entries, want 5", returning, l.entries)
-			}
-		})
-	}
+			commit(1, 1)
+			write(4)
+			commit(3, 4)
+		}
+		clients.Wait()
+	})
+}
+
+// TestBatchGivenUp checks that a batch whose callers have all stopped waiting does not block later transactions.
+func TestBatchGivenUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newSlowLog()
+		ctx, cancel := context.WithCancel(t.Context())
+		for i := range entriesAtOnce + 3 {
+			id := fmt.Sprint("s", i)
+			go func() { _ = l.put(ctx, service(id, id)) }()
+			synctest.Wait()
+		}
+		l.gate <- struct{}{}
+		synctest.Wait()
+		cancel()
+		synctest.Wait()
+		go func() { l.gate <- struct{}{} }()
+		if err := l.put(t.Context(), service("later", "later")); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestObserveUpdatesOfABatch(t *testing.T) {

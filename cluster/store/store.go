@@ -62,9 +62,7 @@ type Observer func(at time.Time, old, now api.Object)
 
 // New returns an empty store that applies its transactions locally.
 func New() *Store {
-	s := &Store{now: time.Now, live: newView(), empty: newView(), specVersions: specVersions{}}
-	s.group.gathered.L = &s.group.mu
-	return s
+	return &Store{now: time.Now, live: newView(), empty: newView(), specVersions: specVersions{}}
 }
 
 // Fork returns a store that begins with the state of an unfiltered view, and has its own clock. It copies only what is
