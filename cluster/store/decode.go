@@ -71,11 +71,7 @@ func objectEnd(text []byte) int {
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
 		case '"':
-			for i++; i < len(text) && text[i] != '"'; i++ {
-				if text[i] == '\\' {
-					i++
-				}
-			}
+			i = closingQuote(text, i)
 		case '{':
 			depth++
 		case '}':
@@ -85,6 +81,24 @@ func objectEnd(text []byte) int {
 		}
 	}
 	return 0
+}
+
+// closingQuote returns the position of the quote that ends the JSON string at start, or len(text) if there is none.
+func closingQuote(text []byte, start int) int {
+	for end := start; ; {
+		n := bytes.IndexByte(text[end+1:], '"')
+		if n < 0 {
+			return len(text)
+		}
+		end += 1 + n
+		backslashes := 0
+		for text[end-1-backslashes] == '\\' {
+			backslashes++
+		}
+		if backslashes%2 == 0 {
+			return end
+		}
+	}
 }
 
 // specs caches the decoded specs of services and revisions within one raft log entry, keyed by their JSON
