@@ -47,20 +47,27 @@ func (r *rows) unrelated(o api.Object) bool {
 			continue
 		}
 		for _, key := range x.keys(o) {
-			taken := false
-			for _, f := range r.fresh {
-				taken = taken || slices.Contains(x.keys(f), key)
-			}
-			r.entries[i].Ascend(entry{key: key}, func(at entry) bool {
-				taken = taken || at.key == key
-				return false
-			})
-			if taken {
+			if r.mayHaveKey(i, key) {
 				return false
 			}
 		}
 	}
 	return true
+}
+
+// mayHaveKey reports whether an index or a buffered object has a key. A buffered object may replace the object that has
+// the key in the index.
+func (r *rows) mayHaveKey(i int, key string) (found bool) {
+	for _, o := range r.fresh {
+		if slices.Contains(r.indexes[i].keys(o), key) {
+			return true
+		}
+	}
+	r.entries[i].Ascend(entry{key: key}, func(at entry) bool {
+		found = at.key == key
+		return false
+	})
+	return found
 }
 
 // flushFresh inserts the objects that a transaction has written into the B-trees, for readers that need the trees.

@@ -140,6 +140,9 @@ func (r *rows) first(i int, key string) (found api.Object) {
 
 // by calls yield for each object that has the given key in an index, in order of ID, until yield returns false.
 func (r *rows) by(i int, key string, yield func(api.Object) bool) {
+	if n := len(r.fresh); n > 0 && n <= maxFresh && !r.mayHaveKey(i, key) {
+		return // Most lookups after a write find nothing, and are not worth the copies of B-tree nodes.
+	}
 	r.flushFresh()
 	r.entries[i].Ascend(entry{key: key}, func(at entry) bool {
 		if at.key != key {
