@@ -66,6 +66,32 @@ func TestStuckNodesDelayNoOthers(t *testing.T) {
 	})
 }
 
+// TestRoundDelaysNextRound checks that only a round that has just been sent to many nodes delays the next round.
+func TestRoundDelaysNextRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const nodes = 10
+		r := newJournalRig(t)
+		for i := range nodes {
+			r.put(&api.Node{Meta: api.Meta{ID: nodeName(10 + i)}})
+			r.begin(nodeName(10+i), true)
+		}
+		background(t, r.server.senders.run)
+		synctest.Wait()
+		check := func(when string, perNode time.Duration) {
+			t.Helper()
+			if got, want := r.server.collectTime(), nodes*perNode; got != want {
+				t.Errorf("%s, a change waits for %s, want %s", when, got, want)
+			}
+		}
+		r.rename("new")
+		check("right after a round for all nodes", deliveryPerNode)
+		time.Sleep(nodes * deliveryPerNode)
+		check("after that round has been delivered", collectPerNode)
+		r.rename("new")
+		check("after a round without changes for these nodes", collectPerNode)
+	})
+}
+
 // TestHeartbeatsWaitForNoState checks that the leader sends heartbeats on time even if no sender goroutine
 // ever gets to send the session's state.
 func TestHeartbeatsWaitForNoState(t *testing.T) {

@@ -93,6 +93,7 @@ type Server struct {
 	sessions  map[string]*conn
 	slowdown  atomic.Int64 // slowdown is the factor by which the heartbeat interval is lengthened.
 	opened    int          // opened is the number of sessions opened since the last journal round.
+	delivered time.Time    // delivered is when the nodes should have received and answered the last journal round.
 	journal   *snapshot    // journal is the latest journal round. It is nil until the store has been read.
 	base      *snapshot    // base is the snapshot that new sessions start from.
 	sinceBase int          // sinceBase is the number of journal rounds since base.
@@ -198,8 +199,14 @@ const (
 	// so the batching delay is increased.
 	manyConnect    = 50 // Many nodes are connecting if more than one in this number of sessions was opened since the last round.
 	connectCollect = 10 // The batching delay is multiplied by this factor while many nodes are connecting.
+
+	// A round that is sent to many nodes delays the next round. Otherwise, during a large rolling update, sending
+	// would take the CPU time that the update needs, and each round would carry only a few changes.
+	deliveryPerNode = 100 * time.Microsecond
+	maxDelivery     = 250 * time.Millisecond
 )
 
+// collectTime returns how long a change waits for further changes before the next journal round.
 func (s *Server) collectTime() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -208,7 +215,7 @@ func (s *Server) collectTime() time.Duration {
 		d *= connectCollect
 	}
 	s.opened = 0
-	return d
+	return max(d, time.Until(s.delivered))
 }
 
 // errReplaced closes all sessions after the store is replaced by a snapshot, because the state that the nodes
@@ -266,6 +273,7 @@ func (s *Server) refresh(v *store.View, dirty []store.Dirty, all bool) {
 			woken = append(woken, c)
 		}
 	}
+	s.delivered = time.Now().Add(min(time.Duration(len(woken))*deliveryPerNode, maxDelivery))
 	s.mu.Unlock()
 	s.senders.wake(woken...)
 	s.releaseDrained(v)
