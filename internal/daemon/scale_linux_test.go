@@ -72,8 +72,8 @@ func TestScale(t *testing.T) {
 	for _, name := range scenarios {
 		fmt.Printf("exponent scenario=%s cpu=%.2f\n", name, exponent(costs[name]))
 	}
-	if file := os.Getenv("SHOAL_SCALE_SVG"); file != "" {
-		if err := os.WriteFile(file, []byte(plot(scenarios, costs)), 0o644); err != nil {
+	if file := os.Getenv("SHOAL_SCALE_SVG"); file != "" && hasAllLines(costs) {
+		if err := os.WriteFile(file, []byte(plot(costs)), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -273,7 +273,7 @@ func (b *scaleBench) until(what string, ok func() bool) {
 		if time.Since(begin) > scalePatience {
 			b.t.Fatalf("not within %s: %s; %d tasks run", scalePatience, what, b.running.Load())
 		}
-		time.Sleep(min(max(time.Since(begin)/200, 500*time.Microsecond), 20*time.Millisecond))
+		time.Sleep(50 * time.Millisecond) // Each wake-up counts as CPU time of the leader.
 	}
 }
 
@@ -283,21 +283,25 @@ func processorTime() time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// scaleRepeats is the number of times that the benchmark repeats a small change. The mean is reported,
-// because heartbeats arrive in bursts that coincide with only some of the changes.
+// scaleRepeats is the number of times that the benchmark repeats a small change. The mean is reported.
 const scaleRepeats = 20
 
 // measure runs a benchmark scenario and prints its result line. It returns the leader's CPU time in
 // milliseconds, minus the idle CPU usage.
 func (b *scaleBench) measure(name string) float64 {
 	b.t.Helper()
-	type cost struct{ cpu, wall, bytes float64 }
+	type cost struct{ cpu, wall, bytes, updates float64 }
 	var all []cost
 	// The leader sends non-urgent updates with a later heartbeat, so wait long enough to include their cost.
 	// If the change is repeated, that cost is counted in a later repetition.
 	quiet := usualBeat*time.Duration(2+min(b.nodes/400, 3)) + 100*time.Millisecond
 	if slices.Contains([]string{"one", "local", "record", "crash"}, name) {
 		quiet = 250 * time.Millisecond
+	}
+	stopWatching := b.watchHeap(name)
+	if slices.Contains([]string{"one", "local", "record"}, name) {
+		resume := b.pauseHeartbeats()
+		defer resume()
 	}
 	once := func(do func(), done func() bool) {
 		b.t.Helper()
@@ -310,11 +314,12 @@ func (b *scaleBench) measure(name string) float64 {
 		all = append(all, cost{
 			cpu:  ((processorTime() - spent).Seconds() - b.idle*time.Since(began).Seconds()) * 1e3,
 			wall: wall.Seconds() * 1e3, bytes: float64(after.Bytes-before.Bytes) / float64(b.nodes),
+			updates: float64(after.Updates-before.Updates) / float64(b.nodes),
 		})
 	}
 	connected := func() bool { return len(b.leader.sessions.Connected()) >= b.nodes }
 	b.workers(scaleCommand{Profile: name})
-	stopProfile, stopWatching := profile("leader", name), b.watchHeap(name)
+	stopProfile := profile("leader", name)
 	switch name {
 	case "join":
 		once(func() { b.workers(scaleCommand{Start: b.nodes}) }, connected)
@@ -333,7 +338,11 @@ func (b *scaleBench) measure(name string) float64 {
 	case "record":
 		conns := b.connectRecords()
 		for range scaleRepeats {
-			once(func() { b.sendRecords(conns) }, func() bool { return true })
+			send := func() {
+				b.sendRecords(conns)
+				time.Sleep(quiet) // A change is followed by the same pause, so both begin with cold CPU caches.
+			}
+			once(send, func() bool { return true })
 		}
 		for _, c := range conns {
 			_ = c.Close()
@@ -362,10 +371,8 @@ func (b *scaleBench) measure(name string) float64 {
 	case "restart":
 		once(func() { b.leader.stop(); b.start(cluster.Restart) }, connected)
 	case "idle":
-		b.idle = 0
-		spent, before := processorTime(), b.workers(scaleCommand{})
-		time.Sleep(10 * time.Second)
-		b.idle = (processorTime() - spent).Seconds() / 10
+		before := b.workers(scaleCommand{})
+		b.idle = idleUsage(10 * time.Second)
 		all = append(all, cost{cpu: b.idle * 1e3, wall: 1e3, bytes: float64(b.workers(scaleCommand{}).Bytes-before.Bytes) / float64(b.nodes) / 10})
 	default:
 		b.t.Fatalf("no scenario %q", name)
@@ -375,17 +382,44 @@ func (b *scaleBench) measure(name string) float64 {
 	var mean cost
 	for _, c := range all {
 		n := float64(len(all))
-		mean = cost{mean.cpu + c.cpu/n, mean.wall + c.wall/n, mean.bytes + c.bytes/n}
+		mean = cost{mean.cpu + c.cpu/n, mean.wall + c.wall/n, mean.bytes + c.bytes/n, mean.updates + c.updates/n}
 	}
 	runtime.GC()
 	heapProfile("leader", name)
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	fmt.Printf("scenario=%s nodes=%d tasks=%d cpu_ms=%.1f wall_ms=%.0f bytes_per_node=%.0f heap_mb=%d\n",
-		name, b.nodes, b.running.Load(), mean.cpu, mean.wall, mean.bytes, m.HeapAlloc>>20)
+	fmt.Printf("scenario=%s nodes=%d tasks=%d cpu_ms=%.1f wall_ms=%.0f bytes_per_node=%.0f updates_per_node=%.1f heap_mb=%d\n",
+		name, b.nodes, b.running.Load(), mean.cpu, mean.wall, mean.bytes, mean.updates, m.HeapAlloc>>20)
 	fmt.Printf("state after=%s peak_mb=%d live_peak_mb=%d raft_log_mb=%d snapshots_mb=%d\n", name, peakMemory()>>20, b.live>>20,
 		filesSize(filepath.Join(b.dir, "m1", "raft", "*.wal"))>>20, filesSize(filepath.Join(b.dir, "m1", "raft", "snapshots", "*"))>>20)
 	return mean.cpu
+}
+
+// idleUsage waits, and returns the CPU seconds per second that this process has used meanwhile.
+func idleUsage(wait time.Duration) float64 {
+	spent := processorTime()
+	time.Sleep(wait)
+	return (processorTime() - spent).Seconds() / wait.Seconds()
+}
+
+// pauseHeartbeats stops the heartbeats in both directions. During the measurement of a small change, they would take
+// more CPU time than the change does.
+func (b *scaleBench) pauseHeartbeats() (resume func()) {
+	setPeriod := func(period time.Duration) {
+		c := api.Clone(b.leader.store.View().Cluster())
+		c.Spec.Dispatcher.HeartbeatPeriod = period
+		want := b.workers(scaleCommand{}).Updates + int64(b.nodes)
+		b.put(c)
+		b.until("the nodes have the heartbeat period", func() bool { return b.workers(scaleCommand{}).Updates >= want })
+		b.workers(scaleCommand{Quiet: usualBeat})
+	}
+	period, idle := b.leader.store.View().Cluster().Spec.Dispatcher.HeartbeatPeriod, b.idle
+	setPeriod(time.Hour)
+	b.idle = idleUsage(time.Second)
+	return func() {
+		setPeriod(period)
+		b.idle = idle
+	}
 }
 
 // watchHeap records the peak live heap size and writes a heap profile of the peak, until stop is called.

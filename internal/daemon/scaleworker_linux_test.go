@@ -67,7 +67,7 @@ type scaleCommand struct {
 // scaleCounts holds counters summed over all simulated workers since the process started.
 type scaleCounts struct {
 	Bytes    int64 // bytes received
-	Frames   int64 // frames received, excluding heartbeats
+	Updates  int64 // state updates received, each of which ends with a commit
 	Sessions int64 // sessions started
 	Open     int64
 	// Quiet is the time when the last frame was received.
@@ -76,7 +76,7 @@ type scaleCounts struct {
 
 type scaleWorkers struct {
 	spec     scaleSpec
-	counts   struct{ bytes, frames, sessions, open, last atomic.Int64 }
+	counts   struct{ bytes, updates, sessions, open, last atomic.Int64 }
 	mu       sync.Mutex
 	workers  map[string]*scaleWorker
 	tasks    map[string]*scaleWorker // the worker that runs each task, by task ID
@@ -152,7 +152,7 @@ func runScaleWorkers(in io.Reader, out io.Writer) error {
 			time.Sleep(10 * time.Millisecond)
 		}
 		n := &w.counts
-		if err := enc.Encode(scaleCounts{n.bytes.Load(), n.frames.Load(), n.sessions.Load(), n.open.Load(), time.Unix(0, n.last.Load())}); err != nil {
+		if err := enc.Encode(scaleCounts{n.bytes.Load(), n.updates.Load(), n.sessions.Load(), n.open.Load(), time.Unix(0, n.last.Load())}); err != nil {
 			return err
 		}
 	}
@@ -277,8 +277,9 @@ func (n *scaleWorker) session(ctx context.Context, config *tls.Config) (began bo
 	return true
 }
 
-// beats is the heartbeat interval that the leader requests. 0 means the default interval.
-type beats time.Duration
+// beats is the heartbeat timing that the leader requests, and the frame that confirms it. An Interval of 0 means a
+// tenth of the period.
+type beats struct{ Period, Interval time.Duration }
 
 const usualBeat = 500 * time.Millisecond
 
@@ -308,8 +309,7 @@ func (n *scaleWorker) write(ctx context.Context, w io.Writer, own net.IP, has *s
 			err = enc.Encode(map[string]any{"Beat": true})
 		case f := <-n.out:
 			if every, ok := f.(beats); ok {
-				beat.Reset(max(time.Duration(every), usualBeat))
-				f = map[string]any{"Period": 10 * usualBeat, "Interval": every}
+				beat.Reset(max(every.Interval, every.Period/10))
 			}
 			if several, ok := f.(answers); ok {
 				for _, a := range several {
@@ -345,7 +345,7 @@ type scaleFrame struct {
 		Quiet  bool
 	}
 	Call      *struct{ ID, Method string }
-	Welcome   *struct{ Interval time.Duration }
+	Welcome   *struct{ Heartbeat, Interval time.Duration }
 	Heartbeat time.Duration
 	Interval  time.Duration
 }
@@ -386,7 +386,6 @@ func (n *scaleWorker) read(lines *bufio.Reader) {
 		if bytes.HasPrefix(line, beatFrame) {
 			continue
 		}
-		n.all.counts.frames.Add(1)
 		n.all.counts.last.Store(time.Now().UnixNano())
 		if !slices.ContainsFunc([]string{`{"Task"`, `{"C`, `{"W`, `{"H`}, func(s string) bool { return bytes.HasPrefix(line, []byte(s)) }) {
 			continue
@@ -397,13 +396,14 @@ func (n *scaleWorker) read(lines *bufio.Reader) {
 		}
 		switch {
 		case f.Commit != nil:
+			n.all.counts.updates.Add(1)
 			if !f.Commit.Quiet {
 				n.out <- map[string]any{"Applied": f.Commit.Number}
 			}
 		case f.Welcome != nil:
-			n.out <- beats(f.Welcome.Interval)
+			n.out <- beats{f.Welcome.Heartbeat, f.Welcome.Interval}
 		case f.Heartbeat > 0:
-			n.out <- beats(f.Interval)
+			n.out <- beats{f.Heartbeat, f.Interval}
 		case f.Call != nil:
 			a := map[string]any{"ID": f.Call.ID, "Value": nil} // A nil value tells the leader that no process is using a port.
 			if f.Call.Method == "image" {
