@@ -1,6 +1,7 @@
 package buildcontext
 
 import (
+	"context"
 	"fmt"
 	"io/fs"
 	"path/filepath"
@@ -11,10 +12,20 @@ import (
 	"shoal/cluster/api"
 )
 
-// Combine returns the files of a build with additional contexts. The first part is the main context.
-func Combine(parts []*Context) (*Context, error) {
+// Combine hashes the contexts of a build, and returns all their files. The first part is the main context. Contexts that
+// are too large together are rejected before any file is read.
+func Combine(ctx context.Context, parts []*Context) (*Context, error) {
+	if len(parts) == 1 {
+		return parts[0], parts[0].hash(ctx)
+	}
+	if err := checkTotal(parts); err != nil {
+		return nil, err
+	}
 	all := &Context{parts: map[string]*Context{}}
 	for i, part := range parts {
+		if err := part.hash(ctx); err != nil {
+			return nil, err
+		}
 		dir := api.BuildContextDir(i)
 		all.parts[dir] = part
 		all.Bytes += part.Bytes
@@ -24,11 +35,21 @@ func Combine(parts []*Context) (*Context, error) {
 			all.Files = append(all.Files, f)
 		}
 	}
-	if len(all.Files) > api.MaxContextFiles || all.Bytes > api.MaxContextBytes {
-		return nil, fmt.Errorf("its contexts together have more than %s or %d files: exclude files with .dockerignore",
-			units.BytesSize(api.MaxContextBytes), api.MaxContextFiles)
-	}
 	return all, nil
+}
+
+func checkTotal(parts []*Context) error {
+	var files int
+	var bytes int64
+	for _, part := range parts {
+		files += len(part.Files) + 1 // Each part gets a directory.
+		bytes += part.Bytes
+	}
+	if files > api.MaxContextFiles || bytes > api.MaxContextBytes {
+		return fmt.Errorf("its contexts together have more than %s or %d files (%s in %d files): exclude files with .dockerignore",
+			units.BytesSize(api.MaxContextBytes), api.MaxContextFiles, units.BytesSize(float64(bytes)), files)
+	}
+	return nil
 }
 
 // pathOnDisk returns where a file of the context is read from.

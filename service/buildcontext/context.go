@@ -51,6 +51,15 @@ func IgnoreFile(dir, dockerfile string) string {
 
 // Read lists a directory and hashes its files. A directory that is too large is rejected before any file is read.
 func Read(ctx context.Context, dir, ignoreFile string) (*Context, error) {
+	c, err := List(ctx, dir, ignoreFile)
+	if err != nil {
+		return nil, err
+	}
+	return c, c.hash(ctx)
+}
+
+// List lists a directory without reading its files. The result is complete only after Combine.
+func List(ctx context.Context, dir, ignoreFile string) (*Context, error) {
 	ignored, err := readIgnored(ignoreFile)
 	if err != nil {
 		return nil, err
@@ -76,7 +85,7 @@ func Read(ctx context.Context, dir, ignoreFile string) (*Context, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read %s: %w", dir, err)
 	}
-	return c, c.hash(ctx)
+	return c, nil
 }
 
 // ListAll lists and hashes the files of a directory, and ignores none of them.
@@ -138,6 +147,7 @@ func (c *Context) add(name string) error {
 	return nil
 }
 
+// hash reads the files that have no hash yet. Several builds may share a context.
 func (c *Context) hash(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	workers := runtime.GOMAXPROCS(0)
@@ -145,7 +155,7 @@ func (c *Context) hash(ctx context.Context) error {
 		g.Go(func() error {
 			buffer := make([]byte, chunkSize)
 			for i := first; i < len(c.Files) && ctx.Err() == nil; i += workers {
-				if f := &c.Files[i]; f.Mode.IsRegular() {
+				if f := &c.Files[i]; f.Mode.IsRegular() && f.Hash == "" {
 					sum := sha256.New()
 					if err := c.copy(sum, *f, buffer); err != nil {
 						return err

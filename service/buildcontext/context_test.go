@@ -78,6 +78,28 @@ func TestTooLarge(t *testing.T) {
 	}
 }
 
+func TestTooLargeTogetherIsRefusedUnread(t *testing.T) {
+	var parts []*Context
+	for range 3 {
+		dir := folder(t, map[string]string{"dump": ""})
+		dump := filepath.Join(dir, "dump")
+		if err := os.Truncate(dump, 3<<30); err != nil {
+			t.Fatal(err)
+		}
+		part, err := List(t.Context(), dir, "")
+		if err != nil || part.Files[0].Hash != "" {
+			t.Fatalf("listed %+v, %v", part, err)
+		}
+		if err := os.Remove(dump); err != nil { // Reading the file would now cause another error.
+			t.Fatal(err)
+		}
+		parts = append(parts, part)
+	}
+	if _, err := Combine(t.Context(), parts); err == nil || !strings.Contains(err.Error(), "(9GiB in ") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestBaseImages(t *testing.T) {
 	got := BaseImages(`# syntax = a.example/frontend:1
 ARG HOST=b.example OTHER="unused.example"

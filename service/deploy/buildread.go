@@ -43,6 +43,12 @@ type namedFiles struct {
 	name string
 }
 
+// additionalContext is a context besides the main one, with its name in the Dockerfile.
+type additionalContext struct {
+	name  string
+	files *buildcontext.Context
+}
+
 // readAll reads the wanted builds, and adds the services that name their images. Each build comes after its bases.
 func (r *buildReader) readAll(ctx context.Context, wanted []*imageBuild) ([]*imageBuild, error) {
 	var refused error
@@ -117,11 +123,19 @@ func (r *buildReader) read(ctx context.Context, b *imageBuild) error {
 	if err != nil {
 		return err
 	}
-	if b.AdditionalContexts = len(additional); len(additional) > 0 {
+	parts := []*buildcontext.Context{main.Context}
+	for _, a := range additional {
+		parts = append(parts, a.files)
+	}
+	if b.files, err = buildcontext.Combine(ctx, parts); err != nil {
+		return err
+	}
+	for _, a := range additional {
+		b.images[a.name] = api.BuildContextImage(r.stack.Name, a.files.Files)
+	}
+	b.AdditionalContexts = len(additional)
+	if len(additional) > 0 {
 		b.filesName = b.spec.Name + " with additional contexts"
-		if b.files, err = buildcontext.Combine(append([]*buildcontext.Context{main.Context}, additional...)); err != nil {
-			return err
-		}
 	}
 	b.recipe = b.files.Inputs(b.BuildOptions, b.Platforms)
 	return nil
@@ -160,7 +174,7 @@ func ReadBuildInput(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, api.MaxBuildInput+1))
 }
 
-// files lists and hashes a context, unless another build uses the same. dockerfile may be "".
+// files lists a context, unless another build uses the same. dockerfile may be "".
 func (r *buildReader) files(ctx context.Context, b *imageBuild, dir contextDir, dockerfile string) (*namedFiles, error) {
 	if err := dir.checkInside(filepath.Join(dir.path, ".dockerignore")); err != nil {
 		return nil, err
@@ -170,7 +184,7 @@ func (r *buildReader) files(ctx context.Context, b *imageBuild, dir contextDir, 
 	if known := r.contexts[key]; known != nil {
 		return known, nil
 	}
-	files, err := buildcontext.Read(ctx, dir.path, ignoreFile)
+	files, err := buildcontext.List(ctx, dir.path, ignoreFile)
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +204,7 @@ func (r *buildReader) files(ctx context.Context, b *imageBuild, dir contextDir, 
 }
 
 // findImages decides what each image name in a Dockerfile stands for. It returns the additional contexts that have files.
-func (r *buildReader) findImages(ctx context.Context, b *imageBuild) (additional []*buildcontext.Context, err error) {
+func (r *buildReader) findImages(ctx context.Context, b *imageBuild) (additional []additionalContext, err error) {
 	sources := map[string]compose.BuildSource{}
 	for name, source := range b.Additional {
 		sources[imagerefs.Key(name)] = source
@@ -217,8 +231,7 @@ func (r *buildReader) findImages(ctx context.Context, b *imageBuild) (additional
 			if err != nil {
 				return nil, err
 			}
-			b.images[name] = api.BuildContextImage(r.stack.Name, files.Files)
-			additional = append(additional, files.Context)
+			additional = append(additional, additionalContext{name: name, files: files.Context})
 		}
 	}
 	return additional, nil
