@@ -8,7 +8,7 @@ import (
 
 const (
 	// ContainerNameLabel is the service label that holds the container_name of a Compose service. Commands accept that
-	// name for the service. If the service writes to a volume, it cannot be scaled.
+	// name for the service.
 	ContainerNameLabel = "com.shoal.container-name"
 	// ReplacedByLabel marks a service that a deployment has stopped, because the service that the label names has taken
 	// over its data.

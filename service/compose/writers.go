@@ -7,8 +7,8 @@ import (
 	"shoal/service/rules/writers"
 )
 
-// checkWriters refuses replicas of a service with container_name that write to one volume. It also marks such a
-// service, so that commands accept that name, and the leader refuses the other ways to scale a writer.
+// checkWriters refuses replicas of a service with container_name that write to one volume, as Docker Compose does. It also
+// marks such a service, so that commands accept that name.
 func (c converter) checkWriters(s *Service, config types.ServiceConfig) error {
 	if config.ContainerName != "" && (api.Replicas(s.Spec.Mode) < 2 || len(api.WrittenVolumes("", &s.Spec, 1)) > 0) {
 		s.Spec.Labels[api.ContainerNameLabel] = config.ContainerName

@@ -22,10 +22,6 @@ func CheckWriters(v *store.View, s, old *api.Service) error {
 	if old == nil {
 		return nil
 	}
-	replicas := writers.MostReplicas(&s.Spec)
-	if why := writers.Refusal(&s.Spec, replicas); why != "" && replicas > writers.MostReplicas(&old.Spec) {
-		return refuse("%s", why)
-	}
 	return checkReplaced(v, s, old)
 }
 

@@ -1,7 +1,6 @@
 package volumeapi_test
 
 import (
-	"strings"
 	"testing"
 
 	"shoal/cluster/api"
@@ -16,14 +15,13 @@ func TestScalingAWriter(t *testing.T) {
 		had       uint64
 		next      []option
 		questions int
-		isRefused bool
 	}{
 		"second replica":           {had: 1, next: []option{replicas(2)}, questions: 1},
 		"third replica":            {had: 2, next: []option{replicas(3)}},
 		"autoscaling":              {had: 1, next: []option{autoscaled, byConnections}, questions: 1},
 		"readers":                  {had: 1, next: []option{replicas(2), lastMountReadOnly}},
-		"container_name":           {had: 1, next: []option{replicas(2), named}, isRefused: true},
-		"autoscaled with a name":   {had: 1, next: []option{autoscaled, byConnections, named}, isRefused: true},
+		"container_name":           {had: 1, next: []option{replicas(2), named}, questions: 1},
+		"autoscaled with a name":   {had: 1, next: []option{autoscaled, byConnections, named}, questions: 1},
 		"scaled before it had one": {had: 2, next: []option{replicas(2), named}},
 	} {
 		w := newWorld(t)
@@ -32,7 +30,7 @@ func TestScalingAWriter(t *testing.T) {
 		w.follow()
 		request := api.PreviewRequest{ID: db.ID, Spec: controltest.Spec("db", append([]option{data}, c.next...)...)}
 		got, err := serviceapi.Preview(t.Context(), w.Control, []api.PreviewRequest{request})
-		if err != nil || len(got[0].Questions) != c.questions || strings.Contains(got[0].Refused, "container_name") != c.isRefused {
+		if err != nil || len(got[0].Questions) != c.questions || got[0].Refused != "" {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
