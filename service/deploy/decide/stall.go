@@ -2,6 +2,7 @@ package decide
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -13,8 +14,8 @@ import (
 const (
 	// progressDeadline is how long a service of a deployment may go without progress.
 	progressDeadline = 10 * time.Minute
-	// maxExtension is the most that starting tasks add to the deadline. It is finite because a hook can hang, and in a
-	// stop-first update the service is down until the deployment fails.
+	// maxExtension is the most that hooks and restarting tasks add to the deadline. It is finite because a hook can hang,
+	// and in a stop-first update the service is down until the deployment fails. A health check has a limit of its own.
 	maxExtension = time.Hour - progressDeadline
 )
 
@@ -50,8 +51,10 @@ func (c *StallClock) Check(f *Follower, o health.Observation, now time.Time) {
 	if n := finishedTasks(o); n > last.most || isWorking(o) {
 		last.at, last.most = now, max(n, last.most)
 		last.extension = 0
+	} else if hasRetriesLeft(o, last.at.Add(maxExtension)) {
+		last.extension = now.Sub(last.at)
 	} else if isStarting(o) {
-		last.extension = min(now.Sub(last.at), maxExtension)
+		last.extension = max(last.extension, min(now.Sub(last.at), maxExtension))
 	}
 	last.group = api.ApartKey(o.Service.Spec.Labels)
 	// While a service only waits for its turn, the progress of other members counts.
@@ -94,15 +97,26 @@ func isWorking(o health.Observation) bool {
 // migration. The spec does not tell how long a health check allows, because the image can define the check.
 func isStarting(o health.Observation) bool {
 	hasPreStart := o.Service.Spec.Labels[api.PreStartLabel] != ""
-	for _, t := range o.Tasks {
-		if t.Status.State != swarm.TaskStateStarting || t.Status.Err != "" || o.Down[t.NodeID] || !o.Task(t).Wanted {
-			continue
-		}
-		if c := t.Status.ContainerStatus; hasPreStart || c != nil && c.PID > 0 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(o.Tasks, func(t swarm.Task) bool { return startsWithoutError(o, t) && (hasPreStart || hasProcess(t)) })
+}
+
+// hasRetriesLeft reports whether a task that was created before a moment waits only for its health check. Later tasks do
+// not count, or a service that keeps restarting would never fail.
+func hasRetriesLeft(o health.Observation, createdBefore time.Time) bool {
+	hasPostStart := o.Service.Spec.Labels[api.PostStartLabel] != ""
+	return slices.ContainsFunc(o.Tasks, func(t swarm.Task) bool {
+		// The message of a task repeats its state once its hooks have finished.
+		runsHook := hasPostStart && t.Status.Message != string(swarm.TaskStateStarting)
+		return startsWithoutError(o, t) && hasProcess(t) && !runsHook && t.CreatedAt.Before(createdBefore)
+	})
+}
+
+func startsWithoutError(o health.Observation, t swarm.Task) bool {
+	return t.Status.State == swarm.TaskStateStarting && t.Status.Err == "" && !o.Down[t.NodeID] && o.Task(t).Wanted
+}
+
+func hasProcess(t swarm.Task) bool {
+	return t.Status.ContainerStatus != nil && t.Status.ContainerStatus.PID > 0
 }
 
 // plannedWaits returns the time for which a service's own settings let one step of an update take.

@@ -20,7 +20,11 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 	checking, unhealthy := starting, task(swarm.TaskStateStarting, api.ReasonNotHealthyYet)
 	checking.Status.ContainerStatus = &swarm.ContainerStatus{PID: 7}
 	unhealthy.Status.ContainerStatus = checking.Status.ContainerStatus
-	var withHook swarm.ServiceSpec
+	checking.Status.Message = "starting"
+	inHook := checking
+	inHook.Status.Message = "starting: running the post_start hooks"
+	var withHook, withPostStart swarm.ServiceSpec
+	withPostStart.Labels = map[string]string{api.PostStartLabel: "warm-up"}
 	withHook.Labels = map[string]string{api.PreStartLabel: "migrate"}
 	always := func(t api.TaskWithReason) func(int) []api.TaskWithReason {
 		return func(int) []api.TaskWithReason { return []api.TaskWithReason{t} }
@@ -53,15 +57,22 @@ func TestDeploymentFailsWithoutProgress(t *testing.T) {
 			}
 			return []api.TaskWithReason{unhealthy}
 		}},
+		"a new task with retries each minute": {failsAt: 60, tasks: func(minute int) []api.TaskWithReason {
+			next := checking
+			next.CreatedAt = time.Unix(int64(minute)*60, 0)
+			return []api.TaskWithReason{next}
+		}},
 		"long hook":            {spec: withHook, tasks: always(starting), failsAt: 60},
-		"retries left":         {tasks: always(checking), failsAt: 60},
+		"retries left":         {tasks: always(checking)},
+		"long post_start hook": {spec: withPostStart, tasks: always(inHook), failsAt: 60},
+		"retries after a hook": {spec: withPostStart, tasks: always(checking)},
 		"no retries left":      {tasks: always(unhealthy), failsAt: 10},
 		"start on a lost node": {tasks: always(checking), isDown: true, failsAt: 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var clock StallClock
 			f, failedAt := NewFollower(&compose.Service{Spec: c.spec}, "", health.Change{Changed: true}), 0
-			for minute := 0; minute <= 60 && failedAt == 0; minute++ {
+			for minute := 0; minute <= 180 && failedAt == 0; minute++ {
 				seen := health.NewObservation(api.ServiceWithReason{Service: swarm.Service{Spec: c.spec}}, c.tasks(minute))
 				seen.Down = map[string]bool{"": c.isDown}
 				clock.Check(f, seen, time.Unix(int64(minute)*60, 0))
