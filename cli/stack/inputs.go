@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
+
+	"github.com/containerd/errdefs"
 
 	"shoal/cli/command"
 	"shoal/cluster/api"
@@ -26,10 +29,38 @@ func (f *stackFiles) useCluster(ctx context.Context, in command.Input) {
 		} else {
 			inputs, f.clusterErr = deployer.Inputs(ctx, stack)
 		}
+		if inputs != nil && slices.Contains(in.Names(), "dry-run") && in.Bool("dry-run") {
+			f.leaveOutDeniedValues(inputs)
+		}
 		return inputs
 	}
 	if slices.Contains(in.Names(), "yes") && !in.Bool("dry-run") {
 		f.confirm = func(questions []api.Question) error { return f.cli.AskOrWarn(ctx, in, questions) }
+	}
+}
+
+// leaveOutDeniedValues gives a dry run to a role that may not get the cluster's values. The plan then has only the values of
+// this machine.
+func (f *stackFiles) leaveOutDeniedValues(inputs *compose.ClusterInputs) {
+	fetch := inputs.Fetch
+	// The empty request tells a role that gets no value from a role that is denied one value, as its deployment would be.
+	isReader := sync.OnceValue(func() bool {
+		if _, err := fetch(api.InputRequest{}); !errdefs.IsPermissionDenied(err) {
+			return false
+		}
+		warn(f.cli, "your role may not deploy, so this plan leaves out the variables and env files that the cluster stores: "+
+			"it can show changes that a deployment would not make")
+		return true
+	})
+	inputs.Fetch = func(request api.InputRequest) (api.InputValues, error) {
+		values, err := fetch(request)
+		if !errdefs.IsPermissionDenied(err) || !isReader() {
+			return values, err
+		}
+		for _, path := range request.EnvFiles {
+			values.EnvFiles = append(values.EnvFiles, api.EnvFile{Path: path})
+		}
+		return values, nil
 	}
 }
 

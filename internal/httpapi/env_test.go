@@ -299,6 +299,16 @@ func TestEnvRights(t *testing.T) {
 	u.run("shop", ci+"up --pull never", 1, "has only been the content of a secret")
 }
 
+func TestReaderGetsAPlanWithoutValues(t *testing.T) {
+	u := newEnvUser(t)
+	u.run("shop", "env set MODE=stored-mode", 0)
+	u.run("shop", "up --pull never", 0)
+	viewer := u.token("--role view viewer")
+	u.remove("shop/.env")
+	u.run("shop", viewer+"up --pull never --dry-run", 1, "this plan leaves out", "shop_web", "MODE", "!stored-", "!first-")
+	u.run("shop", viewer+"up --pull never", 1, "need values that the cluster stores")
+}
+
 func TestUpNamesPortsOfOverrideFile(t *testing.T) {
 	u := newProjectUser(t, map[string]string{
 		"shop/compose.yaml":          "services: {db: {image: db, " + idle + ", ports: ['80:80']}}",
