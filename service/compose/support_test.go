@@ -13,25 +13,31 @@ import (
 
 const docs = "../../docs/reference/compose.md"
 
-// TestDocsShowTheTable checks that the tables of Compose fields in docs/reference/compose.md match the tables in the code.
+// TestDocsShowTheTable checks that the table of Compose fields in docs/reference/compose.md matches the tables in the code.
 func TestDocsShowTheTable(t *testing.T) {
-	checkDocsTable(t, "fields", Fields)
-	checkDocsTable(t, "fields of up", composeFields)
+	var table strings.Builder
+	table.WriteString(manual.Header("field", "`shoal up`", "`shoal stack deploy`"))
+	for i, up := range fieldsFor(ComposeSemantics) {
+		switch stack := Fields[i]; {
+		case up != stack:
+			table.WriteString(manual.Row("`"+up.Path+"`", docsCell(up), docsCell(stack)))
+		case up.Support != Honored || up.Note != "":
+			table.WriteString(manual.Row("`"+up.Path+"`", docsCell(up), "the same"))
+		}
+	}
+	section := manual.Section{File: docs, Name: "fields", Package: "./service/compose"}
+	section.Check(t, table.String(), *update)
 }
 
-func checkDocsTable(t *testing.T, name string, fields []Field) {
-	t.Helper()
-	var table strings.Builder
-	table.WriteString(manual.Header("field", "support", "notes"))
-	for _, f := range fields {
-		support := f.Support.String()
-		if f.Support != Honored {
-			support = "**" + support + "**"
-		}
-		table.WriteString(manual.Row("`"+f.Path+"`", support, f.Note))
+func docsCell(f Field) string {
+	support := f.Support.String()
+	if f.Support != Honored {
+		support = "**" + support + "**"
 	}
-	section := manual.Section{File: docs, Name: name, Package: "./service/compose"}
-	section.Check(t, table.String(), *update)
+	if f.Note == "" {
+		return support
+	}
+	return support + ": " + f.Note
 }
 
 // TestTableKnowsTheSpecification compares the table of Compose fields with the Compose library's JSON schema,
