@@ -52,11 +52,11 @@ services:
       start_interval: 1s
       start_period: 2m
 
-volumes:                             # each is replicated to a second node
+volumes:                             # HA=true replicates them, and needs three managers
   data:
-    labels: {shoal.copies: "2"}
+    labels: {shoal.ha: "${HA:-false}"}
   uploads:                           # several containers may write to it
-    labels: {shoal.copies: "2", shoal.overlap: "true"}
+    labels: {shoal.ha: "${HA:-false}", shoal.overlap: "true"}
 
 secrets:
   db_password:

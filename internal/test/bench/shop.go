@@ -17,8 +17,7 @@ import (
 // shopDeployScript deploys a copy of the project in $1 with the binary $0, and makes its volumes highly available.
 const shopDeployScript = `cd "$1"
 : >.env
-sed -i 's/shoal.copies: "2"/shoal.ha: "true"/' compose.yaml
-"$0" env set -p shop --generate DB_PASSWORD
+"$0" env set -p shop --generate DB_PASSWORD HA=true
 "$0" up -p shop`
 
 var shopVolumes = []string{"shop_data", "shop_uploads"}

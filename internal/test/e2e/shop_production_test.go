@@ -17,7 +17,7 @@ import (
 
 func (o *shopOwner) enableHA(t *testing.T) error {
 	for range shopVolumes {
-		o.edit(t, "compose.yaml", `shoal.copies: "2"`, `shoal.ha: "true"`)
+		o.edit(t, "compose.yaml", `shoal.ha: "${HA:-false}"`, `shoal.ha: "true"`)
 	}
 	return o.release(t)
 }

@@ -17,10 +17,10 @@ import (
 )
 
 // victim returns the host that the demo crashes. That is the last host, because the demo controls the cluster
-// from the first host. The second result is false if there is only one host.
+// from the first host. The second result is false if there are too few managers for a failover.
 func (s *story) victim() (*testbed.Host, bool) {
 	n := len(s.bed.Hosts())
-	return s.bed.Host(n - 1), n > 1
+	return s.bed.Host(n - 1), n >= voters
 }
 
 func (s *story) hostLoss(ctx context.Context) error {
@@ -49,10 +49,7 @@ func (s *story) hostLoss(ctx context.Context) error {
 	if err := s.waitForCopies(ctx, 1); err != nil {
 		return err
 	}
-	s.printf("   %s is down. Its web containers are replaced now. The volume would fail over after ten minutes.\n\n", lost.Name)
-	if err := s.show(ctx, "shoal volume failover "+volume); err != nil {
-		return err
-	}
+	s.printf("   %s is down. Its volume fails over automatically, once its containers must have stopped.\n\n", lost.Name)
 	if err := s.showPage(ctx, welcomePage); err != nil {
 		return err
 	}

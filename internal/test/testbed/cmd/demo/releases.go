@@ -17,8 +17,8 @@ func (s *story) deploy(ctx context.Context) error {
 	if err := s.chapter(ctx, "Deploy a Compose project", "The cluster builds the images, and issues a certificate for HTTPS."); err != nil {
 		return err
 	}
-	if len(s.bed.Hosts()) == 1 {
-		if err := s.show(ctx, "shoal env set COPIES=1"); err != nil {
+	if len(s.bed.Hosts()) < voters {
+		if err := s.show(ctx, "shoal env set HA=false"); err != nil {
 			return err
 		}
 	}

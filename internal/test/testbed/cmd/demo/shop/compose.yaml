@@ -18,5 +18,4 @@ services:
 volumes:
   data:
     labels:
-      shoal.copies: ${COPIES:-2}
-      shoal.copies.every: 5s
+      shoal.ha: ${HA:-true}
