@@ -29,6 +29,7 @@ var shopSteps = []shopStep{
 	{name: "failing-migration", run: (*shopOwner).releaseFailingMigration, isZeroDowntime: true},
 	{name: "crashing-web", run: (*shopOwner).releaseCrashingWeb, isZeroDowntime: true},
 	{name: "crashing-worker", run: (*shopOwner).releaseCrashingWorker, isZeroDowntime: true},
+	{name: "rotated-login", run: (*shopOwner).rotateLogin, isZeroDowntime: true},
 	{name: "rotated-password", run: (*shopOwner).rotatePassword},
 	{name: "three-servers", run: (*shopOwner).addTwoServers, isZeroDowntime: true},
 	{name: "ha", run: (*shopOwner).enableHA},
