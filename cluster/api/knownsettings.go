@@ -280,7 +280,7 @@ var KnownSettings = []Setting{
 	},
 	{
 		Label: ProjectFilesLabel, Value: "a list of mounts in JSON, which shoal up writes",
-		Meaning: "mounts files and directories of a Compose project, which are stored in secrets of the service; do not edit this label",
+		Meaning: "mounts files and directories of a Compose project, which the managers store; do not edit this label",
 		read:    readProjectFiles,
 		Tasks:   Replaced,
 	},
