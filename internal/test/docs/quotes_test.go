@@ -9,7 +9,7 @@ import (
 
 // quotes lists numbers that appear on two documentation pages. The capture group of each pattern matches the number.
 var quotes = []struct{ page, quote, source, figure string }{
-	{"README.md", `make test .*\(at most (\d+) minutes`, "CONTRIBUTING.md", "`make test` .* \\| at most (\\d+) minutes"},
+	{"README.md", `make test .*\(at most (\d+) minutes`, "internal/test/README.md", "`make test` .* \\| at most (\\d+) minutes"},
 	{"README.md", `engines ([\d.]+ to \d+) are tested`, "docs/reference/compatibility.md", `engines \| ([\d.]+ to \d+)\.`},
 	{"README.md", `the next write succeeds after ([\d.]+) s`, "docs/benchmarks.md", `leader's daemon killed .*? \| ([\d.]+) \|`},
 	{"README.md", `host fails, that takes ([\d.]+) s`, "docs/benchmarks.md", `leader's host lost, .*? \| ([\d.]+) \|`},
