@@ -40,7 +40,7 @@ func updateFlags() flags.Set {
 		externalCAFlag(),
 		privateSourceFlag(),
 		flags.Text("http-trusted-proxies", "", "Proxies in front of the built-in reverse proxy that are trusted to report the "+
-			"client's IP address, such as 192.0.2.7,10.0.0.0/8"),
+			"client's IP address, such as 192.0.2.7,198.51.100.0/24"),
 		flags.Var("image-gc", "", "percentage", "Remove unused images from nodes whose disk usage is above this percentage, such "+
 			"as 80%, or off (85% in new swarms)", imageGC),
 		flags.Var("image-limit", "", "string", "Maximum rate at which each node sends images to other nodes, such as 50MB/s; 0 for no limit", imageLimit),
