@@ -3,6 +3,8 @@ package tree
 import (
 	"context"
 	"slices"
+
+	"golang.org/x/sys/unix"
 )
 
 // FirstPass is a live pass into a spool, from which a later capture with StoreLater continues.
@@ -34,6 +36,9 @@ func MakeFirstPass(ctx context.Context, dir string, o Options) (*FirstPass, erro
 		first.Close()
 		return nil, err
 	}
+	// An engine syncs the file system whenever it unmounts a container. Without this, the build's next step or the new task
+	// would wait for the whole spool. An error only causes that wait.
+	_ = unix.SyncFileRange(int(c.spool.file.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
 	return first, nil
 }
 
