@@ -151,7 +151,7 @@ func askToken(cli *command.CLI, in command.Input, host string) (string, error) {
 	if token = cmp.Or(token, command.Env("SHOAL_TOKEN", "")); token != "" || strings.HasPrefix(host, "ssh:") {
 		return token, nil
 	}
-	if !cli.AtTerminal() {
+	if !cli.ReadsTerminal() {
 		return "", errors.New("no token given: use --token-stdin, or --oidc to log in with a browser; " +
 			"to create a token, run \"shoal token create\" on a manager")
 	}
@@ -190,7 +190,7 @@ func verifyClusterRoot(ctx context.Context, cli *command.CLI, in command.Input, 
 	if pin != "" {
 		return root, nil
 	}
-	if !cli.AtTerminal() {
+	if !cli.ReadsTerminal() {
 		return nil, fmt.Errorf("cannot verify that %s is the right cluster: pass the root certificate's fingerprint with --pin; "+
 			"an administrator can print it with \"shoal swarm update --oidc-issuer URL\"", l.Host)
 	}

@@ -40,23 +40,3 @@ func TestQuestionsNeedATerminalAndNoYes(t *testing.T) {
 		}
 	}
 }
-
-func TestPromptsDoNotWaitInCI(t *testing.T) {
-	t.Setenv("CI", "true")
-	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = terminal.Close() })
-	cli := &CLI{In: terminal, Out: io.Discard, Err: io.Discard}
-	if _, err := cli.AskHidden("Password: "); !errors.Is(err, errPromptInCI) {
-		t.Errorf("a password prompt returns %v", err)
-	}
-	if _, err := cli.Confirm("Continue?"); !errors.Is(err, errPromptInCI) {
-		t.Errorf("a confirmation returns %v", err)
-	}
-	cli.In = strings.NewReader("y\n")
-	if yes, err := cli.Confirm("Continue?"); !yes || err != nil {
-		t.Errorf("a piped answer gives %t, %v", yes, err)
-	}
-}

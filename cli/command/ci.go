@@ -1,15 +1,11 @@
 package command
 
 import (
-	"errors"
 	"io"
 	"os"
 	"slices"
 	"strings"
 )
-
-// errPromptInCI takes the place of a prompt that would wait at the terminal of a CI job until the job is killed.
-var errPromptInCI = errors.New("cannot prompt, because the variable CI is set: pipe the answer to the command, or set CI=false")
 
 // InCI reports whether the variable CI is true. Many CI systems give their jobs a terminal, but no user answers questions
 // there, and their logs cannot be repainted. Some systems set the variable to their name.

@@ -98,9 +98,6 @@ func (c *CLI) PrintTable(t format.Table, how string) error {
 
 // Confirm asks the question and reports whether the answer was yes. An empty answer means no.
 func (c *CLI) Confirm(question string) (bool, error) {
-	if c.ReadsTerminal() && InCI() {
-		return false, fmt.Errorf("%s\n%w", question, errPromptInCI)
-	}
 	if err := c.PrintMarked(question + " [y/N] "); err != nil {
 		return false, err
 	}

@@ -28,7 +28,8 @@ func PassphraseFlag() *flags.Flag {
 		" or prompted for")
 }
 
-// AtTerminal reports whether a user can be prompted: stdin is a terminal, and not that of a CI job.
+// AtTerminal reports whether to ask a question that has a default: stdin is a terminal, and not that of a CI job. A prompt
+// without which the command would fail needs only ReadsTerminal, because a script may answer it.
 func (c *CLI) AtTerminal() bool { return c.ReadsTerminal() && !InCI() }
 
 // ReadsTerminal reports whether stdin is a terminal.
@@ -78,7 +79,7 @@ func (c *CLI) Passphrase(in Input, isNew, inputBusy bool) (Passphrase, error) {
 	if Env(passphraseVariable, "") != "" {
 		return newPassphrase(os.Getenv(passphraseVariable), true), nil
 	}
-	if inputBusy || !c.AtTerminal() {
+	if inputBusy || !c.ReadsTerminal() {
 		return Passphrase{}, errors.New("no passphrase given: use --passphrase-file, or set " + passphraseVariable)
 	}
 	text, err := c.readHidden("Passphrase: ")
@@ -128,9 +129,6 @@ func (c *CLI) readHidden(prompt string) (string, error) {
 // AskHidden reads one line from the terminal without echo; see ReadsTerminal. The prompt goes to stderr, because a command
 // may write data to stdout.
 func (c *CLI) AskHidden(prompt string) ([]byte, error) {
-	if InCI() {
-		return nil, errPromptInCI
-	}
 	fmt.Fprint(c.Err, prompt)
 	defer fmt.Fprintln(c.Err)
 	return term.ReadPassword(int(c.In.(*os.File).Fd()))

@@ -18,7 +18,7 @@ import (
 // connectAll opens a root shell on each host, and collects its facts.
 func (o *operation) connectAll(ctx context.Context) error {
 	limit := maxParallel
-	if o.cli.AtTerminal() {
+	if o.cli.ReadsTerminal() {
 		limit = 1 // ssh and sudo may ask questions, which must not overlap.
 	}
 	connected, connectErr := eachHost(o.hosts, limit, func(h *host) error { return o.connect(ctx, h) })
@@ -28,7 +28,7 @@ func (o *operation) connectAll(ctx context.Context) error {
 
 func (o *operation) connect(ctx context.Context, h *host) (err error) {
 	ssh := exec.CommandContext(ctx, "ssh", append(h.sshArgs(), shellLoop)...)
-	if o.cli.AtTerminal() {
+	if o.cli.ReadsTerminal() {
 		ssh.Stderr = visible.Raw(o.cli.Err) // ssh may ask the user to touch a key or to open a link.
 	}
 	if h.shell, err = startShell(ssh); err != nil {
@@ -57,7 +57,7 @@ func (o *operation) sudo(ctx context.Context, h *host) error {
 	}
 	password := o.sudoPassword
 	if password.IsZero() {
-		if !o.cli.AtTerminal() {
+		if !o.cli.ReadsTerminal() {
 			return fmt.Errorf("%w; use --sudo-password-stdin, or run the command in a terminal", err)
 		}
 		fmt.Fprintf(o.cli.Err, "sudo password of %s on %s: ", h.account.user, h)

@@ -100,7 +100,7 @@ func askLogin(cli *command.CLI, in command.Input) (user, password string, err er
 		command.PrintWarning(cli.Err, "WARNING! Using --password via the CLI is insecure. Use --password-stdin.")
 		return user, password, nil
 	}
-	if !cli.AtTerminal() {
+	if !cli.ReadsTerminal() {
 		return "", "", errors.New("a user name and password are required: use --username and --password-stdin")
 	}
 	if user == "" {

@@ -33,7 +33,7 @@ func secretCommandRunner(ctx context.Context, cli *command.CLI, in command.Input
 		cmd.Dir = dir
 		cmd.Stderr = visible.Raw(cli.Err)
 		// A vault may ask for a password. Other input is not for the command: it may be a Compose file or a script.
-		if cli.AtTerminal() {
+		if cli.ReadsTerminal() {
 			cmd.Stdin = cli.In
 		}
 		output := &limitedOutput{exceeded: cancel}
