@@ -217,8 +217,9 @@ test-vm: setup build ## run a short story on Debian's stock kernels under qemu (
 bench-peers: ## compare placement with Docker Swarm's scheduler, and small durable writes with etcd
 	@scripts/bench-peers.sh
 
-screenshots: setup browser build tools ## take the pictures of docs/reference/console.md (as root)
+screenshots: setup browser build tools ## take the pictures of the README and docs/reference/console.md (as root)
 	@scripts/screenshots.sh
+	SHOAL_PICTURES=$(CURDIR)/docs/images SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -run 'TestReadmePictures$$' ./internal/test/e2e
 
 # The second run has the linters that apply only to code that is new since release 0.4.0, so it needs a full clone.
 lint: ## run golangci-lint; "make format" fixes what it says about formatting

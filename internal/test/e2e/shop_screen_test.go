@@ -11,6 +11,8 @@ import (
 
 const screenWidth = 80
 
+var upInTerminal = fmt.Sprintf(`TERM=xterm script -qec "stty rows 24 cols %d; $0 up" /dev/null`, screenWidth)
+
 // releaseAtTerminal is release for a user who watches. At most maxLines may stay on the screen.
 func (o *shopOwner) releaseAtTerminal(t *testing.T, maxLines int) error {
 	o.raiseVersion(t)
@@ -19,7 +21,7 @@ func (o *shopOwner) releaseAtTerminal(t *testing.T, maxLines int) error {
 }
 
 func (o *shopOwner) upAtTerminal(t *testing.T, maxLines int) error {
-	result := o.shell(fmt.Sprintf(`TERM=xterm script -qec "stty rows 24 cols %d; $0 up" /dev/null`, screenWidth))
+	result := o.shell(upInTerminal)
 	lines := remainingLines(t, result.Stdout)
 	screen := strings.Join(lines, "\n")
 	t.Logf("$ shoal up\n%s", screen)
