@@ -66,7 +66,7 @@ func runDeploy(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.Changed("git") {
 		return deployFromGit(ctx, cli, in)
 	}
-	stack, options, err := loadStack(ctx, cli, in)
+	stack, options, err := loadStack(ctx, cli, in, false)
 	if err != nil {
 		return reportEarlyFailure(ctx, cli, namedStack(in), err)
 	}
@@ -82,7 +82,7 @@ func runDeploy(ctx context.Context, cli *command.CLI, in command.Input) error {
 }
 
 // loadStack reads the stack that a command's arguments and flags name, and returns it with the options for deploying it.
-func loadStack(ctx context.Context, cli *command.CLI, in command.Input) (*compose.Stack, deploy.Options, error) {
+func loadStack(ctx context.Context, cli *command.CLI, in command.Input, onlyPlans bool) (*compose.Stack, deploy.Options, error) {
 	options := optionsOf(cli, in)
 	files, name, err := stackOf(ctx, cli, in)
 	if err != nil {
@@ -97,6 +97,7 @@ func loadStack(ctx context.Context, cli *command.CLI, in command.Input) (*compos
 	// A stack that comes from an OCI artifact is not allowed to build images, because it could name any of
 	// the user's directories as its build context.
 	options.Build.ReadFiles = files.source == ""
+	files.onlyPlans = onlyPlans
 	files.useCluster(ctx, in)
 	stack, err := files.load(ctx, name)
 	return stack, options, err

@@ -93,6 +93,9 @@ var stackArity = command.Arity{Min: 1, Max: 2}
 
 // stackFiles holds the Compose files given to a command, with their variables.
 type stackFiles struct {
+	// onlyPlans is set for "stack plan", which is a dry run without that flag.
+	onlyPlans bool
+
 	// preview is set if the files are loaded for a preview environment. withheld is as in deploy.Deployer.PreviewInputs.
 	preview  *deploy.Preview
 	withheld []string

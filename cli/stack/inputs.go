@@ -18,6 +18,7 @@ import (
 
 // useCluster makes load complete the files with the stack's variables, and with the values of its last release.
 func (f *stackFiles) useCluster(ctx context.Context, in command.Input) {
+	isDryRun := f.onlyPlans || slices.Contains(in.Names(), "dry-run") && in.Bool("dry-run")
 	f.input.Cluster = func(stack string) (inputs *compose.ClusterInputs) {
 		// Mistakes in the files are reported first, also without a cluster.
 		deployer := deploy.Deployer{Cluster: f.cli.Cluster()}
@@ -29,7 +30,7 @@ func (f *stackFiles) useCluster(ctx context.Context, in command.Input) {
 		} else {
 			inputs, f.clusterErr = deployer.Inputs(ctx, stack)
 		}
-		if inputs != nil && slices.Contains(in.Names(), "dry-run") && in.Bool("dry-run") {
+		if inputs != nil && isDryRun {
 			f.leaveOutDeniedValues(inputs)
 		}
 		return inputs

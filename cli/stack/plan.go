@@ -30,7 +30,7 @@ func planFlags() flags.Set {
 }
 
 func runPlan(ctx context.Context, cli *command.CLI, in command.Input) error {
-	stack, options, err := loadStack(ctx, cli, in)
+	stack, options, err := loadStack(ctx, cli, in, true)
 	if err != nil {
 		return err
 	}

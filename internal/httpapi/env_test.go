@@ -300,12 +300,16 @@ func TestEnvRights(t *testing.T) {
 }
 
 func TestReaderGetsAPlanWithoutValues(t *testing.T) {
-	u := newEnvUser(t)
+	u := newProjectUser(t, map[string]string{
+		"shop/compose.yaml": "services: {web: {image: web, " + idle + ", environment: ['MODE=${MODE:-slow}', 'HOST=${HOST}']}}",
+		"shop/.env":         "HOST=first-host",
+	})
 	u.run("shop", "env set MODE=stored-mode", 0)
 	u.run("shop", "up --pull never", 0)
 	viewer := u.token("--role view viewer")
 	u.remove("shop/.env")
 	u.run("shop", viewer+"up --pull never --dry-run", 1, "this plan leaves out", "shop_web", "MODE", "!stored-", "!first-")
+	u.run("shop", viewer+"stack plan --resolve-image never --compose -c compose.yaml shop", 1, "this plan leaves out", "shop_web", "!stored-")
 	u.run("shop", viewer+"up --pull never", 1, "need values that the cluster stores")
 }
 

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
@@ -248,11 +247,6 @@ func (p *planner) planSecrets(ctx context.Context) error {
 			continue
 		}
 		would, err := p.replaceFile(ctx, op, endpoint.ReplaceParams{DryRun: true})
-		if errdefs.IsPermissionDenied(err) {
-			// A reader may not compare the data, but gets the rest of the plan.
-			p.result.refusals = append(p.result.refusals, fmt.Errorf("secret %s: %w", o.Name, err))
-			continue
-		}
 		if err != nil {
 			return fmt.Errorf("secret %s: %w", o.Name, err)
 		}
