@@ -34,7 +34,7 @@ func TestCombinedContextsAreAValidTree(t *testing.T) {
 	for i := range parts {
 		parts[i] = &buildcontext.Context{Files: []api.BuildFile{{Path: "dir", Mode: fs.ModeDir}}}
 	}
-	all, err := buildcontext.Combine(parts)
+	all, err := buildcontext.Combine(t.Context(), parts)
 	if err != nil {
 		t.Fatal(err)
 	}
