@@ -18,6 +18,7 @@ func TestAdvice(t *testing.T) {
 		"unschedulable":    advisedUser.followExplain,
 		"timeout":          advisedUser.followProgress,
 		"canceled":         advisedUser.followCancel,
+		"paused":           advisedUser.followResume,
 		"outdated":         advisedUser.followBuild,
 		"leftover":         advisedUser.followComposeDown,
 		"with-data":        advisedUser.followDataRollback,
@@ -109,6 +110,23 @@ func (u advisedUser) followCancel() {
 	u.paste(u.fails(upWithoutPull+" --timeout 10s"), "stack cancel")
 	contains(u.T, service(u.T, u.host, u.stack+"_web").Spec.TaskTemplate.ContainerSpec.Image, testbed.WebV1)
 	u.hasRows("order")
+}
+
+// followResume pauses an update in a stack that has never worked, so that no rollback is suggested.
+func (u advisedUser) followResume() {
+	deploy := deployAndWait + u.stack
+	for _, image := range []string{testbed.Web + ":mistyped", testbed.WebV1} {
+		u.define(image, servesAfter("test -e /data/license")...)
+		u.fails(deploy)
+	}
+	out := u.fails(deploy)
+	data := u.stack + "_data:/data"
+	testbed.Must(u.T, u.host.EngineDocker("run", "--rm", "--network", "none", "-v", data, testbed.WebV1, "touch", "/data/license"))
+	u.paste(out, "service update")
+	if status := service(u.T, u.host, u.stack+"_web").UpdateStatus; status != nil {
+		u.Errorf("the service still has the update status %+v", status)
+	}
+	u.succeeds(deploy)
 }
 
 func (u advisedUser) followBuild() {
