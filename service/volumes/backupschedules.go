@@ -23,7 +23,8 @@ func IdleSchedules(v *store.View, vol *api.Volume) []api.VolumeBackup {
 
 func isReadyForBackup(vol *api.Volume) bool {
 	awaitsCheck := vol.Unverified && vol.Type != api.DataHostPath
-	return vol.Created && vol.State == api.VolumeReady && vol.Operation == nil && !awaitsCheck
+	// The planner runs no backup of a volume that waits for a restore, so the operation would never end.
+	return vol.Created && vol.State == api.VolumeReady && vol.Operation == nil && !awaitsCheck && !vol.Awaited
 }
 
 func lastAttempt(b *api.VolumeBackup) time.Time {
