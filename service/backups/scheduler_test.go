@@ -46,3 +46,16 @@ func TestSchedulerBeginsEachKindOfWork(t *testing.T) {
 		})
 	}
 }
+
+func TestSchedulerSkipsAVolumeThatAwaitsItsRestore(t *testing.T) {
+	w := controltest.New(t)
+	w.Upgraded("node1", true)
+	w.Put(&api.Volume{
+		Meta: api.Meta{ID: "volume"}, Name: "data", State: api.VolumeReady, Home: "node1", Created: true, Awaited: true,
+		Backup: &api.VolumeBackup{Plan: api.BackupPlan{Every: time.Hour}, DueFrom: w.Now().Add(-2 * time.Hour)},
+	})
+	leader{Control: w.Control}.startDue(t.Context())
+	if vol, _ := w.View().Volumes.One(store.ByName, "data"); vol.Operation != nil {
+		t.Errorf("the scheduler has begun %+v", vol.Operation)
+	}
+}
