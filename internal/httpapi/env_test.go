@@ -310,7 +310,7 @@ func TestReaderGetsAPlanWithoutValues(t *testing.T) {
 	u.remove("shop/.env")
 	u.run("shop", viewer+"up --pull never --dry-run", 1, "this plan leaves out", "shop_web", "MODE", "!stored-", "!first-")
 	u.run("shop", viewer+"stack plan --resolve-image never --compose -c compose.yaml shop", 1, "this plan leaves out", "shop_web", "!stored-")
-	u.run("shop", viewer+"up --pull never", 1, "need values that the cluster stores")
+	u.run("shop", viewer+"up --pull never", 1, "may not update service", "!leaves out")
 }
 
 func TestUpNamesPortsOfOverrideFile(t *testing.T) {
