@@ -19,6 +19,8 @@ func (o *shopOwner) rotateLogin(t *testing.T) error {
 	if commands == nil {
 		t.Fatal("the guide has no commands that rotate a database password")
 	}
+	// The public image trusts its local socket, but its substitute asks for the password.
+	o.must(t, `shoal exec shop_db -- sh -ec 'umask 077; mkdir -p ~; echo "*:*:*:postgres:$(cat /run/secrets/db_password)" >~/.pgpass'`)
 	const psql = "shoal exec shop_db -- psql -U postgres -c "
 	o.must(t, psql+`"CREATE USER app_first PASSWORD 'first-password' IN ROLE postgres"`)
 	o.must(t, "shoal env set --no-deploy APP_USER=app_first APP_PASSWORD=first-password")
