@@ -24,11 +24,13 @@ func (o *shopOwner) rotateLogin(t *testing.T) error {
 	const psql = "shoal exec shop_db -- psql -U postgres -c "
 	o.must(t, psql+`"CREATE USER app_first PASSWORD 'first-password' IN ROLE postgres"`)
 	o.must(t, "shoal env set --no-deploy APP_USER=app_first APP_PASSWORD=first-password")
-	restoreFile := o.edit(t, "compose.yaml", "PGUSER: postgres", "PGUSER: ${APP_USER}")
+	restoreFile := o.edit(t, "compose.yaml", "PGUSER: postgres", "PGUSER: ${APP_USER}\n    PGDATABASE: postgres")
 	o.edit(t, "compose.yaml", "secret://db_password", "secret://app_password")
 	o.edit(t, "compose.yaml", "secrets: [db_password]", "secrets: [app_password]")
 	o.edit(t, "compose.yaml", "\nsecrets:\n", "\nsecrets:\n  app_password: {environment: APP_PASSWORD}\n")
-	o.must(t, "shoal up")
+	if err := o.release(t); err != nil {
+		return err
+	}
 
 	o.must(t, string(commands[1]))
 	o.must(t, psql+`"DROP USER app_first"`)
