@@ -6,7 +6,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -107,9 +106,7 @@ func TestUpgrade(t *testing.T) {
 	backup := saveBackup(t, before, first)
 
 	u.request(t, bed.Client()) // Without URLs, this only stops and checks the earlier requests.
-	// One manager runs the last release, whose snapshots omit this new optional field of a deployment's progress.
-	newField := regexp.MustCompile(`,"Unfinished":\[[^\]]*\]`)
-	if err := sameOnDisk(t, u.managers, newField); err != nil {
+	if err := sameOnDisk(t, u.managers); err != nil {
 		t.Error(err)
 	}
 	t.Run("backup", func(t *testing.T) { restoresBackup(t, before, worker, backup) })
@@ -421,8 +418,8 @@ func checksums(t *testing.T, h *testbed.Host) string {
 	return run(t, h.DataDir(), "sh", "-c", "find node.json raft tls -type f | sort | xargs sha256sum")
 }
 
-// sameOnDisk kills all managers at once, and returns an error if their stored objects differ outside the ignored JSON.
-func sameOnDisk(t *testing.T, managers []*testbed.Host, ignored ...*regexp.Regexp) error {
+// sameOnDisk kills all managers at once, and returns an error if their stored objects differ.
+func sameOnDisk(t *testing.T, managers []*testbed.Host) error {
 	t.Helper()
 	var all sync.WaitGroup
 	for _, h := range managers {
@@ -438,11 +435,6 @@ func sameOnDisk(t *testing.T, managers []*testbed.Host, ignored ...*regexp.Regex
 		got, err := datadir.Objects(h.DataDir(), "")
 		if err != nil {
 			t.Fatal(err)
-		}
-		for _, field := range ignored {
-			for i := range got {
-				got[i] = field.ReplaceAllString(got[i], "")
-			}
 		}
 		if want == nil {
 			want = got
