@@ -217,7 +217,7 @@ type DeploymentProgress struct {
 	Services []string       `json:",omitempty"`
 	Tasks    []TaskProgress `json:",omitempty"`
 	Note     string         `json:",omitempty"`
-	// Unfinished names the services that the deployment still has to change, remove or wait for.
+	// Unfinished names the services that the deployment still has to change, remove or wait for. It is not stored.
 	Unfinished []string `json:",omitempty"`
 }
 

@@ -106,11 +106,20 @@ func (l *Log) drop(i int) {
 	}
 }
 
-// Events returns a copy of the events, the oldest first.
+// Events returns a copy of the events to store, the oldest first. It leaves out the unfinished services, which are only
+// valid while this run lasts.
 func (l *Log) Events() []api.DeploymentEvent {
 	l.all.mu.Lock()
 	defer l.all.mu.Unlock()
-	return l.events()
+	events := l.events()
+	for i, e := range events {
+		if e.Progress != nil {
+			progress := *e.Progress
+			progress.Unfinished = nil
+			events[i].Progress = &progress
+		}
+	}
+	return events
 }
 
 func (l *Log) events() []api.DeploymentEvent {

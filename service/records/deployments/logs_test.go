@@ -36,3 +36,15 @@ func TestLogIsBounded(t *testing.T) {
 		t.Errorf("the next run has the events %+v", next)
 	}
 }
+
+func TestUnfinishedServicesAreNotStored(t *testing.T) {
+	var logs Logs
+	log := logs.Open(&api.StoredDeployment{Meta: api.Meta{ID: "d"}, Runs: 1}, nil)
+	log.Add(api.DeploymentEvent{Type: api.EventProgress, Progress: &api.DeploymentProgress{Note: "note", Unfinished: []string{"web"}}})
+	if stored := log.Events()[0].Progress; stored.Unfinished != nil || stored.Note != "note" {
+		t.Errorf("the stored progress is %+v", stored)
+	}
+	if live, _, _ := logs.Read("d"); !slices.Equal(live[0].Progress.Unfinished, []string{"web"}) {
+		t.Errorf("a client gets the progress %+v", live[0].Progress)
+	}
+}
