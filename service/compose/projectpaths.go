@@ -126,12 +126,17 @@ func (c converter) projectPaths() (map[string]*projectPath, error) {
 
 func (c converter) newProjectPath(name, where string) *projectPath {
 	p := &projectPath{name: name, local: c.localPath(name), where: where, volume: c.pathObjectName(name)}
-	// A volume that is bound to the path gives its name and labels, for example those for backups.
+	// A volume that is bound to the path gives its name and labels. A declaration of the path's own volume gives only
+	// labels, so it can be added when the path already has data.
 	for _, key := range slices.Sorted(maps.Keys(c.model.Volumes)) {
+		config := c.model.Volumes[key]
+		declared := cmp.Or(config.Name, scope(c.stack, key))
 		if c.relativeSource(types.ServiceVolumeConfig{Type: types.VolumeTypeVolume, Source: key}) == name {
-			config := c.model.Volumes[key]
-			p.volume, p.labels = cmp.Or(config.Name, scope(c.stack, key)), config.Labels
+			p.volume, p.labels = declared, config.Labels
 			break
+		}
+		if declared == p.volume {
+			p.labels = config.Labels
 		}
 	}
 	return p
