@@ -110,7 +110,7 @@ func haWarnings(survey *volumes.Survey, u *volumes.Use, reader *api.Service) (ou
 		for _, s := range member.Writers {
 			// A stack file labels the volume for all its services, which a deployment updates one after the other.
 			getsLabel := api.IsHA(member.Labels) && isOfSameStack(s, reader) && api.NeedsLease(&reader.Spec)
-			if !api.NeedsLease(&s.Spec) && !getsLabel {
+			if !api.NeedsLease(&s.Spec) && !getsLabel && !s.Settings().Stopped {
 				unfenced = append(unfenced, serviceName(s, reader))
 			}
 		}

@@ -109,6 +109,19 @@ func TestHAWarnings(t *testing.T) {
 	}
 }
 
+func TestStoppedServiceDelaysNoFailover(t *testing.T) {
+	w := newWorld(t)
+	for _, id := range []string{"node2", "node3"} {
+		w.editNode(id, func(n *api.Node) { n.Role = swarm.NodeRoleManager })
+	}
+	db := w.Create(controltest.Spec("db", mounts("data", haLabel)))
+	w.follow()
+	w.Create(controltest.Spec("old", mounts("data"), func(s *swarm.ServiceSpec) { s.Labels = api.SetStopped(s.Labels, true) }))
+	if got := strings.Join(volumeapi.Warnings(w.View(), db), "\n"); strings.Contains(got, "can keep writing") {
+		t.Errorf("a stopped service counts as a writer:\n%s", got)
+	}
+}
+
 func TestReplicaOfALostNodeIsNotInSync(t *testing.T) {
 	const age = 5 * time.Second
 	w := newWorld(t)
