@@ -19,15 +19,13 @@ import (
 // longOutage is the downtime above which a forecast is a warning.
 const longOutage = time.Minute
 
-// consider keeps the outcome of a node's loss if it is the worst for the stack so far.
+// consider keeps the outcome of a node's loss if the stack uses the node.
 func (s *stack) consider(o *outcome) {
 	if _, usesNode := s.exposure[o.nodeID]; !usesNode {
 		return
 	}
 	delete(s.exposure, o.nodeID)
-	if f := o.evaluate(s); s.worst.Node == "" || compareHarm(f, s.worst) > 0 {
-		s.worst = f
-	}
+	s.checked = append(s.checked, o.evaluate(s))
 }
 
 // evaluate says what the loss of the node means for a stack.

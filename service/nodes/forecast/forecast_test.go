@@ -98,6 +98,23 @@ func TestPredict(t *testing.T) {
 			},
 			"ok: if h3 dies, shop_api would be down for about 2 s", "run two replicas of shop_api",
 		},
+		"outages on two nodes": {
+			3, 3, func(w world) {
+				w.run("shop_web", on(1, 2))
+				w.run("shop_api", on(2))
+				w.run("shop_cron", on(3), with(api.ExclusiveLabel))
+			},
+			"ok: if h3 dies, shop_cron would be down for about 17 s; if h2 dies, shop_api would be down for about 2 s", "",
+		},
+		"outages on many nodes": {
+			5, 3, func(w world) {
+				for i := range 5 {
+					w.run(fmt.Sprint("shop_", i+1), on(i+1))
+				}
+			},
+			"ok: if h1 dies, shop_1 would be down for about 2 s; if h2 dies, shop_2 would be down for about 2 s; " +
+				"if h3 dies, shop_3 would be down for about 2 s; other nodes whose loss causes an outage: h4, h5", "two replicas of shop_1",
+		},
 		"replicas on one node": {
 			3, 3, func(w world) { w.run("shop_web", on(2, 2)) },
 			"ok: if h2 dies, shop_web would be down for about 2 s", "shoal rebalance shop_web",
@@ -148,7 +165,8 @@ func TestPredict(t *testing.T) {
 		},
 		"a lease without a leader": {
 			3, 1, func(w world) { w.run("shop_cron", on(2), with(api.ExclusiveLabel)) },
-			"warn: if h1 dies, the cluster would have no leader, and shop_cron would stay down", "shoal node promote",
+			"warn: if h1 dies, the cluster would have no leader, and shop_cron would stay down; " +
+				"if h2 dies, shop_cron would be down for about 17 s", "shoal node promote",
 		},
 		"a manager is lost already": {
 			3, 3, func(w world) {

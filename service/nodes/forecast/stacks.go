@@ -24,7 +24,8 @@ type stack struct {
 	notRunning []string
 	// exposure has the nodes that the stack uses and that were not checked yet, by ID.
 	exposure map[string]exposure
-	worst    endpoint.Forecast
+	// checked has a forecast for each node that was checked.
+	checked []endpoint.Forecast
 }
 
 // exposure says how much a stack depends on a node. It decides only the order in which nodes are checked.

@@ -3,6 +3,7 @@ package forecast
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,15 +12,20 @@ import (
 	"shoal/service/volumes"
 )
 
-// forecast returns the worst outcome for the stack, with its text.
+// forecast returns the worst outcome for the stack. Its text also names the other nodes whose loss causes an outage.
 func (s *stack) forecast() endpoint.Forecast {
-	f := s.worst
+	slices.SortFunc(s.checked, func(a, b endpoint.Forecast) int { return compareHarm(b, a) })
+	var f endpoint.Forecast
+	if len(s.checked) > 0 {
+		f = s.checked[0]
+	}
 	f.Name, f.Unchecked = s.name, s.unchecked()
 	if f.Node == "" {
 		f.Level, f.Text = endpoint.LevelOK, "no forecast: the leader had no time to check the nodes of this stack"
 		return f
 	}
 	parts := append([]string{describeOutage(f)}, describeLosses(f.Losses)...)
+	parts = append(parts, describeOtherOutages(s.checked[1:])...)
 	if len(s.notRunning) > 0 {
 		parts = append(parts, "not running now: "+list(s.notRunning))
 	}
@@ -47,6 +53,25 @@ func describeOutage(f endpoint.Forecast) string {
 		text += "; " + count(f.MissingReplicas, "replica") + " would not be replaced"
 	}
 	return text
+}
+
+// describeOtherOutages describes the first outages among some forecasts, and only names the nodes of the rest.
+func describeOtherOutages(others []endpoint.Forecast) (parts []string) {
+	const most = 2
+	var nodes []string
+	for _, f := range others {
+		switch {
+		case len(f.Down) == 0:
+		case len(parts) < most:
+			parts = append(parts, describeOutage(f))
+		default:
+			nodes = append(nodes, f.Node)
+		}
+	}
+	if len(nodes) > 0 {
+		parts = append(parts, "other nodes whose loss causes an outage: "+strings.Join(nodes, ", "))
+	}
+	return parts
 }
 
 func describeLosses(losses []endpoint.DataLoss) (parts []string) {
