@@ -100,7 +100,7 @@ func printFindings(findings []doctor.Finding, all bool, width int) *format.Page 
 	var p format.Page
 	check := ""
 	count := map[doctor.Level]int{}
-	for _, f := range findings {
+	for _, f := range doctor.JoinRepeated(findings) {
 		count[f.Level]++
 		if f.Level == doctor.OK && !all {
 			continue

@@ -50,6 +50,16 @@ func IsHA(labels map[string]string) bool {
 	return ok && parse.IsTrue(strings.TrimSpace(value))
 }
 
+// HAAdvice says how to give HALabel to the volumes that a phrase names. Unlike other labels of a volume, "shoal volume update"
+// cannot set it.
+func HAAdvice(volumes string, isInStack bool) string {
+	where := `with volume-label in "shoal service update --mount-add"`
+	if isInStack {
+		where = `in the Compose file's top-level "volumes", and deploy again`
+	}
+	return fmt.Sprintf("add the label %s=true to %s %s", HALabel, volumes, where)
+}
+
 // haConflicts returns an error for each label that contradicts HALabel.
 func (s *VolumeSettings) haConflicts(labels map[string]string) (problems []error) {
 	conflict := func(label, need string) {

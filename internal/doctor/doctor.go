@@ -122,7 +122,7 @@ func Diagnose(f Facts) []Finding {
 		out.audit(m.Audit, f.Now)
 		out.backup(m.Backup, f.Now)
 		out.hungMounts(m.HungMounts, f.Name)
-		out.volumes(m.Volumes, f.Now)
+		out.volumes(m.Volumes, m.Backup, f.Now)
 		out.unprotected(m.Unprotected)
 		out.imageCopies(m.Images)
 		out.receivers(m.Receivers)
@@ -139,6 +139,23 @@ func Diagnose(f Facts) []Finding {
 // Failed reports whether any finding is a failure.
 func Failed(all []Finding) bool {
 	return slices.ContainsFunc(all, func(f Finding) bool { return f.Level == Fail })
+}
+
+// JoinRepeated joins the findings in which different checks give the same advice about the same subject. It is for human
+// readers: programs may look for the finding of a particular check.
+func JoinRepeated(all []Finding) (joined []Finding) {
+	for _, f := range all {
+		i := slices.IndexFunc(joined, func(earlier Finding) bool {
+			hasAdvice := f.Todo != "" && strings.HasPrefix(earlier.Todo, f.Todo)
+			return hasAdvice && earlier.Check != f.Check && earlier.Subject == f.Subject && earlier.Level == f.Level
+		})
+		if i < 0 {
+			joined = append(joined, f)
+		} else {
+			joined[i].Text += "; " + f.Text
+		}
+	}
+	return joined
 }
 
 // oneLine joins a multi-line error message into a single line.

@@ -48,13 +48,14 @@ func (f *findings) production(m *Member) {
 			nodes++
 		}
 	}
+	managers := m.Raft.Voters + len(m.Raft.Learners)
 	f.backupSchedule(m.Backup)
 	f.alertReceiver(m.Receivers)
 	if nodes >= 3 {
-		f.managerCount(m.Raft.Voters+len(m.Raft.Learners), nodes)
+		f.managerCount(managers, nodes)
 	}
 	if nodes >= 2 {
-		f.unreplicatedVolumes(m.Volumes, m.Workload.Previews)
+		f.unreplicatedVolumes(m.Volumes, m.Workload.Previews, managers)
 		f.publicTraffic(m.Workload)
 	}
 	f.publishedDatabases(m.Workload.Ports)
@@ -62,7 +63,7 @@ func (f *findings) production(m *Member) {
 
 func (f *findings) backupSchedule(b Backup) {
 	switch {
-	case slices.ContainsFunc(b.Targets, func(s api.FullBackupStatus) bool { return s.Every > 0 }):
+	case slices.ContainsFunc(b.Targets, isScheduled):
 		f.ok(CheckProduction, "backups", "a backup of everything is scheduled")
 	case b.Every > 0:
 		// The operator starts the backups, and the backup check warns if one is late.
@@ -92,22 +93,30 @@ func (f *findings) managerCount(managers, nodes int) {
 	}
 }
 
-func (f *findings) unreplicatedVolumes(all []api.VolumeStatus, previews []string) {
+// unreplicatedVolumes recommends the same label as the forecasts do: api.HALabel wherever it works.
+func (f *findings) unreplicatedVolumes(all []api.VolumeStatus, previews []string, managers int) {
 	var names []string
+	hasNamedVolume, isInStack := false, false
 	for _, v := range all {
 		canReplicate := v.Node != "" && v.Type != api.DataHostPath
 		isInUse := len(v.Services) > 0 && !slices.Contains(previews, v.Stack)
 		isDecided := v.WantedCopies > 1 || v.Labels[api.CopiesLabel] != ""
 		if canReplicate && isInUse && !isDecided {
 			names = append(names, v.Name)
+			hasNamedVolume = hasNamedVolume || v.Type == api.DataVolume
+			isInStack = isInStack || v.Stack != ""
 		}
 	}
 	if len(names) == 0 {
 		f.ok(CheckProduction, "replication", "no volume needs replication to be turned on")
 		return
 	}
+	todo := `run "shoal volume update --label-add ` + api.CopiesLabel + `=2 VOLUME"`
+	if managers >= 3 && hasNamedVolume {
+		todo = api.HAAdvice("each volume", isInStack)
+	}
 	f.warn(CheckProduction, "replication", "these volumes have no replica, so their services cannot fail over: "+firstNames(names),
-		`run "shoal volume update --label-add `+api.CopiesLabel+`=2 VOLUME"; the value 1 marks a volume that needs no replica`)
+		todo+"; the label "+api.CopiesLabel+"=1 marks a volume that needs no replica")
 }
 
 func (f *findings) publicTraffic(w Workload) {

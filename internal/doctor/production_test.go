@@ -71,3 +71,35 @@ func TestProduction(t *testing.T) {
 		}
 	}
 }
+
+func TestOneAdviceForANewVolume(t *testing.T) {
+	schedule := func(m *Member) {
+		m.Backup.Targets = []api.FullBackupStatus{{Target: "/once"}, {Target: "/hourly", Every: time.Hour}}
+	}
+	for name, tt := range map[string]struct {
+		change        func(*Member)
+		subject, want string
+	}{
+		"no schedule":    {func(*Member) {}, "backups", "backed up: data; no backup of the cluster is scheduled -> " + backUpEverything},
+		"a schedule":     {schedule, "backups", `next scheduled backup, or run "shoal backup save --all /hourly"`},
+		"three managers": {func(*Member) {}, "replication", "shoal.ha=true to each volume in the Compose file"},
+		"no stack":       {func(m *Member) { m.Volumes[0].Stack = "" }, "replication", "shoal.ha=true to each volume with volume-label"},
+		"one manager":    {func(m *Member) { m.Raft.Voters = 1 }, "replication", "--label-add shoal.copies=2"},
+		"project files":  {func(m *Member) { m.Volumes[0].Type = api.DataProjectFiles }, "replication", "--label-add shoal.copies=2"},
+	} {
+		facts := healthy()
+		m := facts.Member
+		m.Workload, m.Backup = Workload{Services: 1}, Backup{}
+		m.Volumes = []api.VolumeStatus{{Name: "data", Stack: "shop", Node: "n1", Services: []string{"db"}}}
+		tt.change(m)
+		var got []string
+		for _, f := range JoinRepeated(Diagnose(facts)) {
+			if f.Subject == tt.subject && f.Level == Warn {
+				got = append(got, f.Text+" -> "+f.Todo)
+			}
+		}
+		if len(got) != 1 || !strings.Contains(got[0], tt.want) {
+			t.Errorf("%s: got %q, want one warning with %q", name, got, tt.want)
+		}
+	}
+}

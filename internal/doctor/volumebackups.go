@@ -69,7 +69,7 @@ func (f *findings) backupsLeftBehind(v api.VolumeStatus, b api.BackupStatus) {
 }
 
 // volumesWithoutBackups adds a single warning that lists the volumes that were never backed up.
-func (f *findings) volumesWithoutBackups(names []string) {
+func (f *findings) volumesWithoutBackups(names []string, backup Backup) {
 	if len(names) == 0 {
 		return
 	}
@@ -77,8 +77,18 @@ func (f *findings) volumesWithoutBackups(names []string) {
 		CheckVolumes,
 		"backups",
 		"these volumes were never backed up: "+firstNames(names),
-		backUpEverything+"; the label "+api.BackupLabel+"=false marks a volume that needs no backup",
+		backup.advice()+"; the label "+api.BackupLabel+"=false marks a volume that needs no backup",
 	)
 }
+
+// advice says how to back up a volume that has no recent backup.
+func (b Backup) advice() string {
+	if i := slices.IndexFunc(b.Targets, isScheduled); i >= 0 {
+		return `wait for the next scheduled backup, or run "shoal backup save --all ` + b.Targets[i].Target + `" now`
+	}
+	return backUpEverything
+}
+
+func isScheduled(s api.FullBackupStatus) bool { return s.Every > 0 }
 
 const backUpEverything = `run "shoal backup save --all --every 1d TARGET" to back up everything once a day`

@@ -9,7 +9,7 @@ import (
 )
 
 // volumes warns about volumes whose data is at risk or unavailable.
-func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
+func (f *findings) volumes(all []api.VolumeStatus, backup Backup, now time.Time) {
 	var unsaved, prunable []string
 	fine := 0
 	for _, v := range all {
@@ -48,7 +48,7 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 				continue
 			}
 			if age := now.Sub(v.FullBackupAt); age > api.RecentBackup {
-				f.warn(CheckVolumes, v.Name, "the volume was last backed up "+formatDuration(age)+" ago", backUpEverything)
+				f.warn(CheckVolumes, v.Name, "the volume was last backed up "+formatDuration(age)+" ago", backup.advice())
 			}
 		}
 		f.volumeBackups(v, now)
@@ -56,7 +56,7 @@ func (f *findings) volumes(all []api.VolumeStatus, now time.Time) {
 			fine++
 		}
 	}
-	f.volumesWithoutBackups(unsaved)
+	f.volumesWithoutBackups(unsaved, backup)
 	f.prunableVolumes(prunable)
 	if fine > 0 {
 		f.ok(CheckVolumes, "cluster", fmt.Sprintf("%d volumes have a home node, and no backup or replication is overdue", fine))

@@ -74,7 +74,7 @@ func TestVolumes(t *testing.T) {
 		}
 		c.change(&v)
 		var f findings
-		f.volumes([]status{v}, now)
+		f.volumes([]status{v}, Backup{}, now)
 		if c.want == "" && len(f) == 0 {
 			continue
 		}
@@ -90,7 +90,7 @@ func TestManyVolumesWithoutBackups(t *testing.T) {
 		all = append(all, api.VolumeStatus{Name: fmt.Sprint("v", i), Node: "n1", Services: []string{"db"}, WantedCopies: 1})
 	}
 	var f findings
-	if f.volumes(all, now); len(f) != 1 || !strings.HasSuffix(f[0].Text, "v4, 95 more") {
+	if f.volumes(all, Backup{}, now); len(f) != 1 || !strings.HasSuffix(f[0].Text, "v4, 95 more") {
 		t.Errorf("%+v", f)
 	}
 }
@@ -101,7 +101,7 @@ func TestPrunableVolumes(t *testing.T) {
 	f.volumes([]api.VolumeStatus{
 		{Name: "guarded", Node: "n1", Backup: backup},
 		{Name: "older", Node: "n1", Backup: backup, Prunable: true},
-	}, now)
+	}, Backup{}, now)
 	if len(f) == 0 || f[0].Level == OK || !strings.Contains(f[0].Text, "can delete older while no task is using the volume") {
 		t.Errorf("%+v", f)
 	}

@@ -50,7 +50,11 @@ func TestForecastComesTrue(t *testing.T) {
 	scenarios{
 		"no volume replica": func(w *world) {
 			w.deploy("db", "n2", mounts("data"))
-			w.comesTrue("if n2 dies, db would stay down; volume data would lose all data", "add the label shoal.ha=true to volume data")
+			w.comesTrue("if n2 dies, db would stay down; volume data would lose all data", "add the label shoal.ha=true to volume data with volume-label")
+		},
+		"no volume replica in a stack": func(w *world) {
+			w.deploy("shop_db", "n2", addLabel(api.StackLabel, "shop"), mounts("shop_data"))
+			w.comesTrue("add the label shoal.ha=true to volume shop_data in the Compose file")
 		},
 		"shared uploads with a volume replica": func(w *world) {
 			w.deploy("web", "n2", mounts("uploads", "shoal.copies=2"))

@@ -105,7 +105,8 @@ func (o *outcome) adviseOnLabels(data []*volumes.Use) string {
 	if len(names) == 0 {
 		return ""
 	}
-	advice := fmt.Sprintf("add the label %s=true to %s", api.HALabel, nameVolumes(names))
+	isInStack := slices.ContainsFunc(data[0].Users, func(svc *api.Service) bool { return svc.Spec.Labels[api.StackLabel] != "" })
+	advice := api.HAAdvice(nameVolumes(names), isInStack)
 	if o.managers < safeManagers {
 		return o.adviseOnManagers() + "; then " + advice
 	}
