@@ -99,9 +99,10 @@ func (w *ways) close(ctx context.Context) (err error) {
 }
 
 // manyPorts lets a host use nearly all TCP ports for outgoing connections. With a new connection for each
-// request, the default port range is exhausted within two seconds.
+// request, the default port range is exhausted within two seconds. The range leaves out the ports of the
+// proxies, which could not listen on a port that an earlier connection still holds.
 func manyPorts(ctx context.Context, h *testbed.Host) error {
-	return h.Run(ctx, "sysctl", "-qw", "net.ipv4.ip_local_port_range=1024 65535").Err()
+	return h.Run(ctx, "sysctl", "-qw", "net.ipv4.ip_local_port_range=10000 65535").Err()
 }
 
 // forgetConnections flushes the connection tracking table, which keeps closed connections for two minutes.
