@@ -135,7 +135,7 @@ func (c converter) newProjectPath(name, where string) *projectPath {
 			p.volume, p.labels = declared, config.Labels
 			break
 		}
-		if declared == p.volume {
+		if declared == p.volume || key == p.volume { // Messages and lists show the name with the stack's prefix.
 			p.labels = config.Labels
 		}
 	}

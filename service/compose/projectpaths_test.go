@@ -286,14 +286,16 @@ func TestSwarmWarnsAboutRelativePaths(t *testing.T) {
 func TestLabelsForTheVolumeOfAPath(t *testing.T) {
 	in, file := Input{Dir: t.TempDir()}, mounting("./data:/x", "./other:/y")
 	before := mustAttach(t, in, file, Deployed{})
-	after := mustAttach(t, in, file+`volumes: {data-c2bbd0: {labels: {shoal.ha: "true"}}}`, before.deployed())
-	for i, m := range after.Services[0].Spec.TaskTemplate.ContainerSpec.Mounts {
-		was := before.Services[0].Spec.TaskTemplate.ContainerSpec.Mounts[i]
-		if m.Source != was.Source || api.IsHA(m.VolumeOptions.Labels) != (m.Target == "/x") {
-			t.Errorf("%s was in volume %s, and is now in %s with the labels %v", m.Target, was.Source, m.Source, m.VolumeOptions.Labels)
+	for _, key := range []string{"data-c2bbd0", "st_data-c2bbd0"} {
+		after := mustAttach(t, in, file+"volumes: {"+key+`: {labels: {shoal.ha: "true"}}}`, before.deployed())
+		for i, m := range after.Services[0].Spec.TaskTemplate.ContainerSpec.Mounts {
+			was := before.Services[0].Spec.TaskTemplate.ContainerSpec.Mounts[i]
+			if m.Source != was.Source || api.IsHA(m.VolumeOptions.Labels) != (m.Target == "/x") {
+				t.Errorf("%s: %s was in volume %s, and is now in %s with %v", key, m.Target, was.Source, m.Source, m.VolumeOptions.Labels)
+			}
 		}
-	}
-	if after.warnings != "" {
-		t.Errorf("unexpected warnings: %s", after.warnings)
+		if after.warnings != "" {
+			t.Errorf("%s: unexpected warnings: %s", key, after.warnings)
+		}
 	}
 }
