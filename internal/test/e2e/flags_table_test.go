@@ -278,14 +278,14 @@ var otherTests = map[string]map[string]string{
 		"name": "in every group", "no-resolve-image": "in every group", "detach": "in every group",
 		"quiet": "TestQuiet", "credential-spec": "unsupported", "with-registry-auth": "service/control",
 		"health-start-interval": "TestReady", "schedule": "TestServices",
-		"autoscale": "cli/spec", "http": "cli/spec", "port": "cli/spec",
+		"autoscale": "cli/spec", "http": "cli/spec", "port": "cli/spec", "wait-timeout": "cli",
 	},
 	"update": {
 		"max-concurrent":   "cli/spec", // Docker's CLI accepts the flag, but ignores it
 		"no-resolve-image": "in every group", "detach": "in every group", "quiet": "TestQuiet",
 		"force": "flagGroup.test", "rollback": "flagGroup.test", "credential-spec": "unsupported",
 		"with-registry-auth": "service/control", "health-start-interval": "TestReady", "schedule": "cli/spec",
-		"autoscale": "cli/spec", "http": "cli/spec", "port": "cli/spec",
+		"autoscale": "cli/spec", "http": "cli/spec", "port": "cli/spec", "wait-timeout": "cli",
 		"abort": "TestCanary", "canary": "TestCanary", "promote": "TestCanary",
 		"canary-errors": "TestCanary", "canary-for": "TestCanary", "canary-latency": "TestCanary",
 		"yes": "cli/command",
