@@ -171,12 +171,24 @@ func hiddenFileWarnings(ctx context.Context, cluster *client.Client, s swarm.Ser
 	// An error is ignored, because the service has converged.
 	tasks, _ := cluster.TasksWithReasons(ctx, filters.NewArgs(filters.Arg("service", s.ID)))
 	for _, t := range tasks {
+		if t.Status.State != swarm.TaskStateRunning {
+			continue
+		}
 		for _, note := range api.NotesWith(api.TaskWarnings(t.Status, t.Reason), api.ReasonHiddenFiles) {
-			warning := fmt.Sprintf("service %s: %s", s.Spec.Name, note.Text)
-			if t.Status.State == swarm.TaskStateRunning && !slices.Contains(warnings, warning) {
+			warning := fmt.Sprintf("service %s: node %s: %s", s.Spec.Name, hostnameOf(ctx, cluster, t.NodeID), note.Text)
+			if !slices.Contains(warnings, warning) {
 				warnings = append(warnings, warning)
 			}
 		}
 	}
 	return warnings
+}
+
+// hostnameOf returns the hostname of a node, or its ID if the caller may not read the node.
+func hostnameOf(ctx context.Context, cluster *client.Client, nodeID string) string {
+	nodes, err := cluster.NodesWithReasons(ctx, filters.NewArgs(filters.Arg("id", nodeID)))
+	if err != nil || len(nodes) == 0 {
+		return nodeID
+	}
+	return nodes[0].Description.Hostname
 }

@@ -82,7 +82,9 @@ func projectFiles(t *testing.T, h *testbed.Host) {
 
 	p.WriteMode("site/run.sh", "#!/bin/sh\necho -n 'two '\n", 0o755)
 	p.Write("conf/settings", "second ")
-	contains(t, up(), api.HiddenFilesNotice, "conf/settings")
+	hidden := "node " + h.Name + ": " + api.HiddenFilesNotice
+	contains(t, up(), hidden, "conf/settings")
+	contains(t, h.Shoal("doctor").Stdout, hidden, "conf/settings")
 	const state = "/site/run.sh; cat /site/data/db /conf/created /conf/settings"
 	shows(state, "two row new mine")
 

@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
@@ -49,6 +51,10 @@ func handleStandingWarnings(
 			for _, text := range unplannedWarnings(v, s) {
 				all = append(all, endpoint.StandingWarning{Stack: project.Stack, Service: s.Spec.Name, Text: text})
 			}
+			// These count as new each time, because each deployment of the files is without effect.
+			for _, text := range hiddenFileWarnings(v, s) {
+				all = append(all, endpoint.StandingWarning{Stack: project.Stack, Service: s.Spec.Name, Text: text, IsNew: true})
+			}
 		}
 	}
 	slices.SortStableFunc(all, func(a, b endpoint.StandingWarning) int {
@@ -83,4 +89,21 @@ func unplannedWarnings(v *store.View, s *api.Service) []string {
 		warnings = append(warnings, uselessPreferences(s)...)
 	}
 	return warnings
+}
+
+// hiddenFileWarnings returns the nodes' warnings that files which containers wrote hide newer files of the project.
+func hiddenFileWarnings(v *store.View, s *api.Service) (warnings []string) {
+	if s.Spec.Labels[api.ProjectFilesLabel] == "" {
+		return nil
+	}
+	for t := range v.Tasks.By(store.ByService, s.ID) {
+		if t.Status.State != swarm.TaskStateRunning {
+			continue
+		}
+		for _, note := range api.NotesWith(t.Warnings(), api.ReasonHiddenFiles) {
+			warnings = append(warnings, "node "+control.NodeName(v, t.NodeID)+": "+note.Text)
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
 }
