@@ -96,6 +96,7 @@ func TestSelectionAndOrder(t *testing.T) {
 		t.Errorf("got the errors %v and %v", err, wrong)
 	}
 	expect("start order", slices.Concat(p.startOrder(all)...), "db web proxy")
+	expect("first stage without the service in between", p.startOrder(p.existing([]string{"db", "proxy"}))[0], "db")
 	expect("dependents", p.withRelated(p.existing([]string{"db"}), p.dependsOn), "db web proxy")
 	expect("dependencies", p.withRelated(p.existing([]string{"web"}), p.isNeededBy), "web db")
 	expect("restart of db", p.withRelated(p.existing([]string{"db"}), p.restartsWith), "db")

@@ -213,19 +213,13 @@ func (p *project) restartsWith(s, with *deployed) bool {
 
 // startOrder splits services into stages. Each service comes in a later stage than its dependencies.
 func (p *project) startOrder(services []*deployed) (stages [][]*deployed) {
-	for len(services) > 0 {
-		var ready, waiting []*deployed
-		for _, s := range services {
-			if slices.ContainsFunc(services, func(other *deployed) bool { return p.dependsOn(s, other) }) {
-				waiting = append(waiting, s)
-			} else {
-				ready = append(ready, s)
-			}
+	for _, all := range deploy.StartOrder(p.services, p.dependsOn) {
+		stage := filter(services, func(s *deployed) bool {
+			return slices.ContainsFunc(all, func(member *deployed) bool { return member.key == s.key })
+		})
+		if len(stage) > 0 {
+			stages = append(stages, stage)
 		}
-		if len(ready) == 0 { // The files have a cycle, which "up" refuses.
-			return append(stages, waiting)
-		}
-		stages, services = append(stages, ready), waiting
 	}
 	return stages
 }

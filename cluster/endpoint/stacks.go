@@ -248,6 +248,8 @@ type Takedown struct {
 type ReleasesKept struct {
 	// Kept reports whether the releases outlive the removal of the whole stack. If not, the client calls ForgetStack.
 	Kept bool
+	// After has the depends_on entries of the last release by the service's name, which give the order of the removal.
+	After map[string][]api.Dependency `json:",omitempty"`
 }
 
 // CompareImagesParams are the parameters of CompareImages.

@@ -17,7 +17,8 @@ import (
 
 // This file is about the services that "down" removes, and that a later deployment creates again.
 
-// TakeDown is like Remove, but a stack that has data keeps its releases, with their images and restore points.
+// TakeDown is like Remove, but a stack that has data keeps its releases, with their images and restore points. It
+// removes a service only after the services that depend on it have exited.
 func (d Deployer) TakeDown(ctx context.Context, stack string) error {
 	return d.remove(ctx, stack, true)
 }
@@ -29,12 +30,12 @@ func (d Deployer) AnnounceDown(ctx context.Context, stack string, services ...st
 	return err
 }
 
-func keepReleases(ctx context.Context, cluster *client.Client, stack string, services []string) (bool, error) {
+func keepReleases(ctx context.Context, cluster *client.Client, stack string, services []string) (endpoint.ReleasesKept, error) {
 	answer, err := cluster.KeepReleases(ctx, stack, endpoint.Takedown{Services: services})
 	if err != nil && !isUnsupported(err) {
-		return false, fmt.Errorf("keep the releases of stack %s: %w", stack, err)
+		return answer, fmt.Errorf("keep the releases of stack %s: %w", stack, err)
 	}
-	return answer.Kept, nil
+	return answer, nil
 }
 
 // isUnsupported reports whether a request has failed because the leader is older than api.Version06, or because the

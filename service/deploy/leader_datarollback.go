@@ -137,6 +137,32 @@ func (d *execution) stopForData(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var objects []Object
+	for _, s := range services {
+		objects = append(objects, Object{api.KindService, s.Spec.Name, s.ID})
+	}
+	var after map[string][]api.Dependency
+	if d.runningAfter != nil {
+		after = d.runningAfter()
+	}
+	err = d.stopInOrder(ctx, objects, after, func(stage []Object) error {
+		return d.markRestoring(ctx, slices.DeleteFunc(slices.Clone(services), func(s swarm.Service) bool {
+			return !slices.ContainsFunc(stage, func(o Object) bool { return o.ID == s.ID })
+		}))
+	})
+	if err != nil {
+		return err
+	}
+	for _, s := range services {
+		if err := d.awaitExit(ctx, s.ID, func(swarm.Task) bool { return true }); err != nil && !errdefs.IsNotFound(err) {
+			return fmt.Errorf("failed to stop service %s: %w", s.Spec.Name, err)
+		}
+	}
+	return nil
+}
+
+// markRestoring tells services to stop until their data is replaced.
+func (d *execution) markRestoring(ctx context.Context, services []swarm.Service) error {
 	tasks, err := d.docker.TaskList(ctx, swarm.TaskListOptions{Filters: StackFilter(d.stack.Name)})
 	if err != nil {
 		return err
@@ -153,11 +179,6 @@ func (d *execution) stopForData(ctx context.Context) error {
 			return spec
 		})
 		if err != nil && !errdefs.IsNotFound(err) {
-			return fmt.Errorf("failed to stop service %s: %w", s.Spec.Name, err)
-		}
-	}
-	for _, s := range services {
-		if err := d.awaitExit(ctx, s.ID, func(swarm.Task) bool { return true }); err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("failed to stop service %s: %w", s.Spec.Name, err)
 		}
 	}

@@ -38,6 +38,8 @@ type Job struct {
 	// AwaitImages, if set, waits until the stack's built images have their spare copies, so that the loss of a node right
 	// after the deployment does not take the only copy. It returns the services for which that takes too long.
 	AwaitImages func(context.Context) (copying []string)
+	// RunningAfter, if set, returns the depends_on entries of the stack's last release, by the service's name.
+	RunningAfter func() map[string][]api.Dependency
 }
 
 // Journal keeps what a deployment reports and decides.
@@ -71,6 +73,8 @@ type execution struct {
 	submitter     submitterWait
 	// confirmedRelease is Job.Confirmed.
 	confirmedRelease string
+	// runningAfter is Job.RunningAfter.
+	runningAfter func() map[string][]api.Dependency
 	// hadSucceeded is set if tasks have crashed after the deployment's success.
 	hadSucceeded bool
 
@@ -222,6 +226,7 @@ func (d Deployer) executionOf(job Job) (*execution, error) {
 		isLastAttempt:    job.IsLastAttempt,
 		submittedAt:      time.Now().Add(-job.Elapsed),
 		confirmedRelease: job.Confirmed,
+		runningAfter:     job.RunningAfter,
 		hadSucceeded:     job.Abort != nil && len(job.Abort.Services) > 0,
 		checkpoint:       &decide.Checkpoint{},
 	}

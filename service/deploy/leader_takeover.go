@@ -97,18 +97,25 @@ func (w *waiter) stopReplaced(ctx context.Context, op Operation) error {
 // awaitExit waits until the selected tasks of a service have exited. A node that is down cannot report an exit, but it
 // checks for other writers before it starts a task.
 func (d *execution) awaitExit(ctx context.Context, id string, isSelected func(swarm.Task) bool) error {
+	return d.awaitTasks(ctx, filters.NewArgs(filters.Arg("service", id)), func(t swarm.Task) bool {
+		return t.Labels[api.OneOffLabel] == "" && isSelected(t)
+	})
+}
+
+// awaitTasks waits until the selected tasks have exited, or their nodes are down.
+func (d *deployment) awaitTasks(ctx context.Context, filter filters.Args, isSelected func(swarm.Task) bool) error {
 	var down map[string]bool
 	downAt, answered := time.Now(), time.Now()
 	mayRun := func(t api.TaskWithReason) bool {
 		isPlaced := t.NodeID != "" && !down[t.NodeID] && t.Status.State != swarm.TaskStatePending
-		return isPlaced && !api.Terminal(t.Status.State) && t.Labels[api.OneOffLabel] == "" && isSelected(t.Task)
+		return isPlaced && !api.Terminal(t.Status.State) && isSelected(t.Task)
 	}
 	for {
 		if time.Since(downAt) >= nodesInterval {
 			down, _ = DownNodes(ctx, d.docker) // A role that cannot list the nodes waits for all tasks.
 			downAt = time.Now()
 		}
-		tasks, err := d.cluster.TasksWithReasons(ctx, filters.NewArgs(filters.Arg("service", id)))
+		tasks, err := d.cluster.TasksWithReasons(ctx, filter)
 		switch {
 		case unreachable(err) && time.Since(answered) < unreachableTimeout:
 		case err != nil || !slices.ContainsFunc(tasks, mayRun):

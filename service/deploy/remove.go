@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/notify"
 	"shoal/service/compose"
 )
@@ -44,14 +45,25 @@ func (d Deployer) remove(ctx context.Context, stack string, keepsReleases bool) 
 	if err != nil {
 		return err
 	}
+	var releases endpoint.ReleasesKept
 	if keepsReleases {
-		if keepsReleases, err = keepReleases(ctx, run.cluster, stack, nil); err != nil {
+		if releases, err = keepReleases(ctx, run.cluster, stack, nil); err != nil {
 			return err
 		}
 	}
-	err = run.removeAll(ctx, objects)
+	services := slices.DeleteFunc(slices.Clone(objects), func(o Object) bool { return o.Kind != api.KindService })
+	others := slices.DeleteFunc(slices.Clone(objects), func(o Object) bool { return o.Kind == api.KindService })
+	var failed error
+	err = run.stopInOrder(ctx, services, releases.After, func(stage []Object) error {
+		failed = run.removeAll(ctx, stage)
+		return failed // A service that remains keeps its dependencies.
+	})
+	if err != nil && failed == nil {
+		return fmt.Errorf(`%w: some services of stack %s still run: repeat the command, or start the others with "up"`, err, stack)
+	}
+	err = errors.Join(failed, run.removeAll(ctx, others))
 	hadRemains := false
-	if keepsReleases {
+	if releases.Kept {
 		_, _ = keepReleases(ctx, run.cluster, stack, nil) // If the request fails, the leader deletes the deployments later.
 	} else {
 		hadRemains = run.forget(ctx)

@@ -121,6 +121,7 @@ func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcom
 	job := deploy.Job{
 		Stack: d.Status.Stack, Request: request, Journal: e, Checkpoint: d.Checkpoint.Reveal(),
 		Elapsed: e.c.Now().Sub(d.Status.Time), IsLastAttempt: d.Runs >= maxRetries,
+		RunningAfter: func() map[string][]api.Dependency { return releases.Dependencies(e.c.View(), d.Status.Stack) },
 	}
 	if await := e.c.AwaitImages; await != nil {
 		job.AwaitImages = func(ctx context.Context) []string { return await(ctx, job.Stack) }

@@ -35,6 +35,9 @@ func KeepReleases(ctx context.Context, c *control.Control, stack string, what en
 		change = edit
 	}
 	err = change(c, stack, func(h history) error { return h.catchUp(ctx, c, scaled|followed|changed) })
+	if c.May(access.Read, access.Services, "", stack) == nil {
+		result.After = releases.Dependencies(c.View(), stack)
+	}
 	if errors.Is(err, releases.ErrTooLarge) {
 		return result, nil // The releases do not have what the stack runs.
 	}

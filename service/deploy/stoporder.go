@@ -1,0 +1,84 @@
+package deploy
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+)
+
+// A worker needs its queue and its database to finish a job after the stop signal. So services that stop together do so in
+// the reverse of their start order.
+
+// StartOrder splits services into stages. Each service comes in a later stage than its dependencies. Pass all services of
+// a stack, because a service may depend on another only through a third, such as a completed migration.
+func StartOrder[T any](services []T, dependsOn func(s, on T) bool) (stages [][]T) {
+	for len(services) > 0 {
+		var ready, waiting []T
+		for _, s := range services {
+			if slices.ContainsFunc(services, func(other T) bool { return dependsOn(s, other) }) {
+				waiting = append(waiting, s)
+			} else {
+				ready = append(ready, s)
+			}
+		}
+		if len(ready) == 0 { // The files have a cycle, which "up" refuses.
+			return append(stages, waiting)
+		}
+		stages, services = append(stages, ready), waiting
+	}
+	return stages
+}
+
+// stopInOrder calls stop for one stage of the services after another, and waits in between until their tasks have exited.
+// It does not wait for the last stage. after has the depends_on entries by the service's name.
+func (d *deployment) stopInOrder(ctx context.Context, services []Object, after map[string][]api.Dependency, stop func([]Object) error) error {
+	// A service that an interrupted "down" has removed keeps its stage, because its tasks may still be stopping.
+	names := slices.Collect(maps.Keys(after))
+	for _, s := range services {
+		if _, isKnown := after[s.Name]; !isKnown {
+			names = append(names, s.Name)
+		}
+	}
+	stages := StartOrder(names, func(name, on string) bool {
+		return slices.ContainsFunc(after[name], func(dependency api.Dependency) bool { return dependency.Service == on })
+	})
+	slices.Reverse(stages)
+	stopped := map[string]bool{}
+	for i, members := range stages {
+		stage := slices.DeleteFunc(slices.Clone(services), func(s Object) bool { return !slices.Contains(members, s.Name) })
+		if i > 0 && len(stage) > 0 {
+			if err := d.awaitDependents(ctx, stopped); err != nil {
+				return err
+			}
+		}
+		if err := stop(stage); err != nil {
+			return err
+		}
+		for _, s := range stage {
+			stopped[s.ID] = true
+		}
+	}
+	return nil
+}
+
+// exitMargin is how long a task may take to exit in addition to the stop_grace_period that it sets.
+const exitMargin = time.Minute
+
+// awaitDependents waits for the exit of the stack's removed tasks, and of the tasks of the services with the given IDs. It
+// does not wait for a node that is down, or for a task that its node fails to kill.
+func (d *deployment) awaitDependents(ctx context.Context, services map[string]bool) error {
+	began := time.Now()
+	return d.awaitTasks(ctx, StackFilter(d.stack.Name), func(t swarm.Task) bool {
+		limit := exitMargin
+		if c := t.Spec.ContainerSpec; c != nil && c.StopGracePeriod != nil {
+			limit += 2 * *c.StopGracePeriod // The pre_stop hooks get the same time as the container.
+		}
+		isStopping := t.DesiredState == swarm.TaskStateRemove || services[t.ServiceID] && t.Labels[api.OneOffLabel] == ""
+		return isStopping && time.Since(began) < limit
+	})
+}
