@@ -119,7 +119,7 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 	if what.Services != nil {
 		return removeServices(ctx, cli, in, what, volumes)
 	}
-	if err := removeProject(ctx, cli, in, claim.stack); err != nil {
+	if err := removeProject(ctx, cli, in, claim.stack, len(volumes.toRemove(in, what)) > 0); err != nil {
 		return err
 	}
 	switch {
@@ -137,7 +137,8 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 }
 
 // removeProject removes a stack, and waits until its tasks have stopped.
-func removeProject(ctx context.Context, cli *command.CLI, in command.Input, stack string) error {
+// removesVolumes says that the caller has found volumes to remove.
+func removeProject(ctx context.Context, cli *command.CLI, in command.Input, stack string, removesVolumes bool) error {
 	timeout := waitTimeout(in)
 	if timeout > 0 {
 		var cancel context.CancelFunc
@@ -157,7 +158,9 @@ func removeProject(ctx context.Context, cli *command.CLI, in command.Input, stac
 	err := deployer.TakeDown(ctx, stack)
 	switch {
 	case errors.Is(err, deploy.ErrNothingFound):
-		suggest.NothingInStack(ctx, cli, stack)
+		if !removesVolumes {
+			suggest.NothingInStack(ctx, cli, stack)
+		}
 		err = deployer.WaitRemoved(ctx, stack) // The tasks of an interrupted removal may still be stopping.
 	case err == nil:
 		err = deployer.WaitRemoved(ctx, stack)
