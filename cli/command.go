@@ -153,7 +153,7 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 		if l.Targets != nil {
 			stack.ExpandServiceNames(cc.Context, s.CLI, l.Targets(in))
 		}
-		err := l.Run(cc.Context, s.CLI, in)
+		err := s.ReportExaminedHost(l.Run(cc.Context, s.CLI, in))
 		if err == nil {
 			s.RefreshManagers(cc.Context)
 		} else {

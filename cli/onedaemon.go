@@ -42,9 +42,12 @@ func chooseDaemon(ctx context.Context, cli *command.CLI, name string, in command
 		})
 	case name == "doctor" && in.Bool("quiet"):
 		cli.StayAtHost() // The exit code cannot say that it is about another server.
+	case name == "doctor" && in.Changed("format"):
+		cli.AnnounceBypass()
+		cli.StayAtHost() // A program would take the rows for those of the login's server.
 	case name == "doctor":
 		cli.AnnounceBypass() // The findings speak of "this node".
-		cli.StayUnlessRetired()
+		cli.ExamineHost()
 	case slices.Contains([]string{"swarm unlock", "import", "login"}, name):
 		cli.StayAtHost()
 	case slices.Contains([]string{"node demote", "node promote", "node rm"}, name), name == "node update" && in.Changed("role"):

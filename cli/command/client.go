@@ -51,9 +51,11 @@ type CLI struct {
 	confirmed []string
 	// allowsStale is set by AllowStale.
 	allowsStale bool
-	// These fields are set by StayAtHost, PreferHost and ExpectNewManagers.
-	staysAtHost, prefersHost bool
-	expectsManagers          atomic.Bool
+	// These fields are set by StayAtHost, PreferHost, ExamineHost and ExpectNewManagers.
+	staysAtHost, prefersHost, examinesHost bool
+	expectsManagers                        atomic.Bool
+	// switchedTo is the URL of the last manager that the command has changed to, or nil.
+	switchedTo atomic.Pointer[string]
 	// usesOtherManager is true while requests go to another manager than the one at the login's address.
 	usesOtherManager atomic.Bool
 	// skipped has the URLs of the managers about which the user was warned.
@@ -74,7 +76,7 @@ type CLI struct {
 // New returns the shared state for one run of the command line.
 func New(ctx context.Context, b build.Info, in io.Reader, out, errs io.Writer) *CLI {
 	cli := &CLI{Build: b, In: in, Out: out, Err: errs, Global: globalFlags(), TableWidth: format.TerminalWidth(out), headers: map[string]string{}}
-	cli.ssh = &sshPool{hosts: map[string]*sshHost{}}
+	cli.ssh = &sshPool{hosts: map[string]*sshHost{}, failures: map[string]error{}}
 	cli.login = sync.OnceValues(func() (*login.Login, error) { return cli.currentLogin(ctx) })
 	return cli
 }
@@ -228,6 +230,9 @@ func (c *CLI) Explain(err error) string {
 	var usage ExitError
 	if errors.As(err, &usage) || !client.IsErrConnectionFailed(err) {
 		return err.Error()
+	}
+	if cause, ok := errors.AsType[sshError](err); ok {
+		return fmt.Sprintf("cannot reach the shoal daemon at %s: %v", c.Host(), cause)
 	}
 	if why := tlsRefusal(err); why != "" {
 		return fmt.Sprintf("the shoal daemon at %s refused the connection: %s", c.Host(), why)

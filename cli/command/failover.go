@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -101,21 +102,31 @@ func (f *failover) prefer(host string) {
 // called before any request.
 func (c *CLI) StayAtHost() { c.staysAtHost = true }
 
-// StayUnlessRetired is StayAtHost for as long as the login's server is a manager, also one that is locked or does not answer.
-func (c *CLI) StayUnlessRetired() {
-	l := c.Login()
-	// A server that has joined again counts as retired, because it has a new node ID, but it can be the first to try.
-	if l == nil || !l.Managers().IsRetired(l.Host) || l.Hosts()[0] == l.Host {
-		c.StayAtHost()
-		return
-	}
-	_, _ = fmt.Fprintf(c.Err, "Using %s, because %s is no longer a manager. For that server, use \"shoal --host %[2]s\".\n",
-		l.Hosts()[0], l.Host)
-}
-
 // PreferHost is for a command that describes the daemon at the login's address, and another manager only if that daemon does
 // not answer. It must be called before any request.
 func (c *CLI) PreferHost() { c.prefersHost = true }
+
+// ExamineHost is PreferHost for a command that checks the daemon at the login's address. If another manager has to answer, the
+// command prints that manager's results, but fails.
+func (c *CLI) ExamineHost() { c.prefersHost, c.examinesHost = true, true }
+
+// ReportExaminedHost returns the result of a command, given its own error. It has an effect only after ExamineHost.
+func (c *CLI) ReportExaminedHost(err error) error {
+	hasNoFindings := err != nil && !errors.As(err, new(ExitError))
+	if !c.examinesHost || hasNoFindings || c.Login() == nil {
+		return err
+	}
+	l := c.Login()
+	if other := c.switchedTo.Load(); other != nil && *other != l.Host {
+		return fmt.Errorf(`cannot reach the shoal daemon at %s, so %s was checked instead; if the first server is gone, `+
+			`run "shoal login --name %s %[2]s"`, l.Host, *other, l.Name)
+	}
+	// A server that has joined again counts as retired, because it has a new node ID, but it can be the first to try.
+	if first := l.Hosts()[0]; l.Managers().IsRetired(l.Host) && first != l.Host {
+		c.Warnf(`%s was checked, which is no longer a manager; to check a manager, run "shoal login --name %s %s" first`, l.Host, l.Name, first)
+	}
+	return err
+}
 
 // WarnOfFormerHost explains the failure of a command that had to use a server which other commands no longer use.
 func (c *CLI) WarnOfFormerHost() {
@@ -142,11 +153,15 @@ func (c *CLI) newFailover(wait time.Duration, dial func(context.Context, string)
 		f.current = l.Host
 		f.prefer(l.Host)
 	}
+	if c.examinesHost {
+		f.headStart = max(wait, connectTimeout) // A server that is only slow must not fail the check.
+	}
 	previous := f.current
 	c.usesOtherManager.Store(previous != l.Host)
 	f.onSwitch = func(host string) {
 		c.Warnf("the manager at %s is not available: using %s", previous, host)
 		previous = host
+		c.switchedTo.Store(&host)
 		c.usesOtherManager.Store(host != l.Host)
 		c.ExpectNewManagers()
 		_ = l.RememberHost(host) // The home directory of a CI job may be read-only.

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -59,6 +61,7 @@ func answeringHost(t *testing.T, l *login.Login, options ...func(*CLI)) (host, m
 		option(cli)
 	}
 	names, failure := cli.Cluster().ManagerAddresses(t.Context())
+	failure = cli.ReportExaminedHost(failure)
 	cli.Close()
 	said, err := os.ReadFile(errs.Name())
 	if err := errors.Join(err, errs.Close()); err != nil {
@@ -106,17 +109,30 @@ func TestLoginOverSSHMeetsAnotherCluster(t *testing.T) {
 	}
 }
 
-func TestCommandLeavesOnlyARetiredServer(t *testing.T) {
-	l := newSSHLogin(t, "lost", "healthy")
-	if host, _ := answeringHost(t, l, (*CLI).StayUnlessRetired); host != "" {
-		t.Errorf("a command for a manager that is down reached %q", host)
-	}
-	if err := l.StoreManagers(l.Managers().WithDestinations(login.Destination{URL: l.Host, NodeID: "lost"})); err != nil {
+func TestCheckStaysAtARetiredServer(t *testing.T) {
+	l := newSSHLogin(t, "retired", "healthy")
+	if err := l.StoreManagers(l.Managers().WithDestinations(login.Destination{URL: l.Host, NodeID: "retired"})); err != nil {
 		t.Fatal(err)
 	}
-	if host, said := answeringHost(t, l, (*CLI).StayUnlessRetired); host != "healthy" || !strings.Contains(said, "Using ssh://healthy") {
-		t.Errorf("after the server has retired, the command reached %q, and printed %q", host, said)
+	if host, said := answeringHost(t, l, (*CLI).ExamineHost); host != "retired" || !strings.Contains(said, "ssh://healthy") {
+		t.Errorf("the command reached %q, and printed %q", host, said)
 	}
+}
+
+func TestSSHFailuresExpireTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := New(t.Context(), build.Info{}, nil, nil, nil).ssh
+		pool.recordFailure("first", sshError("refused"))
+		time.Sleep(connectTimeout)
+		pool.recordFailure("second", sshError("timed out"))
+		if pool.recentFailure("first") == nil {
+			t.Error("the first host is tried again at once")
+		}
+		time.Sleep(2 * sshRetryDelay)
+		if err := pool.recentFailure("first"); err != nil {
+			t.Errorf("a command that waits does not try again: %v", err)
+		}
+	})
 }
 
 func TestCommandStaysAtAServerThatHasJoinedAgain(t *testing.T) {
@@ -126,7 +142,7 @@ func TestCommandStaysAtAServerThatHasJoinedAgain(t *testing.T) {
 	if err := l.StoreManagers(managers); err != nil {
 		t.Fatal(err)
 	}
-	if host, said := answeringHost(t, l, (*CLI).StayUnlessRetired); host != "healthy" || said != "" {
+	if host, said := answeringHost(t, l, (*CLI).ExamineHost); host != "healthy" || said != "" {
 		t.Errorf("the command reached %q, and printed %q", host, said)
 	}
 }

@@ -1,10 +1,12 @@
 package command
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/url"
+	"os"
 	"os/exec"
 	"sync"
 	"time"
@@ -59,25 +61,63 @@ func (c *CLI) startSSH(address string) (net.Conn, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
+	wait := sync.OnceValue(func() int {
+		_ = cmd.Wait() // The error only repeats the exit code.
+		return cmd.ProcessState.ExitCode()
+	})
 	kill := sync.OnceValue(func() error {
 		_ = in.Close() // CloseWrite may have closed it.
 		err := cmd.Process.Kill()
-		_ = cmd.Wait() // The error only reports that the process was killed.
+		wait()
+		if errors.Is(err, os.ErrProcessDone) {
+			return nil
+		}
 		return err
 	})
-	return &multiplex.Pipes{Reader: &sshOutput{out: out}, Writer: in, OnClose: kill}, nil
+	exitCode := func() int {
+		defer time.AfterFunc(sshExitTimeout, func() { _ = kill() }).Stop() // Close returns the error.
+		return wait()
+	}
+	return &multiplex.Pipes{Reader: &sshOutput{out: out, exitCode: exitCode}, Writer: in, OnClose: kill}, nil
+}
+
+// sshExitTimeout limits the wait for the exit code of an ssh process whose output has ended.
+const sshExitTimeout = 2 * time.Second
+
+// These are the exit codes of a shell that does not find a command, and of ssh for its own errors.
+const (
+	exitCommandNotFound = 127
+	exitSSHFailed       = 255
+)
+
+// sshError says why ssh has ended before the daemon's first response. ssh has printed the details.
+type sshError string
+
+func (e sshError) Error() string { return string(e) }
+
+func explainSSHExit(code int, readErr error) sshError {
+	switch {
+	case code == exitCommandNotFound:
+		return "shoal is not installed on that server, or is not in the SSH user's PATH"
+	case !errors.Is(readErr, io.EOF):
+		return sshError(readErr.Error())
+	case code == exitSSHFailed:
+		return "ssh could not connect or log in"
+	}
+	return "the daemon is not running, or the SSH user may not use its socket"
 }
 
 // sshOutput is the stdout of an ssh process, without the greeting of the remote shell.
 type sshOutput struct {
 	out       io.Reader
-	responses io.Reader // This is out after the greeting, or nil before the first read.
+	exitCode  func() int // exitCode waits for the process.
+	responses io.Reader  // This is out after the greeting, or nil before the first read.
 }
 
 func (o *sshOutput) Read(p []byte) (n int, err error) {
 	if o.responses == nil {
 		if o.responses, err = skipGreeting(o.out); err != nil {
-			return 0, err
+			return 0, explainSSHExit(o.exitCode(), err)
 		}
 	}
 	return o.responses.Read(p)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -16,6 +17,29 @@ import (
 type sshPool struct {
 	mu    sync.Mutex
 	hosts map[string]*sshHost
+	// failures has the errors of the hosts that could not be reached. They expire together, because an attempt on one host
+	// can take much longer than sshRetryDelay.
+	failures map[string]error
+	failedAt time.Time
+}
+
+// sshRetryDelay is the pause before unreachable hosts are tried again. Docker's client repeats a failed request at once,
+// and ssh would wait, ask for a password and print its error each time.
+const sshRetryDelay = time.Second
+
+func (p *sshPool) recentFailure(address string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Since(p.failedAt) > sshRetryDelay {
+		clear(p.failures)
+	}
+	return p.failures[address]
+}
+
+func (p *sshPool) recordFailure(address string, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.failures[address], p.failedAt = err, time.Now()
 }
 
 type sshHost struct {
@@ -66,6 +90,9 @@ func (c *CLI) dialSSH(ctx context.Context, address string) (net.Conn, error) {
 		}
 		h.disconnect() // ssh has exited, for example after Ctrl-C or a reboot of the host.
 	}
+	if err := c.ssh.recentFailure(address); err != nil {
+		return nil, err
+	}
 	conn, err := c.startSSH(address)
 	if err != nil {
 		return nil, err
@@ -78,6 +105,7 @@ func (c *CLI) dialSSH(ctx context.Context, address string) (net.Conn, error) {
 	case errors.Is(err, multiplex.ErrUnsupported):
 		return conn, nil
 	case err != nil:
+		c.ssh.recordFailure(address, err)
 		return nil, errors.Join(err, conn.Close())
 	}
 	return h.session.Dial(ctx)
