@@ -36,7 +36,7 @@ func Diagnose(
 		name += " on " + cmp.Or(node.Spec.Name, node.Description.Hostname, t.NodeID)
 	}
 	what, outcome := separateCause(t.Status, u, failure)
-	return append([]string{name + " " + what}, LastOutput(ctx, docker, t, most)...), outcome
+	return append([]string{name + " " + what}, logExcerpt(LastOutput(ctx, docker, t, searchedLines), most, t.ID)...), outcome
 }
 
 // separateCause says what has happened to a task, and removes the same information from the text of a failure.

@@ -87,7 +87,7 @@ func LastOutput(ctx context.Context, docker *dockerclient.Client, t swarm.Task, 
 		return []string{fmt.Sprintf("  cannot read the task's log: %v", err)}
 	}
 	for line := range strings.Lines(log.String()) {
-		lines = append(lines, "  | "+strings.TrimRight(line, "\r\n"))
+		lines = append(lines, outputPrefix+strings.TrimRight(line, "\r\n"))
 	}
 	return lines
 }
