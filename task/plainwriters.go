@@ -61,7 +61,7 @@ func (l *loop) checkedWriters(e *entry, r result) (waits bool) {
 	if waits {
 		e.retryAt = time.Now().Add(plainWriterInterval)
 		node := cmp.Or(l.state.Node, &api.Node{}).Description.Hostname
-		why = api.WaitsForContainer(cmp.Or(r.writer.Data.HostPath, "volume "+r.writer.Data.Name), r.writer.Container, node)
+		why = r.writer.Data.WaitsForContainer(r.writer.Container, node)
 	}
 	l.showWait(e, why)
 	return waits

@@ -49,7 +49,7 @@ func TestTaskWaitsForPlainWriter(t *testing.T) {
 				db.desired = c.desired
 				w.Set(stateWith(db))
 				pass(10 * time.Minute)
-				m.expect(t, "db", c.waitsAs, api.WaitsForContainer("volume data", "shop-db-1", ""))
+				m.expect(t, "db", c.waitsAs, api.TaskVolume{Name: "data"}.WaitsForContainer("shop-db-1", ""))
 
 				runs.Store(c.allowOverlap)
 				db.alone = !c.allowOverlap

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"strings"
@@ -29,6 +30,12 @@ type DataHostname struct {
 func WaitsForContainer(data, container, node string) string {
 	return fmt.Sprintf(`%swaits until container %s has stopped writing %s: run "docker stop %[2]s" on node %[4]s`,
 		OneWriterPrefix, container, data, node)
+}
+
+// WaitsForContainer is the function WaitsForContainer for this data, and also says how to allow both writers.
+func (v TaskVolume) WaitsForContainer(container, node string) string {
+	return fmt.Sprintf(`%s, or "shoal volume update --label-add %s=true %s" if several writers are safe`,
+		WaitsForContainer(cmp.Or(v.HostPath, "volume "+v.Name), container, node), VolumeOverlapLabel, v.Name)
 }
 
 // WrittenMount is a directory or file that a container may write.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -83,5 +84,26 @@ func TestOneWriter(t *testing.T) {
 	log, err := os.ReadFile(volumeFile(h, "shop_data", "log"))
 	if want := strings.Repeat("start\nexit\n", 5); err != nil || string(log) != want {
 		t.Errorf("the tasks logged %q, want %q; %v", log, want, err)
+	}
+}
+
+// TestSecondWriterCanBeAllowed runs the command that a task suggests while it waits for a standalone container.
+func TestSecondWriterCanBeAllowed(t *testing.T) {
+	t.Parallel()
+	h := swarmOf(t, 1, 0).Host(0)
+	file, hostPath := filepath.Join(t.TempDir(), "compose.yaml"), "/var/lib/uploads"
+	testbed.Must(t, h.EngineDocker("run", "-d", "--network", "none", "-v", "shop_data:/a", "-v", hostPath+":/b", testbed.WebV1))
+	const project = `services:
+  named: {image: "%s", volumes: ["data:/data"]}
+  bound: {image: "%[1]s", volumes: ["%s:/data"]}
+volumes: {data: {}}`
+	if err := os.WriteFile(file, fmt.Appendf(nil, project, testbed.WebV1, hostPath), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	testbed.Must(t, h.Shoal("stack", "deploy", "--compose", "--detach", "--resolve-image", "never", "-c", file, "shop"))
+	for _, service := range []string{"shop_named", "shop_bound"} {
+		line := says(t, h, service, "waits until container", "if several writers are safe")
+		testbed.Must(t, h.Shoal(strings.Fields(regexp.MustCompile(`volume update [^"\\]+`).FindString(line))...))
+		says(t, h, service, "Running")
 	}
 }
