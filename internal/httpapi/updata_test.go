@@ -47,6 +47,7 @@ func TestDownSaysHowEachVolumeIsDeleted(t *testing.T) {
 	}
 	u.run("shop", "down -p shop", 0, "shop_db: to delete it, add --volumes", "shoal volume rm shop_data-c2bbd0", "!shoal volume rm shop_db")
 	u.run("", "down -p shop", 0, "shoal volume rm shop_db", "!add --volumes")
+	u.run("shop", "down -p shop --volumes", 0, "shop_db", "!Nothing found")
 }
 
 func TestUpInAFolderWithData(t *testing.T) {
@@ -72,7 +73,21 @@ func TestDeploymentPrintsTheWarningsOfItsDryRun(t *testing.T) {
 	}
 	u.write("shop/compose.yaml", mountingProject("./x:/srv"))
 	const unmounted, replaced, local = "volume shop_named is no longer mounted", "service shop_web starts without", "./x has local content"
-	u.run("shop", up+" --dry-run", 0, "warning: "+unmounted, "warning: "+replaced, "warning: "+local)
-	u.run("shop", up, 0, "Warning: service shop_web: "+unmounted, "Warning: "+replaced, "Warning: "+local)
+	u.run("shop", up+" --dry-run", 0, "!"+unmounted, "warning: "+replaced, "warning: "+local)
+	u.run("shop", up, 0, "!"+unmounted, "Warning: "+replaced, "Warning: "+local)
 	u.run("shop", up+" --yes", 0, "!Warning: service")
+
+	// A volume without data causes no question, so the warning is not a repetition.
+	u.write("shop/compose.yaml", webWith("volumes: ['empty:/srv']")+"volumes: {empty: {labels: [shoal.home=false]}}")
+	u.run("shop", up, 0)
+	u.write("shop/compose.yaml", webWith("init: true"))
+	u.run("shop", up+" --dry-run", 0, "warning: volume shop_empty is no longer mounted")
+	u.run("shop", up, 0, "Warning: service shop_web: volume shop_empty is no longer mounted")
+}
+
+func TestMistypedImageHasOneWarning(t *testing.T) {
+	u := new(usedEngine).newUser(t, "services: {web: {image: 'web:1'}}")
+	u.run("shop", "up --wait-timeout 60", 0, "VOLUME paths")
+	u.write("shop/compose.yaml", "services: {web: {image: 'web:typo'}}")
+	u.run("shop", "up --wait-timeout 60", 0, "image web:typo", "!VOLUME paths")
 }

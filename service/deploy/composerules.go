@@ -139,6 +139,10 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 		if sameImage(spec, last) && (len(kept) > 0 || op.ID == "" && image == imageOf(&last)) {
 			return nil
 		}
+		// Such an update fails, and has its own warning. A new service starts as soon as someone provides the image.
+		if op.ID != "" && p.isMissing(image, op.auth.Reveal()) {
+			return nil
+		}
 		return []string{"the cluster could not read the VOLUME paths of image " + image + ": data at a path that the Compose file " +
 			"does not list in volumes is lost when a task is replaced"}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
@@ -130,6 +131,12 @@ func (p *planner) lookUp(ctx context.Context, spec *swarm.ServiceSpec, current, 
 	}
 	found.warnings = slices.Clone(found.warnings)
 	return found
+}
+
+// isMissing reports whether the registry has told lookUp that an image does not exist, and no node has the image.
+func (p *planner) isMissing(image, auth string) bool {
+	found := p.resolved[imageLookup{image, sha256.Sum256([]byte(auth))}]
+	return errdefs.IsNotFound(found.failure) && !found.onNodes
 }
 
 // pinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name. It asks the

@@ -171,7 +171,7 @@ func (fr FailoverRules) Begin(g Group, nodeID, id string, answers api.VolumeAnsw
 		from = op.From // the data never arrived on the current home node
 	}
 	until, what := now, "the failover from "+fr.nodes.Name(from)
-	if from == "" {
+	if fr.nodes.get(from) == nil {
 		what = "the failover"
 	} else if since, down := fr.nodes.downSince(from); down && !since.IsZero() {
 		until, what = since, fr.nodes.Name(from)+" was lost"

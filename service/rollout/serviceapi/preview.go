@@ -61,7 +61,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		}
 		out[i].ResolvesSecrets = made.next != nil && api.UsesSecretVariables(&made.next.Spec)
 		if made.old != nil && made.next != nil {
-			lost := volumeapi.LostProtection(made.old.ID, &made.old.Spec, &made.next.Spec)
+			lost := volumeapi.LostProtectionBesides(replaced[i], made.old.ID, &made.old.Spec, &made.next.Spec)
 			warnings = append(warnings, api.NewNotes(api.ReasonVolumeWarning, lost...)...)
 		}
 		out[i].SetWarnings(warnings)

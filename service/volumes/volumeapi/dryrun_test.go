@@ -1,6 +1,7 @@
 package volumeapi_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -51,5 +52,25 @@ func TestDryRunsChangeNothing(t *testing.T) {
 	hasError(t, err, "has no dry run")
 	if v := w.volume("data"); v.Version != before || v.Operation != nil || v.Home != "node1" {
 		t.Errorf("a dry run has changed the volume: %+v", v)
+	}
+}
+
+func TestRemovedNodeKeepsNoData(t *testing.T) {
+	w := afterMove(t, "node1")
+	w.editVolume("data", func(v *api.Volume) {
+		v.Home, v.Created = "removed", true
+		v.Copies = []api.VolumeCopy{{NodeID: "node2", At: time.Date(2026, 3, 2, 0, 0, 0, 0, time.UTC)}}
+	})
+	w.answers["node2"].Volumes["data"] = api.VolumeFacts{Replica: &api.ReplicaFacts{Complete: true}}
+	check := func(started api.Started, err error) {
+		t.Helper()
+		if err != nil || started.Replacements[0].OldNode != "" {
+			t.Fatalf("%+v, %v", started, err)
+		}
+	}
+	check(volumeapi.Restore(t.Context(), w.Control, "data", api.BackupRequest{Node: "n2", Force: true, DryRun: true}))
+	check(volumeapi.FailOver(t.Context(), w.Control, api.VolumeMove{Names: []string{"data"}}))
+	if notice := w.volume("data").Operation.Notice; strings.Contains(notice, "removed") {
+		t.Errorf("the notice has the node's ID: %s", notice)
 	}
 }

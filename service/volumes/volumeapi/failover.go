@@ -48,7 +48,7 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 			replacement.With += " of " + g.CopiedAt(to).UTC().Format(timeWithZone)
 		}
 		if u.Home != "" && u.Lost == "" {
-			replacement.OldNode = survey.Nodes.Name(u.Home)
+			replacement.OldNode = unlessRemoved(survey, u, survey.Nodes.Name(u.Home))
 		}
 		started.Replacements = append(started.Replacements, replacement)
 	}
@@ -120,4 +120,13 @@ func hasReplicas(v *store.View, answers api.VolumeAnswers, g volumes.Group, node
 		}
 	}
 	return nil
+}
+
+// unlessRemoved returns the name of the node with a volume's old data, or "" if that is a home node that was removed from
+// the cluster. Such a node sets no data aside.
+func unlessRemoved(survey *volumes.Survey, u *volumes.Use, node string) string {
+	if _, exists := survey.View().Nodes.Get(u.Home); !exists && node == survey.Nodes.Name(u.Home) {
+		return ""
+	}
+	return node
 }

@@ -3,6 +3,7 @@ package volumeapi
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -12,7 +13,13 @@ import (
 // LostProtection returns a warning for each data protection setting, such as volume replication, that a
 // service has in its old spec but not in its new spec. A rollback can remove such settings without the user
 // intending it.
-func LostProtection(serviceID string, old, next *swarm.ServiceSpec) (out []string) {
+func LostProtection(serviceID string, old, next *swarm.ServiceSpec) []string {
+	return LostProtectionBesides(nil, serviceID, old, next)
+}
+
+// LostProtectionBesides is LostProtection without the warnings that would repeat a question of ReplacedData.
+func LostProtectionBesides(asked []api.Question, serviceID string, old, next *swarm.ServiceSpec) (out []string) {
+	losesHA := false
 	mounts, hasData := api.VolumeMounts(serviceID, next, 1), false
 	for _, was := range api.VolumeMounts(serviceID, old, 1) {
 		if was.ReadOnly {
@@ -21,16 +28,23 @@ func LostProtection(serviceID string, old, next *swarm.ServiceSpec) (out []strin
 		hasData = true
 		i := slices.IndexFunc(mounts, func(m api.VolumeMount) bool { return m.Source == was.Source })
 		if i < 0 {
-			out = append(out, fmt.Sprintf("volume %s is no longer mounted: its data is kept, but the service runs without it", was.Name))
+			isAboutVolume := func(q api.Question) bool {
+				return q.Kind == api.QuestionReplaceData && strings.HasSuffix(q.Subject, ":"+was.Name)
+			}
+			if !slices.ContainsFunc(asked, isAboutVolume) {
+				out = append(out, fmt.Sprintf("volume %s is no longer mounted: its data is kept, but the service runs without it", was.Name))
+			}
 			continue
 		}
 		before, _ := api.ReadVolumeSettings(was.Labels)
 		after, _ := api.ReadVolumeSettings(mounts[i].Labels)
+		losesHA = losesHA || before.HA && !after.HA
 		for _, loss := range lostSettings(before, after) {
 			out = append(out, "volume "+was.Source+" "+loss)
 		}
 	}
-	if hasData && api.NeedsLease(old) && !api.NeedsLease(next) {
+	isReported := losesHA && !api.HasExclusiveLabel(old)
+	if hasData && !isReported && api.NeedsLease(old) && !api.NeedsLease(next) {
 		out = append(out, fmt.Sprintf("the service loses the label %s: a node that is cut off no longer stops its task before a failover",
 			api.ExclusiveCause(old)))
 	}
@@ -44,7 +58,6 @@ func lostSettings(before, after api.VolumeSettings) (out []string) {
 		}
 	}
 	note(before.HA && !after.HA, "is no longer highly available: it loses %s=true", api.HALabel)
-	replicated := before.Copies > 1 && after.Copies > 1
 	note(
 		after.Copies < before.Copies,
 		"loses volume replicas: %s goes from %d to %d, and the extra replicas are removed",
@@ -52,6 +65,10 @@ func lostSettings(before, after api.VolumeSettings) (out []string) {
 		before.Copies,
 		after.Copies,
 	)
+	if len(out) > 1 { // High availability implies volume replicas, so one edit causes both losses.
+		out = []string{strings.Join(out, ". It also ")}
+	}
+	replicated := before.Copies > 1 && after.Copies > 1
 	note(
 		replicated && !before.HA && after.CopyEvery > before.CopyEvery,
 		"is replicated less often: %s goes from %s to %s",

@@ -164,8 +164,9 @@ func (r *restorePlanner) checkDestination(ctx context.Context, u *volumes.Use) (
 	if err := checkReplaceable(u.Name, node, f, "restore to another name with --to and copy the files"); err != nil {
 		return "", err
 	}
-	r.oldNodes[u.Name] = nodeWithOldData(r.survey, u, r.nodeID, f)
-	return r.oldNodes[u.Name], nil
+	oldNode := nodeWithOldData(r.survey, u, r.nodeID, f)
+	r.oldNodes[u.Name] = unlessRemoved(r.survey, u, oldNode)
+	return oldNode, nil
 }
 
 // needsForce returns the refusal to replace the data that the named volume has on a node.

@@ -207,7 +207,7 @@ func mayUndelete(ctx context.Context, c *control.Control, entry api.TrashEntry, 
 	case survey.Mounted(entry.Name):
 		return "", refuse("a service mounts volume %s: remove that mount first", entry.Name)
 	case force || oldNode == "":
-		return oldNode, nil
+		return unlessRemoved(survey, u, oldNode), nil
 	case split != "" && !found[to].HasData:
 		return "", refuse("volume %s has data on node %s: undelete to another name with --to, or add --force; "+
 			"the data is then kept under another name, and %s", to, oldNode, split)

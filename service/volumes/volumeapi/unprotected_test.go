@@ -258,3 +258,16 @@ func TestLostProtection(t *testing.T) {
 		wantLine(t, "warnings", previews[0].Warnings, want)
 	}
 }
+
+func TestLossOfHighAvailabilityIsOneWarning(t *testing.T) {
+	w := newWorld(t)
+	s := w.Create(controltest.Spec("db", mounts("data", "shoal.ha=true")))
+	w.follow()
+	previews, err := serviceapi.Preview(t.Context(), w.Control, []api.PreviewRequest{{ID: s.ID, Spec: controltest.Spec("db", mounts("data"))}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{"volume data", "loses shoal.ha=true", "replicas are removed"} {
+		wantLine(t, "warnings", previews[0].Warnings, text)
+	}
+}
