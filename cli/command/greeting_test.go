@@ -9,7 +9,7 @@ import (
 
 func TestSSHSkipsGreeting(t *testing.T) {
 	read := func(text string) ([]byte, error) {
-		return io.ReadAll(&sshOutput{out: iotest.OneByteReader(strings.NewReader(text))})
+		return io.ReadAll(&sshOutput{out: iotest.OneByteReader(strings.NewReader(text)), exitCode: func() int { return 1 }})
 	}
 	const responses = "HTTP/1.1 200 OK\r\n\r\nbodyHTTP/1.1 101 UPGRADED\r\n\r\n"
 	for _, greeting := range []string{"", "Welcome\n", "\x1b[0m", "site: HTTP/1.1 200 OK\n", strings.Repeat("x", 4090)} {

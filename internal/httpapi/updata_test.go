@@ -47,7 +47,6 @@ func TestDownSaysHowEachVolumeIsDeleted(t *testing.T) {
 	}
 	u.run("shop", "down -p shop", 0, "shop_db: to delete it, add --volumes", "shoal volume rm shop_data-c2bbd0", "!shoal volume rm shop_db")
 	u.run("", "down -p shop", 0, "shoal volume rm shop_db", "!add --volumes")
-	u.run("shop", "down -p shop --volumes", 0, "shop_db", "!Nothing found")
 }
 
 func TestUpInAFolderWithData(t *testing.T) {

@@ -62,13 +62,14 @@ func TestRemovedNodeKeepsNoData(t *testing.T) {
 		v.Copies = []api.VolumeCopy{{NodeID: "node2", At: time.Date(2026, 3, 2, 0, 0, 0, 0, time.UTC)}}
 	})
 	w.answers["node2"].Volumes["data"] = api.VolumeFacts{Replica: &api.ReplicaFacts{Complete: true}}
+	delete(w.answers["node1"].Volumes, "data")
 	check := func(started api.Started, err error) {
 		t.Helper()
 		if err != nil || started.Replacements[0].OldNode != "" {
 			t.Fatalf("%+v, %v", started, err)
 		}
 	}
-	check(volumeapi.Restore(t.Context(), w.Control, "data", api.BackupRequest{Node: "n2", Force: true, DryRun: true}))
+	check(volumeapi.Restore(t.Context(), w.Control, "data", api.BackupRequest{Node: "n1", Force: true, DryRun: true}))
 	check(volumeapi.FailOver(t.Context(), w.Control, api.VolumeMove{Names: []string{"data"}}))
 	if notice := w.volume("data").Operation.Notice; strings.Contains(notice, "removed") {
 		t.Errorf("the notice has the node's ID: %s", notice)
