@@ -44,10 +44,10 @@ func (d *deployment) stopInOrder(ctx context.Context, services []Object, after m
 			names = append(names, s.Name)
 		}
 	}
-	stages := StartOrder(names, func(name, on string) bool {
-		return slices.ContainsFunc(after[name], func(dependency api.Dependency) bool { return dependency.Service == on })
+	// Each service stops as early as it can, so that a frontend without depends_on does not outlive its backend.
+	stages := StartOrder(names, func(name, dependent string) bool {
+		return slices.ContainsFunc(after[dependent], func(dependency api.Dependency) bool { return dependency.Service == name })
 	})
-	slices.Reverse(stages)
 	stopped := map[string]bool{}
 	for i, members := range stages {
 		stage := slices.DeleteFunc(slices.Clone(services), func(s Object) bool { return !slices.Contains(members, s.Name) })
@@ -69,16 +69,40 @@ func (d *deployment) stopInOrder(ctx context.Context, services []Object, after m
 // exitMargin is how long a task may take to exit in addition to the stop_grace_period that it sets.
 const exitMargin = time.Minute
 
+// removalMargin is the time that a removal needs in addition to the stop_grace_period of its tasks.
+const removalMargin = 10 * time.Second
+
 // awaitDependents waits for the exit of the stack's removed tasks, and of the tasks of the services with the given IDs. It
-// does not wait for a node that is down, or for a task that its node fails to kill.
+// does not wait for a node that is down, or for a task that its node fails to kill. If ctx has a deadline, it returns early
+// enough that the other tasks can exit in time.
 func (d *deployment) awaitDependents(ctx context.Context, services map[string]bool) error {
+	isStopping := func(t swarm.Task) bool {
+		return t.DesiredState == swarm.TaskStateRemove || services[t.ServiceID] && t.Labels[api.OneOffLabel] == ""
+	}
+	deadline, hasDeadline := ctx.Deadline()
+	var reserve time.Duration
+	if hasDeadline {
+		tasks, err := d.docker.TaskList(ctx, swarm.TaskListOptions{Filters: StackFilter(d.stack.Name)})
+		if err != nil {
+			return err
+		}
+		for _, t := range tasks {
+			if !isStopping(t) && !api.Terminal(t.Status.State) {
+				reserve = max(reserve, stopGracePeriod(t))
+			}
+		}
+	}
 	began := time.Now()
 	return d.awaitTasks(ctx, StackFilter(d.stack.Name), func(t swarm.Task) bool {
-		limit := exitMargin
-		if c := t.Spec.ContainerSpec; c != nil && c.StopGracePeriod != nil {
-			limit += 2 * *c.StopGracePeriod // The pre_stop hooks get the same time as the container.
-		}
-		isStopping := t.DesiredState == swarm.TaskStateRemove || services[t.ServiceID] && t.Labels[api.OneOffLabel] == ""
-		return isStopping && time.Since(began) < limit
+		limit := exitMargin + 2*stopGracePeriod(t) // The pre_stop hooks get the same time as the container.
+		hasTime := !hasDeadline || time.Until(deadline) > reserve+removalMargin
+		return isStopping(t) && hasTime && time.Since(began) < limit
 	})
+}
+
+func stopGracePeriod(t swarm.Task) time.Duration {
+	if c := t.Spec.ContainerSpec; c != nil && c.StopGracePeriod != nil {
+		return *c.StopGracePeriod
+	}
+	return api.DefaultStopGrace
 }
