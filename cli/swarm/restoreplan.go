@@ -87,6 +87,9 @@ func describeRestoredVolume(v api.RestoredVolume) string {
 	if v.HostPath != "" {
 		text += " at " + v.HostPath
 	}
+	if !v.At.IsZero() {
+		text += ", with the writes until " + v.At.UTC().Format(time.DateTime) + " UTC"
+	}
 	switch {
 	case v.Replaces:
 		text += ": replaces the present data, which is set aside"

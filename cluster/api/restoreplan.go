@@ -23,6 +23,8 @@ type RestoredVolume struct {
 	HostPath string `json:",omitempty"`
 	// Bytes is the size of the data in the backup.
 	Bytes uint64
+	// At is the moment of the data, which is earlier than the end of the backup. Later writes are not in the backup.
+	At time.Time `json:",omitzero"`
 	// Replaces is set if there is present data, which is set aside.
 	Replaces bool `json:",omitempty"`
 }

@@ -151,6 +151,9 @@ func restoreStack(ctx context.Context, o *operation) error {
 		return err
 	}
 	o.print("Restoring backup " + status.Backup + " of " + status.SavedAt.UTC().Format(time.DateTime) + " UTC.")
+	for _, v := range status.Volumes {
+		o.print("Volume " + v.Name + " gets the writes until " + v.At.UTC().Format(time.DateTime) + " UTC.")
+	}
 	for began := time.Now(); status.Phase != api.RestoreEnded; {
 		if time.Since(began) > restoreWait || !notify.Sleep(ctx, time.Second/4) {
 			return o.report("The restore continues in the background. The stack's page shows the result.", nil)

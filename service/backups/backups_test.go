@@ -185,3 +185,13 @@ func TestCopyWritesNothingOfTheOriginal(t *testing.T) {
 		t.Errorf("the copy has %q and the data %+v, want %q", got, p.data, want)
 	}
 }
+
+func TestRestorePlanHasTheMomentOfTheData(t *testing.T) {
+	var b Backup
+	b.Header.Saved = time.Now()
+	paused := b.At().Add(-time.Hour)
+	b.Data = []Data{{Name: "shop_data", At: paused}}
+	if got := clusterPlan(b).Volumes[0].At; !got.Equal(paused) {
+		t.Errorf("the data is of %s, want %s", got, paused)
+	}
+}

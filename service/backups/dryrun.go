@@ -68,7 +68,7 @@ func dryRun(
 func clusterPlan(b Backup) api.RestorePlan {
 	plan := api.RestorePlan{Stacks: b.Stacks, Notes: []string{"volumes on nodes that still run keep their newer data"}}
 	for _, d := range b.Data {
-		plan.Volumes = append(plan.Volumes, api.RestoredVolume{Name: d.Name, HostPath: d.HostPath, Bytes: uint64(d.Size.Bytes)})
+		plan.Volumes = append(plan.Volumes, api.RestoredVolume{Name: d.Name, HostPath: d.HostPath, Bytes: uint64(d.Size.Bytes), At: d.At})
 	}
 	plan.Notes = append(plan.Notes, b.missingNotes()...)
 	return plan
@@ -87,7 +87,9 @@ func (p *stackPlan) summary(v *store.View) api.RestorePlan {
 	for _, d := range p.data {
 		vol, exists := v.Volumes.One(store.ByName, d.name)
 		hasData := exists && vol.Created && vol.Lost == ""
-		plan.Volumes = append(plan.Volumes, api.RestoredVolume{Name: d.name, HostPath: d.hostPath, Bytes: uint64(d.saved.Size.Bytes), Replaces: hasData})
+		plan.Volumes = append(plan.Volumes, api.RestoredVolume{
+			Name: d.name, HostPath: d.hostPath, Bytes: uint64(d.saved.Size.Bytes), At: d.saved.At, Replaces: hasData,
+		})
 		plan.NeedsForce = plan.NeedsForce || hasData
 	}
 	for _, s := range p.services {

@@ -282,7 +282,7 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		case slices.Contains(aside, u.Name):
 			h := api.FormerHome{NodeID: op.To, Until: op.Since, Aside: api.AsideName(u.Name, op.Since)}
 			v.AddFormer(h)
-			text += "; the data that was there before is in volume " + h.Aside
+			text += fmt.Sprintf(`; the data that was there before is in volume %s ("shoal volume undelete --force %[1]s" brings it back)`, h.Aside)
 		}
 		if restored := u.Operation.Hostnames; len(restored) > 0 {
 			v.Hostnames = restored

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -67,10 +68,15 @@ func TestFullBackup(t *testing.T) {
 	contains(t, backup(lost, "restore", "--stack", "shop").Stderr, "add --force")
 	testbed.Must(t, lost.Shoal("http", "maintenance", "on", "shop"))
 	testbed.Must(t, lost.Shoal("service", "update", "--env-add", "PASSWORD=new", "shop_web"))
-	contains(t, testbed.Must(t, backup(lost, "restore", "--stack", "shop", "--force")), "shop_data is on h1: the backup of ")
+	replaced := backup(lost, "restore", "--stack", "shop", "--force")
+	contains(t, testbed.Must(t, replaced), "shop_data is on h1: the backup of ")
+	contains(t, replaced.Stderr, "with the writes until 2")
 	contains(t, testbed.Must(t, lost.Shoal("stack", "rollback", "--dry-run", "shop")), "does not undo the restore of backup")
 	contains(t, testbed.Must(t, lost.Shoal("exec", "shop_web", "cat", "/data/f")), "one")
 	contains(t, testbed.Must(t, lost.Shoal("http", "ls")), "in maintenance mode")
+	undelete := regexp.MustCompile(`volume undelete --force shop_data[^"]+`).FindString(replaced.Stdout)
+	testbed.Must(t, lost.Shoal(strings.Fields(undelete)...))
+	shown(t, func() testbed.Result { return lost.Shoal("exec", "shop_web", "cat", "/data/f") }, "two")
 	// A restore replaces the empty cluster that "node add" leaves, but a refused restore does not.
 	testbed.Must(t, fresh.Shoal("swarm", "init"))
 	contains(t, backup(fresh, "restore").Stderr, "the cluster in this backup is running", "--force")
