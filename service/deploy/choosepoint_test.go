@@ -24,3 +24,20 @@ func TestPointOfACommandNamesItsRelease(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestDefaultTargetAfterARollbackIsExplained(t *testing.T) {
+	history := []api.Release{{Number: 13, RollbackTo: 5}, {Number: 12}}
+	target := api.Rollback{To: api.Release{Number: 3}, DataRelease: 6}
+	for release, advice := range map[uint64]string{12: "add --to 12", 5: "may be in a backup"} {
+		text := explainTarget(history, target, []api.PointStatus{{Release: release}})
+		for _, want := range []string{"from release 12 to 5", "release 3, which last ran as release 6", advice} {
+			if !strings.Contains(text, want) {
+				t.Errorf("%q does not contain %q", text, want)
+			}
+		}
+	}
+	history[0].ID = "d" + api.RevertSuffix
+	if text := explainTarget(history, target, nil); text != "" {
+		t.Errorf("after a revert: %s", text)
+	}
+}

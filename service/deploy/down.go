@@ -117,22 +117,6 @@ func (p *planner) imageAfterDown(ctx context.Context, service *compose.Service, 
 		`to upgrade, add "--pull always" to your up command`, last.Name, imageOf(&written)))
 }
 
-// returnsToData reports whether the plan creates a service again that has written data before "down".
-func (p *Plan) returnsToData() bool {
-	for _, spec := range p.returning {
-		if api.WritesMounts(&spec) || len(api.ProjectFileMounts(&spec)) > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// upgradesAfterDown reports whether an operation gives a returning service another image.
-func (p *Plan) upgradesAfterDown(op Operation) bool {
-	last, returns := p.returning[op.Name]
-	return returns && imageOf(&last) != imageOf(&op.service.Spec)
-}
-
 // sinceDown returns the releases after the last "down", given the history with the newest release first. A failed or
 // canceled deployment must not start a release that the user has taken down.
 func sinceDown(history []api.Release) []api.Release {

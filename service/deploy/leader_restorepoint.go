@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,22 +16,82 @@ import (
 	"shoal/cluster/lib/format"
 	"shoal/service/compose"
 	"shoal/service/deploy/decide"
+	"shoal/service/rules/writers"
 )
 
-// mayChangeData reports whether a plan runs a migration or changes an image. Any job may be a migration, and so may the
-// start of a new version.
-func (p *Plan) mayChangeData() bool {
-	if p.release != 0 || len(p.existing)+len(p.returning) == 0 {
-		return false
+// mayChangeData reports whether a plan runs a migration or brings another image to the data. Any job may be a migration, and
+// so may the start of another version. former has the specs that the stack has, or had before "down".
+func (p *Plan) mayChangeData(former []swarm.ServiceSpec) bool {
+	isRollback := p.release != 0
+	if !isRollback && len(decide.Migrations(steps(p.operations))) > 0 {
+		return true
 	}
-	return len(decide.Migrations(steps(p.operations))) > 0 || slices.ContainsFunc(p.operations, func(op Operation) bool {
-		if op.service == nil || op.Verb == VerbKeep || op.Verb == VerbResend || api.IsOnlyForRun(op.service.Spec.Labels) {
+	return slices.ContainsFunc(p.operations, func(op Operation) bool {
+		if op.service == nil || op.Verb == VerbKeep || op.Verb == VerbResend || isDormant(op.service.Spec) {
 			return false
 		}
 		spec := &op.service.Spec
-		isNewCode := op.ID == "" && spec.Labels[api.CanaryOfLabel] != "" || op.ID != "" && imageOf(spec) != imageOf(&op.had.Spec)
-		return isNewCode || p.upgradesAfterDown(op) || api.Job(spec.Mode) && spec.Labels[api.ScheduleLabel] == ""
+		if api.Job(spec.Mode) && spec.Labels[api.ScheduleLabel] == "" {
+			return !isRollback // A rollback does not run a completed job again.
+		}
+		if op.ID == "" && (isCanary(op.service) || p.inheritsData(spec, former)) {
+			return true
+		}
+		return p.isOtherVersion(spec, former) || isNewWriter(spec, former)
 	})
+}
+
+// isDormant reports whether a service only exists for one-off commands, or has left its data to a replacement.
+func isDormant(spec swarm.ServiceSpec) bool { return api.IsOnlyForRun(spec.Labels) || isReplaced(spec) }
+
+// isOtherVersion reports whether a service changes its image, which may migrate a database over the network. A new image
+// under a new name counts if another service has left the files, because that may be a rename.
+func (p *Plan) isOtherVersion(spec *swarm.ServiceSpec, former []swarm.ServiceSpec) bool {
+	isKnownImage, mayBeRenamed := false, false
+	for _, old := range former {
+		isSameImage := imageOf(&old) == imageOf(spec)
+		if old.Name == spec.Name && !isSameImage {
+			return true
+		}
+		if !isDormant(old) {
+			isKnownImage = isKnownImage || isSameImage
+			mayBeRenamed = mayBeRenamed || !p.stack.Defines(old.Name)
+		}
+	}
+	return mayBeRenamed && !isKnownImage
+}
+
+// inheritsData reports whether a service shares data with another image whose service has left the files. A service that
+// returns after "down" has written its data before, but such a service may have migrated the data since.
+func (p *Plan) inheritsData(spec *swarm.ServiceSpec, former []swarm.ServiceSpec) bool {
+	return slices.ContainsFunc(former, func(old swarm.ServiceSpec) bool {
+		return !p.stack.Defines(old.Name) && !isDormant(old) && imageOf(&old) != imageOf(spec) && len(writtenByBoth(spec, &old)) > 0
+	})
+}
+
+// isNewWriter reports whether a service mounts data that only other images write so far.
+func isNewWriter(spec *swarm.ServiceSpec, former []swarm.ServiceSpec) bool {
+	var existing, known []string
+	for _, old := range former {
+		shared := writtenByBoth(spec, &old)
+		existing = append(existing, shared...)
+		if imageOf(&old) == imageOf(spec) && !isDormant(old) {
+			known = append(known, shared...)
+		}
+	}
+	return slices.ContainsFunc(existing, func(data string) bool { return !slices.Contains(known, data) })
+}
+
+// writtenByBoth is like writers.SharedData, but includes the volumes that allow several writers.
+func writtenByBoth(a, b *swarm.ServiceSpec) []string {
+	names := writers.SharedData(a, b)
+	others := api.VolumeMounts(b.Name, b, 1)
+	for _, m := range api.VolumeMounts(a.Name, a, 1) {
+		if !m.ReadOnly && slices.ContainsFunc(others, func(o api.VolumeMount) bool { return o.Name == m.Name && !o.ReadOnly }) {
+			names = append(names, writers.Describe(m))
+		}
+	}
+	return names
 }
 
 func imageOf(spec *swarm.ServiceSpec) string { return spec.TaskTemplate.ContainerSpec.Image }
@@ -48,33 +109,48 @@ func pointPolicy(specs []swarm.ServiceSpec, isCompose bool) api.PointPolicy {
 	return api.PointsNever
 }
 
-// policyFor returns the policy of a deployment, and whether the stack's services write any data so far.
-func (d *execution) policyFor(ctx context.Context, plan *Plan) (_ api.PointPolicy, hasData bool, _ error) {
-	running, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
+// policyFor returns the policy of a deployment. A rollback follows the present labels, which were chosen for the present data.
+func (d *execution) policyFor(plan *Plan) api.PointPolicy {
+	specs := slices.Clone(plan.present)
+	if plan.release == 0 || len(specs) == 0 {
+		specs = slices.DeleteFunc(specs, func(s swarm.ServiceSpec) bool {
+			return slices.ContainsFunc(plan.operations, func(op Operation) bool { return op.Kind == api.KindService && op.Name == s.Name })
+		})
+		for _, op := range plan.operations {
+			if op.service != nil {
+				specs = append(specs, op.service.Spec)
+			}
+		}
+	}
 	isCompose := d.stack.Semantics == compose.ComposeSemantics
-	var specs []swarm.ServiceSpec
-	for _, s := range running {
-		hasData = hasData || api.WritesMounts(&s.Spec) || len(api.ProjectFileMounts(&s.Spec)) > 0
-		isCompose = isCompose || d.changesOnlyImages() && api.HasComposeRules(s.Spec.Labels)
-		if !slices.ContainsFunc(plan.operations, func(op Operation) bool { return op.Kind == api.KindService && op.Name == s.Spec.Name }) {
-			specs = append(specs, s.Spec)
-		}
+	if d.changesOnlyImages() || plan.release != 0 { // These deployments have no files.
+		isCompose = slices.ContainsFunc(specs, func(s swarm.ServiceSpec) bool { return api.HasComposeRules(s.Labels) })
 	}
-	for _, op := range plan.operations {
-		if op.service != nil {
-			specs = append(specs, op.service.Spec)
-		}
-	}
-	return cmp.Or(d.RestorePoints, pointPolicy(specs, isCompose)), hasData || plan.returnsToData(), err
+	return cmp.Or(d.RestorePoints, pointPolicy(specs, isCompose))
 }
 
-// savePoint makes a restore point before the first write of a deployment that may change the stack's data.
+// needsPoint reports whether a stack has data that a plan may change.
+func (d *execution) needsPoint(ctx context.Context, plan *Plan) (bool, error) {
+	if !plan.changesServices() && len(decide.Migrations(steps(plan.operations))) == 0 {
+		return false, nil
+	}
+	down, err := d.DownServices(ctx, d.stack.Name)
+	if err != nil {
+		return false, err
+	}
+	former := slices.AppendSeq(slices.Clone(plan.present), maps.Values(down))
+	writesData := func(s swarm.ServiceSpec) bool { return api.WritesMounts(&s) || len(api.ProjectFileMounts(&s)) > 0 }
+	return slices.ContainsFunc(former, writesData) && plan.mayChangeData(former), nil
+}
+
+// savePoint makes a restore point before the first write of a deployment or a user's rollback that may change the stack's
+// data. The revert of a failed deployment makes none, and a rollback with data makes its own.
 func (d *execution) savePoint(ctx context.Context, plan *Plan) error {
-	if d.start.Recorded || d.copiesData() || d.RestorePoints == api.PointsNever || !plan.mayChangeData() {
+	policy := d.policyFor(plan)
+	if d.start.Recorded || d.copiesData() || d.restoresData() || policy == api.PointsNever {
 		return nil
 	}
-	policy, hasData, err := d.policyFor(ctx, plan)
-	if err != nil || policy == api.PointsNever || !hasData {
+	if isNeeded, err := d.needsPoint(ctx, plan); err != nil || !isNeeded {
 		return err
 	}
 	request := api.PointRequest{Deployment: d.id, Policy: policy}
@@ -99,6 +175,8 @@ func (d *execution) savePoint(ctx context.Context, plan *Plan) error {
 		d.savedPoint = result.Point.ID
 		d.emit(pointNotice(result.Point))
 	case result.Skipped == "":
+	case plan.release != 0:
+		d.warn("the rollback continues without a restore point of the present data: " + result.Skipped)
 	case policy == api.PointsAlways:
 		return errors.New("nothing was changed, because the demanded restore point could not be made: " + result.Skipped +
 			"; fix the cause, or deploy with --restore-point never")

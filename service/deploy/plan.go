@@ -31,8 +31,9 @@ type Plan struct {
 	stack      *compose.Stack
 	options    Options
 	operations []Operation
-	// existing names the services that the stack had when the plan was made.
+	// existing names the services that the stack had when the plan was made, and present has their specs.
 	existing []string
+	present  []swarm.ServiceSpec
 	// returning has the last specs of the services that the plan creates again after "down", by name.
 	returning map[string]swarm.ServiceSpec
 	// ids maps the names of the existing networks, secrets and configs that services can refer to, to their IDs.

@@ -12,17 +12,29 @@ import (
 	"github.com/docker/go-units"
 
 	"shoal/cluster/api"
+	"shoal/service/deploy/decide"
 )
 
 // planData adds the restore point to the plan of a rollback, with the question whether its writes may be undone.
-func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollback) error {
+// isDefault is set if the user has not chosen the target.
+func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollback, isDefault bool) error {
 	points, err := d.cluster.RestorePoints(ctx, d.stack.Name)
 	if err != nil {
 		return err
 	}
+	var explanation string
+	if isDefault {
+		history, _ := d.cluster.Releases(ctx, d.stack.Name) // An error costs only the explanation.
+		explanation = explainTarget(history, target, points)
+	}
 	point, err := choosePoint(d.stack.Name, target, points, d.FromPoint)
-	if err != nil {
+	switch {
+	case err != nil && explanation != "":
+		return fmt.Errorf("%w\nThe %s", err, explanation)
+	case err != nil:
 		return err
+	case explanation != "":
+		point.Warnings = append(point.Warnings, explanation)
 	}
 	if point.Problem != "" {
 		return fmt.Errorf("the data of release %d of stack %s is not available, and nothing was changed: %s", point.Release, d.stack.Name, point.Problem)
@@ -35,6 +47,28 @@ func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollba
 	plan.point = point.ID
 	plan.addQuestions(undoQuestion(d.stack.Name, point, time.Now()))
 	return nil
+}
+
+// explainTarget explains the default target if the newest release is a user's rollback. The user may then expect to undo
+// that rollback, or to add the data to it. history has the newest release first.
+func explainTarget(history []api.Release, target api.Rollback, points []api.PointStatus) string {
+	history = slices.DeleteFunc(slices.Clone(history), func(r api.Release) bool { return r.Source == api.SourceOneOff })
+	if len(history) < 2 || history[0].RollbackTo == 0 || history[0].RollbackTo == target.To.Number || decide.IsRevert(history[0]) {
+		return ""
+	}
+	from, to := history[1].Number, history[0].RollbackTo
+	text := fmt.Sprintf("last deployment was a rollback from release %d to %d, so without --to the stack returns to release %d",
+		from, to, target.To.Number)
+	if target.DataRelease != 0 && target.DataRelease != target.To.Number {
+		text += fmt.Sprintf(", which last ran as release %d", target.DataRelease)
+	}
+	switch {
+	case target.DataRelease == from:
+		return text
+	case slices.ContainsFunc(points, func(p api.PointStatus) bool { return p.Release == from }):
+		return fmt.Sprintf("%s. To undo that rollback, add --to %d", text, from)
+	}
+	return fmt.Sprintf("%s. The data of release %d has no restore point, but may be in a backup", text, from)
 }
 
 // BackupSource precedes the ID of a backup in the source of the release that has restored it.

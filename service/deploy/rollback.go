@@ -46,7 +46,7 @@ func (d *deployment) planRollbackTo(ctx context.Context, to uint64) (*Plan, erro
 		return nil, err
 	}
 	if d.WithData {
-		return plan, d.planData(ctx, plan, target)
+		return plan, d.planData(ctx, plan, target, to == 0)
 	}
 	d.warnOfRestoredData(ctx, plan)
 	return plan, nil

@@ -94,3 +94,36 @@ func TestRestorePoints(t *testing.T) {
 	testbed.Must(t, m.Shoal("stack", "rollback", "--with-data", "--to", "2", "shop"))
 	has("shop", "schema-1 order-1 schema-2 order-2 two")
 }
+
+// TestRestorePointsAcrossRenames has a service that migrates its data at each start.
+func TestRestorePointsAcrossRenames(t *testing.T) {
+	t.Parallel()
+	const file = `
+services:
+  %[1]s:
+    image: %[2]s
+    entrypoint: [sh, -c, "echo %[1]s >> /data/rows; exec sleep 1000"]
+    volumes: ["data:/data"]
+    stop_grace_period: 0s
+    deploy: {update_config: {monitor: 300ms}}
+volumes:
+  data:
+`
+	m := swarmOf(t, 1, 0).Host(0)
+	project := testbed.NewProject(t, m, "shop")
+	up := func(name, image string) string {
+		t.Helper()
+		project.Write("compose.yaml", fmt.Sprintf(file, name, image))
+		return testbed.Must(t, project.Shoal("up", "--pull", "never", "--remove-orphans"))
+	}
+	up("one", testbed.WebV1)
+	contains(t, up("two", testbed.WebV2), "the data of release 1 as a restore point")
+	testbed.Must(t, project.Shoal("down"))
+	contains(t, up("three", testbed.WebV1), "the data of release 2 as a restore point")
+	contains(t, testbed.Must(t, m.Shoal("stack", "rollback", "shop")), "the data of release 3 as a restore point")
+	contains(t, testbed.Must(t, m.Shoal("stack", "rollback", "--with-data", "--dry-run", "shop")), "To undo that rollback, add --to 3")
+	testbed.Must(t, m.Shoal("stack", "rollback", "--with-data", "--to", "3", "shop"))
+	contains(t, testbed.Must(t, m.Shoal("exec", "shop_three", "cat", "/data/rows")), "one\ntwo\nthree\nthree")
+	testbed.Must(t, m.Shoal("stack", "rollback", "--with-data", "--to", "1", "shop"))
+	contains(t, testbed.Must(t, m.Shoal("exec", "shop_one", "cat", "/data/rows")), "one\none")
+}

@@ -13,6 +13,7 @@ import (
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/records/deployments"
 	"shoal/service/records/releases"
 	"shoal/service/volumes"
 )
@@ -22,6 +23,8 @@ const (
 	nodeTimeout = 20 * time.Second
 	// autoTimeout limits how long a point with the policy auto delays a deployment.
 	autoTimeout = 5 * time.Minute
+	// rollbackTimeout limits how long a point delays a rollback, which is often urgent.
+	rollbackTimeout = 10 * time.Second
 	// removalTimeout is how long a new point waits for an old one to make room.
 	removalTimeout = time.Minute
 )
@@ -42,6 +45,10 @@ func Make(ctx context.Context, c *control.Control, stack string, r api.PointRequ
 	m := &maker{c: c, request: r, survey: volumes.NewSurvey(c.View())}
 	if err := m.choose(stack); err != nil {
 		return api.PointResult{}, err
+	}
+	if d := deployments.InProgress(c.View(), stack); d != nil && d.Status.RollbackTo != 0 && r.Purpose == api.PointForDeployment {
+		m.isForRollback = true
+		m.request.Policy = api.PointsAuto // The policy has chosen the data, but must not make a rollback wait.
 	}
 	if r.Purpose == api.PointForBuild {
 		if err := m.startFirstPass(ctx); err != nil {
@@ -83,6 +90,8 @@ type maker struct {
 	survey  *volumes.Survey
 	chosen  choice
 	point   *api.RestorePoint
+	// isForRollback is set for a rollback without data.
+	isForRollback bool
 }
 
 // choose decides which data the point gets, and which release it belongs to.
@@ -159,10 +168,13 @@ func awaitComplete(ctx context.Context, c *control.Control, id string) (*api.Res
 
 // read has the nodes read the volumes. The record comes first, so that no node ever has a point that no leader removes.
 func (m *maker) read(ctx context.Context) error {
-	limited := ctx
+	limited, timeout := ctx, autoTimeout
+	if m.isForRollback {
+		timeout = rollbackTimeout
+	}
 	if m.request.Policy == api.PointsAuto {
 		var cancel context.CancelFunc
-		limited, cancel = context.WithTimeout(ctx, autoTimeout)
+		limited, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
 	parts, err := m.measure(limited)
@@ -178,7 +190,7 @@ func (m *maker) read(ctx context.Context) error {
 		err = m.snapshot(limited)
 	}
 	if err != nil && limited.Err() != nil {
-		return skip("reading the data took more than %.0f minutes", autoTimeout.Minutes())
+		return skip("reading the data took more than %s", units.HumanDuration(timeout))
 	}
 	if err != nil {
 		return err
@@ -296,7 +308,7 @@ func (m *maker) snapshot(ctx context.Context) error {
 // makeRoom removes the stack's oldest point that it can do without, and reports whether there was one.
 func (m *maker) makeRoom(ctx context.Context) bool {
 	spare := expendable(m.c.View(), m.point.Stack)
-	if len(spare) == 0 || m.point.OneOff || markForRemoval(ctx, m.c, spare[0].ID) != nil {
+	if len(spare) == 0 || m.point.OneOff || m.isForRollback || markForRemoval(ctx, m.c, spare[0].ID) != nil {
 		return false
 	}
 	limited, cancel := context.WithTimeout(ctx, removalTimeout)

@@ -50,7 +50,7 @@ func newestOneOffPoint(v *store.View, stack string) (newest *api.RestorePoint) {
 
 // reuseOneOffPoint replaces the new point with the point of a recent one-off command, if there is one.
 func (m *maker) reuseOneOffPoint(ctx context.Context) error {
-	if m.request.Purpose != api.PointForDeployment && m.request.Purpose != api.PointForOneOff {
+	if m.isForRollback || m.request.Purpose != api.PointForDeployment && m.request.Purpose != api.PointForOneOff {
 		return nil
 	}
 	p := newestOneOffPoint(m.c.View(), m.point.Stack)
@@ -118,7 +118,7 @@ func isOutdatedOneOff(v *store.View, p *api.RestorePoint) bool {
 	laterOfCommands, laterOthers, isFirst := 0, 0, true
 	for _, other := range madePoints(v, p.Stack) {
 		switch isOfCommand := belongsToCommand(v, other); {
-		case other.State != api.PointComplete || other.ID == p.ID:
+		case other.State != api.PointComplete || other.ID == p.ID || belongsToRollback(v, other):
 		case compareAge(other, p) < 0:
 			isFirst = isFirst && (!isOfCommand || other.Release != p.Release)
 		case isOfCommand:

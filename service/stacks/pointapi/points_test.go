@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/internal/test/controltest"
+	"shoal/service/records/deployments"
 	"shoal/service/volumes"
 )
 
@@ -279,5 +280,47 @@ func TestDeploymentIDGivesNoAccessToOtherStacks(t *testing.T) {
 			err = Restore(t.Context(), caller, "shop", api.PointRestore{Deployment: "d", Step: api.RestoreCancel})
 			controltest.WantError(t, err, errdefs.IsFailedPrecondition, "already in use")
 		})
+	}
+}
+
+func TestRollbacksPushOutOnlyTheirOwnPoints(t *testing.T) {
+	w := newWorld(t)
+	// leave stores the point of a release, and the next release, whose deployment has made the point.
+	leave := func(number, rollbackTo uint64) {
+		next := api.Release{ID: fmt.Sprint("r", number+1), Number: number + 1, Result: api.ReleaseSucceeded, RollbackTo: rollbackTo}
+		w.Put(&api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: next})
+		id := w.point(number).ID
+		stored, _ := w.View().RestorePoints.Get(id)
+		p := api.Clone(stored)
+		p.Deployment = next.ID
+		w.Put(p)
+	}
+	for i, rollbackTo := range []uint64{0, 0, 0, 1, 2, 3} {
+		leave(uint64(i+1), rollbackTo)
+		w.wantSurplus()
+	}
+	leave(7, 1)
+	w.wantSurplus("p4")
+	leave(8, 0)
+	w.wantSurplus("p1", "p4", "p5")
+}
+
+func TestRollbackNeitherWaitsForItsPointNorMakesRoom(t *testing.T) {
+	for _, refusal := range []error{nil, api.WithCode(errors.New("not enough disk space"), api.ReasonNoRoomForPoint)} {
+		w := newWorld(t)
+		w.release(2, api.ReleaseSucceeded)
+		w.release(3, api.ReleaseSucceeded)
+		w.point(1)
+		w.point(2)
+		rollback := api.Clone(deployments.InProgress(w.View(), "shop"))
+		rollback.Status.RollbackTo = 1
+		w.Put(rollback)
+		w.refusal = refusal
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // No node completes or removes a point.
+		r, err := Make(ctx, w.Control, "shop", api.PointRequest{Deployment: "d", Policy: api.PointsAlways})
+		cancel()
+		if err != nil || (r.Point == nil) != (refusal != nil) || len(completePoints(w.View(), "shop")) != 2 {
+			t.Errorf("with the refusal %v: got %+v, %v", refusal, r, err)
+		}
 	}
 }

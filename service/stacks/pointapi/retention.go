@@ -45,13 +45,30 @@ func isUseless(v *store.View, p *api.RestorePoint) bool {
 // that has worked stays, so that repeating a failed migration does not push out the data from before the first attempt.
 func expendable(v *store.View, stack string) []*api.RestorePoint {
 	points := completePoints(v, stack)
-	for i, p := range slices.Backward(points) {
+	kept := []*api.RestorePoint{lastWorking(v, points), lastWorking(v, withoutRollbacks(v, points))}
+	return slices.DeleteFunc(points, func(p *api.RestorePoint) bool { return isInUse(v, p) || slices.Contains(kept, p) })
+}
+
+// lastWorking returns the last of some points whose release has worked, or nil.
+func lastWorking(v *store.View, points []*api.RestorePoint) *api.RestorePoint {
+	for _, p := range slices.Backward(points) {
 		if releaseOf(v, p).Worked() {
-			points = slices.Delete(points, i, i+1)
-			break
+			return p
 		}
 	}
-	return slices.DeleteFunc(points, func(p *api.RestorePoint) bool { return isInUse(v, p) })
+	return nil
+}
+
+// belongsToRollback reports whether a rollback has made a point. Such a point pushes out only those of other rollbacks,
+// because the user may need an earlier point next, if the old code does not work with the present data.
+func belongsToRollback(v *store.View, p *api.RestorePoint) bool {
+	return slices.ContainsFunc(releases.Of(v, p.Stack), func(r *api.StoredRelease) bool {
+		return r.Release.ID == p.Deployment && r.RollbackTo != 0
+	})
+}
+
+func withoutRollbacks(v *store.View, points []*api.RestorePoint) []*api.RestorePoint {
+	return slices.DeleteFunc(slices.Clone(points), func(p *api.RestorePoint) bool { return belongsToRollback(v, p) })
 }
 
 // completePoints returns the points that count against the limits, which the point of a one-off command does not.
@@ -81,5 +98,12 @@ func surplus(v *store.View, stack string) (going []*api.RestorePoint) {
 			return []*api.RestorePoint{p}
 		}
 	}
-	return expendable(v, stack)[:max(0, len(complete)-api.KeptPoints)]
+	spare := expendable(v, stack)
+	going = withoutRollbacks(v, spare)[:max(0, len(withoutRollbacks(v, complete))-api.KeptPoints)]
+	for _, p := range complete[:max(0, len(complete)-api.KeptPoints)] {
+		if belongsToRollback(v, p) && slices.Contains(spare, p) {
+			going = append(going, p)
+		}
+	}
+	return going
 }
