@@ -45,7 +45,10 @@ func TestWhichChangesAskForARestorePoint(t *testing.T) {
 			}
 			u.write("wiki/compose.yaml", "{services: {"+c.services+"}, volumes: {data: {}, more: {}}}")
 			run("up --remove-orphans", c.upSaves)
-			if !c.isDown {
+			if c.isDown {
+				run("down", false)
+				run("up", false)
+			} else {
 				run("stack rollback wiki", c.rollbackSaves)
 			}
 		})

@@ -34,7 +34,7 @@ func (p *Plan) mayChangeData(former []swarm.ServiceSpec) bool {
 		if api.Job(spec.Mode) && spec.Labels[api.ScheduleLabel] == "" {
 			return !isRollback // A rollback does not run a completed job again.
 		}
-		if op.ID == "" && (isCanary(op.service) || p.inheritsData(spec, former)) {
+		if op.ID == "" && (isCanary(op.service) || p.inheritsData(spec)) {
 			return true
 		}
 		return p.isOtherVersion(spec, former) || isNewWriter(spec, former)
@@ -61,10 +61,10 @@ func (p *Plan) isOtherVersion(spec *swarm.ServiceSpec, former []swarm.ServiceSpe
 	return mayBeRenamed && !isKnownImage
 }
 
-// inheritsData reports whether a service shares data with another image whose service has left the files. A service that
-// returns after "down" has written its data before, but such a service may have migrated the data since.
-func (p *Plan) inheritsData(spec *swarm.ServiceSpec, former []swarm.ServiceSpec) bool {
-	return slices.ContainsFunc(former, func(old swarm.ServiceSpec) bool {
+// inheritsData reports whether a service shares data with another image whose service still exists, but has left the
+// files. A service that returns after "down" has written its data before, but that image may have migrated the data since.
+func (p *Plan) inheritsData(spec *swarm.ServiceSpec) bool {
+	return slices.ContainsFunc(p.present, func(old swarm.ServiceSpec) bool {
 		return !p.stack.Defines(old.Name) && !isDormant(old) && imageOf(&old) != imageOf(spec) && len(writtenByBoth(spec, &old)) > 0
 	})
 }
