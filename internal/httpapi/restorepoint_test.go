@@ -48,6 +48,9 @@ func TestWhichChangesAskForARestorePoint(t *testing.T) {
 			if c.isDown {
 				run("down", false)
 				run("up", false)
+				run("down", false)
+				u.write("wiki/compose.yaml", "{services: {"+web+"}, volumes: {data: {}}}")
+				run("up", true)
 			} else {
 				run("stack rollback wiki", c.rollbackSaves)
 			}

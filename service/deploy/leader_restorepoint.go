@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -20,7 +19,7 @@ import (
 )
 
 // mayChangeData reports whether a plan runs a migration or brings another image to the data. Any job may be a migration, and
-// so may the start of another version. former has the specs that the stack has, or had before "down".
+// so may the start of another version. former has the specs that the stack has, or had before "down", the newest first.
 func (p *Plan) mayChangeData(former []swarm.ServiceSpec) bool {
 	isRollback := p.release != 0
 	if !isRollback && len(decide.Migrations(steps(p.operations))) > 0 {
@@ -34,7 +33,7 @@ func (p *Plan) mayChangeData(former []swarm.ServiceSpec) bool {
 		if api.Job(spec.Mode) && spec.Labels[api.ScheduleLabel] == "" {
 			return !isRollback // A rollback does not run a completed job again.
 		}
-		if op.ID == "" && (isCanary(op.service) || p.inheritsData(spec)) {
+		if op.ID == "" && (isCanary(op.service) || p.inheritsData(spec, former)) {
 			return true
 		}
 		return p.isOtherVersion(spec, former) || isNewWriter(spec, former)
@@ -61,10 +60,14 @@ func (p *Plan) isOtherVersion(spec *swarm.ServiceSpec, former []swarm.ServiceSpe
 	return mayBeRenamed && !isKnownImage
 }
 
-// inheritsData reports whether a service shares data with another image whose service still exists, but has left the
-// files. A service that returns after "down" has written its data before, but that image may have migrated the data since.
-func (p *Plan) inheritsData(spec *swarm.ServiceSpec) bool {
-	return slices.ContainsFunc(p.present, func(old swarm.ServiceSpec) bool {
+// inheritsData reports whether a service shares data with another image whose service has run later, and has left the files.
+// A service that returns after "down" has written its data before, but that image may have migrated the data since.
+func (p *Plan) inheritsData(spec *swarm.ServiceSpec, former []swarm.ServiceSpec) bool {
+	later := former
+	if own := slices.IndexFunc(former, func(old swarm.ServiceSpec) bool { return old.Name == spec.Name }); own >= 0 {
+		later = former[:own]
+	}
+	return slices.ContainsFunc(later, func(old swarm.ServiceSpec) bool {
 		return !p.stack.Defines(old.Name) && !isDormant(old) && imageOf(&old) != imageOf(spec) && len(writtenByBoth(spec, &old)) > 0
 	})
 }
@@ -134,11 +137,11 @@ func (d *execution) needsPoint(ctx context.Context, plan *Plan) (bool, error) {
 	if !plan.changesServices() && len(decide.Migrations(steps(plan.operations))) == 0 {
 		return false, nil
 	}
-	down, err := d.DownServices(ctx, d.stack.Name)
-	if err != nil {
+	down, err := d.cluster.DownServices(ctx, d.stack.Name)
+	if err != nil && !isUnsupported(err) {
 		return false, err
 	}
-	former := slices.AppendSeq(slices.Clone(plan.present), maps.Values(down))
+	former := slices.Concat(plan.present, down)
 	writesData := func(s swarm.ServiceSpec) bool { return api.WritesMounts(&s) || len(api.ProjectFileMounts(&s)) > 0 }
 	return slices.ContainsFunc(former, writesData) && plan.mayChangeData(former), nil
 }

@@ -140,7 +140,7 @@ func reviewDown(ctx context.Context, c *control.Control, stack string) error {
 	})
 }
 
-// DownServices returns the last specs of the services that "down" has removed from a stack.
+// DownServices returns the last specs of the services that "down" has removed from a stack, those of the newest release first.
 func DownServices(c *control.Control, stack string) ([]swarm.ServiceSpec, error) {
 	if err := c.May(access.Read, access.Services, "", stack); err != nil {
 		return nil, err
