@@ -44,10 +44,11 @@ func (d *deployment) stopInOrder(ctx context.Context, services []Object, after m
 			names = append(names, s.Name)
 		}
 	}
-	// Each service stops as early as it can, so that a frontend without depends_on does not outlive its backend.
-	stages := StartOrder(names, func(name, dependent string) bool {
-		return slices.ContainsFunc(after[dependent], func(dependency api.Dependency) bool { return dependency.Service == name })
+	// Each service stops as late as it can, because others may use it without depends_on, as they use a database's sidecar.
+	stages := StartOrder(names, func(name, on string) bool {
+		return slices.ContainsFunc(after[name], func(dependency api.Dependency) bool { return dependency.Service == on })
 	})
+	slices.Reverse(stages)
 	stopped := map[string]bool{}
 	for i, members := range stages {
 		stage := slices.DeleteFunc(slices.Clone(services), func(s Object) bool { return !slices.Contains(members, s.Name) })

@@ -16,7 +16,7 @@ func TestStopOrderLeavesTimeBeforeTheDeadline(t *testing.T) {
 		{"ServiceID": "worker", "NodeID": "n", "Status": {"State": "running"}},
 		{"ServiceID": "db", "NodeID": "n", "Status": {"State": "running"}, "Spec": {"ContainerSpec": {"StopGracePeriod": 30000000000}}}]`}
 	var services []Object
-	for _, name := range []string{"db", "frontend", "worker"} {
+	for _, name := range []string{"db", "pooler", "worker"} {
 		services = append(services, Object{api.KindService, name, name})
 	}
 	for timeout, want := range map[time.Duration]time.Duration{35 * time.Second: 0, time.Minute: 20 * time.Second, time.Hour: 80 * time.Second} {
@@ -32,7 +32,7 @@ func TestStopOrderLeavesTimeBeforeTheDeadline(t *testing.T) {
 				return nil
 			})
 			waited := time.Since(began).Truncate(time.Second)
-			if err != nil || waited != want || !slices.Equal(order, []string{"frontend", "worker", "db"}) {
+			if err != nil || waited != want || !slices.Equal(order, []string{"worker", "db", "pooler"}) {
 				t.Errorf("with a timeout of %s: stopped %v in %s, want %s: %v", timeout, order, waited, want, err)
 			}
 		})

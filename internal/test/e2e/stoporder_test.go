@@ -59,5 +59,5 @@ func TestStopOrder(t *testing.T) {
 	if err := cluster.Host(1).Crash(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	u.succeeds("shoal down --timeout 50s")
+	u.succeeds("shoal down")
 }
