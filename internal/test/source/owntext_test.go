@@ -54,8 +54,8 @@ var ownTextReaders = map[string]string{
 // foreignPhrases are from the messages of other software. shoal repeats them, or has the same words in another message.
 var foreignPhrases = []string{
 	"Error response from daemon: ", "bind source path does not exist", "client version", "is too new", "is too old", // Docker
-	"(health: starting)",                                                                    // the status of a container in Docker's lists
-	"HTTP response to HTTPS client", "no application protocol", "executable file not found", // Go
+	"(health: starting)",                                                                                   // the status of a container in Docker's lists
+	"HTTP response to HTTPS client", "no application protocol", "executable file not found", "created by ", // Go
 	"address already in use", "no space left on device", "no such file or directory", "permission denied", // the kernel
 	"authentication required", "authorization token has expired", "manifest unknown", "no basic auth", // registries
 	"rate limit",              // GitHub
