@@ -142,6 +142,5 @@ func upload(ctx context.Context, cli *command.CLI, path string, params endpoint.
 		return err
 	}
 	defer content.Close()
-	_, err = cli.Cluster().StageUpgrade(ctx, params, content)
-	return err
+	return Stage(ctx, cli.Cluster(), params, content)
 }

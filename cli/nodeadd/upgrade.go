@@ -89,7 +89,7 @@ func (o *operation) runClusterUpgrade(ctx context.Context, hosts []*host) error 
 		fmt.Fprintf(o.progress, "Sending %s to the nodes (%d MB)\n", name, len(content)>>20)
 		for nodes := range slices.Chunk(ids, maintenance.NodesPerUpload) {
 			params := endpoint.StageParams{Version: o.source.Version, SHA256: checksum(content), Nodes: nodes}
-			if _, err := o.cluster.manager.StageUpgrade(ctx, params, bytes.NewReader(content)); err != nil {
+			if err := maintenance.Stage(ctx, o.cluster.manager, params, bytes.NewReader(content)); err != nil {
 				return err
 			}
 		}

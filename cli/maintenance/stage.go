@@ -1,0 +1,30 @@
+package maintenance
+
+import (
+	"context"
+	"io"
+	"math"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"shoal/cluster/client"
+	"shoal/cluster/endpoint"
+	"shoal/cluster/lib/notify"
+)
+
+const (
+	stageAttempts   = 4
+	stageRetryDelay = 2 * time.Second
+)
+
+// Stage sends a file of a release to nodes. It repeats an upload that a change of the leader has interrupted, because the
+// managers cannot repeat a stream.
+func Stage(ctx context.Context, cluster *client.Client, params endpoint.StageParams, content io.ReaderAt) error {
+	for attempt := 1; ; attempt++ {
+		_, err := cluster.StageUpgrade(ctx, params, io.NewSectionReader(content, 0, math.MaxInt64))
+		if !errdefs.IsUnavailable(err) || attempt == stageAttempts || !notify.Sleep(ctx, stageRetryDelay) {
+			return err
+		}
+	}
+}
