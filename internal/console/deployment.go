@@ -42,10 +42,15 @@ type runs struct {
 	last map[string]*run
 }
 
+// noPlan is the plan ID of a rollback or a change of variables.
+const noPlan = ""
+
 // run is one execution of "stack deploy".
 type run struct {
 	began time.Time
 	ended chan struct{}
+	// planID identifies the stack file, the cluster state and the confirmations. It is noPlan for other runs.
+	planID string
 
 	// steps holds the deployment's progress messages. errs holds its warnings and errors, including the last
 	// log lines of failed tasks.
@@ -89,12 +94,13 @@ func (r *run) over() bool {
 	}
 }
 
-// add records a deployment and drops the oldest deployments above the limit. It returns false if a deployment
-// with the same key is still running.
+// add records a deployment and drops the oldest deployments above the limit. It returns false if the same plan
+// is still being deployed, as after a double click. Any other deployment replaces the record of a running one,
+// because the leader decides which of the two waits or is superseded.
 func (a *runs) add(key string, r *run) (ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if old := a.last[key]; old != nil && !old.over() {
+	if old := a.last[key]; old != nil && !old.over() && r.planID != noPlan && old.planID == r.planID {
 		return false
 	}
 	if a.last == nil {
@@ -113,11 +119,13 @@ func (a *runs) add(key string, r *run) (ok bool) {
 	return true
 }
 
-// forget drops a deployment's record, so that another one can start while it is still running.
-func (a *runs) forget(key string) {
+// putBack shows an earlier deployment again, after the one that replaced its record was refused.
+func (a *runs) putBack(key string, earlier, refused *run) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.last, key)
+	if a.last[key] == refused {
+		a.last[key] = earlier
+	}
 }
 
 func (a *runs) of(key string) *run {
@@ -145,10 +153,11 @@ func (s *console) begin(d *draft, request *http.Request) bool {
 		d.Failed = "The form has no valid plan index. Review the new plan, then deploy again."
 		return false
 	}
-	err = s.startRun(request.Context(), runKey(who.Rights, d.Stack), func(ctx context.Context, r *run) error {
+	planID := fmt.Sprintf("%s %d %q", d.hash(), index, d.confirmed)
+	err = s.startRun(request.Context(), runKey(who.Rights, d.Stack), planID, func(ctx context.Context, r *run) error {
 		return r.deploy(ctx, v, d, index)
 	})
-	if err != nil && !errors.Is(err, errStillDeploying) { // The next page shows the deployment that is already running.
+	if err != nil {
 		d.Failed = err.Error()
 		return false
 	}
@@ -157,13 +166,12 @@ func (s *console) begin(d *draft, request *http.Request) bool {
 
 func runKey(who api.Rights, stack string) string { return who.ID + "\n" + stack }
 
-var errStillDeploying = errors.New("your previous deployment of this stack is still running: wait until it has ended")
-
 // startRun starts a deployment or a rollback in the background. It returns an error if the work fails immediately.
-func (s *console) startRun(ctx context.Context, key string, work func(context.Context, *run) error) error {
-	r := &run{began: time.Now(), ended: make(chan struct{})}
+func (s *console) startRun(ctx context.Context, key, planID string, work func(context.Context, *run) error) error {
+	r := &run{began: time.Now(), ended: make(chan struct{}), planID: planID}
+	earlier := s.runs.of(key)
 	if !s.runs.add(key, r) {
-		return errStillDeploying
+		return nil // The next page shows the deployment that is already running.
 	}
 	ctx = context.WithoutCancel(ctx) // The API checks the user's permissions for each step.
 	go func() {
@@ -176,6 +184,9 @@ func (s *console) startRun(ctx context.Context, key string, work func(context.Co
 	select {
 	case <-r.ended:
 		if r.failed {
+			if earlier != nil && !earlier.over() {
+				s.runs.putBack(key, earlier, r)
+			}
 			return errors.New(r.errs.String())
 		}
 	case <-time.After(earlyFailureWait):

@@ -96,9 +96,7 @@ func (s *console) startRollback(ctx context.Context, o *operation, withData bool
 	if err != nil {
 		return err
 	}
-	// A rollback must not wait for a deployment that is stuck. The leader lets the later one take over.
-	s.runs.forget(runKey(who, stack))
-	err = s.startRun(ctx, runKey(who, stack), func(ctx context.Context, r *run) error {
+	err = s.startRun(ctx, runKey(who, stack), noPlan, func(ctx context.Context, r *run) error {
 		options := deploy.Options{IfIndex: &index, Timeout: deployTimeout, NoGitWarning: true, WithData: withData}
 		deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: r.record}
 		if withData {

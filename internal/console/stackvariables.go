@@ -89,9 +89,7 @@ func (s *console) changeVariables(read func(*operation) (api.VariableChange, err
 		if err != nil {
 			return err
 		}
-		// An earlier run is no reason to refuse the change, which waits until the leader has ended that deployment.
-		s.runs.forget(runKey(who, stack))
-		err = s.startRun(ctx, runKey(who, stack), func(ctx context.Context, r *run) error {
+		err = s.startRun(ctx, runKey(who, stack), noPlan, func(ctx context.Context, r *run) error {
 			deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: r.record}
 			_, err := deployer.ChangeVariables(ctx, stack, change, deploy.Options{Timeout: deployTimeout})
 			return err

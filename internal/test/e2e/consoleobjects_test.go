@@ -96,7 +96,7 @@ func questionsInBrowser(t *testing.T, v *viewer, h *testbed.Host) {
 	}
 	plan("old")
 	v.click("button.go")
-	v.sees("mail_db", "healthy")
+	v.sees("mail is deployed", "mail_db", "healthy") // The end of a deployment makes earlier plans obsolete.
 	if err := os.WriteFile(volumeFile(h, "mail_old", "inbox"), []byte("mail"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -115,9 +115,10 @@ func questionsInBrowser(t *testing.T, v *viewer, h *testbed.Host) {
 	v.click("button.go")
 	v.sees("was not confirmed")
 	hasOneWriterOf("mail_old")
+	plan("new") // A slow refusal appears on the progress page, which has no form.
 	v.click("input[type=checkbox][name=confirmed]")
 	v.click("button.go")
-	v.sees("mail_db", "healthy")
+	v.sees("mail is deployed", "mail_db", "healthy")
 	v.open("services/mail_db")
 	v.sees("/data is the volume mail_new")
 }
