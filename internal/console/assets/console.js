@@ -52,16 +52,25 @@ function command(form) {
   return form.dataset.command.replace(/\{([a-z]+)\}/g, (_, name) => values.get(name) || `{${name}}`);
 }
 
+// running has the command that each form has last sent.
+const running = new WeakMap();
+
 document.addEventListener("submit", async (event) => {
   if (event.target.matches("[action=logout]")) sessionStorage.clear();
   const form = event.target.closest("form.do");
   if (!form || "page" in form.dataset) return; // The response is a page, such as a confirmation.
   event.preventDefault();
-  if (form.ariaBusy) return;
+  const submitted = command(form); // The user may edit the form before the response arrives.
+  if (form.ariaBusy) {
+    const isDoubleClick = running.get(form) === submitted;
+    if (!isDoubleClick) note(submitted, "Not applied, because the previous change is still running. Try again afterward.", "failed");
+    return;
+  }
+  running.set(form, submitted);
   form.ariaBusy = "true"; // a disabled button would lose the focus
   let pending;
   const slow = setTimeout(() => {
-    pending = note(command(form), "Still running. It continues if you leave this page.", "pending");
+    pending = note(submitted, "Still running. It continues if you leave this page.", "pending");
   }, 2000);
   try {
     const answer = await fetch(form.getAttribute("action"), {
@@ -71,14 +80,14 @@ document.addEventListener("submit", async (event) => {
     });
     const { ok, text, next } = await answer.json();
     if (next) {
-      if (text || command(form)) sessionStorage.setItem("result", JSON.stringify([command(form), text]));
+      if (text || submitted) sessionStorage.setItem("result", JSON.stringify([submitted, text]));
       location.assign(next);
       return;
     }
-    note(command(form), text, ok ? "done" : "failed");
+    note(submitted, text, ok ? "done" : "failed");
     if (ok && form.matches(".fields")) form.reset();
   } catch {
-    note(command(form), "No response from the cluster. Check whether the change was applied before you try again.", "failed");
+    note(submitted, "No response from the cluster. Check whether the change was applied before you try again.", "failed");
   } finally {
     clearTimeout(slow);
     pending?.remove();

@@ -54,6 +54,7 @@ form.addEventListener("input", (event) => {
   if (event.target.name === "confirmed") return; // A confirmation does not change the plan.
   if (event.target === text) number();
   clearTimeout(timer);
+  asked?.abort(); // The plan of the earlier text would enable the button again.
   // What has changed since its plan cannot be deployed.
   for (const button of form.querySelectorAll(".go")) button.disabled = true;
   timer = setTimeout(plan, event.target.type === "file" ? 0 : pause);
