@@ -23,7 +23,9 @@ const (
 func Stage(ctx context.Context, cluster *client.Client, params endpoint.StageParams, content io.ReaderAt) error {
 	for attempt := 1; ; attempt++ {
 		_, err := cluster.StageUpgrade(ctx, params, io.NewSectionReader(content, 0, math.MaxInt64))
-		if !errdefs.IsUnavailable(err) || attempt == stageAttempts || !notify.Sleep(ctx, stageRetryDelay) {
+		// A manager that knows no leader answers with status 500, as in Docker Swarm.
+		mayBeElection := errdefs.IsUnavailable(err) || errdefs.IsInternal(err)
+		if !mayBeElection || attempt == stageAttempts || !notify.Sleep(ctx, stageRetryDelay) {
 			return err
 		}
 	}

@@ -26,7 +26,7 @@ func (m *stagingManager) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestStageRepeatsOnlyWithoutALeader(t *testing.T) {
-	for _, statuses := range [][]int{{503, 200}, {400}, {503, 503, 503, 503}} {
+	for _, statuses := range [][]int{{503, 200}, {500, 200}, {400}, {503, 503, 503, 503}} {
 		synctest.Test(t, func(t *testing.T) {
 			manager := &stagingManager{statuses: statuses}
 			err := Stage(t.Context(), client.New("http://shoal", manager), endpoint.StageParams{}, strings.NewReader("file"))
