@@ -113,7 +113,8 @@ func TestInstallSystemd(t *testing.T) {
 		t.Skip("boots a machine: make test-packages")
 	}
 	t.Parallel()
-	testenv.Need(t, testenv.Programs("/sbin/init"))
+	_, err := os.Stat("/sbin/init")
+	testenv.Need(t, testenv.Variant("a machine with systemd", err == nil))
 	tree := installation(t, testbed.Binary(t))
 	newMachine(t, testbed.ThisSystem(), tree).fromSource(t, "make GO=true -C "+tree)
 }
