@@ -46,10 +46,11 @@ func (c *CLI) LearnManagers(ctx context.Context, l *login.Login) {
 	defer cancel()
 	addrs, err := c.Cluster().ManagerAddresses(ctx)
 	known := l.Managers()
+	known.IsDenied = false
 	switch {
 	case errdefs.IsPermissionDenied(err):
 		// A role that may not list nodes gets an empty list, so that not every command asks.
-		known, err = login.Managers{}, nil
+		known, err = login.Managers{IsDenied: true}, nil
 	case err != nil:
 	case strings.HasPrefix(l.Host, "ssh://"):
 		known, err = c.withSSHManagers(ctx, l, addrs)

@@ -21,8 +21,13 @@ import (
 // write it while another command renews the token.
 const managersFile = "managers.json"
 
-// refreshAfter is how old the list of managers may be before a command asks for it again.
-const refreshAfter = time.Hour
+const (
+	// refreshAfter is how old the list of managers may be before a command asks for it again.
+	refreshAfter = time.Hour
+	// refreshAloneAfter applies while a login knows only one server. Managers may join without this client, and its
+	// next command should learn of them.
+	refreshAloneAfter = 10 * time.Second
+)
 
 // Managers is what a login has learned about the managers of its cluster.
 type Managers struct {
@@ -36,6 +41,8 @@ type Managers struct {
 	Last string `json:",omitempty"`
 	// IsIncomplete makes the next command ask again, for example because a promotion was still in progress.
 	IsIncomplete bool `json:",omitempty"`
+	// IsDenied is set if the login's role may not list the managers.
+	IsDenied bool `json:",omitempty"`
 }
 
 // Destination is a node as the user has named it for ssh. ssh finds its settings and the host's key by that name, and not by
@@ -157,7 +164,11 @@ func (l *Login) NeedsManagers() bool {
 	if err != nil {
 		return errors.Is(err, fs.ErrNotExist)
 	}
-	return time.Since(info.ModTime()).Abs() > refreshAfter || l.Managers().IsIncomplete
+	known, maxAge := l.Managers(), refreshAfter
+	if len(known.Addrs) < 2 && !known.IsDenied {
+		maxAge = refreshAloneAfter
+	}
+	return time.Since(info.ModTime()).Abs() > maxAge || known.IsIncomplete
 }
 
 // StoreManagers replaces what the login knows about the managers.

@@ -1,7 +1,10 @@
 package login
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
@@ -55,6 +58,30 @@ func TestHosts(t *testing.T) {
 		}
 		if diff := cmp.Diff(c.want, l.Hosts()); diff != "" || l.NeedsManagers() {
 			t.Errorf("%s: needs managers: %t; hosts (-want +got):\n%s", name, l.NeedsManagers(), diff)
+		}
+	}
+}
+
+func TestLoginWithOneManagerAsksSooner(t *testing.T) {
+	for name, c := range map[string]struct {
+		known Managers
+		asks  bool
+	}{
+		"one manager over TLS":    {Managers{}, true},
+		"one manager over SSH":    {Managers{Addrs: []string{"192.0.2.1"}}, true},
+		"two managers":            {Managers{Addrs: []string{"192.0.2.1", "192.0.2.2"}}, false},
+		"a role that may not ask": {Managers{IsDenied: true}, false},
+	} {
+		l := &Login{Dir: t.TempDir()}
+		if err := l.StoreManagers(c.known); err != nil {
+			t.Fatal(err)
+		}
+		stored := time.Now().Add(-time.Minute)
+		if err := os.Chtimes(filepath.Join(l.Dir, managersFile), stored, stored); err != nil {
+			t.Fatal(err)
+		}
+		if asks := l.NeedsManagers(); asks != c.asks {
+			t.Errorf("%s: asks after a minute: %t, want %t", name, asks, c.asks)
 		}
 	}
 }
