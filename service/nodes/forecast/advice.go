@@ -144,7 +144,7 @@ func (o *outcome) adviseOnReplacement(svc *api.Service) string {
 		}
 	}
 	if o.losesImage(svc.ID) {
-		return fmt.Sprintf("push the image of %s to a registry, because no other node has it", name)
+		return fmt.Sprintf("push the image of %s to a registry, or wait until the cluster has copied it: no other node has it yet", name)
 	}
 	return ""
 }

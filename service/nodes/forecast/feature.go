@@ -53,7 +53,7 @@ func Predict(ctx context.Context, c *control.Control, name string, limit time.Du
 	}
 	all := []endpoint.Forecast{}
 	for _, s := range stacks {
-		all = append(all, s.forecast())
+		all = append(all, s.forecast(cl.view))
 	}
 	return all, ctx.Err()
 }

@@ -14,6 +14,7 @@ import (
 	"shoal/internal/test/controltest"
 	"shoal/service/control"
 	"shoal/service/nodes/forecast"
+	"shoal/service/records/releases"
 )
 
 // The tests of package volumes and the simulation compare forecasts for data with real failovers.
@@ -58,6 +59,18 @@ func (w world) run(name string, nodes []int, changes ...func(*swarm.ServiceSpec)
 	return s
 }
 
+// release stores a release of the stack shop.
+func (w world) release(services ...releases.Service) {
+	stored, chunks, err := releases.New("shop", api.Release{Number: 1, Result: api.ReleaseSucceeded}, &releases.State{Services: services})
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	for _, chunk := range chunks {
+		w.Put(chunk)
+	}
+	w.Put(stored)
+}
+
 func (w world) predict(c *control.Control, stack string, limit time.Duration) []endpoint.Forecast {
 	w.T.Helper()
 	all, err := forecast.Predict(w.T.Context(), c, stack, limit)
@@ -97,6 +110,19 @@ func TestPredict(t *testing.T) {
 				w.run("shop_api", on(3))
 			},
 			"ok: if h3 dies, shop_api would be down for about 2 s", "run two replicas of shop_api",
+		},
+		"services that depend on it": {
+			3, 3, func(w world) {
+				w.run("shop_db", on(3))
+				for _, name := range []string{"shop_api", "shop_docs", "shop_web"} {
+					w.run(name, on(1, 2))
+				}
+				w.release(
+					releases.Service{Name: "shop_api", After: []api.Dependency{{Service: "shop_db"}}},
+					releases.Service{Name: "shop_web", After: []api.Dependency{{Service: "shop_api"}}},
+				)
+			},
+			"ok: if h3 dies, shop_db would be down for about 2 s; shop_api and shop_web would be without a dependency", "shop_db",
 		},
 		"outages on two nodes": {
 			3, 3, func(w world) {

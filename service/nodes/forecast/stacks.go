@@ -8,6 +8,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/store"
+	"shoal/service/records/releases"
 	"shoal/service/volumes"
 )
 
@@ -90,6 +91,22 @@ func (s *stack) addService(cl *cluster, svc *api.Service) {
 			s.expose(id, exposure{quorum: 1})
 		}
 	}
+}
+
+// dependents returns the names of the other services that need one of the given services, according to depends_on.
+func (s *stack) dependents(v *store.View, down []string) (names []string) {
+	if len(down) == 0 {
+		return nil
+	}
+	after := releases.Dependencies(v, s.name)
+	isDown := func(name string) bool { return slices.Contains(down, name) }
+	for _, svc := range s.services {
+		name := svc.Spec.Name
+		if keepsRunning(svc) && !isDown(name) && slices.ContainsFunc(releases.Needs(after, name), isDown) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func (s *stack) expose(nodeID string, more exposure) {

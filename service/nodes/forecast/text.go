@@ -9,11 +9,12 @@ import (
 
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/format"
+	"shoal/cluster/store"
 	"shoal/service/volumes"
 )
 
 // forecast returns the worst outcome for the stack. Its text also names the other nodes whose loss causes an outage.
-func (s *stack) forecast() endpoint.Forecast {
+func (s *stack) forecast(v *store.View) endpoint.Forecast {
 	slices.SortFunc(s.checked, func(a, b endpoint.Forecast) int { return compareHarm(b, a) })
 	var f endpoint.Forecast
 	if len(s.checked) > 0 {
@@ -25,6 +26,9 @@ func (s *stack) forecast() endpoint.Forecast {
 		return f
 	}
 	parts := append([]string{describeOutage(f)}, describeLosses(f.Losses)...)
+	if names := s.dependents(v, f.Down); len(names) > 0 {
+		parts = append(parts, list(names)+" would be without a dependency")
+	}
 	parts = append(parts, describeOtherOutages(s.checked[1:])...)
 	if len(s.notRunning) > 0 {
 		parts = append(parts, "not running now: "+list(s.notRunning))
