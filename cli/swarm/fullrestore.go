@@ -15,6 +15,7 @@ import (
 	"shoal/cli/command"
 	"shoal/cli/flags"
 	"shoal/cluster/api"
+	"shoal/cluster/client"
 	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/lazyregexp"
 )
@@ -151,6 +152,7 @@ func showRestore(ctx context.Context, cli *command.CLI, r api.RestoreRequest, s 
 	}
 	if r.Stack == "" {
 		describeDNS(ctx, cli, &p)
+		describeFloatingIPs(ctx, cli.Cluster(), &p)
 	}
 	if err := p.Flush(cli.Out); err != nil || len(s.Problems) == 0 {
 		return err
@@ -180,6 +182,16 @@ func describeDNS(ctx context.Context, cli *command.CLI, p *format.Page) {
 	services, _ := cli.Client.ServiceList(ctx, swarm.ServiceListOptions{})
 	if slices.ContainsFunc(services, func(s swarm.Service) bool { return len(s.Endpoint.Ports) > 0 }) {
 		p.Line("Clients of published ports now have to connect to %s.", addr)
+	}
+}
+
+// describeFloatingIPs names the floating IPs that a restored cluster cannot use. Like describeDNS, it ignores errors.
+func describeFloatingIPs(ctx context.Context, cluster *client.Client, p *format.Page) {
+	floating, _ := cluster.FloatingIPs(ctx)
+	for _, ip := range floating {
+		if !ip.Held && ip.Problem != "" {
+			p.Line(`The floating IP %s does not work on this server. "shoal doctor" says why, and how to replace it.`, ip.Address)
+		}
 	}
 }
 

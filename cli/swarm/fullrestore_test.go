@@ -1,11 +1,17 @@
 package swarm
 
 import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/cluster/client"
+	"shoal/cluster/lib/format"
 )
 
 func TestParseAt(t *testing.T) {
@@ -54,5 +60,25 @@ func TestIsBackupFile(t *testing.T) {
 		if got := IsBackupFile(arg); got != want {
 			t.Errorf("IsBackupFile(%q) = %t, want %t", arg, got, want)
 		}
+	}
+}
+
+func TestRestoreNamesFloatingIPsThatDoNotWork(t *testing.T) {
+	manager := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode([]api.AddressStatus{
+			{Address: "192.0.2.1/24", Held: true},
+			{Address: "192.0.2.2/24", Node: "h1"}, // The node is about to take it.
+			{Address: "198.51.100.1/24", Problem: "no node is in its subnet"},
+		})
+	}))
+	defer manager.Close()
+	var page format.Page
+	describeFloatingIPs(t.Context(), client.New(manager.URL, manager.Client().Transport), &page)
+	var out strings.Builder
+	if err := page.Flush(&out); err != nil {
+		t.Fatal(err)
+	}
+	if got := out.String(); !strings.Contains(got, "198.51.100.1/24 does not work") || strings.Contains(got, "192.0.2.") {
+		t.Errorf("got %q", got)
 	}
 }

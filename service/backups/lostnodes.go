@@ -36,7 +36,7 @@ func (r *restorer) replaceLostNodes(ctx context.Context) error {
 			r.note("node %s does not answer, but is expected to be offline at times, so its data was not restored", name)
 		default:
 			lost = append(lost, n)
-			r.note("node %s does not answer, and was removed from the cluster", name)
+			r.note("the backup's node %s does not answer, and was removed from the cluster", name)
 		}
 	}
 	delete(answers, r.self)
