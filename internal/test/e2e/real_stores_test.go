@@ -54,10 +54,11 @@ var dataStores = []dataStore{
 }
 
 // Reading a message removes it, so read publishes it again. The client does not wait until a message is on disk, so write does.
+// RabbitMQ can confirm a new queue while its commit record is still in memory. Declaring another queue writes that record.
 var rabbitMQStore = dataStore{
 	name:    "rabbitmq",
 	ready:   "amqp-declare-queue -d -q ready",
-	write:   "amqp-declare-queue -d -q $1; " + publishNote,
+	write:   "amqp-declare-queue -d -q $1; amqp-declare-queue -d -q after-$1; " + publishNote,
 	read:    "amqp-get -q $1; " + publishNote,
 	grow:    "amqp-declare-queue -d -q ballast; yes $(seq 500) | head -n 2000 | amqp-publish -p -l -r ballast",
 	compact: "amqp-delete-queue -q ballast",
