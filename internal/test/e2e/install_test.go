@@ -113,8 +113,7 @@ func TestInstallSystemd(t *testing.T) {
 		t.Skip("boots a machine: make test-packages")
 	}
 	t.Parallel()
-	_, err := os.Stat("/sbin/init")
-	testenv.Need(t, testenv.Variant("a machine with systemd", err == nil))
+	testenv.Need(t, testenv.Programs("/sbin/init"))
 	tree := installation(t, testbed.Binary(t))
 	newMachine(t, testbed.ThisSystem(), tree).fromSource(t, "make GO=true -C "+tree)
 }
