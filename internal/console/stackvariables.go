@@ -84,7 +84,9 @@ func (s *console) changeVariables(read func(*operation) (api.VariableChange, err
 		if err != nil {
 			return err
 		}
-		change.NoDeploy = o.form.Has("later")
+		if o.form.Has("later") {
+			return o.report("The change was submitted, and takes effect in the next deployment.", storeVariables(ctx, o, stack, change))
+		}
 		who, err := o.Cluster.CallerRights(ctx)
 		if err != nil {
 			return err
@@ -96,6 +98,19 @@ func (s *console) changeVariables(read func(*operation) (api.VariableChange, err
 		})
 		return o.report("The change was submitted.", err)
 	}
+}
+
+// storeVariables stores a change without deploying it. It starts no run, because the pages would show the end of
+// that run as a successful deployment.
+func storeVariables(ctx context.Context, o *operation, stack string, change api.VariableChange) error {
+	change.NoDeploy = true
+	deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: func(event deploy.Event) {
+		if text := event.String(); text != "" {
+			o.print(text)
+		}
+	}}
+	_, err := deployer.ChangeVariables(ctx, stack, change, deploy.Options{Timeout: deployTimeout})
+	return err
 }
 
 func revealVariable(ctx context.Context, o *operation) error {

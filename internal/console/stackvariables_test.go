@@ -38,3 +38,12 @@ func TestStackVariables(t *testing.T) {
 		t.Error("a reader gets buttons for variables")
 	}
 }
+
+func TestStoredVariableIsNoDeployment(t *testing.T) {
+	f := newShopFixture(t)
+	f.answers["/shoal/overview"] = api.Overview{Services: []api.ServiceOverview{{Name: "shop_web", Stack: "shop"}}}
+	f.open("do/set-variable", "stack=shop&name=A&value=1&later=on", "next deployment")
+	if page := f.open("deploy/shop", "", "shop_web"); strings.Contains(page, "is deployed") {
+		t.Error("the page reports a deployment")
+	}
+}
