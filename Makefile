@@ -200,7 +200,7 @@ bench-growth: ## measure whether requests, plans and logs cost more per item the
 	$(GO) test -run '^$$' -bench Growth -benchtime 1x ./service/compose ./internal/console ./service/rollout/serviceapi ./service/volumes ./internal/httpapi
 
 test-packages: setup ## install this architecture's packages, and the source, on new Debian machines (as root)
-	@scripts/setup.sh mmdebstrap ssh=openssh-client
+	@scripts/setup.sh mmdebstrap ssh=openssh-client /sbin/init=systemd-sysv
 	@$(MAKE) -s package ARCHS="$$($(GO) env GOARCH | sed 's/^arm$$/armv7/')"
 	SHOAL_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v -timeout 30m -run '^TestMachine' ./internal/test/testbed
 	SHOAL_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v -timeout 60m -run '^(TestPackage|TestInstallSystemd)' ./internal/test/e2e
