@@ -150,6 +150,8 @@ func (w *waiter) finishTakeovers(ctx context.Context, result error) error {
 			}
 		case t.remove && (w.Detach || w.FollowerOf(next).Result == health.Succeeded):
 			removals = append(removals, Object{api.KindService, name, t.old.ID})
+		case result != nil: // A rollback may need the old service, so its removal is not suggested.
+			w.warn(fmt.Sprintf("service %s was stopped, because %s has taken over %s", name, next, t.data))
 		default:
 			w.warn(fmt.Sprintf(`service %s was stopped, because %s has taken over %s: remove it with "shoal service rm %[1]s"`,
 				name, next, t.data))
