@@ -158,3 +158,27 @@ services:
 	})))
 	s.wantImages("migrate=app:2 web=app:2")
 }
+
+// An unchanged job runs again if its database is replaced, and can then fail.
+func TestRollbackRetriesAnUnchangedJobThatHasFailed(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.succeed(1, wholeStack)
+	s.must(s.deploy(strings.Replace(migratingApp(1), `web: {image: "app:1"`, `web: {image: "app:2"`, 1), wholeStack, nil))
+	s.edit("migrate", func(job *api.Service) {
+		job.JobStatus = &swarm.JobStatus{JobIteration: swarm.Version{Index: job.JobStatus.JobIteration.Index + 1}}
+	})
+	s.failJob()
+
+	rollBack := func(endJob func()) error {
+		failedRun, ended := s.service("migrate").JobStatus.JobIteration, make(chan error, 1)
+		go func() { ended <- s.deployer.Rollback(t.Context(), "shop", 1, deploy.Options{}) }()
+		eventually(t, func() bool { return s.service("migrate").JobStatus.JobIteration != failedRun })
+		endJob()
+		return <-ended
+	}
+	wantRollout(t, rollBack(s.failJob), api.ReleaseFailed, "shop_migrate")
+	s.wantImages("api=app:1 migrate=app:1 web=app:2")
+	s.must(rollBack(func() { s.addJobTask(swarm.TaskStateComplete) }))
+	s.wantImages("api=app:1 migrate=app:1 web=app:1")
+}

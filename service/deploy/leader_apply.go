@@ -186,6 +186,10 @@ func (a *applier) applyService(ctx context.Context, op Operation) (applied, erro
 	if op.Verb == VerbCreate {
 		return a.createService(ctx, op, spec)
 	}
+	return a.updateService(ctx, op, spec)
+}
+
+func (a *applier) updateService(ctx context.Context, op Operation, spec swarm.ServiceSpec) (applied, error) {
 	update := serviceUpdate{applier: a, op: op, spec: spec}
 	err := Retry(func() error { return update.try(ctx) })
 	if errdefs.IsNotFound(err) && isCanary(op.service) && a.IfIndex == nil {

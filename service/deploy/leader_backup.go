@@ -58,7 +58,7 @@ func (d *execution) planBackup(ctx context.Context) (*Plan, error) {
 		}
 	}
 	d.stack.Services = releasedServices(d.stack.Name, release.Services)
-	if _, err := p.planReleasedServices(release.Services); err != nil {
+	if _, err := p.planReleasedServices(ctx, release.Services); err != nil {
 		return nil, err
 	}
 	// A service starts even if its dependency fails, because no other version of it could run on the restored data.

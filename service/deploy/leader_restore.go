@@ -18,6 +18,9 @@ func (a *applier) restoreService(ctx context.Context, op Operation) (applied, er
 	if rollout := a.earlierRestore(ctx, op); rollout != "" {
 		return applied{id: op.ID, changed: true, rollout: rollout}, a.startIfReplaced(ctx, op)
 	}
+	if op.Verb == VerbUpdate { // This is the new run of an unchanged job: see planUnchangedService.
+		return a.updateService(ctx, op, op.had.Spec)
+	}
 	if op.Verb == VerbKeep {
 		a.emit(ServiceUnchanged{Name: op.Name, ID: op.ID})
 		if u := op.had.UpdateStatus; u != nil && u.State == swarm.UpdateStateUpdating {

@@ -31,7 +31,7 @@ func (p *Plan) mayChangeData(former []swarm.ServiceSpec) bool {
 		}
 		spec := &op.service.Spec
 		if api.Job(spec.Mode) && spec.Labels[api.ScheduleLabel] == "" {
-			return !isRollback // A rollback does not run a completed job again.
+			return !isRollback || op.Verb == VerbUpdate // A rollback runs a job only to retry it.
 		}
 		if op.ID == "" && (isCanary(op.service) || p.inheritsData(spec, former)) {
 			return true

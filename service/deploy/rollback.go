@@ -107,7 +107,7 @@ func (d *deployment) planRollback(ctx context.Context, target api.Rollback) (*Pl
 	for _, f := range target.Files {
 		plan.add(Operation{Verb: VerbRestore, Object: Object{f.Kind, f.Name, f.ID}, version: f.Version}, Replace)
 	}
-	restored, err := p.planReleasedServices(target.Services)
+	restored, err := p.planReleasedServices(ctx, target.Services)
 	if err == nil {
 		checks, err = p.planTakeovers(ctx, existing, append(checks, restored...))
 	}
@@ -159,7 +159,7 @@ func releasedServices(stack string, released []api.RollbackService) (services []
 
 // planReleasedServices adds the services of the target release to a rollback plan. It returns a dry-run
 // request for each service that the rollback creates or changes.
-func (p *planner) planReleasedServices(released []api.RollbackService) (checks []serviceCheck, err error) {
+func (p *planner) planReleasedServices(ctx context.Context, released []api.RollbackService) (checks []serviceCheck, err error) {
 	changes := map[string]bool{}
 	for _, s := range released {
 		changes[s.Spec.Name] = s.Changes
@@ -173,8 +173,9 @@ func (p *planner) planReleasedServices(released []api.RollbackService) (checks [
 		had, exists := p.had[name]
 		op := Operation{Verb: VerbRestore, Object: Object{api.KindService, name, had.ID}, service: &service, had: had}
 		if exists && !changes[name] {
-			op.Verb = VerbKeep
-			p.result.add(op, Unchanged)
+			if err := p.planUnchangedService(ctx, op); err != nil {
+				return nil, err
+			}
 			continue
 		}
 		p.result.add(op, Create)
@@ -193,6 +194,21 @@ func (p *planner) planReleasedServices(released []api.RollbackService) (checks [
 		checks = append(checks, check)
 	}
 	return checks, nil
+}
+
+// planUnchangedService adds a service that already has its spec from the target release. As in a deployment, a failed job
+// runs again. Otherwise it would block the services that wait for it, although the rollback may remove its cause.
+func (p *planner) planUnchangedService(ctx context.Context, op Operation) error {
+	op.Verb = VerbKeep
+	change := Change{Kind: string(op.Kind), Name: op.Name, Action: Unchanged}
+	if err := p.planJobRetry(ctx, &change, op.had); err != nil {
+		return err
+	}
+	if change.Action != Unchanged {
+		op.Verb = VerbUpdate
+	}
+	p.result.add(op, change.Action, change.Notes...)
+	return nil
 }
 
 // withNetworkIDs returns a released spec, which has the names of its networks, with their IDs, as a running service has them.
