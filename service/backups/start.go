@@ -35,11 +35,16 @@ type starting struct {
 	overview         api.ServiceOverview
 	serves, hasEnded bool
 	isGivenUp        bool
+	// hadFailed is set for a job whose failure is part of the backup. It does not run, so nothing waits for it.
+	hadFailed bool
 }
 
 // startServices lets the services start, each after its dependencies, and waits until they serve or have failed.
 func (r *restorer) startServices(ctx context.Context, status api.RestoreStatus) error {
 	services := startingServices(r.View(), status.Stack)
+	for _, s := range services {
+		s.hadFailed = hadFailedAt(r.View(), s.id, status.SavedAt)
+	}
 	timeout := failTimeout
 	if len(status.Problems) > 0 {
 		timeout = shortFailTimeout
@@ -119,7 +124,7 @@ func (r *restorer) observe(services map[string]*starting, timeout time.Duration)
 		if s == nil || !exists || s.since.IsZero() {
 			continue
 		}
-		s.overview, s.hasEnded = o, o.Idle != "" || serviceapi.JobCompleted(v, service)
+		s.overview, s.hasEnded = o, s.hadFailed || o.Idle != "" || serviceapi.JobCompleted(v, service)
 		s.serves = s.hasEnded || o.Running >= o.Desired && o.Condition != api.Failing && !isAwaitedJob(services, o.Name)
 		if s.failingAt.IsZero() && (o.Condition == api.Failing || o.Condition == api.Waiting) {
 			s.failingAt = time.Now()
@@ -149,6 +154,17 @@ func hasFailedTask(v *store.View, s *starting) bool {
 		}
 	}
 	return false
+}
+
+// hadFailedAt reports whether a service is a job that had failed for good at a given time.
+func hadFailedAt(v *store.View, id string, at time.Time) bool {
+	for t := range v.Tasks.By(store.ByService, id) {
+		if t.OneOff == nil && (!api.Terminal(t.Status.State) || t.CreatedAt.After(at)) {
+			return false
+		}
+	}
+	s, exists := v.Services.Get(id)
+	return exists && serviceapi.JobFailed(v, s)
 }
 
 // isAwaitedJob reports whether another service depends on the completion of a service.
@@ -193,6 +209,8 @@ func (r *restorer) reportFailures(services map[string]*starting) {
 		o := s.overview
 		why := cmp.Or(o.Why, fmt.Sprintf(`see "shoal service explain %s"`, name))
 		switch {
+		case s.hadFailed:
+			r.note(`job %s had already failed when the backup was made: to run it, use "shoal service update --force %[1]s"`, name)
 		case s.serves:
 		case o.Running > 0 && o.Condition == api.Waiting:
 			r.note("service %s runs only %d of %d tasks: %s", name, o.Running, o.Desired, why)

@@ -27,11 +27,11 @@ func (ch *change) onlyBookkeeping(v *store.View, s, old *api.Service) bool {
 	}
 	// Deploying again retries what has failed without harm to running tasks, for example with corrected credentials.
 	last := health.StoredUpdate(old)
-	return !last.BeforeStuck() && !last.PreparationFailed() && !jobFailed(v, old)
+	return !last.BeforeStuck() && !last.PreparationFailed() && !JobFailed(v, old)
 }
 
-// jobFailed applies health.JobFailed to a stored service.
-func jobFailed(v *store.View, s *api.Service) bool {
+// JobFailed applies health.JobFailed to a stored service.
+func JobFailed(v *store.View, s *api.Service) bool {
 	if !api.Job(s.Spec.Mode) || s.Schedule != nil {
 		return false
 	}
