@@ -139,7 +139,8 @@ func TestPredict(t *testing.T) {
 				}
 			},
 			"ok: if h1 dies, shop_1 would be down for about 2 s; if h2 dies, shop_2 would be down for about 2 s; " +
-				"if h3 dies, shop_3 would be down for about 2 s; other nodes whose loss causes an outage: h4, h5", "two replicas of shop_1",
+				"if h3 dies, shop_3 would be down for about 2 s; other nodes whose loss causes an outage or data loss: h4, h5",
+			"two replicas of shop_1",
 		},
 		"replicas on one node": {
 			3, 3, func(w world) { w.run("shop_web", on(2, 2)) },
@@ -156,6 +157,18 @@ func TestPredict(t *testing.T) {
 				})
 			},
 			"warn: if h2 dies, shop_db would be down for about 2 s; bind mount /srv/db would lose all data that is not in a backup",
+			"in a named volume",
+		},
+		"data on two nodes": {
+			3, 3, func(w world) {
+				for i, name := range []string{"db", "files"} {
+					w.run("shop_"+name, on(i+1), func(s *swarm.ServiceSpec) {
+						s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/" + name, Target: "/data"}}
+					})
+				}
+			},
+			"warn: if h1 dies, shop_db would be down for about 2 s; bind mount /srv/db would lose all data that is not in a backup; " +
+				"if h2 dies, shop_files would be down for about 2 s; bind mount /srv/files would lose all data that is not in a backup",
 			"in a named volume",
 		},
 		"no room": {

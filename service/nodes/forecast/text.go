@@ -13,7 +13,7 @@ import (
 	"shoal/service/volumes"
 )
 
-// forecast returns the worst outcome for the stack. Its text also names the other nodes whose loss causes an outage.
+// forecast returns the worst outcome for the stack. Its text also names the other nodes whose loss does harm.
 func (s *stack) forecast(v *store.View) endpoint.Forecast {
 	slices.SortFunc(s.checked, func(a, b endpoint.Forecast) int { return compareHarm(b, a) })
 	var f endpoint.Forecast
@@ -25,7 +25,7 @@ func (s *stack) forecast(v *store.View) endpoint.Forecast {
 		f.Level, f.Text = endpoint.LevelOK, "no forecast: the leader had no time to check the nodes of this stack"
 		return f
 	}
-	parts := append([]string{describeOutage(f)}, describeLosses(f.Losses)...)
+	parts := []string{describeHarm(f)}
 	if names := s.dependents(v, f.Down); len(names) > 0 {
 		parts = append(parts, list(names)+" would be without a dependency")
 	}
@@ -38,6 +38,11 @@ func (s *stack) forecast(v *store.View) endpoint.Forecast {
 	}
 	f.Text = strings.Join(parts, "; ")
 	return f
+}
+
+// describeHarm says which services and which data the loss of a node would cost.
+func describeHarm(f endpoint.Forecast) string {
+	return strings.Join(append([]string{describeOutage(f)}, describeLosses(f.Losses)...), "; ")
 }
 
 func describeOutage(f endpoint.Forecast) string {
@@ -59,21 +64,21 @@ func describeOutage(f endpoint.Forecast) string {
 	return text
 }
 
-// describeOtherOutages describes the first outages among some forecasts, and only names the nodes of the rest.
+// describeOtherOutages describes the first outages and data losses among some forecasts, and only names the nodes of the rest.
 func describeOtherOutages(others []endpoint.Forecast) (parts []string) {
 	const most = 2
 	var nodes []string
 	for _, f := range others {
 		switch {
-		case len(f.Down) == 0:
+		case len(f.Down) == 0 && len(f.Losses) == 0:
 		case len(parts) < most:
-			parts = append(parts, describeOutage(f))
+			parts = append(parts, describeHarm(f))
 		default:
 			nodes = append(nodes, f.Node)
 		}
 	}
 	if len(nodes) > 0 {
-		parts = append(parts, "other nodes whose loss causes an outage: "+strings.Join(nodes, ", "))
+		parts = append(parts, "other nodes whose loss causes an outage or data loss: "+strings.Join(nodes, ", "))
 	}
 	return parts
 }
