@@ -109,7 +109,7 @@ func haWarnings(survey *volumes.Survey, u *volumes.Use, reader *api.Service) (ou
 		var unfenced []string
 		for _, s := range member.Writers {
 			// A stack file labels the volume for all its services, which a deployment updates one after the other.
-			getsLabel := api.IsHA(member.Labels) && isOfSameStack(s, reader) && api.NeedsLease(&reader.Spec)
+			getsLabel := isOfSameStack(s, reader) && api.NeedsLease(&reader.Spec) && (api.IsHA(member.Labels) || mountsAsHA(reader, member.Name))
 			if !api.NeedsLease(&s.Spec) && !getsLabel && !s.Settings().Stopped {
 				unfenced = append(unfenced, serviceName(s, reader))
 			}
@@ -136,4 +136,9 @@ func countManagers(v *store.View) (count int) {
 		}
 	}
 	return count
+}
+
+// mountsAsHA reports whether a service gives a volume api.HALabel, which the stored volume may not have yet.
+func mountsAsHA(s *api.Service, volume string) bool {
+	return slices.ContainsFunc(namedMounts(s), func(m api.VolumeMount) bool { return m.Name == volume && api.IsHA(m.Labels) })
 }

@@ -109,6 +109,16 @@ func TestHAWarnings(t *testing.T) {
 	}
 }
 
+func TestStackThatLabelsTwoVolumesDelaysNoFailover(t *testing.T) {
+	w, inShop := newWorld(t), controltest.InStack("shop")
+	w.Create(controltest.Spec("shop_worker", inShop, mounts("uploads"), mounts("queue")))
+	w.follow()
+	web := w.Create(controltest.Spec("shop_web", inShop, mounts("uploads", haLabel), mounts("queue", haLabel)))
+	if got := strings.Join(volumeapi.Warnings(w.View(), web), "\n"); strings.Contains(got, "can keep writing") {
+		t.Errorf("the worker, which gets the labels next, counts as unfenced:\n%s", got)
+	}
+}
+
 func TestStoppedServiceDelaysNoFailover(t *testing.T) {
 	w := newWorld(t)
 	for _, id := range []string{"node2", "node3"} {
