@@ -182,3 +182,19 @@ func TestRollbackRetriesAnUnchangedJobThatHasFailed(t *testing.T) {
 	s.must(rollBack(func() { s.addJobTask(swarm.TaskStateComplete) }))
 	s.wantImages("api=app:1 migrate=app:1 web=app:1")
 }
+
+func TestRollbackLeavesAFailedJobThatNothingNeeds(t *testing.T) {
+	t.Parallel()
+	const file = `services: {web: {image: "app:%d"}, migrate: {image: "import:1", deploy: {mode: replicated-job}}}`
+	s, options := newShop(t), deploy.Options{Detach: true}
+	s.must(s.deploy(fmt.Sprintf(file, 1), options, nil))
+	s.must(s.deploy(fmt.Sprintf(file, 2), options, nil))
+	s.failJob()
+	failedRun := s.service("migrate").JobStatus.JobIteration
+
+	s.must(s.deployer.Rollback(t.Context(), "shop", 1, options))
+	s.wantImages("migrate=import:1 web=app:1")
+	if s.service("migrate").JobStatus.JobIteration != failedRun {
+		t.Error("the job has a new run")
+	}
+}

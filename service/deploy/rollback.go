@@ -173,9 +173,11 @@ func (p *planner) planReleasedServices(ctx context.Context, released []api.Rollb
 		had, exists := p.had[name]
 		op := Operation{Verb: VerbRestore, Object: Object{api.KindService, name, had.ID}, service: &service, had: had}
 		if exists && !changes[name] {
-			if err := p.planUnchangedService(ctx, op); err != nil {
+			retry, err := p.planUnchangedService(ctx, op)
+			if err != nil {
 				return nil, err
 			}
+			checks = append(checks, retry...)
 			continue
 		}
 		p.result.add(op, Create)
@@ -196,19 +198,29 @@ func (p *planner) planReleasedServices(ctx context.Context, released []api.Rollb
 	return checks, nil
 }
 
-// planUnchangedService adds a service that already has its spec from the target release. As in a deployment, a failed job
-// runs again. Otherwise it would block the services that wait for it, although the rollback may remove its cause.
-func (p *planner) planUnchangedService(ctx context.Context, op Operation) error {
+// planUnchangedService adds a service that already has its spec from the target release. A failed job runs again if it would
+// block other services, because the rollback may remove the cause. Other jobs, such as an import, may be what the user undoes.
+func (p *planner) planUnchangedService(ctx context.Context, op Operation) (checks []serviceCheck, _ error) {
 	op.Verb = VerbKeep
-	change := Change{Kind: string(op.Kind), Name: op.Name, Action: Unchanged}
-	if err := p.planJobRetry(ctx, &change, op.had); err != nil {
-		return err
+	change := Change{Action: Unchanged}
+	if api.Job(op.had.Spec.Mode) && isRequired(p.stack, op.service.Key) {
+		if err := p.planJobRetry(ctx, &change, op.had); err != nil {
+			return nil, err
+		}
 	}
 	if change.Action != Unchanged {
 		op.Verb = VerbUpdate
+		checks = []serviceCheck{{request: api.PreviewRequest{ID: op.ID, Spec: op.had.Spec}}}
 	}
 	p.result.add(op, change.Action, change.Notes...)
-	return nil
+	return checks, nil
+}
+
+// isRequired reports whether a service of the stack cannot be deployed without the service that has the key.
+func isRequired(stack *compose.Stack, key string) bool {
+	return slices.ContainsFunc(stack.Services, func(s compose.Service) bool {
+		return slices.ContainsFunc(s.After, func(d compose.Dependency) bool { return d.Key == key && !d.Optional })
+	})
 }
 
 // withNetworkIDs returns a released spec, which has the names of its networks, with their IDs, as a running service has them.
