@@ -35,7 +35,12 @@ func CheckEmpty(v *store.View, self string) error {
 }
 
 func checkNoContent(v *store.View) error {
-	if contents := contentsOf(v); len(contents) > 0 {
+	contents := contentsOf(v)
+	if len(contents) == 1 && v.Tokens.Len() > 0 { // Usually, the user has created the token to log in for this restore.
+		return refuse("this server is already in a cluster, which has %s, and a restore replaces all tokens: "+
+			`remove them with "shoal token rm", and repeat this command on the server or over SSH`, contents[0])
+	}
+	if len(contents) > 0 {
 		return refuse("this server is already in a cluster, which has %s: restore one stack into it with --stack NAME, "+
 			"or restore everything on a new server", strings.Join(contents, ", "))
 	}

@@ -175,3 +175,15 @@ func TestClusterWithAServiceIsNotEmpty(t *testing.T) {
 		t.Errorf("the error is %v", err)
 	}
 }
+
+func TestClusterWithOnlyATokenGetsAWayToRestore(t *testing.T) {
+	w := controltest.New(t)
+	w.Put(&api.Token{Meta: api.Meta{ID: api.NewID()}})
+	if err := CheckEmpty(w.View(), "node1"); err == nil || !strings.Contains(err.Error(), "shoal token rm") {
+		t.Errorf("with only a token, the error is %v", err)
+	}
+	w.Create(controltest.Spec("web"))
+	if err := CheckEmpty(w.View(), "node1"); err == nil || strings.Contains(err.Error(), "shoal token rm") {
+		t.Errorf("with a service, the error is %v", err)
+	}
+}
