@@ -149,6 +149,7 @@ func (s *site) check(r *http.Request, token string) (status int, why string) {
 	defer cancel()
 	place := s.refused.Add(addressOf(r), cancel)
 	defer place.Leave()
+	place.Keep(true) // Otherwise a burst would evict its own attempts, which then get their answers without the delay.
 	if ctx.Err() != nil {
 		return http.StatusTooManyRequests, tooMany
 	}
@@ -167,7 +168,6 @@ func (s *site) check(r *http.Request, token string) (status int, why string) {
 	var refusal struct{ Message string }
 	_ = json.NewDecoder(response.Body).Decode(&refusal) // If the response has no error message, the HTTP status is used instead.
 	if response.StatusCode < http.StatusInternalServerError {
-		place.Keep(true)
 		select {
 		case <-time.After(refusedTime):
 		case <-ctx.Done():

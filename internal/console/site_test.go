@@ -13,7 +13,9 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
@@ -323,4 +325,33 @@ func TestSiteAttempts(t *testing.T) {
 	if got[401] == 0 || got[429] < 50 || got[401]+got[429] != 200 {
 		t.Errorf("answers by status: %v", got)
 	}
+}
+
+// An attempt counts while the API is still checking it, so that a burst cannot get more tokens checked.
+func TestSiteLimitsAttemptsThatAreBeingChecked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var checked atomic.Int32
+		slowAPI := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			checked.Add(1)
+			time.Sleep(time.Millisecond)
+			w.WriteHeader(http.StatusUnauthorized)
+		})
+		site, err := console.NewSite(console.SiteConfig{
+			API: slowAPI, Host: func() string { return host }, Issuers: func() []access.Issuer { return nil }, Log: zap.NewNop(),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var all sync.WaitGroup
+		for i := range 100 {
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+host+"/", nil)
+			r.AddCookie(&http.Cookie{Name: "__Host-shoal-0", Value: fmt.Sprint("shoal_", i)})
+			all.Go(func() { site.ServeHTTP(httptest.NewRecorder(), r) })
+			synctest.Wait()
+		}
+		all.Wait()
+		if got := checked.Load(); got != 64 {
+			t.Errorf("the API has checked %d tokens, want 64", got)
+		}
+	})
 }
