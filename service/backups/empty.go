@@ -37,8 +37,8 @@ func CheckEmpty(v *store.View, self string) error {
 func checkNoContent(v *store.View) error {
 	contents := contentsOf(v)
 	if len(contents) == 1 && v.Tokens.Len() > 0 { // Usually, the user has created the token to log in for this restore.
-		return refuse("this server is already in a cluster, which has %s, and a restore replaces all tokens: "+
-			`remove them with "shoal token rm", and repeat this command on the server or over SSH`, contents[0])
+		return refuse("this server is already in a cluster, which has %s: restore one stack into it with --stack NAME; "+
+			`to restore everything, open a shell on the server, remove each token with "shoal token rm", and repeat this command there`, contents[0])
 	}
 	if len(contents) > 0 {
 		return refuse("this server is already in a cluster, which has %s: restore one stack into it with --stack NAME, "+
