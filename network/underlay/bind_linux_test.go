@@ -16,8 +16,16 @@ import (
 func TestBothIPVersionsInTurn(t *testing.T) {
 	t.Parallel()
 	host := testbed.Start(t, 1, testbed.WithoutEngines()).Host(0)
-	testbed.Must(t, host.Run(t.Context(), "ip", "address", "add", "fd00::1/128", "dev", "lo", "nodad"))
-	testbed.Must(t, host.Run(t.Context(), "ip", "address", "add", "fd00::2/128", "dev", "lo", "nodad"))
+	for _, address := range []string{"fd00::1/128", "fd00::2/128"} {
+		testbed.Must(t, host.Run(t.Context(), "ip", "address", "add", address, "dev", "lo", "nodad"))
+		// Even with nodad, the kernel adds the local route in the background, and drops packets until then.
+		testbed.Eventually(t, patience, func() error {
+			if testbed.Must(t, host.Run(t.Context(), "ip", "-6", "route", "show", "table", "local", address)) == "" {
+				return errors.New("no local route for " + address)
+			}
+			return nil
+		})
+	}
 	b := newBind(notify.NewChan())
 	var listeners []*net.UDPConn
 	check(t, host.OnNetwork(func() error {
