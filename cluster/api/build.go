@@ -77,6 +77,8 @@ type BuildSubject struct {
 type BuildQuestion struct {
 	BuildSubject
 	Platforms []string `json:",omitempty"` // each as os/architecture[/variant]; empty to use the platforms of the nodes
+	// FormerService names another service of the stack, whose image the plan describes instead, as after a rename.
+	FormerService string `json:",omitempty"`
 }
 
 // BuildPlan is the leader's answer to a client that asks which platforms a service's image must be built for.

@@ -109,7 +109,8 @@ type imageBuild struct {
 	options string
 
 	plan api.BuildPlan
-	// had is the service's current spec, if the service runs the image that a deployment built for it.
+	// had is the service's current spec, if the service runs the image that a deployment built for it. After a
+	// rename, it is the spec under the former name.
 	had *swarm.ServiceSpec
 	// deployed is the service's current spec with any image, or nil.
 	deployed *swarm.ServiceSpec
@@ -288,7 +289,11 @@ func (d *imageBuilder) setImages(ctx context.Context, isDryRun bool, build func(
 	if err != nil {
 		return err
 	}
-	if err := d.askBuildPlans(ctx, builds); err != nil {
+	services, err := d.servicesWithImages(ctx)
+	if err != nil {
+		return err
+	}
+	if err := d.askBuildPlans(ctx, builds, services); err != nil {
 		return err
 	}
 	if d.Options.Build.From != "" {
@@ -302,6 +307,7 @@ func (d *imageBuilder) setImages(ctx context.Context, isDryRun bool, build func(
 		if len(group) == 0 {
 			continue
 		}
+		d.inheritImage(ctx, group, services)
 		if before := d.beforeBuilding; before != nil && !slices.ContainsFunc(group, (*imageBuild).current) {
 			d.beforeBuilding = nil
 			if err := before(ctx, builds); err != nil {
@@ -342,11 +348,7 @@ func setImageOfGroup(group []*imageBuild, build func(*imageBuild) error, reused 
 }
 
 // askBuildPlans asks the cluster for which platforms each image is needed, and which images it already has.
-func (d *imageBuilder) askBuildPlans(ctx context.Context, builds []*imageBuild) error {
-	services, err := d.servicesWithImages(ctx)
-	if err != nil {
-		return err
-	}
+func (d *imageBuilder) askBuildPlans(ctx context.Context, builds []*imageBuild, services []swarm.Service) (err error) {
 	for _, b := range builds {
 		name := b.spec.Name
 		b.plan, err = d.askBuildPlan(ctx, api.BuildQuestion{BuildSubject: b.subject, Platforms: b.Platforms})

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -77,9 +78,11 @@ func (p *buildProject) plan(q api.BuildQuestion) api.BuildPlan {
 	if slices.Contains(q.Constraints, "node.platform.arch==aarch64") {
 		plan.Platforms = []string{"linux/arm64"}
 	}
-	if record := api.BuildRecordOf(p.specs[q.Service].Labels); len(record.Receipts) > 0 {
+	service := cmp.Or(q.FormerService, q.Service)
+	if record := api.BuildRecordOf(p.specs[service].Labels); len(record.Receipts) > 0 && strings.HasPrefix(service, q.Stack+"_") {
 		plan.IDs, plan.Held = []string{record.Receipts[0].ID}, true
-		if record.Receipts[0].Signature == q.Service {
+		if record.Receipts[0].Signature == service {
+			record.Receipts[0].Signature = q.Service
 			plan.Inputs, plan.Receipts = record.Hash(), record.Receipts
 		}
 	}
@@ -240,6 +243,46 @@ func TestIdenticalBuildsRunOnce(t *testing.T) {
 	p.deploys("other pi web", "other=other:1 pi=pi:2 web=web:3 worker=web:3")
 	p.write("compose.yml", "services: {admin: {build: app}, "+services+"}")
 	p.deploys("", "admin=web:3 other=other:1 pi=pi:2 web=web:3 worker=web:3")
+}
+
+func TestRenamedServiceKeepsItsImage(t *testing.T) {
+	p := newBuildProject(t, map[string]string{"app/Dockerfile": "FROM scratch"})
+	rename := func(name string) { p.write("compose.yml", "services: {"+name+": {build: app}, worker: {build: app}}") }
+	rename("a")
+	p.deploys("a", "a=a:1 worker=a:1")
+	rename("b")
+	p.deploys("", "b=a:1 worker=a:1")
+	p.deploys("", "b=a:1 worker=a:1")
+
+	rename("c")
+	p.write("app/code", "new")
+	p.deploys("c", "c=c:2 worker=c:2")
+
+	rename("d")
+	p.specs["shop_c"] = replacedSpec(p.specs["shop_c"], "shop_other")
+	p.deploys("d", "d=d:3 worker=d:3")
+
+	rename("e")
+	older := p.specs["shop_d"]
+	p.options.Build.NoCache = true
+	p.deploys("e", "e=e:4 worker=e:4")
+	p.options.Build.NoCache = false
+
+	// A service that gets its former name back does not return to its older image.
+	rename("d")
+	p.specs["shop_d"] = replacedSpec(older, "shop_e")
+	p.deploys("", "d=e:4 worker=e:4")
+
+	// The files may be only a part of the stack.
+	rename("f")
+	p.options.IgnoreOrphans = true
+	p.deploys("f", "f=f:5 worker=f:5")
+	p.options.IgnoreOrphans = false
+
+	// Two former services have different images.
+	rename("g")
+	p.specs["shop_d"] = older
+	p.deploys("g", "g=g:6 worker=g:6")
 }
 
 func TestBuildsFromOtherBuilds(t *testing.T) {

@@ -106,9 +106,14 @@ func isReplaced(spec swarm.ServiceSpec) bool {
 	return spec.Labels[api.ReplacedByLabel] != "" && !writers.IsActive(&spec)
 }
 
+// hasCompleteFiles reports whether the files describe the whole stack, so that a service that they lack is no longer wanted.
+func (d *deployment) hasCompleteFiles() bool {
+	return d.Prune || d.stack.Semantics == compose.ComposeSemantics && !d.IgnoreOrphans
+}
+
 // planTakeovers adds the takeovers to a plan, given the services that the stack had. It returns the new dry-run requests.
 func (p *planner) planTakeovers(ctx context.Context, had map[string]swarm.Service, checks []serviceCheck) ([]serviceCheck, error) {
-	isComplete := p.Prune || p.result.release != 0 || p.stack.Semantics == compose.ComposeSemantics && !p.IgnoreOrphans
+	isComplete := p.result.release != 0 || p.hasCompleteFiles()
 	for _, name := range slices.Sorted(maps.Keys(had)) {
 		if p.stack.Defines(name) {
 			continue

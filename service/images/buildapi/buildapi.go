@@ -4,6 +4,7 @@
 package buildapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -75,10 +76,28 @@ func Plan(ctx context.Context, c *control.Control, q api.BuildQuestion) (plan ap
 	if plan.Platforms, plan.Skipped, err = platforms(nodes, q.Platforms); err != nil {
 		return plan, err
 	}
-	if r := lastDeployed(v, q.BuildSubject); r != nil {
+	if q.FormerService != "" {
+		err = describeFormerImage(ctx, c, v, q, &plan)
+	} else if r := lastDeployed(v, q.BuildSubject); r != nil {
 		describeImage(ctx, c, v, q.BuildSubject, r, &plan)
 	}
-	return plan, nil
+	return plan, err
+}
+
+// describeFormerImage adds the build of another service of the stack to a plan. If its receipts are valid, the plan has
+// receipts for the new name, so the caller needs the right to build for both services.
+func describeFormerImage(ctx context.Context, c *control.Control, v *store.View, q api.BuildQuestion, plan *api.BuildPlan) error {
+	former := api.BuildSubject{Stack: q.Stack, Service: q.FormerService}
+	if err := cmp.Or(validate(c, former), Allowed(former)(c), Allowed(q.BuildSubject)(c)); err != nil {
+		return err
+	}
+	if r := lastDeployed(v, former); r != nil {
+		describeImage(ctx, c, v, former, r, plan)
+	}
+	for i, r := range plan.Receipts {
+		plan.Receipts[i] = signerOf(v, q.BuildSubject).receipt(plan.Inputs, r.Platform, r.ID)
+	}
+	return nil
 }
 
 // lastDeployed returns the spec and the images that a service has, or had when "down" removed it, or nil.

@@ -64,6 +64,34 @@ func TestReceiptsProveTheInputs(t *testing.T) {
 	}
 }
 
+func TestReceiptsFollowARename(t *testing.T) {
+	w, _ := clusterWithEngines(t)
+	shop := w.LimitedTo("shop")
+	ask := func(stack, service, former string) (api.BuildPlan, error) {
+		q := api.BuildQuestion{BuildSubject: api.BuildSubject{Stack: stack, Service: service}, FormerService: former}
+		return buildapi.Plan(t.Context(), w.LimitedTo(stack), q)
+	}
+	b := buildBoth(t, shop, "real")
+	w.Create(controltest.Spec("shop_web", b.deploy))
+	w.Create(controltest.Spec("shop_copy", b.deploy))
+	if plan, err := ask("shop", "shop_site", "shop_copy"); err != nil || len(plan.Receipts) > 0 {
+		t.Errorf("a copied label gives the plan %+v: %v", plan, err)
+	}
+	if plan, err := ask("blog", "blog_site", "shop_web"); err == nil || plan.Image != "" {
+		t.Errorf("another stack gets the plan %+v: %v", plan, err)
+	}
+
+	plan, err := ask("shop", "shop_site", "shop_web")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.record.Receipts = plan.Receipts
+	w.Create(controltest.Spec("shop_site", b.deploy))
+	if plan, err := ask("shop", "shop_site", ""); err != nil || !plan.Held || plan.Inputs != b.record.Hash() {
+		t.Errorf("the renamed service has the plan %+v: %v", plan, err)
+	}
+}
+
 func TestLabelDoesNotDecideReuse(t *testing.T) {
 	for name, forge := range map[string]func(own *built, genuine built){
 		"the whole label":       func(own *built, genuine built) { own.record = genuine.record },

@@ -1,0 +1,48 @@
+package deploy
+
+import (
+	"context"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+)
+
+// inheritImage lets a new service of a group keep the image of a service that has left the files, if that image was built
+// from the same inputs. A rename then changes no image, so it cannot upgrade a database, and a failed one can be reverted.
+func (d *imageBuilder) inheritImage(ctx context.Context, group []*imageBuild, services []swarm.Service) {
+	isNew := func(b *imageBuild) bool { return !b.isInactive && (b.deployed == nil || isReplaced(*b.deployed)) }
+	hasImage := func(b *imageBuild) bool { return !isNew(b) && b.current() }
+	i := slices.IndexFunc(group, isNew)
+	if i < 0 || !d.hasCompleteFiles() || slices.ContainsFunc(group, hasImage) {
+		return
+	}
+	b := group[i]
+	for _, former := range d.formerSpecs(b, services) {
+		plan, err := d.askBuildPlan(ctx, api.BuildQuestion{BuildSubject: b.subject, Platforms: b.Platforms, FormerService: former.Name})
+		// After an error, as from a leader before api.Version06, the image is built.
+		if err == nil && plan.Inputs == b.inputs && plan.Held && runsPlannedBuild(former, plan) {
+			b.had, b.plan = former, plan
+			return
+		}
+	}
+}
+
+// formerSpecs returns the services that have left the files, and whose labels name the inputs of a build. It returns none
+// if their images differ, because one of these images may be older than the data.
+func (d *imageBuilder) formerSpecs(b *imageBuild, services []swarm.Service) (specs []*swarm.ServiceSpec) {
+	if len(b.Secrets) > 0 {
+		return nil // The inputs do not cover build secrets.
+	}
+	for _, s := range services {
+		if d.stack.Defines(s.Spec.Name) || isDormant(s.Spec) || api.BuildRecordOf(s.Spec.Labels).Hash() != b.inputs {
+			continue
+		}
+		if len(specs) > 0 && imageOf(specs[0]) != imageOf(&s.Spec) {
+			return nil
+		}
+		specs = append(specs, &s.Spec)
+	}
+	return specs
+}
