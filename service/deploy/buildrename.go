@@ -30,19 +30,23 @@ func (d *imageBuilder) inheritImage(ctx context.Context, group []*imageBuild, se
 }
 
 // formerSpecs returns the services that have left the files, and whose labels name the inputs of a build. It returns none
-// if their images differ, because one of these images may be older than the data.
+// if the stack has several images from these inputs, because one of them may be older than the data.
 func (d *imageBuilder) formerSpecs(b *imageBuild, services []swarm.Service) (specs []*swarm.ServiceSpec) {
 	if len(b.Secrets) > 0 {
 		return nil // The inputs do not cover build secrets.
 	}
+	image := ""
 	for _, s := range services {
-		if d.stack.Defines(s.Spec.Name) || isDormant(s.Spec) || api.BuildRecordOf(s.Spec.Labels).Hash() != b.inputs {
+		if isDormant(s.Spec) || api.BuildRecordOf(s.Spec.Labels).Hash() != b.inputs {
 			continue
 		}
-		if len(specs) > 0 && imageOf(specs[0]) != imageOf(&s.Spec) {
+		if image != "" && image != imageOf(&s.Spec) {
 			return nil
 		}
-		specs = append(specs, &s.Spec)
+		image = imageOf(&s.Spec)
+		if !d.stack.Defines(s.Spec.Name) {
+			specs = append(specs, &s.Spec)
+		}
 	}
 	return specs
 }

@@ -283,6 +283,11 @@ func TestRenamedServiceKeepsItsImage(t *testing.T) {
 	rename("g")
 	p.specs["shop_d"] = older
 	p.deploys("g", "g=g:6 worker=g:6")
+
+	// A service that is not selected has a newer image than the former service.
+	p.write("compose.yml", "services: {g: {build: app}, h: {build: app}, worker: {build: app}}")
+	p.specs["shop_d"], p.selected = older, []string{"h"}
+	p.deploys("h", "h=h:7")
 }
 
 func TestBuildsFromOtherBuilds(t *testing.T) {
