@@ -34,6 +34,7 @@ const (
 	QuestionOtherAuthor   QuestionKind = "other-author"   // A deployment would use an input from a user with fewer privileges.
 	QuestionLocalNetwork  QuestionKind = "local-network"  // An unused bridge network of one node would become a network of the cluster.
 	QuestionUndoWrites    QuestionKind = "undo-writes"    // A rollback would return the stack's data to an earlier moment.
+	QuestionLostName      QuestionKind = "lost-name"      // A renamed service would lose a hostname that other services mention.
 )
 
 // Choice is a possible answer to a Question, with its description.

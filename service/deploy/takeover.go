@@ -130,6 +130,7 @@ func (p *planner) planTakeovers(ctx context.Context, had map[string]swarm.Servic
 			}
 			continue
 		}
+		p.askAboutLostNames(t)
 		stop := serviceCheck{request: api.PreviewRequest{ID: t.old.ID, Spec: replacedSpec(t.old.Spec, t.replacement().Name)}}
 		t.remove = slices.ContainsFunc(checks, t.isRemoval)
 		if t.remove {

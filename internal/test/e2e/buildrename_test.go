@@ -36,7 +36,7 @@ volumes:
 	testbed.Must(t, up("db", "db"))
 	image := service(t, m, "shop_db").Spec.TaskTemplate.ContainerSpec.Image
 
-	contains(t, up("sql", "db").Stderr, "stack shop was rolled back to release 1")
+	contains(t, up("sql", "db").Stderr, "shop_migrate still has it", "stack shop was rolled back to release 1")
 	contains(t, testbed.Must(t, m.Shoal("exec", "shop_db", "cat", "/data/rows")), "db\nsql\ndb")
 
 	for range 2 {
