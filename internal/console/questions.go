@@ -10,6 +10,7 @@ import (
 
 // ask answers a question of the deployment with the checkboxes of the plan that the user has submitted.
 func (d *draft) ask(_ context.Context, q api.Question) (api.Answer, error) {
+	q.Subject, q.Text = d.masked.Text(q.Subject), d.masked.Text(q.Text) // The page has shown the question this way.
 	if slices.Contains(d.confirmed, q.ID()) {
 		return api.AnswerYes, nil
 	}
