@@ -23,7 +23,7 @@ func addAffinity(v *store.View, s *api.Service, q *scheduler.Request) {
 	apart := &scheduler.Apart{Group: s.Spec.Labels[api.ApartLabel], Reserved: map[string]string{}}
 	for _, peer := range services {
 		apart.Services = append(apart.Services, scheduler.Peer{ID: peer.ID, Name: peer.Spec.Name})
-		if isReplaced(peer) {
+		if IsReplaced(peer) {
 			continue
 		}
 		for slot := 1; slot <= min(api.Replicas(peer.Spec.Mode), v.Nodes.Len()); slot++ {

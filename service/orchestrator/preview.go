@@ -35,7 +35,7 @@ func Preview(v *store.View, changes []PlannedChange) []api.Preview {
 	for i, c := range changes {
 		switch {
 		case c.Next != nil && isSidecar(&c.Next.Spec):
-		case c.Next != nil && !isReplaced(c.Next):
+		case c.Next != nil && !IsReplaced(c.Next):
 			out[i] = preview(v, s, c, homes)
 		case c.Old != nil:
 			for t := range v.Tasks.By(store.ByService, c.Old.ID) {
@@ -47,8 +47,8 @@ func Preview(v *store.View, changes []PlannedChange) []api.Preview {
 	return out
 }
 
-// isReplaced reports whether a service is stopped for a replacement, which gets its resources and ports.
-func isReplaced(s *api.Service) bool {
+// IsReplaced reports whether a service is stopped for a replacement, which gets its resources and ports.
+func IsReplaced(s *api.Service) bool {
 	return s.Spec.Labels[api.ReplacedByLabel] != "" && s.Settings().Stopped
 }
 

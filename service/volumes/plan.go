@@ -7,7 +7,6 @@
 package volumes
 
 import (
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -202,9 +201,7 @@ func (u *Use) Follow() {
 		u.Edit().Services = ids
 	}
 	u.recordMounts()
-	if u.labels != nil && !maps.Equal(u.labels, u.SpecLabels) {
-		u.Edit().Labels, u.SpecLabels = relabel(u.Labels, u.SpecLabels, u.labels), u.labels
-	}
+	u.recordLabels()
 	if u.State != api.VolumeReady || u.Operation != nil && u.Operation.Kind != api.OperationBackup {
 		return
 	}

@@ -32,6 +32,8 @@ type Use struct {
 	Tasks       []*api.Task       // includes tasks that have exited
 	labels      map[string]string // the labels that the service specs give the volume
 	with        []*Use            // other volumes that are mounted by the same task; see also findPartners
+	// dormantLabels is like labels, for the services that are replaced or exist only for one-off commands.
+	dormantLabels map[string]string
 	// savedWith links host paths with logs to the other data of their tasks. Only backups follow these links.
 	savedWith []*Use
 	// partners has one entry for each replica of the volume. Each entry is the set of volumes whose replicas

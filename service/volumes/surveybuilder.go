@@ -137,10 +137,7 @@ func (b *surveyBuilder) use(svc *api.Service, mounts []api.VolumeMount, t *api.T
 			u.Tasks = appendNew(u.Tasks, t)
 		}
 		if current && b.mayLabel(svc, m, u) {
-			given := u.labels
-			u.labels = map[string]string{}
-			maps.Copy(u.labels, m.Labels)
-			maps.Copy(u.labels, given) // If several services give the volume the same label, the first service's value takes precedence.
+			u.addLabels(svc, m.Labels)
 		}
 		if u.State == api.VolumeShared {
 			continue
