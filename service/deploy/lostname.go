@@ -59,8 +59,8 @@ func dnsNames(spec swarm.ServiceSpec) []string {
 	return names
 }
 
-// mentionsHostname reports whether a name could be a hostname in a service's variables or command. It is none as a part of
-// a path, or as the scheme of a URL.
+// mentionsHostname reports whether a name could be a hostname in a service's variables or command. It ignores the name
+// inside a path, and as the scheme of a URL.
 func mentionsHostname(spec swarm.ServiceSpec, name string) bool {
 	hostname := regexp.MustCompile(`(^|//|[@=,;(\s'"])` + regexp.QuoteMeta(name) + `($|:\d|[/?,;)\s'"])`)
 	c := spec.TaskTemplate.ContainerSpec
