@@ -65,6 +65,9 @@ func (bs *Builds) Build(ctx context.Context, job builder.Job, progress io.Writer
 		run = bs.buildLimited
 	}
 	if !isClassic {
+		if err := bs.images.recordLocalBases(ctx, c, job.BuildRequest); err != nil {
+			bs.log.Warn("cannot record which base images are in no registry", zap.Error(err))
+		}
 		stop := bs.limitSteps(ctx, job.Memory)
 		defer stop()
 	}

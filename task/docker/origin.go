@@ -10,6 +10,9 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
+
+	"shoal/cluster/api"
+	"shoal/cluster/lib/imagerefs"
 )
 
 // identityAPI is the first Docker API version in which an engine with the containerd image store reports
@@ -26,18 +29,23 @@ func (cn *Connection) originClient(engine string) (*client.Client, error) {
 	return cn.newClient(identityAPI)
 }
 
+// currentOriginClient returns the result of originClient for the connected engine.
+func (cn *Connection) currentOriginClient() *client.Client {
+	cn.mu.Lock()
+	defer cn.mu.Unlock()
+	return cn.origins
+}
+
 // origin holds what the engine reports about where an image came from.
 type origin struct {
 	known  bool // known is false for engines older than identityAPI, which do not report an image's origin.
-	pulled bool // The engine pulled the image from a registry or pushed it to a registry.
+	pulled bool // The engine pulled the image from a registry or pushed it to a registry, or a build used the image.
 }
 
 // inspectOrigin inspects an image and also returns where the image came from. It gets both with one request,
 // because each request is slow with the containerd image store.
 func (cn *Connection) inspectOrigin(ctx context.Context, c *client.Client, ref string) (in image.InspectResponse, from origin, err error) {
-	cn.mu.Lock()
-	newer := cn.origins
-	cn.mu.Unlock()
+	newer := cn.currentOriginClient()
 	if newer == nil {
 		in, err = c.ImageInspect(ctx, ref)
 		return in, from, err
@@ -61,8 +69,48 @@ func (im *Images) fromRegistry(in image.InspectResponse, from origin) (registry,
 	if slices.ContainsFunc(in.RepoDigests, func(d string) bool { return !strings.HasSuffix(d, "@"+in.ID) }) {
 		return true, false
 	}
-	if came := im.received.get(in.ID); came.Ref != "" || came.Name != "" || len(in.RepoDigests) == 0 {
+	if came := im.received.get(in.ID); came.Ref != "" || came.Name != "" || came.LocalBase || len(in.RepoDigests) == 0 {
 		return came.Ref != "", false
 	}
 	return from.pulled, !from.known
+}
+
+// recordLocalBases records which of the images that a Dockerfile uses are in no registry. It must run before the build,
+// because BuildKit marks every image that it uses as pulled. A service with such an image would get no spare copy.
+func (im *Images) recordLocalBases(ctx context.Context, c *client.Client, r *api.BuildRequest) error {
+	if im.conn.currentOriginClient() == nil {
+		return nil
+	}
+	var ids []string
+	for _, name := range imagerefs.List(r.Dockerfile, imagerefs.Options{Args: r.Args, Target: r.Target}) {
+		in, from, err := im.conn.inspectOrigin(ctx, c, name)
+		if err != nil {
+			continue // The build pulls a missing image, and reports other errors.
+		}
+		// Only the containerd image store has descriptors, and only there does a build mark images.
+		if in.Descriptor != nil && !from.pulled {
+			ids = append(ids, in.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	exists, err := existingImages(ctx, c)
+	if err != nil {
+		return err
+	}
+	return im.received.addLocalBases(ids, exists)
+}
+
+func (r *received) addLocalBases(ids []string, exists map[string]bool) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.load()
+	r.dropRemoved(exists)
+	for _, id := range ids {
+		record := r.images[id]
+		record.LocalBase = true
+		r.images[id] = record
+	}
+	return r.save()
 }

@@ -52,6 +52,8 @@ type receivedImage struct {
 	Conversions []images.Conversion `json:",omitempty"`
 	// Native is true if the engine had the image before the first conversion.
 	Native bool `json:",omitempty"`
+	// LocalBase is true if the image was in no registry when a build used it. Such an image need not have been received.
+	LocalBase bool `json:",omitempty"`
 }
 
 // refs returns all references with a digest by which services refer to the image.
@@ -140,12 +142,27 @@ func (r *received) add(id string, a receivedImage, exists map[string]bool) error
 	defer r.mu.Unlock()
 	r.load()
 	r.awaited[id] = true
-	maps.DeleteFunc(r.awaited, func(id string, _ bool) bool { return exists[id] })
-	maps.DeleteFunc(r.images, func(id string, _ receivedImage) bool { return !exists[id] && !r.awaited[id] })
+	r.dropRemoved(exists)
 	a.Conversions, a.Native = r.images[id].Conversions, r.images[id].Native
 	a.EarlierRefs = slices.DeleteFunc(r.images[id].refs(), func(ref string) bool { return ref == a.Ref })
 	r.images[id] = a
 	return r.save()
+}
+
+// dropRemoved drops the records of images that no longer exist. The caller must hold the lock.
+func (r *received) dropRemoved(exists map[string]bool) {
+	maps.DeleteFunc(r.awaited, func(id string, _ bool) bool { return exists[id] })
+	maps.DeleteFunc(r.images, func(id string, _ receivedImage) bool { return !exists[id] && !r.awaited[id] })
+}
+
+// existingImages returns the set of the engine's image IDs.
+func existingImages(ctx context.Context, c *client.Client) (map[string]bool, error) {
+	list, err := c.ImageList(ctx, image.ListOptions{All: true})
+	exists := map[string]bool{}
+	for _, i := range list {
+		exists[i.ID] = true
+	}
+	return exists, err
 }
 
 // save writes the file of received images. The caller must hold the lock.
@@ -199,13 +216,9 @@ func (im *Images) NameFor(ctx context.Context, id, name string) (tag string, err
 		} else {
 			tag = name
 		}
-		list, err := c.ImageList(ctx, image.ListOptions{All: true})
+		exists, err := existingImages(ctx, c)
 		if err != nil {
 			return err
-		}
-		exists := map[string]bool{}
-		for _, i := range list {
-			exists[i.ID] = true
 		}
 		if err := im.received.add(id, a, exists); err != nil {
 			return fmt.Errorf("record the image's name: %w", err)
