@@ -2,6 +2,7 @@ package play
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -40,7 +41,36 @@ func (r *Run) Running(service string) []Container {
 // CheckServing returns an error unless the engines run as many ready containers with a service's current spec as the
 // spec asks for. A global service needs one on each active node that meets its constraints. Jobs and stopped services
 // need none, and neither do the slots whose tasks stay on a node that is down. Surplus containers are no error.
-func (r *Run) CheckServing(name string) error {
+func (r *Run) CheckServing(name string) error { return r.checkServing(name, 0) }
+
+// CheckServingAfter is like CheckServing for a command that began in the state before. If the command made an update,
+// as many replicas may lack a node as before it, provided that another replica serves; see docs/reference/updates.md.
+func (r *Run) CheckServingAfter(before *store.View, name string) error {
+	old, existed := before.Services.One(store.ByName, name)
+	s, exists := r.State().Services.One(store.ByName, name)
+	if !existed || !exists || old.Revision == s.Revision {
+		return r.CheckServing(name)
+	}
+	return r.checkServing(name, len(slotsWithoutNode(before, old)))
+}
+
+// slotsWithoutNode returns the set of a service's slots whose task no node accepts, and that have no other task on a node.
+func slotsWithoutNode(state *store.View, s *api.Service) map[string]bool {
+	waiting, placed := map[string]bool{}, map[string]bool{}
+	for t := range state.Tasks.By(store.ByService, s.ID) {
+		switch {
+		case t.OneOff != nil || !scheduler.Wanted(t):
+		case t.NodeID != "":
+			placed[SlotOf(t)] = true
+		case t.StatusReason().Involves(api.ReasonNoSuitableNode):
+			waiting[SlotOf(t)] = true
+		}
+	}
+	maps.DeleteFunc(waiting, func(slot string, _ bool) bool { return placed[slot] })
+	return waiting
+}
+
+func (r *Run) checkServing(name string, mayLackNode int) error {
 	state := r.State()
 	s, ok := state.Services.One(store.ByName, name)
 	if !ok {
@@ -67,6 +97,9 @@ func (r *Run) CheckServing(name string) error {
 		default:
 			served[SlotOf(t)] = true
 		}
+	}
+	if waiting := slotsWithoutNode(state, s); len(served) > 0 && len(waiting) <= mayLackNode {
+		maps.Copy(served, waiting)
 	}
 	if s.Spec.Mode.Global == nil {
 		if want := api.Replicas(s.Spec.Mode); len(served) < want {

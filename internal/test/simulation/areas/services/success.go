@@ -38,12 +38,13 @@ func (a *area) run(r *play.Run, step story.Args, c change) {
 	if step.Bool("detach") {
 		args = slices.Insert(args, 2, "--detach")
 	}
-	before, existed := serviceNamed(r, c.service)
+	stateBefore := r.State()
+	before, existed := stateBefore.Services.One(store.ByName, c.service)
 	outcome := shoal(r, args...)
 	if !outcome.OK() || existed && c.asked(&before.Spec) {
 		return
 	}
-	serving := r.CheckServing(c.service)
+	serving := r.CheckServingAfter(stateBefore, c.service)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.update(r)
