@@ -48,10 +48,11 @@ func (r *Run) CheckServing(name string) error { return r.checkServing(name, 0) }
 func (r *Run) CheckServingAfter(before *store.View, name string) error {
 	old, existed := before.Services.One(store.ByName, name)
 	s, exists := r.State().Services.One(store.ByName, name)
-	if !existed || !exists || old.Revision == s.Revision {
+	if !existed || !exists || old.Revision == s.Revision || s.Spec.Mode.Replicated == nil {
 		return r.CheckServing(name)
 	}
-	return r.checkServing(name, len(slotsWithoutNode(before, old)))
+	removed := max(0, api.Replicas(old.Spec.Mode)-api.Replicas(s.Spec.Mode))
+	return r.checkServing(name, len(slotsWithoutNode(before, old))-removed)
 }
 
 // slotsWithoutNode returns the set of a service's slots whose task no node accepts, and that have no other task on a node.
@@ -86,6 +87,7 @@ func (r *Run) checkServing(name string, mayLackNode int) error {
 		}
 	}
 	var others []string
+	anyServes := false
 	for _, c := range r.Running(name) {
 		t, known := state.Tasks.Get(c.Labels[TaskLabel])
 		switch {
@@ -95,10 +97,10 @@ func (r *Run) checkServing(name string, mayLackNode int) error {
 		case !Ready(c.Container, &s.Spec):
 			others = append(others, fmt.Sprintf("; %s on %s is not ready", c.Name, c.Host.Name))
 		default:
-			served[SlotOf(t)] = true
+			served[SlotOf(t)], anyServes = true, true
 		}
 	}
-	if waiting := slotsWithoutNode(state, s); len(served) > 0 && len(waiting) <= mayLackNode {
+	if waiting := slotsWithoutNode(state, s); anyServes && len(waiting) <= mayLackNode {
 		maps.Copy(served, waiting)
 	}
 	if s.Spec.Mode.Global == nil {
