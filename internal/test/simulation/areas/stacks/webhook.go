@@ -16,6 +16,7 @@ import (
 	"shoal/cluster/store"
 	"shoal/internal/test/simulation/play"
 	"shoal/internal/test/simulation/story"
+	"shoal/service/stacks/gitapi"
 )
 
 // webhookWait is how long a call waits for its result. It is longer than the timeout of a deployment from git.
@@ -115,11 +116,23 @@ func (a *area) callWebhook(r *play.Run, args story.Args) {
 	case a.isExcused(r, op):
 	case isFollowed && err == nil:
 		a.checkServing(r, claim, a.wantsOfFile(v, head.file, gitStack), false)
+	case isFollowed && hasEndedCanary(v, head.hash, head.file):
+		r.Reach("checked: an ended canary is drift")
 	case isFollowed && a.works(head.file) && a.commitMustWork(r) && !hasFailingLeftover(v, head.file):
 		r.Violationf(deploymentChecker, "the webhook of %s has failed, although its commit is good and nothing has interfered: %v", gitStack, err)
 	case err == nil && !deploysFromGit(v, op.stack, op.began):
 		a.checkServing(r, claim, a.wantsOfWebhook(v, args), false)
 	}
+}
+
+// hasEndedCanary reports whether a commit was deployed, and its canary has since been promoted or aborted. That is drift,
+// for which a webhook answers with 409; see docs/reference/gitops.md.
+func hasEndedCanary(v *store.View, commit string, f file) bool {
+	const canary = gitStack + "_next"
+	g, _ := v.GitStacks.One(store.ByName, gitStack)
+	_, exists := v.Services.One(store.ByName, canary)
+	wasDeployed := g.Last != nil && g.Last.Commit == commit && g.Last.State == api.GitDeployed
+	return wasDeployed && f.has(withCanary) && !exists && slices.Contains(gitapi.Drift(v, g), canary)
 }
 
 // wantsOfWebhook returns what the services of a webhook should be serving if they are not deployed from git.
