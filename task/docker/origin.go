@@ -64,7 +64,7 @@ func (cn *Connection) inspectOrigin(ctx context.Context, c *client.Client, ref s
 // fromRegistry reports whether an image was pulled from a registry or pushed to a registry. Engines that
 // identify images by their manifest digest list a repository digest for every image, even a locally built
 // image. If such an engine does not report which images it pulled, the result is unsure, except for images
-// that were received from other nodes.
+// that were received from other nodes. A recorded local base counts as built, even after a push.
 func (im *Images) fromRegistry(in image.InspectResponse, from origin) (registry, unsure bool) {
 	if slices.ContainsFunc(in.RepoDigests, func(d string) bool { return !strings.HasSuffix(d, "@"+in.ID) }) {
 		return true, false

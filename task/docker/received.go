@@ -23,7 +23,8 @@ import (
 	"shoal/task/images"
 )
 
-// receivedFile is the name of the file that lists the images which this node received from other nodes.
+// receivedFile is the name of the file that lists the images which this node received from other nodes, and the
+// local base images of its builds.
 const receivedFile = "received-images.json"
 
 // received records which images this node received from other nodes, and which local images had their tags
@@ -52,7 +53,8 @@ type receivedImage struct {
 	Conversions []images.Conversion `json:",omitempty"`
 	// Native is true if the engine had the image before the first conversion.
 	Native bool `json:",omitempty"`
-	// LocalBase is true if the image was in no registry when a build used it. Such an image need not have been received.
+	// LocalBase is true if the engine did not report the image as pulled before a build used it. It is also set for
+	// images that were built or loaded on this node.
 	LocalBase bool `json:",omitempty"`
 }
 
@@ -66,8 +68,8 @@ func (a receivedImage) refs() []string {
 
 func newReceived(dir string) *received { return &received{dir: dir, awaited: map[string]bool{}} }
 
-// load reads the file of received images. An unreadable file is harmless, because existing images then simply
-// keep their tags, and converted images are received again.
+// load reads the file of received images. An unreadable file counts as empty: existing images then keep
+// their tags, converted images are received again, and the local bases of earlier builds count as pulled.
 func (r *received) load() {
 	if r.images != nil {
 		return
