@@ -19,7 +19,7 @@ func Build(ctx context.Context, output, overlay string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if overlay, err = addFasterClock(ctx, overlay, dir); err != nil {
+	if overlay, err = addClockOverlay(ctx, overlay, dir); err != nil {
 		return fmt.Errorf("prepare the Go runtime: %w", err)
 	}
 	// -trimpath and CGO_ENABLED=0 are the settings of the Makefile, so the build cache is shared with its targets.

@@ -16,10 +16,17 @@ const (
 	skippedGoroutineCheck = "\tgrunning := 1\n\t_ = ("
 )
 
-// addFasterClock writes an overlay for go build into dir, and returns its file. It has the files of the given overlay,
-// which may be "", and the runtime without the check above. If this Go installation does not allow the change,
-// addFasterClock returns the given overlay, and stories are only slower.
-func addFasterClock(ctx context.Context, given, dir string) (string, error) {
+// An idle thread of the runtime does not poll the sockets while another one does. If the kernel has suspended that other
+// thread after its poll, the clock jumps although a socket has new data. In the simulation, every idle thread polls.
+const (
+	onePoller  = "sched.lastpoll.Swap(0) != 0 {"
+	allPollers = "(sched.lastpoll.Swap(0) != 0 || faketime != 0) {"
+)
+
+// addClockOverlay writes an overlay for go build into dir, and returns its file. It has the files of the given overlay,
+// which may be "", and the runtime with the two changes above. If this Go installation does not allow them,
+// addClockOverlay returns the given overlay. Stories are then slower, and can time out on a busy machine.
+func addClockOverlay(ctx context.Context, given, dir string) (string, error) {
 	output, err := exec.CommandContext(ctx, "go", "env", "GOROOT", "GOMODCACHE").Output()
 	if err != nil {
 		return "", err
@@ -35,7 +42,8 @@ func addFasterClock(ctx context.Context, given, dir string) (string, error) {
 		return given, nil
 	}
 	edited := filepath.Join(dir, "proc.go")
-	if err := os.WriteFile(edited, []byte(strings.Replace(string(source), goroutineCheck, skippedGoroutineCheck, 1)), 0o600); err != nil {
+	changes := strings.NewReplacer(goroutineCheck, skippedGoroutineCheck, onePoller, allPollers)
+	if err := os.WriteFile(edited, []byte(changes.Replace(string(source))), 0o600); err != nil {
 		return "", err
 	}
 
