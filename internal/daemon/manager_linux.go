@@ -116,7 +116,7 @@ func newManager(
 		Control:       m.control,
 		Client:        p.client,
 		Connected:     m.sessions.Connected,
-		OnRecovery:    afterRecovery,
+		OnRecovery:    m.afterRecovery,
 		IsBehind:      m.parts.Content.IsBehind,
 		Log:           log,
 	})
@@ -276,7 +276,10 @@ func (m *manager) clusterOnDisk() (*api.Cluster, error) {
 }
 
 // afterRecovery changes the state after a restore or a forced new cluster, before the leader acts on it.
-func afterRecovery(ctx context.Context, state *store.Store) error {
+func (m *manager) afterRecovery(ctx context.Context, state *store.Store) error {
+	if err := m.registrar.RegisterSelf(ctx); err != nil {
+		return err
+	}
 	if err := volumes.AfterRecovery(ctx, state, time.Now()); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"shoal/cluster"
 	"shoal/cluster/api"
@@ -155,12 +156,17 @@ func (o *Outside) addrs() []string {
 	return all[:min(len(all), maxAsked)]
 }
 
+// keyAndEndpoints returns what other nodes need to reach this node. ok is false until the node has a WireGuard key.
+func (n *Network) keyAndEndpoints() (self clusterapi.UnderlayNode, ok bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return clusterapi.UnderlayNode{Key: n.private.PublicKey().String(), Endpoints: n.endpoints}, n.private != wgtypes.Key{}
+}
+
 // register sends this node's WireGuard key to the leader. Every manager that answers along the way also
 // returns the list of relays.
 func (o *Outside) register(ctx context.Context, addrs []string) error {
-	o.mu.Lock()
-	self := clusterapi.UnderlayNode{Key: o.private.PublicKey().String(), Endpoints: o.endpoints}
-	o.mu.Unlock()
+	self, _ := o.keyAndEndpoints()
 	_, err := AskLeader(ctx, o, addrs, o.Credentials.ClientConfig, func(ctx context.Context, conn *tls.Conn) (r Registration, err error) {
 		t := rpc.Over(conn)
 		defer t.CloseIdleConnections()

@@ -27,6 +27,23 @@ type Registrar struct {
 	Store func(ctx context.Context, nodeID string, is clusterapi.UnderlayNode) error
 }
 
+// RegisterSelf stores this manager's own WireGuard key and endpoints. A restored manager must do so before it serves
+// sessions. Otherwise it would send the lost machine's key and endpoints to the nodes, which could then not reach it.
+func (m Registrar) RegisterSelf(ctx context.Context) error {
+	if m.Network == nil {
+		return nil
+	}
+	self, ok := m.keyAndEndpoints()
+	if !ok {
+		return nil
+	}
+	err := m.Store(ctx, m.Self.NodeID, self)
+	if errdefs.IsPermissionDenied(err) {
+		return nil // The recovered state is older than the WireGuard network.
+	}
+	return err
+}
+
 // Answer handles a node's registration. If this manager is the leader, it stores the node's WireGuard key for
 // the whole cluster. If there is no leader, it accepts the key on this manager only.
 func (m Registrar) Answer(ctx context.Context, nodeID string, is clusterapi.UnderlayNode) (Registration, error) {

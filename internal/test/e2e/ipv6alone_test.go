@@ -102,6 +102,14 @@ func joinWithIPv6Alone(t *testing.T, bed *testbed.Bed) {
 	}
 }
 
+// delayOwnSession keeps a manager from connecting to itself for some seconds. Other nodes then get their sessions
+// before the manager has reported its own WireGuard key through its session.
+const delayOwnSession = `table ip delay {
+	set ports { type inet_service; flags timeout; elements = { 2377 timeout 5s }; }
+	chain input { type filter hook input priority 0; iif lo tcp dport @ports reject with tcp reset; }
+}
+`
+
 // TestRestoreWithIPv6Alone restores the manager of a cluster with a WireGuard network on a host without IPv4.
 // The restored manager must reconnect to a worker whose preferred WireGuard endpoint is an IPv4 address.
 func TestRestoreWithIPv6Alone(t *testing.T) {
@@ -116,6 +124,7 @@ func TestRestoreWithIPv6Alone(t *testing.T) {
 	file, secret := filepath.Join(dir, "cluster.backup"), filepath.Join(dir, "passphrase")
 	testbed.Must(t, lost.Shoal("backup", "save", "--passphrase-file", secret, file))
 	do(t, lost.Crash)
+	testbed.Must(t, fresh.RunInput(t.Context(), strings.NewReader(delayOwnSession), "nft", "-f", "-"))
 	testbed.Must(t, fresh.Shoal("backup", "restore", "--passphrase-file", secret, file))
 	// The worker is already listed as ready in the backup, so its status proves nothing. Promote the worker,
 	// because becoming a reachable manager shows that it is connected.
