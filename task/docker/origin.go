@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
+	"go.uber.org/zap"
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/imagerefs"
@@ -64,7 +65,7 @@ func (cn *Connection) inspectOrigin(ctx context.Context, c *client.Client, ref s
 // fromRegistry reports whether an image was pulled from a registry or pushed to a registry. Engines that
 // identify images by their manifest digest list a repository digest for every image, even a locally built
 // image. If such an engine does not report which images it pulled, the result is unsure, except for images
-// that were received from other nodes. A recorded local base counts as built, even after a push.
+// that were received from other nodes. A recorded local base counts as built.
 func (im *Images) fromRegistry(in image.InspectResponse, from origin) (registry, unsure bool) {
 	if slices.ContainsFunc(in.RepoDigests, func(d string) bool { return !strings.HasSuffix(d, "@"+in.ID) }) {
 		return true, false
@@ -100,6 +101,33 @@ func (im *Images) recordLocalBases(ctx context.Context, c *client.Client, r *api
 		return err
 	}
 	return im.received.addLocalBases(ids, exists)
+}
+
+// notePush records that an image is no longer only local. The engine's mark cannot tell a push from the use in a build.
+func (im *Images) notePush(ctx context.Context, c *client.Client, name string) {
+	if im.conn.currentOriginClient() == nil {
+		return
+	}
+	in, err := c.ImageInspect(ctx, name)
+	if err != nil {
+		return // The name was removed after the push, or the engine is stopping.
+	}
+	if err := im.received.removeLocalBase(in.ID); err != nil {
+		im.log.Warn("cannot record that an image was pushed", zap.String("image", name), zap.Error(err))
+	}
+}
+
+func (r *received) removeLocalBase(id string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.load()
+	record := r.images[id]
+	if !record.LocalBase {
+		return nil
+	}
+	record.LocalBase = false
+	r.images[id] = record
+	return r.save()
 }
 
 func (r *received) addLocalBases(ids []string, exists map[string]bool) error {

@@ -4,12 +4,15 @@ package docker
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/image"
 
 	"shoal/cluster/api"
@@ -17,9 +20,12 @@ import (
 	"shoal/task/builder"
 )
 
-// TestOriginOfBase checks that a local image does not count as pulled after a build has used it.
+// TestOriginOfBase checks that a local image does not count as pulled after a build has used it, but does
+// after a push.
 func TestOriginOfBase(t *testing.T) {
-	b := newBench(t, "unix://"+testbed.StartEngine(t).EngineSocket())
+	bed := testbed.Start(t, 1, testbed.WithoutShoal(), testbed.WithoutImages())
+	b := newBench(t, "unix://"+bed.Host(0).EngineSocket())
+	watchEvents(t, b.Engine)
 	request := &api.BuildRequest{Tag: "1"}
 	request.Stack, request.Service, request.Dockerfile = "shop", "shop_web", "FROM "+b.image+"\nCOPY file /\n"
 	job := builder.Job{BuildRequest: request, Files: builder.Texts(map[string]string{"file": "text"}, time.Now())}
@@ -30,6 +36,33 @@ func TestOriginOfBase(t *testing.T) {
 	if found, err := b.Images.Image(t.Context(), b.image, nil); err != nil || found.ID == "" || found.Registry {
 		t.Errorf("after the build, the base is %+v: %v", found, err)
 	}
+
+	registry, err := bed.StartRegistry(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := bed.Host(0).Push(t.Context(), b.image, registry+"/base:1"); err != nil {
+		t.Fatal(err)
+	}
+	awaitFromRegistry(t, b.Engine, registry+"/base:1")
+}
+
+// watchEvents follows the engine's events until the test ends.
+func watchEvents(t *testing.T, e *Engine) {
+	var watching sync.WaitGroup
+	watching.Go(func() { _ = e.Tasks.Watch(t.Context(), func() {}, func(string) {}) })
+	t.Cleanup(watching.Wait)
+}
+
+func awaitFromRegistry(t *testing.T, e *Engine, name string) {
+	t.Helper()
+	testbed.Eventually(t, time.Minute, func() error {
+		found, err := e.Images.Image(t.Context(), name, nil)
+		if err == nil && !found.Registry {
+			return fmt.Errorf("after the push, %s is %+v", name, found)
+		}
+		return err
+	})
 }
 
 func TestBasesKeepTheirOrigin(t *testing.T) {
@@ -37,6 +70,12 @@ func TestBasesKeepTheirOrigin(t *testing.T) {
 	e := fakeEngineAt(t, identityAPI, func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/images/json") {
 			_ = json.NewEncoder(w).Encode([]image.Summary{{ID: "sha256:local"}, {ID: "sha256:pulled"}})
+			return
+		}
+		if strings.HasSuffix(r.URL.Path, "/events") {
+			_ = json.NewEncoder(w).Encode(events.Message{Type: events.ImageEventType, Action: events.ActionPush, Actor: events.Actor{ID: "local"}})
+			_ = http.NewResponseController(w).Flush()
+			<-r.Context().Done()
 			return
 		}
 		id, isPulled := "sha256:local", strings.Contains(r.URL.Path, "pulled")
@@ -67,4 +106,6 @@ func TestBasesKeepTheirOrigin(t *testing.T) {
 			}
 		}
 	}
+	watchEvents(t, e)
+	awaitFromRegistry(t, e, "local")
 }

@@ -54,7 +54,7 @@ type receivedImage struct {
 	// Native is true if the engine had the image before the first conversion.
 	Native bool `json:",omitempty"`
 	// LocalBase is true if the engine did not report the image as pulled before a build used it. It is also set for
-	// images that were built or loaded on this node.
+	// images that were built or loaded on this node. A push clears it.
 	LocalBase bool `json:",omitempty"`
 }
 

@@ -37,10 +37,14 @@ func (e *Executor) Watch(ctx context.Context, up func(), hint func(taskID string
 			filters.Arg("event", string(events.ActionOOM)),
 			filters.Arg("event", string(events.ActionDestroy)),
 			filters.Arg("event", string(events.ActionHealthStatus)),
+			filters.Arg("type", string(events.ImageEventType)),
+			filters.Arg("event", string(events.ActionPush)),
 		),
 	})
+	var pushes sync.WaitGroup // A slow image store must not delay the events of containers.
 	defer func() {
 		cancel()
+		pushes.Wait()
 		for range errs { // The channel is closed when the Docker client's goroutine has exited.
 		}
 	}()
@@ -50,6 +54,10 @@ func (e *Executor) Watch(ctx context.Context, up func(), hint func(taskID string
 	for {
 		select {
 		case m := <-messages:
+			if m.Type == events.ImageEventType {
+				pushes.Go(func() { e.images.notePush(ctx, c, m.Actor.ID) })
+				continue
+			}
 			switch m.Action {
 			case events.ActionStart, events.ActionDie, events.ActionDestroy:
 				e.ports.Republished.Notify()
