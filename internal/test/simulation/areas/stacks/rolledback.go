@@ -45,12 +45,19 @@ func (a *area) watchRolledBackImages(r *play.Run) {
 			}
 			known, recently := a.known(ownerOf(s)), time.Now().Add(-faultsLastFor)
 			isAsked := slices.ContainsFunc(known.running, func(op *operation) bool { return op.retries }) || known.changedAt.After(recently) ||
-				known.retriedAt.After(recently)
+				known.retriedAt.After(recently) || hasPendingCall(v, ownerOf(s))
 			if !isAsked && !r.Facts.HeldSince(time.Time{}, play.Fact{Kind: play.StateReplaced}) {
 				r.Violationf(deploymentChecker, "%s has got the image %s again, which it was rolled back from", s.Spec.Name, imageOf(s))
 			}
 		}
 	})
+}
+
+// hasPendingCall reports whether the leader still works on a call of a git stack's webhook. The call is stored, so a
+// new leader continues with it, however long the cluster was down.
+func hasPendingCall(v *store.View, stack string) bool {
+	g, ok := v.GitStacks.One(store.ByName, stack)
+	return ok && g.PendingRecheck != 0
 }
 
 // isRepeated records the service's task spec, and reports whether the service has just got its rolled-back digest again.
