@@ -43,6 +43,17 @@ func isBeingPromoted(v *store.View, service string) bool {
 	return len(slices.Collect(v.Services.By(store.ByCanary, service))) > 0
 }
 
+// reportsUndonePromotion reports whether a deployment says that a canary was aborted after its promotion. The message
+// has no reason if the stable service was still being updated then, so the stored promotion decides.
+func reportsUndonePromotion(v *store.View, canary *api.Service, message string) bool {
+	if strings.Contains(message, "the canary was promoted, and a later update has replaced its changes") {
+		return true
+	}
+	stable, ok := v.Services.One(store.ByName, canary.Spec.Labels[api.CanaryOfLabel])
+	return ok && stable.PromotedCanary == canary.Revision &&
+		strings.Contains(message, "the canary was aborted, and service "+stable.Spec.Name+" keeps its version")
+}
+
 // canariesSettled returns an error while the canary of a stack file serves, next to a service that is not in an update.
 func canariesSettled(r *play.Run) error {
 	v := r.State()

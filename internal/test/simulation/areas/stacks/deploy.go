@@ -92,7 +92,7 @@ func (a *area) deployAs(r *play.Run, f file, name string, args story.Args) bool 
 	before, worked := a.takeSnapshot(r, name, op), a.works(f)
 	earlier := a.known(name).releases
 	// The canary of an earlier file can still change its service, and then even an unchanged file is a new release.
-	hadCanary := isBeingPromoted(r.State(), name+"_web")
+	canary, hadCanary := r.State().Services.One(store.ByCanary, name+"_web")
 	outcome := r.Manager().Run(world.Command{Args: command, Timeout: args.Duration("interrupt")})
 	if outcome.Interrupted && args.Bool("await") {
 		a.checkWithoutClient(r, op, f, worked, earlier)
@@ -108,7 +108,7 @@ func (a *area) deployAs(r *play.Run, f file, name string, args story.Args) bool 
 		a.checkUnchanged(r, claim, before)
 	case waited:
 		a.checkDeployed(r, claim, op, f)
-	case hadCanary && strings.Contains(outcome.Stderr, "the canary was promoted, and a later update has replaced its changes"):
+	case hadCanary && reportsUndonePromotion(r.State(), canary, outcome.Stderr):
 		// The deployment has undone the promotion of an earlier canary, which aborts that canary.
 	case outcome.Code != 0 && !outcome.Interrupted && worked && !excused && a.mustSucceed(r, op, args, outcome):
 		r.Violationf(deploymentChecker, "%s, although the file is good and nothing has interfered: %s", claim, outcome)
