@@ -44,13 +44,14 @@ func isBeingPromoted(v *store.View, service string) bool {
 }
 
 // reportsUndonePromotion reports whether a deployment says that a canary was aborted after its promotion. The message
-// has no reason if the stable service was still being updated then, so the stored promotion decides.
+// has no reason if the stable service was still being updated then, so the stored state decides.
 func reportsUndonePromotion(v *store.View, canary *api.Service, message string) bool {
 	if strings.Contains(message, "the canary was promoted, and a later update has replaced its changes") {
 		return true
 	}
 	stable, ok := v.Services.One(store.ByName, canary.Spec.Labels[api.CanaryOfLabel])
 	return ok && stable.PromotedCanary == canary.Revision &&
+		!slices.Contains(stable.Spec.TaskTemplate.ContainerSpec.Env, canaryVariable) &&
 		strings.Contains(message, "the canary was aborted, and service "+stable.Spec.Name+" keeps its version")
 }
 

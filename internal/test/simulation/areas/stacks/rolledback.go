@@ -45,7 +45,7 @@ func (a *area) watchRolledBackImages(r *play.Run) {
 			}
 			known, recently := a.known(ownerOf(s)), time.Now().Add(-faultsLastFor)
 			isAsked := slices.ContainsFunc(known.running, func(op *operation) bool { return op.retries }) || known.changedAt.After(recently) ||
-				known.retriedAt.After(recently) || hasPendingCall(v, ownerOf(s))
+				known.retriedAt.After(recently) || !known.retriedAt.IsZero() && hasPendingCall(v, ownerOf(s))
 			if !isAsked && !r.Facts.HeldSince(time.Time{}, play.Fact{Kind: play.StateReplaced}) {
 				r.Violationf(deploymentChecker, "%s has got the image %s again, which it was rolled back from", s.Spec.Name, imageOf(s))
 			}
