@@ -87,6 +87,9 @@ type Assignment struct {
 	// PullLimit restricts the registries that the task's images may be pulled from; nil for no limit.
 	PullLimit *OutboundLimit `json:",omitempty"`
 	Data      DataLocation   `json:",omitempty"`
+	// UnfollowedVolumes names the volumes that this task mounts read-only without following their home node. Their data may
+	// move to the task's node later. The list is only read when the container is created, so it is not kept current.
+	UnfollowedVolumes []string `json:",omitempty"`
 }
 
 // TaskReport is the status that a node has observed for one of its tasks.

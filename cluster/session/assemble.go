@@ -148,7 +148,7 @@ func (a *assembly) state(index uint64) (*api.NodeState, error) {
 		}
 		s.Tasks[id] = &api.Assignment{
 			Task: t.Task, Revision: rev, RegistryAuth: t.RegistryAuth, ClusterAuth: t.ClusterAuth, MountAuths: t.MountAuths, PullLimit: t.PullLimit,
-			Draining: t.Draining, AllowFrom: t.AllowFrom, Scope: t.Scope, Stay: t.Stay, Data: t.Data,
+			Draining: t.Draining, AllowFrom: t.AllowFrom, Scope: t.Scope, Stay: t.Stay, Data: t.Data, UnfollowedVolumes: t.UnfollowedVolumes,
 		}
 	}
 	a.restrict(s)

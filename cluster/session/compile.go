@@ -178,6 +178,7 @@ func assignment(v *store.View, t *api.Task, now tables) *api.Assignment {
 		a.ClusterAuth, a.MountAuths = secret.New(v.RegistryAuth(c.Image)), mountAuths(v, svc, &rev.Spec)
 		a.PullLimit = v.ImageLimit(t.NodeID, &rev.Spec, !ok || svc.HasGuardedImages(t))
 		a.Data = dataLocation(v, t, rev)
+		a.UnfollowedVolumes = unfollowedVolumes(v, t, rev)
 	}
 	return a
 }

@@ -37,6 +37,23 @@ func dataLocation(v *store.View, t *api.Task, r *api.Revision) (location api.Dat
 	return location
 }
 
+// unfollowedVolumes returns the volumes with a home node that a task only reads, wherever it runs, as a global backup
+// agent does. What such a task writes is its own data, which a prune may remove.
+func unfollowedVolumes(v *store.View, t *api.Task, r *api.Revision) (names []string) {
+	for _, m := range api.VolumeMounts(t.ServiceID, &r.Spec, t.Slot) {
+		if !m.ReadOnly || m.Driver {
+			continue
+		}
+		volume, ok := v.Volumes.One(store.ByName, m.Name)
+		mayMove := ok && volume.State != api.VolumeShared && volume.State != api.VolumeRemoving
+		isFollowed := slices.ContainsFunc(t.HomeVolumes(), func(followed api.TaskVolume) bool { return followed.Name == m.Name })
+		if mayMove && !isFollowed {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
 // servicesWithMovedData returns the services for whose tasks a change of a volume may change dataLocation. Most changes
 // only record a transfer or a backup. Either volume may be nil.
 func servicesWithMovedData(old, now *api.Volume) []string {

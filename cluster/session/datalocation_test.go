@@ -1,8 +1,10 @@
 package session
 
 import (
+	"slices"
 	"testing"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
@@ -31,4 +33,24 @@ func TestNodeLearnsWhatARebootNeeds(t *testing.T) {
 
 	r.server.AnnounceCertificates("next")
 	r.state(t, "new certificates", func(s *api.NodeState) bool { return s.CertificateVersion == "next" })
+}
+
+func TestUnfollowedVolumes(t *testing.T) {
+	r := newRig(t, nil)
+	states := map[string]api.VolumeState{
+		"read": api.VolumeReady, "written": api.VolumeReady, "followed": api.VolumeReady,
+		"shared": api.VolumeShared, "removed": api.VolumeRemoving,
+	}
+	mounts := []mount.Mount{{Type: mount.TypeVolume, Source: "without-home", ReadOnly: true}}
+	for name, state := range states {
+		r.update(t, &api.Volume{Meta: api.Meta{ID: name}, Name: name, State: state})
+		mounts = append(mounts, mount.Mount{Type: mount.TypeVolume, Source: name, ReadOnly: name != "written"})
+	}
+	revision := &api.Revision{}
+	revision.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: mounts}
+	task := &api.Task{Volumes: []api.TaskVolume{{Name: "followed"}}}
+
+	if got, want := unfollowedVolumes(r.store.View(), task, revision), []string{"read"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

@@ -73,7 +73,7 @@ func revisions(s *api.NodeState) map[string]*api.Revision {
 func sameCommon(a, b *api.Assignment) bool {
 	return a.RegistryAuth == b.RegistryAuth && a.ClusterAuth == b.ClusterAuth && reflect.DeepEqual(a.MountAuths, b.MountAuths) &&
 		a.Draining == b.Draining && reflect.DeepEqual(a.AllowFrom, b.AllowFrom) && a.Scope.Equal(b.Scope) && a.Stay == b.Stay &&
-		reflect.DeepEqual(a.PullLimit, b.PullLimit) && a.Data == b.Data
+		reflect.DeepEqual(a.PullLimit, b.PullLimit) && a.Data == b.Data && slices.Equal(a.UnfollowedVolumes, b.UnfollowedVolumes)
 }
 
 // sameTask reports whether two versions of a task are equal for the purpose of sending the task to its node.

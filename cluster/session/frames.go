@@ -125,13 +125,15 @@ type task struct {
 	Stay      bool               `json:",omitempty"`
 	PullLimit *api.OutboundLimit `json:",omitempty"`
 	Data      api.DataLocation   `json:",omitempty"`
+
+	UnfollowedVolumes []string `json:",omitempty"`
 }
 
 // taskFrame returns the frame that sends a task assignment to a node.
 func taskFrame(a *api.Assignment) leaderFrame {
 	return leaderFrame{Task: &task{
 		Task: a.Task, RegistryAuth: a.RegistryAuth, ClusterAuth: a.ClusterAuth, MountAuths: a.MountAuths, PullLimit: a.PullLimit,
-		Draining: a.Draining, AllowFrom: a.AllowFrom, Scope: a.Scope, Stay: a.Stay, Data: a.Data,
+		Draining: a.Draining, AllowFrom: a.AllowFrom, Scope: a.Scope, Stay: a.Stay, Data: a.Data, UnfollowedVolumes: a.UnfollowedVolumes,
 	}}
 }
 

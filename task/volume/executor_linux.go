@@ -56,6 +56,15 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 			notes = append(notes, api.Note{Text: text, Code: api.ReasonEarlierData, Name: v.Name})
 		}
 	}
+	// A volume's options cannot change later, when a move or failover brings the data into it.
+	for _, name := range a.UnfollowedVolumes {
+		switch _, err := e.engine.Volume(ctx, name); {
+		case errdefs.IsNotFound(err):
+			created = append(created, name)
+		case err != nil:
+			return "", nil, err
+		}
+	}
 	id, warnings, err = e.Executor.Create(ctx, s, withMountOptions(a, created))
 	if err == nil {
 		e.remember(id, a.Task.PinnedData())
