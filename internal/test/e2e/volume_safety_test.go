@@ -34,13 +34,8 @@ func TestVolumeSafety(t *testing.T) {
 	// The volumes of a stopped service survive a prune, and so do their replicas.
 	testbed.Must(t, m.Shoal("service", "stop", "shop_db"))
 	replicated("h3")
-	for _, h := range []*testbed.Host{a, b} {
-		testbed.Must(t, h.EngineDocker("container", "prune", "--force"))
-		// Engines before API 1.42 have no --all flag and always prune all unused volumes.
-		if h.EngineDocker("volume", "prune", "--force", "--all").Err() != nil {
-			testbed.Must(t, h.EngineDocker("volume", "prune", "--force"))
-		}
-	}
+	pruneVolumes(t, a)
+	pruneVolumes(t, b)
 	contains(t, testbed.Must(t, a.EngineDocker("volume", "ls", "-q")), "shop_data", "shop_wal")
 	contains(t, testbed.Must(t, b.EngineDocker("volume", "ls", "-q")), "shoal-copy.shop_data", "shoal-copy.shop_wal")
 	if used := testbed.Must(t, m.Shoal("df", "--filter", "node=h2", "--format", "{{.Volumes}}")); strings.HasPrefix(used, "0B") {
@@ -102,6 +97,44 @@ func TestVolumeSafety(t *testing.T) {
 	}
 
 	t.Run("shrinks", func(t *testing.T) { volumeShrinks(t, m, a, b) })
+	t.Run("reader", func(t *testing.T) { volumeMovesToReader(t, m, a, b) })
+}
+
+// pruneVolumes removes the stopped containers of a host, and then all volumes that its engine considers unused.
+func pruneVolumes(t *testing.T, h *testbed.Host) {
+	t.Helper()
+	testbed.Must(t, h.EngineDocker("container", "prune", "--force"))
+	// Engines before API 1.42 have no --all flag and always prune all unused volumes.
+	if h.EngineDocker("volume", "prune", "--force", "--all").Err() != nil {
+		testbed.Must(t, h.EngineDocker("volume", "prune", "--force"))
+	}
+}
+
+// volumeMovesToReader checks that data survives a prune after it has moved into the empty volume that a global
+// service with a read-only mount has created. Only the nodes home and spare may be active.
+func volumeMovesToReader(t *testing.T, m, home, spare *testbed.Host) {
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "pause", spare.Name))
+	create(t, m, "--name", "writer", "--mount", "src=reports,dst=/data", testbed.WebV1)
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "active", spare.Name))
+	if err := os.WriteFile(volumeFile(home, "reports", "january"), []byte("sales"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	volumeIs(t, m, "reports", func(s api.VolumeStatus) bool { return s.Node == home.Name })
+
+	create(t, m, "--name", "reader", "--mode", "global", "--mount", "src=reports,dst=/data,readonly", testbed.WebV1)
+	testbed.Must(t, spare.EngineDocker("volume", "inspect", "reports"))
+	testbed.Must(t, m.Shoal("service", "stop", "reader"))
+	testbed.Must(t, m.Shoal("volume", "move", "reports", spare.Name))
+
+	// A prune skips any volume that a container uses.
+	testbed.Must(t, m.Shoal("service", "stop", "writer"))
+	pruneVolumes(t, spare)
+	if users := testbed.Must(t, spare.EngineDocker("ps", "--all", "--quiet", "--filter", "volume=reports")); len(lines(users)) > 0 {
+		t.Fatalf("containers still use the volume: %s", users)
+	}
+	if data, err := os.ReadFile(volumeFile(spare, "reports", "january")); err != nil || string(data) != "sales" {
+		t.Errorf("after the prune: %q, %v", data, err)
+	}
 }
 
 // volumeShrinks checks that a volume that has lost most of its data is still replicated, and that its
