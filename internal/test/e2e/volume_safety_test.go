@@ -103,10 +103,15 @@ func TestVolumeSafety(t *testing.T) {
 // pruneVolumes removes the stopped containers of a host, and then all volumes that its engine considers unused.
 func pruneVolumes(t *testing.T, h *testbed.Host) {
 	t.Helper()
+	const control = "unprotected" // shows that the prune removes named volumes at all
+	testbed.Must(t, h.EngineDocker("volume", "create", control))
 	testbed.Must(t, h.EngineDocker("container", "prune", "--force"))
 	// Engines before API 1.42 have no --all flag and always prune all unused volumes.
 	if h.EngineDocker("volume", "prune", "--force", "--all").Err() != nil {
 		testbed.Must(t, h.EngineDocker("volume", "prune", "--force"))
+	}
+	if h.EngineDocker("volume", "inspect", control).Err() == nil {
+		t.Fatalf("the prune on %s has left the volume %s", h.Name, control)
 	}
 }
 
@@ -128,10 +133,14 @@ func volumeMovesToReader(t *testing.T, m, home, spare *testbed.Host) {
 
 	// A prune skips any volume that a container uses.
 	testbed.Must(t, m.Shoal("service", "stop", "writer"))
+	testbed.Eventually(t, patience, func() error {
+		testbed.Must(t, spare.EngineDocker("container", "prune", "--force"))
+		if users := testbed.Must(t, spare.EngineDocker("ps", "--all", "--quiet", "--filter", "volume=reports")); len(lines(users)) > 0 {
+			return fmt.Errorf("containers still use the volume: %s", users)
+		}
+		return nil
+	})
 	pruneVolumes(t, spare)
-	if users := testbed.Must(t, spare.EngineDocker("ps", "--all", "--quiet", "--filter", "volume=reports")); len(lines(users)) > 0 {
-		t.Fatalf("containers still use the volume: %s", users)
-	}
 	if data, err := os.ReadFile(volumeFile(spare, "reports", "january")); err != nil || string(data) != "sales" {
 		t.Errorf("after the prune: %q, %v", data, err)
 	}
