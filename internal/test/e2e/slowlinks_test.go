@@ -90,11 +90,11 @@ func TestSlowLinks(t *testing.T) {
 }
 
 // BenchmarkIdleBytes prints the network traffic of an idle worker, summed over both directions and including
-// Ethernet headers. Each worker runs a task with a published port. The benchmark takes seven minutes for each
+// Ethernet headers. Each worker runs a task with a published port. The benchmark takes nine minutes for each
 // kind of cluster, so use -benchtime 1x.
 func BenchmarkIdleBytes(b *testing.B) {
 	const (
-		settle  = time.Minute
+		settle  = 3 * time.Minute // connections that the setup has opened send a ping each second for two minutes
 		measure = 6 * time.Minute // long enough for several heartbeats and several WireGuard handshakes
 		month   = 30 * 24 * time.Hour
 	)
