@@ -108,7 +108,7 @@ func (n *fakeNode) Join(context.Context, swarm.JoinRequest) error {
 var errLastManager = errdefs.ErrUnavailable.WithMessage("Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ")
 
 func (n *fakeNode) Leave(_ context.Context, force bool) error {
-	if !force {
+	if !force && n.Status().ControlAvailable {
 		return errLastManager
 	}
 	n.set(NodeStatus{State: swarm.LocalNodeStateInactive}, nil)

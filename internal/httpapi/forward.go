@@ -83,7 +83,7 @@ func Proxy(transport http.RoundTripper, base string) http.Handler {
 			setForwarded(r.Out, callerOf(r.In.Context()))
 		},
 		ModifyResponse: func(r *http.Response) error {
-			if r.Header.Get(undoneHeader) != "" {
+			if r.Header.Get(undoneHeader) != "" || isSenderRefused(r) {
 				return errNoLeader
 			}
 			return nil
@@ -102,6 +102,13 @@ func Proxy(transport http.RoundTripper, base string) http.Handler {
 				"; the request may have been applied, so check that before you repeat it"))
 		},
 	}
+}
+
+// isSenderRefused reports whether the leader's port has refused a forwarded request before it reached the API, whose
+// responses all have a version header. That happens to a manager that was demoted and has not learned it yet. The
+// request then waits as for a new leader, until this node has its new role and can respond as a worker.
+func isSenderRefused(r *http.Response) bool {
+	return r.StatusCode == http.StatusForbidden && r.Header.Get("Api-Version") == ""
 }
 
 // msgNoLeader begins with Docker Swarm's error text, because tools match on that text.

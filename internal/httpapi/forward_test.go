@@ -124,6 +124,56 @@ func TestWaitsForALeader(t *testing.T) {
 	}
 }
 
+// TestDemotedManagerAnswersAsAWorker covers a manager that the leader has already made a worker, and that has not
+// restarted in that role yet. The leader's port refuses its requests, but the client must not get that refusal.
+func TestDemotedManagerAnswersAsAWorker(t *testing.T) {
+	for _, tt := range []struct {
+		method, path string
+		status       int
+		says         string
+	}{
+		{"POST", "/swarm/leave", http.StatusOK, ""},
+		{"GET", "/nodes", http.StatusServiceUnavailable, "Worker nodes can't be used"},
+		{"DELETE", "/services/web", http.StatusServiceUnavailable, "Worker nodes can't be used"},
+	} {
+		t.Run(tt.method+" "+tt.path, func(t *testing.T) {
+			h := newHarness(t, noEngine)
+			var attempts atomic.Int32
+			port := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				if attempts.Add(1) == 2 {
+					h.node.set(NodeStatus{State: swarm.LocalNodeStateActive, NodeID: "n1"}, nil)
+				}
+				http.Error(w, "node n1 is not a manager", http.StatusForbidden)
+			}))
+			t.Cleanup(port.Close)
+			h.node.set(NodeStatus{State: swarm.LocalNodeStateActive, NodeID: "n1", ControlAvailable: true}, nil)
+			h.node.leader = Proxy(http.DefaultTransport, port.URL)
+			if status, _, body := h.call(tt.method, tt.path, ""); status != tt.status || !strings.Contains(body, tt.says) {
+				t.Errorf("%d %s after %d attempts", status, body, attempts.Load())
+			}
+		})
+	}
+}
+
+// TestRefusalOfTheAPIIsPassedOn checks that a follower does not repeat a request that the leader's API has forbidden.
+func TestRefusalOfTheAPIIsPassedOn(t *testing.T) {
+	lead := newHarness(t, noEngine)
+	lead.found()
+	var attempts atomic.Int32
+	port := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		attempts.Add(1)
+		r.URL.Path = "/info" // Other managers may not use this endpoint.
+		Forwarded(lead.handler).ServeHTTP(w, r)
+	}))
+	t.Cleanup(port.Close)
+	h := newHarness(t, noEngine)
+	h.node.set(follower, nil)
+	h.node.leader = Proxy(http.DefaultTransport, port.URL)
+	if status, _, body := h.call("GET", "/nodes", ""); status != http.StatusForbidden || attempts.Load() != 1 {
+		t.Errorf("%d %s after %d attempts", status, body, attempts.Load())
+	}
+}
+
 // TestSentIsNotSentAgain covers a connection to the leader that breaks during a request. A write is not
 // retried, because it may have been applied. A read is retried.
 func TestSentIsNotSentAgain(t *testing.T) {

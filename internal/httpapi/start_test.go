@@ -65,5 +65,7 @@ func TestLeaveDuringDemotion(t *testing.T) {
 	worker := h.node.Status()
 	worker.ControlAvailable = false
 	h.node.set(worker, nil)
-	<-answered
+	if body := <-answered; body != "" {
+		t.Errorf("the worker could not leave: %s", body)
+	}
 }
