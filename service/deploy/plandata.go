@@ -62,10 +62,18 @@ func explainTarget(history []api.Release, target api.Rollback, points []api.Poin
 	if target.DataRelease != 0 && target.DataRelease != target.To.Number {
 		text += fmt.Sprintf(", which last ran as release %d", target.DataRelease)
 	}
+	hasPoint := func(release uint64) bool {
+		return slices.ContainsFunc(points, func(p api.PointStatus) bool { return p.Release == release })
+	}
+	// The stack may have returned to that release before, and then has later data for it.
+	lastRun := slices.IndexFunc(history[1:], func(r api.Release) bool { return r.Number == to || r.RollbackTo == to })
+	if lastRun >= 0 && hasPoint(history[1+lastRun].Number) {
+		text += fmt.Sprintf(". To keep the services of release %d and roll back only the data, add --to %d", to, history[1+lastRun].Number)
+	}
 	switch {
 	case target.DataRelease == from:
 		return text
-	case slices.ContainsFunc(points, func(p api.PointStatus) bool { return p.Release == from }):
+	case hasPoint(from):
 		return fmt.Sprintf("%s. To undo that rollback, add --to %d", text, from)
 	}
 	return fmt.Sprintf("%s. The data of release %d has no restore point, but may be in a backup", text, from)
