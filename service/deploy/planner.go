@@ -211,6 +211,9 @@ func (d *deployment) plan(ctx context.Context, inputs planInputs) (*Plan, error)
 	if checks, err = p.postponeRemovals(ctx, checks); err != nil {
 		return nil, err
 	}
+	if !p.isPinned {
+		p.warnOfOverriddenVolumeLabels()
+	}
 	return p.result, p.dryRun(ctx, checks)
 }
 
