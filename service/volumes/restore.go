@@ -178,7 +178,7 @@ func restoreNotice(op *api.VolumeOperation, from api.VolumeSnapshot, missing str
 		notice += api.PartialRestore + missing
 	}
 	if from.Shrunk != "" {
-		notice += "; warning: " + from.Shrunk + ", which --backup restores"
+		notice += "; warning: " + from.Shrunk + `, which "shoal volume restore --backup" restores`
 	}
 	return notice
 }
