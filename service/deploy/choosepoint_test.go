@@ -43,22 +43,25 @@ func TestDefaultTargetAfterARollbackIsExplained(t *testing.T) {
 }
 
 func TestDataForAnEarlierRollbackIsNamed(t *testing.T) {
+	const userChooses = "with the last release that had these services and good data (see 'shoal stack history')"
 	once := []api.Release{{Number: 4, RollbackTo: 2}, {Number: 3}, {Number: 2}, {Number: 1}}
 	twice := append([]api.Release{{Number: 6, RollbackTo: 2}, {Number: 5}}, once...)
+	retried := append([]api.Release{{Number: 5, RollbackTo: 2}}, once...)
 	for name, tt := range map[string]struct {
 		history []api.Release
 		points  []api.PointStatus
 		want    string
 	}{
-		"after one rollback":              {once, []api.PointStatus{{Release: 3}, {Release: 2}}, "2"},
-		"after two rollbacks":             {twice, []api.PointStatus{{Release: 4}, {Release: 2}}, "4"},
-		"without a point":                 {once, []api.PointStatus{{Release: 3}, {Release: 1}}, ""},
-		"with only a point that is older": {twice, []api.PointStatus{{Release: 2}}, ""},
+		"after one rollback":       {once, []api.PointStatus{{Release: 3}, {Release: 2}}, "2"},
+		"without a point":          {once, []api.PointStatus{{Release: 3}, {Release: 1}}, ""},
+		"after two rollbacks":      {twice, []api.PointStatus{{Release: 4}, {Release: 2}}, userChooses},
+		"after a retried rollback": {retried, []api.PointStatus{{Release: 4}, {Release: 2}}, userChooses},
+		"without any point":        {twice, nil, ""},
 	} {
 		text := explainTarget(tt.history, api.Rollback{To: api.Release{Number: 1}, DataRelease: 1}, tt.points)
 		_, advice, _ := strings.Cut(text, "roll back only the data, add --to ")
 		if got, _, _ := strings.Cut(advice, "."); got != tt.want {
-			t.Errorf("%s: the advice names release %q, want %q: %s", name, got, tt.want, text)
+			t.Errorf("%s: the advice is %q, want %q: %s", name, got, tt.want, text)
 		}
 	}
 }

@@ -65,10 +65,13 @@ func explainTarget(history []api.Release, target api.Rollback, points []api.Poin
 	hasPoint := func(release uint64) bool {
 		return slices.ContainsFunc(points, func(p api.PointStatus) bool { return p.Release == release })
 	}
-	// The stack may have returned to that release before, and then has later data for it.
-	lastRun := slices.IndexFunc(history[1:], func(r api.Release) bool { return r.Number == to || r.RollbackTo == to })
-	if lastRun >= 0 && hasPoint(history[1+lastRun].Number) {
-		text += fmt.Sprintf(". To keep the services of release %d and roll back only the data, add --to %d", to, history[1+lastRun].Number)
+	// If other releases lie in between, only the user knows which deployment has damaged the data.
+	const onlyData = ". To keep the present services and roll back only the data, add --to "
+	switch {
+	case from == to+1 && hasPoint(to):
+		text += onlyData + strconv.FormatUint(to, 10)
+	case from > to+1 && len(points) > 0:
+		text += onlyData + "with the last release that had these services and good data (see 'shoal stack history')"
 	}
 	switch {
 	case target.DataRelease == from:
