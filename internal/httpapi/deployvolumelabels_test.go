@@ -15,7 +15,8 @@ func TestOverriddenVolumeLabelIsAWarning(t *testing.T) {
 		admin  = "admin: {image: admin, volumes: ['data:/data:ro']}, "
 		db     = "db: {image: db, volumes: ['data:/data']}, "
 		report = "report: {image: report, volumes: ['data:/data:ro']}, "
-		text   = "volume app_data: shoal.copies=2 has no effect, because service app_admin still sets shoal.copies=1: "
+		text   = "volume app_data: shoal.copies=2 has no effect, because service app_admin still sets 1"
+		remedy = ": deploy all services of the volume with the same label, or remove those that you no longer need with 'shoal service rm'"
 	)
 	// composeProject closes the last brace.
 	withCopies := func(services, copies string) string {
@@ -31,11 +32,15 @@ func TestOverriddenVolumeLabelIsAWarning(t *testing.T) {
 	}{
 		"an orphan that sorts first": {
 			file: withCopies(db+report, "2"),
-			want: []string{text + "remove that service with 'shoal service rm app_admin', or deploy it with the new label"},
+			want: []string{text + remedy},
+		},
+		"two orphans that sort first": {
+			file: withCopies(report, "2"),
+			want: []string{text + " and service app_db still sets 1" + remedy},
 		},
 		"a service that is not selected": {
 			file: withCopies(admin+db+report, "2"), selected: []string{"db"},
-			want: []string{text + "deploy that service, too"},
+			want: []string{text + remedy},
 		},
 		"an orphan that sorts last":     {file: withCopies(admin+db, "2")},
 		"an orphan with the same value": {file: withCopies(db+report, "1")},

@@ -14,31 +14,42 @@ import (
 // volumeSetting names one label of one volume.
 type volumeSetting struct{ volume, label string }
 
-// warnOfOverriddenVolumeLabels warns if a service that the deployment leaves unchanged keeps a volume from getting a
+// warnOfOverriddenVolumeLabels warns if services that the deployment leaves unchanged keep a volume from getting a
 // label of the files. If services give a label different values, the leader takes the value of the first service by name.
 func (p *planner) warnOfOverriddenVolumeLabels() {
-	type choice struct{ service, value string }
-	chosen := map[volumeSetting]choice{}
-	var warnings []string
+	type given struct{ service, value string }
+	// earlier has the values of the unchanged services that sort before the first deployed service with the setting.
+	earlier := map[volumeSetting][]given{}
+	wanted := map[volumeSetting]string{}
 	specs := p.labelingServices()
 	for _, name := range slices.Sorted(maps.Keys(specs)) {
 		for setting, value := range volumeSettingsOf(specs[name]) {
-			first, isChosen := chosen[setting]
-			switch {
-			case !isChosen:
-				chosen[setting] = choice{name, value}
-			case first.value != value && p.stack.Has(name) && !p.stack.Has(first.service):
-				remedy := fmt.Sprintf("remove that service with 'shoal service rm %s', or deploy it with the new label", first.service)
-				if p.stack.Defines(first.service) {
-					remedy = "deploy that service, too"
-				}
-				warnings = append(warnings, fmt.Sprintf("volume %s: %s=%s has no effect, because service %s still sets %[2]s=%[5]s: %[6]s",
-					setting.volume, setting.label, value, first.service, first.value, remedy))
+			switch _, isFound := wanted[setting]; {
+			case isFound:
+			case p.stack.Has(name):
+				wanted[setting] = value
+			default:
+				earlier[setting] = append(earlier[setting], given{name, value})
 			}
 		}
 	}
+	var warnings []string
+	for setting, value := range wanted {
+		if len(earlier[setting]) == 0 || earlier[setting][0].value == value {
+			continue
+		}
+		var others []string
+		for _, g := range earlier[setting] {
+			if g.value != value {
+				others = append(others, fmt.Sprintf("service %s still sets %s", g.service, g.value))
+			}
+		}
+		warnings = append(warnings, fmt.Sprintf("volume %s: %s=%s has no effect, because %s: deploy all services of the volume "+
+			"with the same label, or remove those that you no longer need with 'shoal service rm'",
+			setting.volume, setting.label, value, strings.Join(others, " and ")))
+	}
 	slices.Sort(warnings)
-	for _, warning := range slices.Compact(warnings) {
+	for _, warning := range warnings {
 		p.warnAboutStack(warning)
 	}
 }
@@ -47,9 +58,7 @@ func (p *planner) warnOfOverriddenVolumeLabels() {
 func (p *planner) labelingServices() map[string]*swarm.ServiceSpec {
 	specs := map[string]*swarm.ServiceSpec{}
 	for name, s := range p.had {
-		if !isReplaced(s.Spec) && !api.IsOnlyForRun(s.Spec.Labels) {
-			specs[name] = &s.Spec
-		}
+		specs[name] = &s.Spec
 	}
 	for _, op := range p.result.operations {
 		isRemoval := op.Kind == api.KindService && op.Verb == VerbRemove
@@ -60,6 +69,9 @@ func (p *planner) labelingServices() map[string]*swarm.ServiceSpec {
 			specs[op.Name] = &op.service.Spec
 		}
 	}
+	maps.DeleteFunc(specs, func(_ string, spec *swarm.ServiceSpec) bool {
+		return isReplaced(*spec) || api.IsOnlyForRun(spec.Labels)
+	})
 	return specs
 }
 
@@ -67,7 +79,7 @@ func (p *planner) labelingServices() map[string]*swarm.ServiceSpec {
 // each service runs its own.
 func volumeSettingsOf(spec *swarm.ServiceSpec) map[volumeSetting]string {
 	settings := map[volumeSetting]string{}
-	for _, m := range api.VolumeMounts(spec.Name, spec, 1) {
+	for _, m := range api.WithNoHome(api.VolumeMounts(spec.Name, spec, 1), spec.Labels) {
 		for label, value := range m.Labels {
 			isCommand := label == api.BeforeBackupLabel || label == api.AfterBackupLabel
 			if strings.HasPrefix(label, api.SettingPrefix) && !isCommand && m.RunsOnHomeNode() {
