@@ -59,7 +59,7 @@ func pinOf(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) pin
 
 // ownPin returns the constraints that the volumes of a service revision put on the tasks in a slot.
 func ownPin(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p pin) {
-	if s == nil || !RequestsHomes(s) && !HasData(v) {
+	if s == nil || !mayFollowData(v, s) {
 		return p
 	}
 	for _, m := range hostPathsLast(v, api.DataMounts(s, spec, slot)) {
@@ -67,7 +67,7 @@ func ownPin(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p
 		switch {
 		case !m.RunsOnHomeNode(), vol.IsPerNodeFor(s):
 		case !stored:
-			p.wait = p.wait || RequestsHome(v, s, m)
+			p.wait = p.wait || RequestsHome(v, s, m) || isHomeRequested(v, m)
 		case !slices.Contains(vol.Services, s.ID):
 			p.wait = true
 		case vol.State == api.VolumeShared || p.has(vol.Name):
