@@ -102,6 +102,24 @@ func TestFirstHome(t *testing.T) {
 				w.runs(name, w.volume("data").Home)
 			}
 		},
+		"readers of an empty volume run on several nodes before its writer exists": func(w *world) {
+			w.deploy("api", "n1", mounts("data"), readOnly)
+			w.deploy("cron", "n2", mounts("data"), readOnly)
+			w.create("db", mounts("data"))
+			w.await("the volume has a home", func() bool { return w.volume("data").Home != "" })
+			for _, name := range []string{"api", "cron", "db"} {
+				w.runs(name, w.volume("data").Home)
+			}
+		},
+		"readers of different data run on several nodes before its writer exists": func(w *world) {
+			w.plant("n1", "data")
+			w.plant("n2", "data")
+			w.deploy("api", "n1", mounts("data"), readOnly)
+			w.deploy("cron", "n2", mounts("data"), readOnly)
+			w.create("db", mounts("data"))
+			w.waits("db", "tasks use it on n1 and n2: choose with")
+			w.never("db")
+		},
 		"a task that was placed as the home was released": func(w *world) {
 			w.deploy("db", "n2", mounts("data"))
 			v := api.Clone(w.volume("data"))

@@ -34,6 +34,13 @@ func mounts(name string, labels ...string) option {
 	}
 }
 
+// readOnly makes the mounts of the earlier options read-only.
+func readOnly(s *swarm.ServiceSpec) {
+	for i := range s.TaskTemplate.ContainerSpec.Mounts {
+		s.TaskTemplate.ContainerSpec.Mounts[i].ReadOnly = true
+	}
+}
+
 func labelMap(labels ...string) map[string]string {
 	out := map[string]string{}
 	for _, l := range labels {
