@@ -3,6 +3,7 @@ package deploy
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -21,6 +22,7 @@ func (p *planner) order() ([]compose.Service, error) {
 	p.passPorts()
 	p.orderCommands()
 	p.passRoom()
+	p.orderWriters()
 	return p.stack.Order()
 }
 
@@ -80,6 +82,36 @@ func (p *planner) passRoom() {
 	for _, first := range fewer {
 		for _, then := range more {
 			p.stack.Precede(first, then)
+		}
+	}
+}
+
+// orderWriters creates the writer of a Compose project's volume before the services that only read the volume. The
+// volume gets its home node from the writer. Readers that came first would spread over the nodes, and each get a
+// separate volume. Other stacks keep their order, because there the first task's constraints decide the home node.
+func (p *planner) orderWriters() {
+	if p.stack.Semantics != compose.ComposeSemantics {
+		return
+	}
+	writerOf, readersOf := map[string]string{}, map[string][]string{} // service keys, by volume
+	for _, s := range p.stack.Services {
+		if _, exists := p.had[s.Spec.Name]; exists {
+			continue
+		}
+		for _, m := range api.WithNoHome(api.VolumeMounts(s.Spec.Name, &s.Spec, 1), s.Spec.Labels) {
+			settings, _ := api.ReadVolumeSettings(m.Labels) // The leader refuses invalid labels.
+			switch {
+			case !m.RunsOnHomeNode(), settings.Home: // With such a label, each service requests the home node itself.
+			case m.ReadOnly:
+				readersOf[m.Name] = append(readersOf[m.Name], s.Key)
+			case writerOf[m.Name] == "":
+				writerOf[m.Name] = s.Key
+			}
+		}
+	}
+	for _, volume := range slices.Sorted(maps.Keys(writerOf)) {
+		for _, reader := range readersOf[volume] {
+			p.stack.Precede(writerOf[volume], reader)
 		}
 	}
 }

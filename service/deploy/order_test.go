@@ -67,3 +67,38 @@ func TestPassRoom(t *testing.T) {
 		}
 	}
 }
+
+func TestWriterIsCreatedBeforeItsReaders(t *testing.T) {
+	const readers = "api: {image: x, volumes: ['data:/data:ro']}, cron: {image: x, volumes: ['data:/data:ro']}, "
+	const writer = "db: {image: x, volumes: ['data:/data']}"
+	for name, tt := range map[string]struct {
+		services  string
+		existing  string
+		semantics compose.Semantics
+		want      string
+	}{
+		"a new project":      {services: readers + writer, semantics: compose.ComposeSemantics, want: "db api cron"},
+		"an existing writer": {services: readers + writer, existing: "shop_db", semantics: compose.ComposeSemantics, want: "api cron db"},
+		"another stack":      {services: readers + writer, semantics: compose.SwarmSemantics, want: "api cron db"},
+		"a writer that depends on a reader": {
+			services:  readers + "db: {image: x, volumes: ['data:/data'], depends_on: [cron]}",
+			semantics: compose.ComposeSemantics, want: "cron db api",
+		},
+	} {
+		p := plannerFor(t, cannedLeader{}, "{services: {"+tt.services+"}, volumes: {data: {}}}")
+		p.stack.Semantics = tt.semantics
+		p.had = map[string]swarm.Service{tt.existing: {}}
+		p.orderWriters()
+		order, err := p.stack.Order()
+		if err != nil {
+			t.Fatal(err)
+		}
+		var keys []string
+		for _, s := range order {
+			keys = append(keys, s.Key)
+		}
+		if got := strings.Join(keys, " "); got != tt.want {
+			t.Errorf("%s: the order is %s, want %s", name, got, tt.want)
+		}
+	}
+}
