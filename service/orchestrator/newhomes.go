@@ -18,14 +18,12 @@ func mayFollowData(v *store.View, s *api.Service) bool {
 	return slices.ContainsFunc(api.VolumeMounts(s.ID, &s.Spec, 1), func(m api.VolumeMount) bool { return isHomeRequested(v, m) })
 }
 
-// isHomeRequested reports whether any service requests a home node for the volume of a mount. It ignores the volumes
-// of single slots, because such a volume is only stored when its slot has a task.
+// isHomeRequested reports whether any service requests a home node for the volume of a mount. It ignores names with
+// placeholders, because the volume of a slot is only stored when the slot has a task.
 func isHomeRequested(v *store.View, m api.VolumeMount) bool {
 	for s := range v.Services.By(store.ByVolume, m.Name) {
-		isRequested := func(own api.VolumeMount) bool {
-			return own.Name == m.Name && !own.PerSlot && own.RunsOnHomeNode() && RequestsHome(v, s, own)
-		}
-		if len(s.Homes) > 0 && slices.ContainsFunc(api.DataMounts(s, &s.Spec, 1), isRequested) {
+		isRequested := func(own api.VolumeMount) bool { return own.Name == m.Name && own.RunsOnHomeNode() }
+		if slices.Contains(s.Homes, m.Name) && slices.ContainsFunc(api.DataMounts(s, &s.Spec, 1), isRequested) {
 			return true
 		}
 	}
