@@ -196,6 +196,9 @@ func (n *node) checkStart(c *container) {
 	for _, m := range c.mounts {
 		v, d, latest := w.homed(m.Name), n.dir(m.Name), w.latest[m.Name]
 		if v == nil {
+			if m.ReadOnly {
+				c.readsOwn = append(c.readsOwn, m.Name)
+			}
 			continue
 		}
 		w.record.note("%s starts %s with %v in %s", n.id, c.service, d.data, m.Name)
@@ -218,7 +221,8 @@ func (n *node) checkStart(c *container) {
 		}
 		for _, other := range w.nodes {
 			for _, o := range other.users(m.Name) {
-				mustHaveStopped := !o.predatesRestore && (!o.cutOff && !c.cutOff || o.writesHA && c.writesHA)
+				hasOtherData := o.predatesRestore || slices.Contains(o.readsOwn, m.Name)
+				mustHaveStopped := !hasOtherData && (!o.cutOff && !c.cutOff || o.writesHA && c.writesHA)
 				if other != n && mustHaveStopped || c.exclusive && o.service == c.service {
 					w.violation("%s starts on %s while %s writes volume %s on %s", c.service, n.id, o.service, m.Name, other.id)
 				}

@@ -118,6 +118,29 @@ func (l *Locator) nodeWithMostData(u *Use, reports Reports) string {
 	return best
 }
 
+// homeAmongReaders chooses the home node of an empty volume among the nodes on which readers have started before any
+// writer. It returns "" if a writer has a node, a node has not answered, or none of the nodes suits all services.
+func (l *Locator) homeAmongReaders(u *Use, nodeIDs []string, facts map[string]api.VolumeFacts) string {
+	mayWrite := func(t *api.Task) bool {
+		isWriter := slices.ContainsFunc(u.Writers, func(s *api.Service) bool { return s.ID == t.ServiceID })
+		return isWriter && t.NodeID != ""
+	}
+	if slices.ContainsFunc(u.Tasks, mayWrite) || l.nodes.silentNode(facts) != "" {
+		return ""
+	}
+	var suitable []string
+	for _, id := range nodeIDs {
+		if _, answered := facts[id]; !answered {
+			return ""
+		}
+		refusesNode := func(s *api.Service) bool { return !l.nodes.allows(s, id) }
+		if l.nodes.availability(id) > 0 && !slices.ContainsFunc(u.Users, refusesNode) {
+			suitable = append(suitable, id)
+		}
+	}
+	return cmp.Or(suitable...)
+}
+
 // LocateAll locates all volumes that wait for it. Host paths come last, because they depend on the volumes of their services.
 func (s *Survey) LocateAll(answers api.VolumeAnswers, now time.Time) {
 	wasHostPath := map[*Use]bool{} // The answers say nothing about a path that is found only now.

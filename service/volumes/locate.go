@@ -207,7 +207,10 @@ func (l *Locator) search(u *Use, facts map[string]api.VolumeFacts) location {
 	switch {
 	case len(at) == 1:
 		return location{Home: at[0], Created: facts[at[0]].Exists}
-	case len(at) > 1 && (len(with) > 0 || !u.isOnlyReadAt(at, facts)):
+	case len(at) > 1:
+		if home := l.homeAmongReaders(u, at, facts); home != "" && len(with) == 0 {
+			return location{Home: home, Created: facts[home].Exists}
+		}
 		return undecided(u, "tasks use it on "+l.nodes.list(at))
 	case slices.Contains(with, last):
 		return location{Home: last, Created: true}
@@ -291,20 +294,6 @@ func (u *Use) nodesOfTasks() (at []string, last string) {
 	}
 	slices.Sort(at)
 	return slices.Compact(at), last
-}
-
-// isOnlyReadAt reports whether all given nodes have answered, and no task that may write to the volume has a node.
-// If the volume is empty, too, any node can become the home node, and the other readers move there.
-func (u *Use) isOnlyReadAt(nodeIDs []string, facts map[string]api.VolumeFacts) bool {
-	for _, id := range nodeIDs {
-		if _, answered := facts[id]; !answered {
-			return false
-		}
-	}
-	return !slices.ContainsFunc(u.Tasks, func(t *api.Task) bool {
-		isWriter := slices.ContainsFunc(u.Writers, func(s *api.Service) bool { return s.ID == t.ServiceID })
-		return isWriter && t.NodeID != "" && !ended(t)
-	})
 }
 
 func (u *Use) hasCopy() bool {

@@ -111,6 +111,23 @@ func TestFirstHome(t *testing.T) {
 				w.runs(name, w.volume("data").Home)
 			}
 		},
+		"the writer may only run on the node of one reader": func(w *world) {
+			w.deploy("api", "n1", mounts("data"), readOnly)
+			w.deploy("cron", "n2", mounts("data"), readOnly)
+			w.create("db", mounts("data"), constrained("node.hostname==n2"))
+			for _, name := range []string{"api", "cron", "db"} {
+				w.runs(name, "n2")
+			}
+		},
+		"no node suits all readers": func(w *world) {
+			w.deploy("api", "n1", mounts("data"), readOnly, constrained("node.hostname==n1"))
+			w.deploy("cron", "n2", mounts("data"), readOnly, constrained("node.hostname==n2"))
+			w.create("db", mounts("data"))
+			w.waits("db", "tasks use it on n1 and n2: choose with")
+			w.never("db")
+			w.runs("api", "n1")
+			w.runs("cron", "n2")
+		},
 		"readers of different data run on several nodes before its writer exists": func(w *world) {
 			w.plant("n1", "data")
 			w.plant("n2", "data")

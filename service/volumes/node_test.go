@@ -48,6 +48,8 @@ type container struct {
 	fenced          bool      // the container runs only until its lease expires
 	writesHA        bool      // the container writes a highly available volume
 	ends, lease     time.Time // when the container exits and when its lease expires; zero means never
+	// readsOwn names the volumes that the container began to read before they had a home node.
+	readsOwn []string
 }
 
 func newNode(w *world, id string) *node {
