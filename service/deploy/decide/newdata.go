@@ -67,7 +67,9 @@ func (t *failedFirstTask) mayBeHarmless(stack *compose.Stack, service *compose.S
 	})
 	// Many files have "restart" in place of depends_on. But a service that others depend on is not the one that waits.
 	isDependency := slices.ContainsFunc(stack.Services, func(other compose.Service) bool {
-		return slices.ContainsFunc(other.After, func(d compose.Dependency) bool { return d.Key == service.Key })
+		return slices.ContainsFunc(other.After, func(d compose.Dependency) bool {
+			return d.Key == service.Key && d.Condition != compose.Applied
+		})
 	})
 	restartsUntilReady := !service.DefaultRestart && !isDependency && len(stack.Services) > 1
 	return startsEarly || restartsUntilReady || hasOtherWriter

@@ -31,6 +31,11 @@ func TestFailedFirstTask(t *testing.T) {
 			s.Services[0].DefaultRestart = false
 			s.Services = append(s.Services, compose.Service{Key: "other", Spec: specWith("other:1")})
 		}},
+		"restarts, and is only created before another service": {warns: true, edit: func(s *compose.Stack) {
+			s.Services[0].DefaultRestart = false
+			after := []compose.Dependency{{Key: "db", Condition: compose.Applied}}
+			s.Services = append(s.Services, compose.Service{Key: "web", Spec: specWith("web:1"), After: after})
+		}},
 		"a dependency is not ready": {warns: true, edit: func(s *compose.Stack) {
 			s.Services[0].After = []compose.Dependency{{Key: "other", Condition: compose.Started}}
 		}},
