@@ -12,6 +12,7 @@ import (
 	"shoal/service/compose"
 	"shoal/service/deploy/decide"
 	"shoal/service/rules/quota"
+	"shoal/service/rules/writers"
 )
 
 // order returns the stack's services in the order in which to deploy them. A service that releases a
@@ -86,7 +87,7 @@ func (p *planner) passRoom() {
 	}
 }
 
-// orderWriters creates the writer of a Compose project's volume before the services that only read the volume. The
+// orderWriters deploys the writer of a Compose project's volume before the services that begin to read the volume. The
 // volume gets its home node from the writer. Readers that came first would spread over the nodes, and each get a
 // separate volume. Other stacks keep their order, because there the first task's constraints decide the home node.
 func (p *planner) orderWriters() {
@@ -94,26 +95,37 @@ func (p *planner) orderWriters() {
 		return
 	}
 	writerOf, readersOf := map[string]string{}, map[string][]string{} // service keys, by volume
+	readingTasks := map[string]int{}
 	for _, s := range p.stack.Services {
-		if _, exists := p.had[s.Spec.Name]; exists {
-			continue
-		}
-		for _, m := range api.WithNoHome(api.VolumeMounts(s.Spec.Name, &s.Spec, 1), s.Spec.Labels) {
-			settings, _ := api.ReadVolumeSettings(m.Labels) // The leader refuses invalid labels.
-			switch {
-			case !m.RunsOnHomeNode(), settings.Home: // With such a label, each service requests the home node itself.
-			case m.ReadOnly:
+		for _, m := range newUnlabeledMounts(s.Spec, p.had[s.Spec.Name].Spec) {
+			if m.ReadOnly {
 				readersOf[m.Name] = append(readersOf[m.Name], s.Key)
-			case writerOf[m.Name] == "":
+				readingTasks[m.Name] += writers.MostReplicas(&s.Spec)
+			} else if writerOf[m.Name] == "" {
 				writerOf[m.Name] = s.Key
 			}
 		}
 	}
 	for _, volume := range slices.Sorted(maps.Keys(writerOf)) {
+		if readingTasks[volume] < 2 {
+			continue // The node of a single reader becomes the home node, so that reader need not wait.
+		}
 		for _, reader := range readersOf[volume] {
 			p.stack.Precede(writerOf[volume], reader)
 		}
 	}
+}
+
+// newUnlabeledMounts returns the named volumes that a service begins to mount, and that get a home node only by default.
+// If a label requests the home node, the order of the services does not matter.
+func newUnlabeledMounts(spec, had swarm.ServiceSpec) []api.VolumeMount {
+	before := api.VolumeMounts(spec.Name, &had, 1)
+	mounts := api.WithNoHome(api.VolumeMounts(spec.Name, &spec, 1), spec.Labels)
+	return slices.DeleteFunc(mounts, func(m api.VolumeMount) bool {
+		settings, _ := api.ReadVolumeSettings(m.Labels) // The leader refuses invalid labels.
+		wasMounted := slices.ContainsFunc(before, func(old api.VolumeMount) bool { return old.Source == m.Source })
+		return wasMounted || settings.Home || !m.RunsOnHomeNode()
+	})
 }
 
 // orderCommands puts each service that has a pre-update command before the services with the same code, so that the order

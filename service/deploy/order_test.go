@@ -68,28 +68,42 @@ func TestPassRoom(t *testing.T) {
 	}
 }
 
-func TestWriterIsCreatedBeforeItsReaders(t *testing.T) {
-	const readers = "api: {image: x, volumes: ['data:/data:ro']}, cron: {image: x, volumes: ['data:/data:ro']}, "
-	const writer = "db: {image: x, volumes: ['data:/data']}"
+func TestWriterIsDeployedBeforeItsReaders(t *testing.T) {
+	const (
+		reader   = "api: {image: x, volumes: ['data:/data:ro']}, "
+		readers  = reader + "cron: {image: x, volumes: ['data:/data:ro']}, "
+		replicas = "api: {image: x, volumes: ['data:/data:ro'], scale: 2}, "
+		writer   = "db: {image: x, volumes: ['data:/data']}"
+	)
+	plannerOf := func(services string) *planner {
+		return plannerFor(t, cannedLeader{}, "{services: {"+services+"}, volumes: {data: {}}}")
+	}
 	for name, tt := range map[string]struct {
-		services  string
-		existing  string
-		semantics compose.Semantics
-		want      string
+		services, deployed string
+		isSwarmStack       bool
+		want               string
 	}{
-		"a new project":      {services: readers + writer, semantics: compose.ComposeSemantics, want: "db api cron"},
-		"an existing writer": {services: readers + writer, existing: "shop_db", semantics: compose.ComposeSemantics, want: "api cron db"},
-		"another stack":      {services: readers + writer, semantics: compose.SwarmSemantics, want: "api cron db"},
+		"two readers":                       {services: readers + writer, want: "db api cron"},
+		"a reader with two replicas":        {services: replicas + writer, want: "db api"},
+		"one reader":                        {services: reader + writer, want: "api db"},
+		"a new volume of deployed services": {services: replicas + writer, deployed: "api: {image: x}, db: {image: x}", want: "db api"},
+		"a deployed writer":                 {services: readers + writer, deployed: writer, want: "api cron db"},
+		"a Swarm stack":                     {services: readers + writer, isSwarmStack: true, want: "api cron db"},
 		"a writer that depends on a reader": {
-			services:  readers + "db: {image: x, volumes: ['data:/data'], depends_on: [cron]}",
-			semantics: compose.ComposeSemantics, want: "cron db api",
+			services: readers + "db: {image: x, volumes: ['data:/data'], depends_on: [cron]}", want: "cron db api",
 		},
 	} {
-		p := plannerFor(t, cannedLeader{}, "{services: {"+tt.services+"}, volumes: {data: {}}}")
-		p.stack.Semantics = tt.semantics
-		p.had = map[string]swarm.Service{tt.existing: {}}
-		p.orderWriters()
-		order, err := p.stack.Order()
+		p := plannerOf(tt.services)
+		if tt.isSwarmStack {
+			p.stack.Semantics = compose.SwarmSemantics
+		}
+		p.had = map[string]swarm.Service{}
+		if tt.deployed != "" {
+			for _, s := range plannerOf(tt.deployed).stack.Services {
+				p.had[s.Spec.Name] = swarm.Service{Spec: s.Spec}
+			}
+		}
+		order, err := p.order()
 		if err != nil {
 			t.Fatal(err)
 		}
