@@ -218,6 +218,9 @@ func (n *node) checkStart(c *container) {
 		}
 		if v.Home == n.id {
 			w.latest[m.Name] = d.data
+			for _, o := range n.users(m.Name) {
+				o.readsOwn = slices.DeleteFunc(o.readsOwn, func(name string) bool { return name == m.Name })
+			}
 		}
 		for _, other := range w.nodes {
 			for _, o := range other.users(m.Name) {

@@ -138,6 +138,9 @@ func (l *Locator) homeAmongReaders(u *Use, nodeIDs []string, facts map[string]ap
 			suitable = append(suitable, id)
 		}
 	}
+	if home := l.homeOfGroup(u); home != "" {
+		suitable = slices.DeleteFunc(suitable, func(id string) bool { return id != home })
+	}
 	return cmp.Or(suitable...)
 }
 

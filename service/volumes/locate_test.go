@@ -119,6 +119,16 @@ func TestFirstHome(t *testing.T) {
 				w.runs(name, "n2")
 			}
 		},
+		"the writer has other data on the node of one reader": func(w *world) {
+			w.deploy("db", "n2", mounts("old"))
+			w.deploy("api", "n1", mounts("data"), readOnly)
+			w.deploy("cron", "n2", mounts("data"), readOnly)
+			w.change("db", mounts("data"))
+			w.await("the volume has a home", func() bool { return w.volume("data").Home != "" })
+			for _, name := range []string{"api", "cron", "db"} {
+				w.runs(name, "n2")
+			}
+		},
 		"no node suits all readers": func(w *world) {
 			w.deploy("api", "n1", mounts("data"), readOnly, constrained("node.hostname==n1"))
 			w.deploy("cron", "n2", mounts("data"), readOnly, constrained("node.hostname==n2"))
