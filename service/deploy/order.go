@@ -12,7 +12,6 @@ import (
 	"shoal/service/compose"
 	"shoal/service/deploy/decide"
 	"shoal/service/rules/quota"
-	"shoal/service/rules/writers"
 )
 
 // order returns the stack's services in the order in which to deploy them. A service that releases a
@@ -88,28 +87,23 @@ func (p *planner) passRoom() {
 }
 
 // orderWriters deploys the writer of a Compose project's volume before the services that begin to read the volume. The
-// volume gets its home node from the writer. Readers that came first would spread over the nodes, and each get a
-// separate volume. Other stacks keep their order, because there the first task's constraints decide the home node.
+// volume gets its home node from the writer. Readers that came first would start on any nodes, with separate volumes
+// or where the writer cannot run. Other stacks keep their order, because there only the first task's constraints count.
 func (p *planner) orderWriters() {
 	if p.stack.Semantics != compose.ComposeSemantics {
 		return
 	}
 	writerOf, readersOf := map[string]string{}, map[string][]string{} // service keys, by volume
-	readingTasks := map[string]int{}
 	for _, s := range p.stack.Services {
 		for _, m := range newUnlabeledMounts(s.Spec, p.had[s.Spec.Name].Spec) {
 			if m.ReadOnly {
 				readersOf[m.Name] = append(readersOf[m.Name], s.Key)
-				readingTasks[m.Name] += writers.MostReplicas(&s.Spec)
 			} else if writerOf[m.Name] == "" {
 				writerOf[m.Name] = s.Key
 			}
 		}
 	}
 	for _, volume := range slices.Sorted(maps.Keys(writerOf)) {
-		if readingTasks[volume] < 2 {
-			continue // The node of a single reader becomes the home node, so that reader need not wait.
-		}
 		for _, reader := range readersOf[volume] {
 			p.stack.Precede(writerOf[volume], reader)
 		}

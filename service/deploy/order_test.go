@@ -85,7 +85,7 @@ func TestWriterIsDeployedBeforeItsReaders(t *testing.T) {
 	}{
 		"two readers":                       {services: readers + writer, want: "db api cron"},
 		"a reader with two replicas":        {services: replicas + writer, want: "db api"},
-		"one reader":                        {services: reader + writer, want: "api db"},
+		"one reader":                        {services: reader + writer, want: "db api"},
 		"a new volume of deployed services": {services: replicas + writer, deployed: "api: {image: x}, db: {image: x}", want: "db api"},
 		"a deployed writer":                 {services: readers + writer, deployed: writer, want: "api cron db"},
 		"a Swarm stack":                     {services: readers + writer, isSwarmStack: true, want: "api cron db"},
