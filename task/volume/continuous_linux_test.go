@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 	"shoal/task/volume/tree/treetest"
 )
@@ -53,10 +55,15 @@ func TestContinuousReplication(t *testing.T) {
 
 func testContinuousReplication(t *testing.T, dir string, isTracked bool) {
 	p, job := newContinuousPair(t, dir)
-	var isRefused atomic.Bool
+	var isRefused, isReplicaLost atomic.Bool
 	var refusals sync.WaitGroup
 	refusals.Add(2)
-	p.replica.Permit = func(context.Context, api.CopyPermission) error {
+	p.replica.Permit = func(ctx context.Context, asked api.CopyPermission) error {
+		if asked.Volume == "b" && isReplicaLost.Swap(false) {
+			// The check of "b" fails, and cancels the request for "a". If that request took its lock only afterwards,
+			// it could interrupt the next transfer, which the leader would repeat.
+			notify.Until(ctx, time.Millisecond, func() bool { return slices.Contains(p.replica.locks.ofTransfers(), "a") })
+		}
 		if isRefused.Load() {
 			// The requests of both volumes are refused together, so that neither arrives during the next job.
 			refusals.Done()
@@ -106,6 +113,7 @@ func testContinuousReplication(t *testing.T, dir string, isTracked bool) {
 
 	must(t, os.RemoveAll(filepath.Join(p.to.dir, copyPrefix+"b")))
 	p.home.streams.all[streamKey{volumes: "a/b"}].contactAt = time.Time{}
+	isReplicaLost.Store(true)
 	expect("lost replica", 1)
 
 	isRefused.Store(true)
