@@ -184,7 +184,7 @@ func (a *area) checkNewestCommit(r *play.Run) {
 	claim := fmt.Sprintf("the newest commit %s (%s) is %s", api.ShortCommit(head.hash), f.version, g.Last.State)
 	if g.Last.State != api.GitDeployed {
 		// An image that is pushed later is only deployed by a webhook.
-		if a.works(f) && a.commitMustWork(r) && s.pushedAt.Before(g.Last.StartedAt) {
+		if a.works(f) && a.commitMustWork(r) && s.pushedAt.Before(g.Last.StartedAt) && s.undoingCommit != head.hash {
 			r.Violationf(deploymentChecker, "%s, although it is good and nothing has interfered: %s", claim, g.Last.Reason)
 		}
 		return

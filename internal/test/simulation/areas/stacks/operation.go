@@ -36,6 +36,8 @@ type stack struct {
 	releases   releases
 	// lastGood is the last file that was deployed successfully, or nil after the stack's removal.
 	lastGood *file
+	// undoingCommit is the last commit whose deployment has failed because it undid a canary's promotion.
+	undoingCommit string
 }
 
 // operation is a command of this area that changes a stack.

@@ -100,22 +100,29 @@ func (a *area) callWebhook(r *play.Run, args story.Args) {
 	defer cancel()
 	h := r.Manager()
 	r.Tracef("%s: the webhook of %s is called", h.Name, targetOf(args))
+	canary, hadCanary := r.State().Services.One(store.ByCanary, gitStack+"_web")
 	result, err := client.NewUnix(h.Socket).CallWebhook(ctx, hook.id, params)
 	r.Tracef("%s: the webhook of %s answers: %s %v", h.Name, targetOf(args), result.State, err)
 	a.endOperation(op)
 
 	v := r.State()
 	head, _ := a.head()
-	_, isFollowed := v.GitStacks.One(store.ByName, args.Get("stack"))
+	g, isFollowed := v.GitStacks.One(store.ByName, args.Get("stack"))
 	isFollowed = isFollowed && args.Get("stack") == gitStack
 	claim := fmt.Sprintf("the webhook of %s has reported success", targetOf(args))
 	_, exists := v.Hooks.Get(hook.id)
+	hasUndonePromotion := isFollowed && hadCanary && g.Last != nil && reportsUndonePromotion(v, canary, g.Last.Reason)
+	if hasUndonePromotion {
+		a.edit(gitStack, func(s *stack) { s.undoingCommit = g.Last.Commit })
+	}
 	switch {
 	case !exists || result.State != api.HookSucceeded && !errdefs.IsConflict(err):
 		a.edit(op.stack, func(s *stack) { s.calledAt = time.Now() }) // The update may go on.
 	case a.isExcused(r, op):
 	case isFollowed && err == nil:
 		a.checkServing(r, claim, a.wantsOfFile(v, head.file, gitStack), false)
+	case hasUndonePromotion && g.Last.Commit == head.hash:
+		// Such a deployment fails; see docs/reference/updates.md.
 	case isFollowed && hasEndedCanary(v, head.hash, head.file):
 		r.Reach("checked: an ended canary is drift")
 	case isFollowed && a.works(head.file) && a.commitMustWork(r) && !hasFailingLeftover(v, head.file):
