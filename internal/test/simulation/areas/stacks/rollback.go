@@ -113,6 +113,8 @@ func (a *area) rollBack(r *play.Run, args story.Args) {
 	switch {
 	case waited:
 		a.checkServing(r, claim, a.wantsOfFile(v, *target, name), false)
+	case hasFailingLeftover(v, name, *target) && strings.Contains(outcome.Stderr, "service "+name+"_worker: its tasks keep failing"):
+		// The release includes that service, although its file does not.
 	case !outcome.OK() && a.isCalm(r, name):
 		r.Violationf(deploymentChecker, "%s, although %s has worked and nothing has interfered: %s", claim, target.version, outcome)
 	}

@@ -125,7 +125,7 @@ func (a *area) callWebhook(r *play.Run, args story.Args) {
 		// Such a deployment fails; see docs/reference/updates.md.
 	case isFollowed && hasEndedCanary(v, head.hash, head.file):
 		r.Reach("checked: an ended canary is drift")
-	case isFollowed && a.works(head.file) && a.commitMustWork(r) && !hasFailingLeftover(v, head.file):
+	case isFollowed && a.works(head.file) && a.commitMustWork(r) && !hasFailingLeftover(v, gitStack, head.file):
 		r.Violationf(deploymentChecker, "the webhook of %s has failed, although its commit is good and nothing has interfered: %v", gitStack, err)
 	case err == nil && !deploysFromGit(v, op.stack, op.began):
 		a.checkServing(r, claim, a.wantsOfWebhook(v, args), false)
@@ -160,10 +160,10 @@ func (a *area) wantsOfWebhook(v *store.View, args story.Args) (wants []want) {
 	return wants
 }
 
-// hasFailingLeftover reports whether the git stack still has the crashing worker of an earlier commit. Without --prune,
-// that service stays, and a webhook reports every failing service of its stack.
-func hasFailingLeftover(v *store.View, f file) bool {
-	worker, exists := v.Services.One(store.ByName, gitStack+"_worker")
+// hasFailingLeftover reports whether a stack still has the crashing worker of an earlier file. Without --prune,
+// that service stays, and webhooks and rollbacks report every failing service of their stack.
+func hasFailingLeftover(v *store.View, stack string, f file) bool {
+	worker, exists := v.Services.One(store.ByName, stack+"_worker")
 	hasFailed := func(t *api.Task) bool { return t.Status.Err != "" }
 	return exists && !f.has(withWorker) && slices.ContainsFunc(slices.Collect(v.Tasks.By(store.ByService, worker.ID)), hasFailed)
 }
