@@ -12,6 +12,8 @@ import (
 	"shoal/service/compose"
 	"shoal/service/deploy/decide"
 	"shoal/service/rules/quota"
+	"shoal/service/rules/scheduler"
+	"shoal/service/rules/writers"
 )
 
 // order returns the stack's services in the order in which to deploy them. A service that releases a
@@ -94,20 +96,39 @@ func (p *planner) orderWriters() {
 		return
 	}
 	writerOf, readersOf := map[string]string{}, map[string][]string{} // service keys, by volume
+	var perNode []string                                              // volumes with a reader that chooses its nodes
 	for _, s := range p.stack.Services {
 		for _, m := range newUnlabeledMounts(s.Spec, p.had[s.Spec.Name].Spec) {
 			if m.ReadOnly {
 				readersOf[m.Name] = append(readersOf[m.Name], s.Key)
+				if choosesNodes(&s.Spec) {
+					perNode = append(perNode, m.Name)
+				}
 			} else if writerOf[m.Name] == "" {
 				writerOf[m.Name] = s.Key
 			}
 		}
 	}
+	keepsPlace := map[string]bool{} // by service key
+	for _, volume := range perNode {
+		keepsPlace[writerOf[volume]] = true
+	}
 	for _, volume := range slices.Sorted(maps.Keys(writerOf)) {
+		if keepsPlace[writerOf[volume]] {
+			continue
+		}
 		for _, reader := range readersOf[volume] {
 			p.stack.Precede(writerOf[volume], reader)
 		}
 	}
+}
+
+// choosesNodes reports whether a service has several replicas and says where they run. A home node could leave such
+// replicas without a node, although they run with a separate volume on each node. The leader warns about that instead.
+func choosesNodes(spec *swarm.ServiceSpec) bool {
+	placement := spec.TaskTemplate.Placement
+	hasConstraints := placement != nil && len(placement.Constraints) > 0
+	return writers.MostReplicas(spec) > 1 && (hasConstraints || scheduler.SeparatesReplicas(spec))
 }
 
 // newUnlabeledMounts returns the named volumes that a service begins to mount, and that get a home node only by default.

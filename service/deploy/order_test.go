@@ -75,6 +75,7 @@ func TestWriterIsDeployedBeforeItsReaders(t *testing.T) {
 		replicas = "api: {image: x, volumes: ['data:/data:ro'], scale: 2}, "
 		writer   = "db: {image: x, volumes: ['data:/data']}"
 	)
+	placed := func(field string) string { return strings.Replace(replicas, "scale: 2", "scale: 2, "+field, 1) }
 	plannerOf := func(services string) *planner {
 		return plannerFor(t, cannedLeader{}, "{services: {"+services+"}, volumes: {data: {}}}")
 	}
@@ -89,6 +90,14 @@ func TestWriterIsDeployedBeforeItsReaders(t *testing.T) {
 		"a new volume of deployed services": {services: replicas + writer, deployed: "api: {image: x}, db: {image: x}", want: "db api"},
 		"a deployed writer":                 {services: readers + writer, deployed: writer, want: "api cron db"},
 		"a Swarm stack":                     {services: readers + writer, isSwarmStack: true, want: "api cron db"},
+		"one replica for each node":         {services: placed("deploy: {placement: {max_replicas_per_node: 1}}") + writer, want: "api db"},
+		"replicas with a constraint":        {services: placed("deploy: {placement: {constraints: [node.role==worker]}}") + writer, want: "api db"},
+		"replicas on the host network":      {services: placed("network_mode: host") + writer, want: "api db"},
+		"replicas with a host port":         {services: placed("ports: [{target: 80, published: 80, mode: host}]") + writer, want: "api db"},
+		"one reader with a constraint": {
+			services: "api: {image: x, volumes: ['data:/data:ro'], deploy: {placement: {constraints: [node.role==worker]}}}, " + writer,
+			want:     "db api",
+		},
 		"a writer that depends on a reader": {
 			services: readers + "db: {image: x, volumes: ['data:/data'], depends_on: [cron]}", want: "cron db api",
 		},

@@ -27,12 +27,7 @@ func RequestsHome(v *store.View, s *api.Service, m api.VolumeMount) bool {
 // NeedsSeveralNodes reports whether a service's spec says that its replicas must not all run on one node. Like a global
 // service, such a service uses the host paths of each node.
 func NeedsSeveralNodes(spec *swarm.ServiceSpec) bool {
-	if RunsOneTask(spec) {
-		return false
-	}
-	q, _ := scheduler.NewRequest(&api.Revision{Spec: *spec}) // The spec was validated when the service was stored.
-	onHostNetwork := slices.ContainsFunc(api.PredefinedOf(&spec.TaskTemplate), func(n *api.Network) bool { return n.Spec.Name == "host" })
-	return q.MaxPerNode > 0 || len(q.HostPorts) > 0 || len(q.Spread) > 0 || onHostNetwork
+	return !RunsOneTask(spec) && scheduler.SeparatesReplicas(spec)
 }
 
 // ConstraintsOf returns the placement constraints of a stored spec.

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -86,6 +87,13 @@ func NewRequest(r *api.Revision) (Request, error) {
 		}
 	}
 	return q, nil
+}
+
+// SeparatesReplicas reports whether a spec says that several replicas must not all run on one node.
+func SeparatesReplicas(spec *swarm.ServiceSpec) bool {
+	q, _ := NewRequest(&api.Revision{Spec: *spec}) // The leader refuses an invalid spec.
+	onHostNetwork := slices.ContainsFunc(api.PredefinedOf(&spec.TaskTemplate), func(n *api.Network) bool { return n.Spec.Name == "host" })
+	return q.MaxPerNode > 0 || len(q.HostPorts) > 0 || len(q.Spread) > 0 || onHostNetwork
 }
 
 func reserved(r *api.Revision) (cpus, memory int64) {
