@@ -172,7 +172,7 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 			out = append(out, sharingWarnings(v, s, m, vol)...)
 		}
 	}
-	out = slices.Concat(out, secondWriterWarnings(v, s), startFirstWarnings(v, s), haWarningsOf(v, s))
+	out = slices.Concat(out, secondWriterWarnings(v, s), startFirstWarnings(v, s), haWarningsOf(v, s), separateReaderWarnings(v, s))
 	return slices.Concat(out, imageVolumeWarnings(v, s), failoverWarnings(v, s), noHomeWarnings(s), volumes.FileWarningsOf(v, s))
 }
 

@@ -66,12 +66,16 @@ func hostPath(m api.VolumeMount, vol *api.Volume) string {
 // several replicas when it was created.
 func volumesWithoutHome(v *store.View, s *api.Service) (out []string) {
 	for _, m := range namedMounts(s) {
-		_, stored := v.Volumes.One(store.ByName, m.Name)
-		if !stored && m.RunsOnHomeNode() && getsHomeByDefault(&s.Spec, m) && !slices.Contains(s.Homes, m.Source) {
+		if lacksDefaultHome(v, s, m) {
 			out = append(out, fmt.Sprintf("volume %s (no home node)", m.Source))
 		}
 	}
 	return out
+}
+
+func lacksDefaultHome(v *store.View, s *api.Service, m api.VolumeMount) bool {
+	_, stored := v.Volumes.One(store.ByName, m.Name)
+	return !stored && m.RunsOnHomeNode() && getsHomeByDefault(&s.Spec, m) && !slices.Contains(s.Homes, m.Source)
 }
 
 // mayChangeNode reports whether a task of a service may be rescheduled to another node. That cannot happen if

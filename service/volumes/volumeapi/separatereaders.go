@@ -1,0 +1,41 @@
+package volumeapi
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+)
+
+// separateReaderWarnings warns a writer whose volume gets no home node because the replicas of another service already
+// read it. Each node then has a separate volume, so those replicas may never see the writer's data.
+func separateReaderWarnings(v *store.View, s *api.Service) (out []string) {
+	if v.Cluster() == nil || !v.Cluster().AssignsVolumeHomes() || v.Nodes.Len() < 2 {
+		return nil
+	}
+	for _, m := range namedMounts(s) {
+		if m.PerSlot || !lacksDefaultHome(v, s, m) {
+			continue
+		}
+		if readers := replicatedReaders(v, s, m.Name); len(readers) > 0 {
+			out = append(out, fmt.Sprintf("each node has a separate volume %s, so the replicas of %s on other nodes do not see what service %s writes: "+
+				"give the volume the label %s=true to run them all on one node, or %[4]s=false to keep separate volumes",
+				m.Name, strings.Join(readers, ", "), s.Spec.Name, api.HomeLabel))
+		}
+	}
+	return out
+}
+
+// replicatedReaders names the services with several replicas that read a volume, as the user of service s may see them.
+func replicatedReaders(v *store.View, s *api.Service, name string) (names []string) {
+	reads := func(m api.VolumeMount) bool { return m.Name == name && m.ReadOnly && m.RunsOnHomeNode() }
+	for other := range v.Services.By(store.ByVolume, name) {
+		if runsSeveralReplicas(&other.Spec) && !other.Settings().Stopped && slices.ContainsFunc(namedMounts(other), reads) {
+			names = append(names, serviceName(other, s))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
