@@ -129,18 +129,28 @@ func mayHaveHome(v *store.View, s *api.Service, m api.VolumeMount) error {
 	if _, has := v.Volumes.One(store.ByName, m.Name); has {
 		return nil
 	}
-	return mayGetHome(v, m.Name, s)
+	return mayGetHome(v, m.Name, s, readersStay)
 }
+
+// readerRule says whether a new home node may move the replicas that read a volume on their own nodes. They leave no data
+// behind, but may not fit on one node. So they move only if a user chooses the home node, and not as a side effect.
+type readerRule int
+
+const (
+	readersStay readerRule = iota
+	readersMayMove
+)
 
 // mayGetHome returns an error if a volume without a home node cannot be given a home node. The argument s is
 // the service that requests the home node, or nil if a user requests it directly.
-func mayGetHome(v *store.View, name string, s *api.Service) error {
+func mayGetHome(v *store.View, name string, s *api.Service, readers readerRule) error {
 	for other := range v.Services.By(store.ByVolume, name) {
 		if s != nil && other.ID == s.ID || !runsSeveralReplicas(&other.Spec) {
 			continue
 		}
 		if slices.ContainsFunc(api.VolumeMounts(other.ID, &other.Spec, 1), func(m api.VolumeMount) bool {
-			return m.Name == name && !m.PerSlot && m.RunsOnHomeNode() && !slices.Contains(other.Homes, m.Source)
+			mayFollow := m.ReadOnly && readers == readersMayMove
+			return m.Name == name && !m.PerSlot && m.RunsOnHomeNode() && !mayFollow && !slices.Contains(other.Homes, m.Source)
 		}) {
 			return refuse("volume %s cannot have a home node: each replica of %s uses the volume on its own node; "+
 				"rename the volume in one of the services, or first give it the label %s=true in that service", name, serviceName(other, s), api.HomeLabel)

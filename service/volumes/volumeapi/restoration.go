@@ -206,7 +206,7 @@ func (m VolumeRestore) record(v *store.View, survey *volumes.Survey) (*volumes.U
 		u = survey.Add(m.Name)
 	case u == nil:
 		var err error
-		if u, err = findOrAdd(v, survey, m.Name); err != nil {
+		if u, err = findOrAdd(v, survey, m.Name, readersStay); err != nil {
 			return nil, err
 		}
 	}

@@ -108,7 +108,7 @@ func (r *restorePlanner) addMember(ctx context.Context, name, moment string) err
 		return nil
 	}
 	v := r.c.View()
-	o, err := findOrAdd(v, r.survey, name)
+	o, err := findOrAdd(v, r.survey, name, readersStay)
 	if err != nil {
 		r.leaveOut(name, err.Error())
 		return nil
