@@ -99,13 +99,13 @@ func (p *planner) orderWriters() {
 	var perNode []string                                              // volumes with a reader that chooses its nodes
 	for _, s := range p.stack.Services {
 		for _, m := range newUnlabeledMounts(s.Spec, p.had[s.Spec.Name].Spec) {
-			if m.ReadOnly {
+			switch {
+			case !m.ReadOnly:
+				writerOf[m.Name] = cmp.Or(writerOf[m.Name], s.Key)
+			case choosesNodes(&s.Spec):
+				perNode = append(perNode, m.Name)
+			case !hasOwnHome(&s.Spec):
 				readersOf[m.Name] = append(readersOf[m.Name], s.Key)
-				if choosesNodes(&s.Spec) {
-					perNode = append(perNode, m.Name)
-				}
-			} else if writerOf[m.Name] == "" {
-				writerOf[m.Name] = s.Key
 			}
 		}
 	}
@@ -129,6 +129,14 @@ func choosesNodes(spec *swarm.ServiceSpec) bool {
 	placement := spec.TaskTemplate.Placement
 	hasConstraints := placement != nil && len(placement.Constraints) > 0
 	return writers.MostReplicas(spec) > 1 && (hasConstraints || scheduler.SeparatesReplicas(spec))
+}
+
+// hasOwnHome reports whether a service has one replica that writes a volume, as a database does. It then starts on the
+// home node of its whole data group in any order. It must not wait, because the writer's dependencies may need it.
+func hasOwnHome(spec *swarm.ServiceSpec) bool {
+	mounts := api.WithNoHome(api.VolumeMounts(spec.Name, spec, 1), spec.Labels)
+	writes := func(m api.VolumeMount) bool { return !m.ReadOnly && !m.PerSlot && m.RunsOnHomeNode() }
+	return writers.MostReplicas(spec) == 1 && slices.ContainsFunc(mounts, writes)
 }
 
 // newUnlabeledMounts returns the named volumes that a service begins to mount, and that get a home node only by default.

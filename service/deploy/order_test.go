@@ -77,7 +77,7 @@ func TestWriterIsDeployedBeforeItsReaders(t *testing.T) {
 	)
 	placed := func(field string) string { return strings.Replace(replicas, "scale: 2", "scale: 2, "+field, 1) }
 	plannerOf := func(services string) *planner {
-		return plannerFor(t, cannedLeader{}, "{services: {"+services+"}, volumes: {data: {}}}")
+		return plannerFor(t, cannedLeader{}, "{services: {"+services+"}, volumes: {data: {}, own: {}}}")
 	}
 	for name, tt := range map[string]struct {
 		services, deployed string
@@ -94,6 +94,12 @@ func TestWriterIsDeployedBeforeItsReaders(t *testing.T) {
 		"replicas with a constraint":        {services: placed("deploy: {placement: {constraints: [node.role==worker]}}") + writer, want: "api db"},
 		"replicas on the host network":      {services: placed("network_mode: host") + writer, want: "api db"},
 		"replicas with a host port":         {services: placed("ports: [{target: 80, published: 80, mode: host}]") + writer, want: "api db"},
+		"a reader that writes another volume": {
+			services: "api: {image: x, volumes: ['data:/data:ro', 'own:/own']}, " + writer, want: "api db",
+		},
+		"replicas that write another volume": {
+			services: "api: {image: x, volumes: ['data:/data:ro', 'own:/own'], scale: 2}, " + writer, want: "db api",
+		},
 		"one reader with a constraint": {
 			services: "api: {image: x, volumes: ['data:/data:ro'], deploy: {placement: {constraints: [node.role==worker]}}}, " + writer,
 			want:     "db api",
