@@ -131,8 +131,8 @@ func choosesNodes(spec *swarm.ServiceSpec) bool {
 	return writers.MostReplicas(spec) > 1 && (hasConstraints || scheduler.SeparatesReplicas(spec))
 }
 
-// hasOwnHome reports whether a service has one replica that writes a volume, as a database does. It then starts on the
-// home node of its whole data group in any order. It must not wait, because the writer's dependencies may need it.
+// hasOwnHome reports whether a service has one replica that writes a volume, as a database does. Its data group then
+// decides its node, so it need not wait for the writer, whose dependencies may need it.
 func hasOwnHome(spec *swarm.ServiceSpec) bool {
 	mounts := api.WithNoHome(api.VolumeMounts(spec.Name, spec, 1), spec.Labels)
 	writes := func(m api.VolumeMount) bool { return !m.ReadOnly && !m.PerSlot && m.RunsOnHomeNode() }

@@ -21,7 +21,7 @@ func separateReaderWarnings(v *store.View, s *api.Service) (out []string) {
 		}
 		if readers := replicatedReaders(v, s, m.Name); len(readers) > 0 {
 			out = append(out, fmt.Sprintf("each node has a separate volume %s, so the replicas of %s on other nodes do not see what service %s writes: "+
-				`to move them all to the node of %[3]s, run "shoal volume update --home NODE %[1]s" with that node; `+
+				`if their placement allows them all on the node of %[3]s, run "shoal volume update --home NODE %[1]s" with that node; `+
 				"to keep separate volumes, give the volume the label %[4]s=false",
 				m.Name, strings.Join(readers, ", "), s.Spec.Name, api.HomeLabel))
 		}
