@@ -64,14 +64,20 @@ func (h *harness) startRecording() *writeRecorder {
 	t := h.t
 	recorder := &writeRecorder{socket: h.socket + "2"}
 	h.runner = runDeployments(t, h.node, h.handler, recorder)
-	listener, err := net.Listen("unix", recorder.socket)
+	h.serveAt(recorder.socket, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		recorder.record(r)
+		h.handler.ServeHTTP(w, r)
+	}))
+	return recorder
+}
+
+// serveAt serves a handler on a socket until the test ends.
+func (h *harness) serveAt(socket string, handler http.Handler) {
+	t := h.t
+	listener, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)
 	}
-	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		recorder.record(r)
-		h.handler.ServeHTTP(w, r)
-	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = Serve(ctx, listener, handler, zap.NewNop()) })
@@ -79,7 +85,6 @@ func (h *harness) startRecording() *writeRecorder {
 		cancel()
 		serving.Wait()
 	})
-	return recorder
 }
 
 func (w *writeRecorder) record(r *http.Request) {

@@ -149,14 +149,8 @@ func (d *deployment) newPlanner(ctx context.Context) (*planner, error) {
 	return p, err
 }
 
-// plan compares a stack with the cluster and returns the deployment steps. Both Plan and Deploy use this one
-// function. The stack's images must already be built.
-func (d *deployment) plan(ctx context.Context, inputs planInputs) (*Plan, error) {
-	p, err := d.newPlanner(ctx)
-	if err != nil {
-		return nil, err
-	}
-	p.planInputs = inputs
+// makePlan compares the stack with the services that the planner has read, and with the rest of the cluster.
+func (p *planner) makePlan(ctx context.Context) (*Plan, error) {
 	if err := p.anticipateIsolation(); err != nil {
 		return nil, err
 	}
@@ -178,7 +172,7 @@ func (d *deployment) plan(ctx context.Context, inputs planInputs) (*Plan, error)
 	// postponeRemovals may move them to the end.
 	var checks []serviceCheck
 	for _, name := range slices.Sorted(maps.Keys(p.had)) {
-		if d.Prune && !d.stack.Defines(name) {
+		if p.Prune && !p.stack.Defines(name) {
 			checks = append(checks, p.removeService(p.had[name]))
 		}
 	}
