@@ -19,6 +19,7 @@ func (d *deployment) plan(ctx context.Context, inputs planInputs) (*Plan, error)
 	}
 	for try := 1; ; try++ {
 		p.planInputs = inputs
+		listed := maps.Clone(p.had) // makePlan deletes the services that it recreates.
 		plan, err := p.makePlan(ctx)
 		if err != nil || plan.Refused() == nil || try == changeTries {
 			return plan, err
@@ -27,7 +28,7 @@ func (d *deployment) plan(ctx context.Context, inputs planInputs) (*Plan, error)
 		if err != nil {
 			return nil, err
 		}
-		if maps.EqualFunc(p.had, next.had, func(a, b swarm.Service) bool { return a.ID == b.ID }) {
+		if maps.EqualFunc(listed, next.had, func(a, b swarm.Service) bool { return a.ID == b.ID }) {
 			return plan, nil
 		}
 		p = next
