@@ -29,7 +29,9 @@ func TestDiskFull(t *testing.T) {
 	testbed.Must(t, h.Shoal("swarm", "init"))
 	deploy(t, h, "web", 2, 8080)
 	before := mustLive(t, h, "web")
-	traffic := startFlow(t, outside, fmt.Sprintf("http://%s:8080/", h.IP))
+	page := fmt.Sprintf("http://%s:8080/", h.IP)
+	served(t, outside, page, 2)
+	traffic := startFlow(t, outside, page)
 
 	fill := h.Run(t.Context(), "dd", "if=/dev/zero", "of="+dir+"/ballast", "bs=64k")
 	if fill.Code == 0 || !strings.Contains(fill.Stderr, "No space left") {

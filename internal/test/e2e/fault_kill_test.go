@@ -43,7 +43,9 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	rnd, seed := seeded(t)
 	deploy(t, h, "bystander", 2, 8080)
 	before := mustLive(t, h, "bystander")
-	traffic := startFlow(t, outside, fmt.Sprintf("http://%s:8080/", h.IP))
+	page := fmt.Sprintf("http://%s:8080/", h.IP)
+	served(t, outside, page, 2)
+	traffic := startFlow(t, outside, page)
 	t.Run("stop and start", func(t *testing.T) { restartsGracefully(t, h, outside, "bystander") })
 
 	ctx, stop := context.WithCancel(t.Context())
