@@ -209,6 +209,24 @@ func TestFailedAttemptsDoNotPushOutTheLastGoodPoint(t *testing.T) {
 	w.wantSurplus("p1", "p2")
 }
 
+func TestFailedFixesDoNotPushOutThePointBeforeABadRelease(t *testing.T) {
+	w := newWorld(t)
+	w.point(1)
+	w.release(2, api.ReleaseSucceeded) // It is healthy, and damages the data.
+	w.point(2)
+	for number := uint64(3); number <= 4; number++ {
+		w.release(number, api.ReleaseFailed)
+		w.point(number)
+		w.wantSurplus()
+	}
+	w.release(5, api.ReleaseFailed)
+	w.point(5)
+	w.wantSurplus("p3")
+	w.release(6, api.ReleaseSucceeded)
+	w.point(6)
+	w.wantSurplus("p1", "p2", "p3")
+}
+
 func TestPointGoesWithItsReleaseOrVolume(t *testing.T) {
 	w := newWorld(t)
 	w.point(1)

@@ -59,6 +59,15 @@ func lastWorking(v *store.View, points []*api.RestorePoint) *api.RestorePoint {
 	return nil
 }
 
+// beforeLastWorking returns the point that precedes the last point of a release that has worked, or nil. A healthy release
+// can damage data, and failed attempts to fix it must not push out the data from before it.
+func beforeLastWorking(v *store.View, points []*api.RestorePoint) *api.RestorePoint {
+	if i := slices.Index(points, lastWorking(v, points)); i > 0 {
+		return points[i-1]
+	}
+	return nil
+}
+
 // belongsToRollback reports whether a rollback has made a point. Such a point pushes out only those of other rollbacks,
 // because the user may need an earlier point next, if the old code does not work with the present data.
 func belongsToRollback(v *store.View, p *api.RestorePoint) bool {
@@ -100,6 +109,8 @@ func surplus(v *store.View, stack string) (going []*api.RestorePoint) {
 	}
 	spare := expendable(v, stack)
 	going = withoutRollbacks(v, spare)[:max(0, len(withoutRollbacks(v, complete))-api.KeptPoints)]
+	extra := beforeLastWorking(v, withoutRollbacks(v, complete))
+	going = slices.DeleteFunc(going, func(p *api.RestorePoint) bool { return p == extra })
 	for _, p := range complete[:max(0, len(complete)-api.KeptPoints)] {
 		if belongsToRollback(v, p) && slices.Contains(spare, p) {
 			going = append(going, p)
