@@ -175,8 +175,7 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 			continue
 		}
 		if settings, _ := api.ReadVolumeSettings(m.Labels); runsSeveralReplicas(&s.Spec) && !settings.Home {
-			out = append(out, fmt.Sprintf("volume %s has a home node, so all replicas run on that node and share the volume: "+
-				"put {{.Task.Slot}} in its name to get one volume per replica, or give it the label %s=false to get one volume per node", m.Name, api.HomeLabel))
+			out = append(out, replicasOnHomeWarning(v, s, m))
 		}
 		if !m.ReadOnly && !s.Settings().Stopped {
 			out = append(out, sharingWarnings(v, s, m, vol)...)
@@ -184,6 +183,16 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 	}
 	out = slices.Concat(out, secondWriterWarnings(v, s), startFirstWarnings(v, s), haWarningsOf(v, s), separateReaderWarnings(v, s))
 	return slices.Concat(out, imageVolumeWarnings(v, s), failoverWarnings(v, s), noHomeWarnings(s), volumes.FileWarningsOf(v, s))
+}
+
+// replicasOnHomeWarning says that a volume keeps all replicas on one node. It suggests separate volumes only to replicas
+// that write their own data, because the others would start with empty volumes and miss what another service writes.
+func replicasOnHomeWarning(v *store.View, s *api.Service, m api.VolumeMount) string {
+	advice := fmt.Sprintf("put {{.Task.Slot}} in its name to get one volume per replica, or give it the label %s=false to get one volume per node", api.HomeLabel)
+	if m.ReadOnly || len(otherWriters(v, s, m.Name)) > 0 {
+		advice = fmt.Sprintf("if that is intended, give the volume the label %s=true", api.HomeLabel)
+	}
+	return fmt.Sprintf("volume %s has a home node, so all replicas run on that node and share the volume: %s", m.Name, advice)
 }
 
 // Notes returns notes for the user about a service's data: which data does not move with the tasks, and what

@@ -123,6 +123,23 @@ func TestHomesInUpdates(t *testing.T) {
 	}
 }
 
+func TestReplicasAreNotAdvisedToLeaveTheDataOfAnotherService(t *testing.T) {
+	for name, web := range map[string][]option{
+		"they read":  {mounts("data"), onlyReads, replicas(2)},
+		"they write": {mounts("data"), replicas(2)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.Create(controltest.Spec("db", mounts("data")))
+			w.follow()
+			got := volumeapi.Warnings(w.View(), w.Create(controltest.Spec("web", web...)))
+			if len(got) == 0 || !strings.Contains(got[0], "shoal.home=true") || strings.Contains(got[0], "shoal.home=false") {
+				t.Errorf("the warnings are %q", got)
+			}
+		})
+	}
+}
+
 func TestWarnings(t *testing.T) {
 	w := newWorld(t)
 	db := w.Create(controltest.Spec("db", mounts("data")))
