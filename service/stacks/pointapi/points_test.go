@@ -227,6 +227,20 @@ func TestFailedFixesDoNotPushOutThePointBeforeABadRelease(t *testing.T) {
 	w.wantSurplus("p1", "p2", "p3")
 }
 
+func TestRollbacksOfFailedFixesKeepThePointBeforeABadRelease(t *testing.T) {
+	w := newWorld(t)
+	w.point(1)
+	w.release(2, api.ReleaseSucceeded)
+	w.point(2)
+	for _, number := range []uint64{4, 6} {
+		w.release(number-1, api.ReleaseFailed)
+		rollback := api.Release{ID: fmt.Sprint("r", number), Number: number, Result: api.ReleaseSucceeded, RollbackTo: 2}
+		w.Put(&api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: rollback})
+		w.point(number)
+		w.wantSurplus()
+	}
+}
+
 func TestPointGoesWithItsReleaseOrVolume(t *testing.T) {
 	w := newWorld(t)
 	w.point(1)

@@ -59,11 +59,19 @@ func lastWorking(v *store.View, points []*api.RestorePoint) *api.RestorePoint {
 	return nil
 }
 
-// beforeLastWorking returns the point that precedes the last point of a release that has worked, or nil. A healthy release
-// can damage data, and failed attempts to fix it must not push out the data from before it.
-func beforeLastWorking(v *store.View, points []*api.RestorePoint) *api.RestorePoint {
-	if i := slices.Index(points, lastWorking(v, points)); i > 0 {
-		return points[i-1]
+// beforeLastDeployment returns the last of some points that precedes the stack's last successful deployment, or nil.
+// A healthy release can damage data, and failed fixes and their rollbacks must not push out the data from before it.
+func beforeLastDeployment(v *store.View, stack string, points []*api.RestorePoint) *api.RestorePoint {
+	var deployed uint64
+	for _, r := range releases.Of(v, stack) {
+		if r.Worked() && r.RollbackTo == 0 {
+			deployed = max(deployed, r.Number)
+		}
+	}
+	for _, p := range slices.Backward(points) {
+		if p.Release < deployed {
+			return p
+		}
 	}
 	return nil
 }
@@ -109,7 +117,7 @@ func surplus(v *store.View, stack string) (going []*api.RestorePoint) {
 	}
 	spare := expendable(v, stack)
 	going = withoutRollbacks(v, spare)[:max(0, len(withoutRollbacks(v, complete))-api.KeptPoints)]
-	extra := beforeLastWorking(v, withoutRollbacks(v, complete))
+	extra := beforeLastDeployment(v, stack, withoutRollbacks(v, complete))
 	going = slices.DeleteFunc(going, func(p *api.RestorePoint) bool { return p == extra })
 	for _, p := range complete[:max(0, len(complete)-api.KeptPoints)] {
 		if belongsToRollback(v, p) && slices.Contains(spare, p) {
