@@ -188,7 +188,8 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 // replicasOnHomeWarning says that a volume keeps all replicas on one node. It suggests separate volumes only to replicas
 // that write their own data, because the others would start with empty volumes and miss what another service writes.
 func replicasOnHomeWarning(v *store.View, s *api.Service, m api.VolumeMount) string {
-	advice := fmt.Sprintf("put {{.Task.Slot}} in its name to get one volume per replica, or give it the label %s=false to get one volume per node", api.HomeLabel)
+	advice := fmt.Sprintf("put {{.Task.Slot}} in its name to get one volume per replica, "+
+		"or give it the label %s=false to get one volume per node", api.HomeLabel)
 	if m.ReadOnly || len(otherWriters(v, s, m.Name)) > 0 {
 		advice = fmt.Sprintf("if that is intended, give the volume the label %s=true", api.HomeLabel)
 	}
