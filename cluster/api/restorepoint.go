@@ -20,8 +20,8 @@ const (
 
 	// MaxAutoPoint is the most data, in bytes, that a stack may have to get restore points with PointsAuto.
 	MaxAutoPoint = 5_000_000_000
-	// KeptPoints is the number of restore points that a stack keeps. The point from before its last successful
-	// deployment stays in addition.
+	// KeptPoints is the number of restore points that a stack keeps. The last point that a successful
+	// deployment has made stays in addition.
 	KeptPoints = 3
 
 	// PointsVolume is the Docker volume in which a node keeps the backup repositories of its restore points.

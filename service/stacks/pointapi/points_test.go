@@ -105,6 +105,14 @@ func (w *world) point(release uint64) *api.RestorePoint {
 	return p
 }
 
+// deploy stores the next release after the given one, and the point that its deployment has made.
+func (w *world) deploy(after uint64, result api.ReleaseResult) {
+	w.release(after+1, result)
+	p := api.Clone(w.point(after))
+	p.Deployment = fmt.Sprint("r", after+1)
+	w.Put(p)
+}
+
 func (w *world) make(policy api.PointPolicy) api.PointResult {
 	w.t.Helper()
 	r, err := Make(w.t.Context(), w.Control, "shop", api.PointRequest{Deployment: "d", Policy: policy})
@@ -211,33 +219,35 @@ func TestFailedAttemptsDoNotPushOutTheLastGoodPoint(t *testing.T) {
 
 func TestFailedFixesDoNotPushOutThePointBeforeABadRelease(t *testing.T) {
 	w := newWorld(t)
-	w.point(1)
-	w.release(2, api.ReleaseSucceeded) // It is healthy, and damages the data.
-	w.point(2)
-	for number := uint64(3); number <= 4; number++ {
-		w.release(number, api.ReleaseFailed)
-		w.point(number)
+	w.deploy(1, api.ReleaseSucceeded) // It is healthy, and damages the data.
+	for number := uint64(2); number <= 4; number++ {
+		w.deploy(number, api.ReleaseFailed)
 		w.wantSurplus()
 	}
-	w.release(5, api.ReleaseFailed)
-	w.point(5)
+	w.deploy(5, api.ReleaseFailed)
 	w.wantSurplus("p3")
-	w.release(6, api.ReleaseSucceeded)
-	w.point(6)
-	w.wantSurplus("p1", "p2", "p3")
+	w.deploy(6, api.ReleaseSucceeded)
+	w.wantSurplus("p1", "p3", "p4")
 }
 
-func TestRollbacksOfFailedFixesKeepThePointBeforeABadRelease(t *testing.T) {
-	w := newWorld(t)
-	w.point(1)
-	w.release(2, api.ReleaseSucceeded)
-	w.point(2)
-	for _, number := range []uint64{4, 6} {
-		w.release(number-1, api.ReleaseFailed)
-		rollback := api.Release{ID: fmt.Sprint("r", number), Number: number, Result: api.ReleaseSucceeded, RollbackTo: 2}
-		w.Put(&api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: rollback})
-		w.point(number)
-		w.wantSurplus()
+func TestChangesBetweenFailedFixesKeepThePointBeforeABadRelease(t *testing.T) {
+	for name, change := range map[string]api.Release{
+		"a rollback":                   {RollbackTo: 2},
+		"a change by hand":             {Outside: true},
+		"a deployment without a point": {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.deploy(1, api.ReleaseSucceeded)
+			for _, number := range []uint64{4, 6, 8} {
+				w.deploy(number-2, api.ReleaseFailed)
+				change.ID, change.Number, change.Result = fmt.Sprint("r", number), number, api.ReleaseSucceeded
+				w.Put(&api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: change})
+				w.wantSurplus()
+			}
+			w.deploy(8, api.ReleaseFailed)
+			w.wantSurplus("p2")
+		})
 	}
 }
 

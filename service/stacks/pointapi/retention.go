@@ -59,18 +59,22 @@ func lastWorking(v *store.View, points []*api.RestorePoint) *api.RestorePoint {
 	return nil
 }
 
-// beforeLastDeployment returns the last of some points that precedes the stack's last successful deployment, or nil.
-// A healthy release can damage data, and failed fixes and their rollbacks must not push out the data from before it.
-func beforeLastDeployment(v *store.View, stack string, points []*api.RestorePoint) *api.RestorePoint {
-	var deployed uint64
-	for _, r := range releases.Of(v, stack) {
-		if r.Worked() && r.RollbackTo == 0 {
-			deployed = max(deployed, r.Number)
+// beforeLastDeployment returns the last of some points that a successful deployment has made, or nil. A healthy release
+// can damage data, and neither failed fixes nor changes that make no point may remove the data from before it.
+func beforeLastDeployment(v *store.View, points []*api.RestorePoint) *api.RestorePoint {
+	for _, p := range slices.Backward(points) {
+		if r := releaseThatMade(v, p); r != nil && r.Worked() {
+			return p
 		}
 	}
-	for _, p := range slices.Backward(points) {
-		if p.Release < deployed {
-			return p
+	return nil
+}
+
+// releaseThatMade returns the release of the deployment that has made a point, or nil.
+func releaseThatMade(v *store.View, p *api.RestorePoint) *api.StoredRelease {
+	for _, r := range releases.Of(v, p.Stack) {
+		if r.Release.ID == p.Deployment {
+			return r
 		}
 	}
 	return nil
@@ -79,9 +83,8 @@ func beforeLastDeployment(v *store.View, stack string, points []*api.RestorePoin
 // belongsToRollback reports whether a rollback has made a point. Such a point pushes out only those of other rollbacks,
 // because the user may need an earlier point next, if the old code does not work with the present data.
 func belongsToRollback(v *store.View, p *api.RestorePoint) bool {
-	return slices.ContainsFunc(releases.Of(v, p.Stack), func(r *api.StoredRelease) bool {
-		return r.Release.ID == p.Deployment && r.RollbackTo != 0
-	})
+	r := releaseThatMade(v, p)
+	return r != nil && r.RollbackTo != 0
 }
 
 func withoutRollbacks(v *store.View, points []*api.RestorePoint) []*api.RestorePoint {
@@ -117,7 +120,7 @@ func surplus(v *store.View, stack string) (going []*api.RestorePoint) {
 	}
 	spare := expendable(v, stack)
 	going = withoutRollbacks(v, spare)[:max(0, len(withoutRollbacks(v, complete))-api.KeptPoints)]
-	extra := beforeLastDeployment(v, stack, withoutRollbacks(v, complete))
+	extra := beforeLastDeployment(v, withoutRollbacks(v, complete))
 	going = slices.DeleteFunc(going, func(p *api.RestorePoint) bool { return p == extra })
 	for _, p := range complete[:max(0, len(complete)-api.KeptPoints)] {
 		if belongsToRollback(v, p) && slices.Contains(spare, p) {
