@@ -251,6 +251,20 @@ func TestChangesBetweenFailedFixesKeepThePointBeforeABadRelease(t *testing.T) {
 	}
 }
 
+func TestPointOfARollbackDoesNotReplaceThePointBeforeABadRelease(t *testing.T) {
+	w := newWorld(t)
+	w.deploy(1, api.ReleaseSucceeded)
+	w.deploy(2, api.ReleaseFailed)
+	rollback := api.Release{ID: "r4", Number: 4, Result: api.ReleaseSucceeded, RollbackTo: 2}
+	w.Put(&api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: rollback})
+	p := api.Clone(w.point(3))
+	p.Deployment = rollback.ID
+	w.Put(p)
+	w.deploy(4, api.ReleaseFailed)
+	w.deploy(5, api.ReleaseFailed)
+	w.wantSurplus()
+}
+
 func TestPointGoesWithItsReleaseOrVolume(t *testing.T) {
 	w := newWorld(t)
 	w.point(1)
