@@ -78,13 +78,22 @@ type proposer struct {
 
 var errKilled = errdefs.ErrUnknown.WithMessage("the daemon was killed")
 
+// futureCommitTime is how long a commit takes while the host's clock is ahead. Only the commits have that clock, so the
+// leader takes each new task for one from before a clock change, and skips its restart delay. Without this time, a task
+// that fails at once would restart forever, and virtual time would stand still.
+const futureCommitTime = 10 * time.Millisecond
+
 // Apply implements store.Proposer.
 func (p proposer) Apply(ctx context.Context, data []byte) error {
 	h, w := p.process.host, p.process.host.world
+	clockError := time.Duration(h.clockError.Load())
+	if clockError > 0 {
+		time.Sleep(futureCommitTime)
+	}
 	if !p.process.wait() {
 		return errKilled
 	}
-	if err := p.raft.Apply(ctx, shiftTime(data, time.Duration(h.clockError.Load()))); err != nil {
+	if err := p.raft.Apply(ctx, shiftTime(data, clockError)); err != nil {
 		return err
 	}
 	if !p.process.wait() {
