@@ -18,7 +18,6 @@ func TestPublishedPorts(t *testing.T) {
 		name string
 		test func(t *testing.T, h, outside *testbed.Host)
 	}{
-		{"in use on the node", portTaken},
 		{"in use by a service", portOfService},
 		{"changed", portMoves},
 		{"on one IP address", portOnAddress},
@@ -31,23 +30,34 @@ func TestPublishedPorts(t *testing.T) {
 	t.Run("of standalone containers", func(t *testing.T) { containerPorts(t, h, outside) })
 }
 
-// portTaken checks that a port that is in use on a node cannot be published, and that the error names the
-// port's owner.
-func portTaken(t *testing.T, h, outside *testbed.Host) {
-	squat := h.Command(t.Context(), "busybox", "nc", "-l", "-p", "9000")
-	if err := h.StartOn(squat); err != nil {
+// occupyPort starts a program that listens on a TCP port of the host until the test ends.
+func occupyPort(t *testing.T, h *testbed.Host, port int) {
+	t.Helper()
+	listener := h.Command(t.Context(), "busybox", "nc", "-l", "-p", strconv.Itoa(port))
+	if err := h.StartOn(listener); err != nil {
 		t.Fatal(err)
 	}
-	defer func() {
-		_ = squat.Process.Kill()
-		_ = squat.Wait()
-	}()
-	testbed.Eventually(t, patience, func() error {
-		out := h.Run(t.Context(), "grep", ":2328 ", "/proc/net/tcp", "/proc/net/tcp6")
-		return out.Err()
+	t.Cleanup(func() {
+		_ = listener.Process.Kill()
+		_ = listener.Wait()
 	})
+	testbed.Eventually(t, patience, func() error {
+		return h.Run(t.Context(), "grep", fmt.Sprintf(":%04X ", port), "/proc/net/tcp", "/proc/net/tcp6").Err()
+	})
+}
+
+// TestPortInUse checks that a port that is in use on a node cannot be published, and that the error names the
+// port's owner.
+func TestPortInUse(t *testing.T) {
+	t.Parallel()
+	bed := testbed.Start(t, 1)
+	h, outside := bed.Host(0), bed.Client()
+	// The ports are taken before the cluster exists. A node that has just started can need a second to notice
+	// a new listener: see portScanInterval in task/remote.
+	occupyPort(t, h, 9000)
 	testbed.Must(t, h.EngineDocker("run", "-d", "--name", "database", "-p", "9001:80", "-p", "9001:80/udp", testbed.WebV1))
 	served(t, outside, url(h, "9001"), 1)
+	testbed.Must(t, h.Shoal("swarm", "init"))
 
 	publish := func(ports ...string) testbed.Result {
 		args := []string{"service", "create", "-d", "--name", "web", "--no-resolve-image"}
@@ -77,6 +87,9 @@ func portTaken(t *testing.T, h, outside *testbed.Host) {
 	served(t, outside, url(h, "9001"), 1)
 	// A service update must also be rejected if it publishes a port that is in use.
 	refused(t, h.Shoal("service", "update", "-d", "--publish-add", "9000:81", "web"), "9000/tcp", "busybox")
+	// By now, the only node of the cluster is asked about every port, so a new listener counts at once.
+	occupyPort(t, h, 9003)
+	refused(t, h.Shoal("service", "update", "-d", "--publish-add", "9003:81", "web"), "9003/tcp", "busybox")
 }
 
 // portOfService checks that a service cannot take another service's published port, and that
