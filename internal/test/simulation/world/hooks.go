@@ -78,9 +78,9 @@ type proposer struct {
 
 var errKilled = errdefs.ErrUnknown.WithMessage("the daemon was killed")
 
-// futureCommitTime is how long a commit takes while the host's clock is ahead. Only the commits have that clock, so the
-// leader takes each new task for one from before a clock change, and skips its restart delay. Without this time, a task
-// that fails at once would restart forever, and virtual time would stand still.
+// futureCommitTime is how long a commit takes while the host's clock is ahead. Only the time stamps of commits use the
+// wrong clock. If it is more than a minute ahead, the leader assumes that its clock was set back, and skips the restart
+// delay of each new task. If commits took no time, a task that fails at once would restart forever at one virtual instant.
 const futureCommitTime = 10 * time.Millisecond
 
 // Apply implements store.Proposer.

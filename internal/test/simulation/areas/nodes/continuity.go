@@ -121,7 +121,7 @@ func (a *area) checkContainers(r *play.Run, noted containers, downtimes int, ope
 		n, isMember := r.State().Nodes.Get(t.NodeID)
 		mustLeave := exists && isMember && !play.MeetsConstraints(n, &s.Spec) // A constraint can name the node's role.
 		isExplained := !exists || mustLeave || s.Revision != t.Revision || volumesChange(r.State(), t, groupData(noted.state, t)) ||
-			ownerHasExited(noted.state, t, r.Running("")) || // An owner that shoal has stopped is a violation of its own.
+			ownerHasExited(noted.state, t, r.Running("")) || // This loop checks the owner too, if it had no reason to stop.
 			r.Facts.HeldSince(noted.began, play.Fact{Kind: play.StopAsked, Service: name, Host: c.Host.Name}) ||
 			r.Facts.HeldSince(noted.began, play.Fact{Kind: play.Retired, Host: c.Host.Name})
 		if !isExplained && a.wasSignaled(c.ID) {
