@@ -23,8 +23,15 @@ const (
 	allPollers = "(sched.lastpoll.Swap(0) != 0 || faketime != 0) {"
 )
 
+// The runtime's monitor thread (sysmon) polls the sockets too, but does not count as running. If the kernel suspends it
+// after its poll, the clock jumps past the data that it has found. In the simulation, it does not poll.
+const (
+	monitorPoll        = "lastpoll+10*1000*1000 < now {"
+	skippedMonitorPoll = "lastpoll+10*1000*1000 < now && faketime == 0 {"
+)
+
 // addClockOverlay writes an overlay for go build into dir, and returns its file. It has the files of the given overlay,
-// which may be "", and the runtime with the two changes above. If this Go installation does not allow them,
+// which may be "", and the runtime with the changes above. If this Go installation does not allow them,
 // addClockOverlay returns the given overlay. Stories are then slower, and can time out on a busy machine.
 func addClockOverlay(ctx context.Context, given, dir string) (string, error) {
 	output, err := exec.CommandContext(ctx, "go", "env", "GOROOT", "GOMODCACHE").Output()
@@ -42,7 +49,7 @@ func addClockOverlay(ctx context.Context, given, dir string) (string, error) {
 		return given, nil
 	}
 	edited := filepath.Join(dir, "proc.go")
-	changes := strings.NewReplacer(goroutineCheck, skippedGoroutineCheck, onePoller, allPollers)
+	changes := strings.NewReplacer(goroutineCheck, skippedGoroutineCheck, onePoller, allPollers, monitorPoll, skippedMonitorPoll)
 	if err := os.WriteFile(edited, []byte(changes.Replace(string(source))), 0o600); err != nil {
 		return "", err
 	}
