@@ -114,7 +114,9 @@ func (o *shopOwner) deployPreview(t *testing.T) error {
 // rollBackWithData undoes a release that has deployed successfully, but whose migration has deleted all orders.
 func (o *shopOwner) rollBackWithData(t *testing.T) error {
 	goodVersion := o.productionVersion
-	undo := o.addMigration(t, "DELETE FROM orders")
+	// TRUNCATE locks the whole table first. DELETE would lock rows, and the ALTER TABLE that follows in the same
+	// transaction could then deadlock with the worker's UPDATE.
+	undo := o.addMigration(t, "TRUNCATE orders")
 	defer undo()
 	beforeRelease := time.Now()
 	if err := o.release(t); err != nil {
