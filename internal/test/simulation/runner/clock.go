@@ -31,8 +31,9 @@ const (
 )
 
 // addClockOverlay writes an overlay for go build into dir, and returns its file. It has the files of the given overlay,
-// which may be "", and the runtime with the changes above. If this Go installation does not allow them,
-// addClockOverlay returns the given overlay. Stories are then slower, and can time out on a busy machine.
+// which may be "", and the runtime with the changes above. If this Go installation allows no overlay or lacks goroutineCheck,
+// addClockOverlay returns the given overlay. Stories are then slower, and can time out on a busy machine. They can also
+// time out if the runtime lacks one of the two polling lines, which is not reported.
 func addClockOverlay(ctx context.Context, given, dir string) (string, error) {
 	output, err := exec.CommandContext(ctx, "go", "env", "GOROOT", "GOMODCACHE").Output()
 	if err != nil {
