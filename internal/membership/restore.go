@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -142,6 +143,7 @@ func forgetPublicAddr(ctx context.Context, state *store.Store, nodeID string) er
 			return nil
 		}
 		n = api.Clone(n)
+		n.Spec.Labels = maps.Clone(n.Spec.Labels) // The clone shares its labels with the stored node.
 		delete(n.Spec.Labels, api.PublicAddrLabel)
 		return tx.Put(n)
 	})

@@ -80,7 +80,9 @@ func EnableIPv6(ctx context.Context, c *control.Control, ref string) error {
 		n.IPv6 = cmp.Or(n.FormerIPv6, pool) // Reuse the former prefix, because running containers may still have addresses in it.
 		n.FormerIPv6 = netip.Prefix{}
 		if n.IPv6 != pool && n.Spec.IPAMOptions != nil {
-			n.Spec.IPAMOptions.Configs = append(n.Spec.IPAMOptions.Configs, swarm.IPAMConfig{Subnet: n.IPv6.String()})
+			o := cloneIPAM(n.Spec.IPAMOptions)
+			o.Configs = append(o.Configs, swarm.IPAMConfig{Subnet: n.IPv6.String()})
+			n.Spec.IPAMOptions = o
 		}
 		markIPv6(n, tx.Cluster())
 		return tx.Put(n)
@@ -106,12 +108,22 @@ func DisableIPv6(ctx context.Context, c *control.Control, ref string) error {
 		if hasIPv6Containers(&tx.View, n) {
 			n.FormerIPv6 = former
 		}
-		if o := n.Spec.IPAMOptions; o != nil {
+		if n.Spec.IPAMOptions != nil {
+			o := cloneIPAM(n.Spec.IPAMOptions)
 			o.Configs = slices.DeleteFunc(o.Configs, func(c swarm.IPAMConfig) bool { return strings.Contains(c.Subnet, ":") })
+			n.Spec.IPAMOptions = o
 		}
 		markIPv6(n, tx.Cluster())
 		return tx.Put(n)
 	})
+}
+
+// cloneIPAM returns a copy of the options whose Configs may be changed. A clone of a network shares its options with
+// the stored network.
+func cloneIPAM(o *swarm.IPAMOptions) *swarm.IPAMOptions {
+	o = api.Clone(o)
+	o.Configs = slices.Clone(o.Configs)
+	return o
 }
 
 // updateOverlay looks up an overlay network and calls change with it inside a store transaction. It fails if

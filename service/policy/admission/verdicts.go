@@ -23,6 +23,7 @@ func putVerdict(tx *store.Tx, learned *api.Verdict) error {
 	v := &api.Verdict{Meta: api.Meta{ID: api.NewID()}, Digest: learned.Digest}
 	if known, ok := tx.Verdicts.One(store.ByName, learned.Digest); ok {
 		v = api.Clone(known)
+		v.Signed = slices.Clone(v.Signed) // Appending could write to the stored slice's spare capacity.
 	}
 	for _, id := range learned.Signed {
 		if !slices.Contains(v.Signed, id) {
