@@ -11,6 +11,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/nodes/clusterapi"
 	"shoal/service/rollout/serviceapi"
+	"shoal/service/rules/specs"
 )
 
 func TestClusterLabels(t *testing.T) {
@@ -68,7 +69,7 @@ func TestPrivilegedPolicy(t *testing.T) {
 	}
 	before, _ := serviceapi.Get(c.Control, id, false)
 	allow("false")
-	s := before.Spec
+	s := specs.Copy(before.Spec)
 	s.Mode.Replicated.Replicas = new(uint64(0))
 	if err := serviceapi.Update(t.Context(), c.Control, id, serviceapi.UpdateRequest{Version: before.Version.Index, Spec: s}); err != nil {
 		t.Errorf("a stricter policy stands in the way of scaling down: %v", err)

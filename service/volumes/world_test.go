@@ -67,7 +67,7 @@ func simulateSeed(t *testing.T, seed uint64, nodes int, test func(w *world)) {
 		w := &world{World: controltest.New(t), t: t, ctx: ctx, nodes: map[string]*node{}, latest: map[string]*write{}, backups: map[string][]backup{}, destroyed: map[string][]*write{}}
 		w.record = record{began: time.Now(), rng: rand.New(rand.NewPCG(seed, 0)), setBack: map[string]bool{}}
 		w.Volumes = w
-		w.Store.Observe(w.record.observe)
+		w.Observer = w.record.observe
 		w.edit(func(tx *store.Tx) error { return tx.Delete(api.KindNode, "node1") })
 		for i := range nodes {
 			n := newNode(w, fmt.Sprint("n", i+1))

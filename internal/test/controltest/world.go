@@ -72,6 +72,8 @@ type World struct {
 	*control.Control
 	T     testing.TB
 	Ports *Ports
+	// Observer, if set, gets each change to the store. Set Observer before other goroutines write.
+	Observer store.Observer
 }
 
 // Ports is a fake port checker. It looks up the owners of ports in a map whose keys are store.PortKey values.
@@ -97,11 +99,18 @@ func (f *Ports) InUse(_ context.Context, ports []api.Port) ([]control.NodePortOw
 	return owners, f.Err
 }
 
-// New returns a cluster with one node.
+// New returns a cluster with one node. The test fails if a stored object is modified in place.
 func New(t testing.TB) *World {
 	t.Helper()
 	w := &World{T: t, Ports: &Ports{Taken: map[string]string{}}}
 	w.Control = control.New(control.Config{Store: store.New(), Ports: w.Ports, Log: zap.NewNop()})
+	check := checkImmutable(t)
+	w.Store.Observe(func(at time.Time, old, now api.Object) {
+		check(at, old, now)
+		if w.Observer != nil {
+			w.Observer(at, old, now)
+		}
+	})
 	first, err := clusterapi.Bootstrap(clusterapi.BootstrapConfig{
 		ClusterID: "cluster", NodeID: "node1", IngressID: "ingress1", Addr: "10.255.0.1:2377",
 		JoinTokens:  swarm.JoinTokens{Worker: "SWMTKN-1-dig-w", Manager: "SWMTKN-1-dig-m"},

@@ -198,7 +198,7 @@ func TestPromotionByItself(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := w.Service(web.ID)
-			want := web.Spec
+			want := specs.Copy(web.Spec)
 			test.meanwhile(&want)
 			if box := got.Spec.TaskTemplate.ContainerSpec; box.Image != test.image || !specs.Same(box.Env, want.TaskTemplate.ContainerSpec.Env) {
 				t.Errorf("%+v", box)

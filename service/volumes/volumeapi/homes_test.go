@@ -11,6 +11,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/internal/test/controltest"
 	"shoal/service/rollout/serviceapi"
+	"shoal/service/rules/specs"
 	"shoal/service/volumes/volumeapi"
 )
 
@@ -97,8 +98,9 @@ func TestHomesInUpdates(t *testing.T) {
 	w := newWorld(t)
 	w.editCluster(func(c *api.Cluster) { c.VolumeHomes = false })
 	s := api.Clone(w.Create(controltest.Spec("db", mounts("old"))))
-	// an earlier shoal release accepted this unknown label
-	s.Spec.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions.Labels = map[string]string{"shoal.of-mine": "1"}
+	s.Spec = specs.Copy(s.Spec)
+	unmounted(&s.Spec)
+	mounts("old", "shoal.of-mine=1")(&s.Spec) // an earlier shoal release accepted this unknown label
 	w.Put(s)
 	w.editCluster(func(c *api.Cluster) { c.VolumeHomes = true })
 	for i, step := range []struct {
