@@ -29,7 +29,7 @@ func TestReadmePictures(t *testing.T) {
 	}
 
 	testbed.Must(t, folder.Shell("sed -i s/Hello/Welcome/ app/web && shoal up"))
-	testbed.Must(t, folder.Shell(tutorialBucket(t, bed)+`shoal backup save --all --every 1d "$TARGET" && shoal backup verify`))
+	testbed.Must(t, folder.Shell(tutorialBucket(t, bed).exports()+`shoal backup save --all --every 1d "$TARGET" && shoal backup verify`))
 	v := newViewer(t)
 	v.connect(bed.Host(0))
 	v.open("stacks/shop")

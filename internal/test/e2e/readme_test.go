@@ -79,7 +79,7 @@ func newReadmeReader(t *testing.T) *readmeReader {
 		mkdir .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; echo 'BatchMode yes' >.ssh/config; chown -R ann: .`, clone))
 	key := strings.TrimSpace(r.laptop.sh(t, "cat /home/ann/.ssh/id_ed25519.pub"))
 	// The binary is built already, so make runs "true" instead of Go.
-	r.session = tutorialBucket(t, r.bed) + "export MAKEFLAGS=GO=true DOCKER_HOST=unix:///no-engine.sock; cd shoal; "
+	r.session = tutorialBucket(t, r.bed).exports() + "export MAKEFLAGS=GO=true DOCKER_HOST=unix:///no-engine.sock; cd shoal; "
 	for _, h := range r.servers {
 		machine{Host: h}.sh(t, fmt.Sprintf("mkdir -p /root/.ssh; echo %q >/root/.ssh/authorized_keys", key))
 		// ssh knows the servers only by their names.

@@ -105,6 +105,7 @@ type shopOwner struct {
 	// servers has the cluster's running nodes. Commands use the first one, unless they name a login.
 	servers  []*testbed.Host
 	folder   *testbed.Project
+	bucket   backupBucket
 	exports  string
 	receiver string // The URL accepts alerts and heartbeats.
 	customer *shopCustomer
@@ -118,11 +119,13 @@ type shopOwner struct {
 func newShopOwner(t *testing.T) *shopOwner {
 	bed := testbed.Start(t, 5, testbed.WithoutImages())
 	importPublicImages(t, bed.Hosts()[:4]...)
+	bucket := tutorialBucket(t, bed)
 	return &shopOwner{
 		bed:      bed,
 		servers:  []*testbed.Host{bed.Host(0)},
 		folder:   exampleProject(t, bed.Host(0), "shop"),
-		exports:  tutorialBucket(t, bed) + homeWithSSH(t, bed),
+		bucket:   bucket,
+		exports:  bucket.exports() + homeWithSSH(t, bed),
 		receiver: acceptAlerts(t, bed.Client()),
 		customer: newShopCustomer(t, bed.Client()),
 	}

@@ -24,6 +24,7 @@ func (o *shopOwner) enableHA(t *testing.T) error {
 
 // followChecklist completes the items that the Compose file and the other steps do not cover.
 func (o *shopOwner) followChecklist(t *testing.T) error {
+	o.bucket.prepareForRaceDetector(t, o.servers[0])
 	o.backedUp = o.customer.orders()
 	o.must(t, `shoal backup save --all --every 1d "$TARGET"`)
 	o.must(t, "shoal notify add webhook "+o.receiver)

@@ -2,14 +2,12 @@ package e2e
 
 import (
 	"fmt"
-	"net/netip"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
-	"shoal/internal/test/backupservers"
 	"shoal/internal/test/testbed"
 )
 
@@ -22,7 +20,9 @@ func TestTutorial(t *testing.T) {
 	bed := swarmOf(t, 3, 0, testbed.WithoutImages())
 	importPublicImages(t, bed.Hosts()...)
 	folder := exampleProject(t, bed.Host(0), "shop")
-	exports := tutorialBucket(t, bed)
+	bucket := tutorialBucket(t, bed)
+	bucket.prepareForRaceDetector(t, bed.Host(0))
+	exports := bucket.exports()
 	for _, step := range steps[1:] {
 		step.follow(t, bed, func(command string) testbed.Result { return folder.Shell(exports + command) })
 	}
@@ -40,7 +40,7 @@ func TestPackageTutorial(t *testing.T) {
 	b := newSSHBed(t, 3, testbed.MakeBareSystem)
 	testbed.Must(t, b.laptop.Run("", "ln", "-s", b.binary, "bin/shoal"))
 	folder := exampleProject(t, b.Host(0), "shop")
-	exports := tutorialBucket(t, b.Bed)
+	exports := tutorialBucket(t, b.Bed).exports()
 	shell := func(command string) testbed.Result {
 		return b.laptop.Run("", "env", "--chdir", folder.Dir, "sh", "-c", exports+command)
 	}
@@ -49,15 +49,6 @@ func TestPackageTutorial(t *testing.T) {
 	for _, step := range steps[1:] {
 		step.follow(t, b.Bed, shell)
 	}
-}
-
-// tutorialBucket starts an S3 server on the testbed's bridge, and returns the variables that the reader exports.
-func tutorialBucket(t *testing.T, bed *testbed.Bed) (exports string) {
-	bridge := bed.Host(0).IP.As4()
-	bridge[3] = 254
-	s3 := backupservers.S3(t, netip.AddrPortFrom(netip.AddrFrom4(bridge), 0).String())
-	return fmt.Sprintf("export TARGET=%q AWS_ENDPOINT_URL=%q AWS_ACCESS_KEY_ID=%q AWS_SECRET_ACCESS_KEY=%q SHOAL_BACKUP_PASSPHRASE=%q; ",
-		s3.URL, s3.S3Endpoint, s3.S3AccessKey, s3.S3SecretKey.Reveal(), "open sesame")
 }
 
 // tutorialStep is a command from the tutorial, with the output that the tutorial shows below it.
