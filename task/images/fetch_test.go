@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -100,25 +102,68 @@ func TestBrokenDownload(t *testing.T) {
 	}
 }
 
-// TestManyNodes covers many nodes that need an image at the same time while only one node has it. That node
-// must not have to serve all of them.
+// blockingEngine blocks each transfer until proceed delivers a value or is closed. A blocked transfer occupies
+// a transfer slot.
+type blockingEngine struct {
+	*fakeEngine
+	proceed <-chan struct{}
+}
+
+func (e blockingEngine) Blobs(ctx context.Context, id string, want []string) ([]Blob, error) {
+	<-e.proceed
+	return e.fakeEngine.Blobs(ctx, id, want)
+}
+
+// TestManyNodes covers many nodes that need an image at the same time while only one source has it. The source
+// must refuse the nodes for which it has no slot. While it stays busy, they must get the image from a node that
+// has received it. The test blocks the transfers, because they are so short that they would not always overlap.
 func TestManyNodes(t *testing.T) {
+	const receivers = 4 * transfersAtOnce
 	engines := []*fakeEngine{newFakeEngine(next)}
-	for range 12 {
+	for range receivers {
 		engines = append(engines, newFakeEngine())
 	}
 	c := newCluster(t, engines...)
+	proceed := make(chan struct{}, 1)
+	c.sources[0].engine = blockingEngine{engines[0], proceed}
+
 	var nodes sync.WaitGroup
-	for i := range 12 {
+	var refused, finished atomic.Int32
+	finishAll := sync.OnceFunc(func() {
+		close(proceed)
+		nodes.Wait()
+	})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer func() {
+		t.Logf("of %d nodes, %d were refused and %d finished", receivers, refused.Load(), finished.Load())
+		cancel()
+		finishAll()
+	}()
+	for i := range receivers {
+		f := c.fetcher(i + 1)
+		open, countRefused := f.cfg.Open, sync.OnceFunc(func() { refused.Add(1) })
+		f.cfg.Open = func(ctx context.Context, s api.ImageSource, r Request) (io.ReadCloser, error) {
+			body, err := open(ctx, s, r)
+			if errdefs.IsResourceExhausted(err) {
+				countRefused()
+			}
+			return body, err
+		}
 		nodes.Go(func() {
-			if err := c.fetcher(i+1).Fetch(t.Context(), want(next), ignore); err != nil {
+			defer finished.Add(1)
+			if err := f.Fetch(ctx, want(next), ignore); err != nil {
 				t.Errorf("node %d: %v", i+1, err)
 			}
 		})
 	}
-	nodes.Wait()
-	if served := c.sent["n0"] / int64(len(base)); served == 12 {
-		t.Error("one node served all others")
+	until(t, func() bool { return refused.Load() == receivers-transfersAtOnce })
+
+	// One transfer finishes, and another node may take its slot. All nodes without a slot need another source.
+	proceed <- struct{}{}
+	until(t, func() bool { return finished.Load() >= receivers-transfersAtOnce })
+	finishAll()
+	if served := c.sent["n0"] / int64(len(base)); served > transfersAtOnce+1 {
+		t.Errorf("the source served %d of %d nodes", served, receivers)
 	}
 }
 
