@@ -115,8 +115,9 @@ func (e blockingEngine) Blobs(ctx context.Context, id string, want []string) ([]
 }
 
 // TestManyNodes covers many nodes that need an image at the same time while only one source has it. The source
-// must refuse the nodes for which it has no slot. While it stays busy, they must get the image from a node that
-// has received it. The test blocks the transfers, because they are so short that they would not always overlap.
+// must refuse the nodes for which it has no slot. While the source stays busy, the refused nodes must get the
+// image from a node that has received it. The test blocks the transfers, because they are so short that they
+// would not always overlap.
 func TestManyNodes(t *testing.T) {
 	const receivers = 4 * transfersAtOnce
 	engines := []*fakeEngine{newFakeEngine(next)}
@@ -162,6 +163,8 @@ func TestManyNodes(t *testing.T) {
 	proceed <- struct{}{}
 	until(t, func() bool { return finished.Load() >= receivers-transfersAtOnce })
 	finishAll()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if served := c.sent["n0"] / int64(len(base)); served > transfersAtOnce+1 {
 		t.Errorf("the source served %d of %d nodes", served, receivers)
 	}
