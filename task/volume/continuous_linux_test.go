@@ -1,14 +1,13 @@
 package volume
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"pgregory.net/rapid"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
 	"shoal/task"
 	"shoal/task/volume/tree/treetest"
 )
@@ -31,6 +29,7 @@ func newContinuousPair(t *testing.T, dir string) (*pair, func() (api.JobResult, 
 	key := streamKey{volumes: "a/b"}
 	t.Cleanup(func() { p.home.streams.expire(key) })
 	return p, func() (api.JobResult, error) {
+		defer startTogether(p.home, 2)()
 		for {
 			start := time.Now()
 			if s := p.home.streams.all[key]; s != nil {
@@ -45,6 +44,32 @@ func newContinuousPair(t *testing.T, dir string) (*pair, func() (api.JobResult, 
 	}
 }
 
+// startTogether makes the requests of a transfer wait until the receiver has locked or refused each of its volumes. Otherwise,
+// when one volume fails, the canceled request for another volume could arrive late and interrupt the next transfer. The leader
+// would repeat the interrupted job, but these tests have no leader.
+func startTogether(home *Agent, volumes int) (undo func()) {
+	exchange := home.Exchange
+	var answered namedBarriers
+	home.Exchange = func(ctx context.Context, node, addr string, body io.Reader) (io.ReadCloser, error) {
+		answer, err := exchange(ctx, node, addr, body)
+		if err != nil {
+			return nil, err
+		}
+		buffered := bufio.NewReader(answer)
+		if _, err = buffered.Peek(1); err == nil {
+			_, err = answered.wait(ctx, "", volumes, 0)
+		}
+		if err != nil {
+			return nil, errors.Join(err, answer.Close())
+		}
+		return struct {
+			io.Reader
+			io.Closer
+		}{buffered, answer}, nil
+	}
+	return func() { home.Exchange = exchange }
+}
+
 func TestContinuousReplication(t *testing.T) {
 	t.Run("tracked", func(t *testing.T) {
 		treetest.NeedTracepoints(t)
@@ -55,19 +80,9 @@ func TestContinuousReplication(t *testing.T) {
 
 func testContinuousReplication(t *testing.T, dir string, isTracked bool) {
 	p, job := newContinuousPair(t, dir)
-	var isRefused, isReplicaLost atomic.Bool
-	var refusals sync.WaitGroup
-	refusals.Add(2)
-	p.replica.Permit = func(ctx context.Context, asked api.CopyPermission) error {
-		if asked.Volume == "b" && isReplicaLost.Swap(false) {
-			// The check of "b" fails, and cancels the request for "a". If that request took its lock only afterwards,
-			// it could interrupt the next transfer, which the leader would repeat.
-			notify.Until(ctx, time.Millisecond, func() bool { return slices.Contains(p.replica.locks.ofTransfers(), "a") })
-		}
+	var isRefused atomic.Bool
+	p.replica.Permit = func(context.Context, api.CopyPermission) error {
 		if isRefused.Load() {
-			// The requests of both volumes are refused together, so that neither arrives during the next job.
-			refusals.Done()
-			refusals.Wait()
 			return errors.New("no leader")
 		}
 		return nil
@@ -113,7 +128,6 @@ func testContinuousReplication(t *testing.T, dir string, isTracked bool) {
 
 	must(t, os.RemoveAll(filepath.Join(p.to.dir, copyPrefix+"b")))
 	p.home.streams.all[streamKey{volumes: "a/b"}].contactAt = time.Time{}
-	isReplicaLost.Store(true)
 	expect("lost replica", 1)
 
 	isRefused.Store(true)
