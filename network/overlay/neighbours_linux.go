@@ -21,20 +21,27 @@ type place struct {
 
 // setForwarding adds the IP address of each remote endpoint to the VXLAN tunnel's forwarding database.
 func setForwarding(link netlink.Link, e *end) error {
-	return setNeighs(link, e.forwarding(), neighbor{
+	stale, err := addNeighs(link, e.forwarding(), neighbor{
 		Neigh: netlink.Neigh{Family: unix.AF_BRIDGE, Flags: unix.NTF_SELF, State: unix.NUD_PERMANENT | unix.NUD_NOARP},
 		via:   e.device.VtepDevIndex,
 	})
+	if err != nil {
+		return err
+	}
+	return removeNeighs(link.Attrs().Name, stale)
 }
 
-// setNeighbors adds a permanent neighbor entry with the MAC address of each next hop.
-func setNeighbors(link netlink.Link, e *end) error {
+// addNextHops adds a permanent neighbor entry with the MAC address of each next hop. It returns the entries of
+// former next hops, which routes may still use.
+func addNextHops(link netlink.Link, e *end) (former []neighbor, err error) {
 	for _, f := range e.carries {
-		if err := setNeighs(link, e.neighbors(f), neighbor{Neigh: netlink.Neigh{Family: int(f), State: unix.NUD_PERMANENT}}); err != nil {
-			return err
+		stale, err := addNeighs(link, e.neighbors(f), neighbor{Neigh: netlink.Neigh{Family: int(f), State: unix.NUD_PERMANENT}})
+		if err != nil {
+			return nil, err
 		}
+		former = append(former, stale...)
 	}
-	return nil
+	return former, nil
 }
 
 func (e *end) forwarding() map[place]bool {
@@ -70,12 +77,12 @@ func listNeighs(link netlink.Link, family int) (map[place]netlink.Neigh, error) 
 	return out, nil
 }
 
-// setNeighs makes the tunnel's neighbor table or forwarding database match want. It adds missing entries
-// before it removes wrong entries, so that packets always find an entry.
-func setNeighs(link netlink.Link, want map[place]bool, like neighbor) error {
+// addNeighs adds the missing entries of want to the tunnel's neighbor table or forwarding database. It returns
+// the entries that are no longer wanted.
+func addNeighs(link netlink.Link, want map[place]bool, like neighbor) (stale []neighbor, err error) {
 	have, err := listNeighs(link, like.Family)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	known := map[netip.Addr]bool{}
 	for at := range want {
@@ -86,7 +93,7 @@ func setNeighs(link netlink.Link, want map[place]bool, like neighbor) error {
 		n := like
 		n.LinkIndex, n.IP, n.HardwareAddr = link.Attrs().Index, at.ip.AsSlice(), net.HardwareAddr(at.mac)
 		if err := n.set(); err != nil {
-			return fmt.Errorf("neighbor %s of %s: %w", at.ip, link.Attrs().Name, err)
+			return nil, fmt.Errorf("neighbor %s of %s: %w", at.ip, link.Attrs().Name, err)
 		}
 	}
 	for at, n := range have {
@@ -96,8 +103,15 @@ func setNeighs(link netlink.Link, want map[place]bool, like neighbor) error {
 		case like.Family != unix.AF_BRIDGE && (known[at.ip] || n.State&unix.NUD_NOARP != 0):
 			continue // The entry was already replaced, or it is a multicast entry that the kernel added.
 		}
-		if err := (neighbor{n, like.via}).remove(); err != nil && !errors.Is(err, unix.ENOENT) {
-			return fmt.Errorf("remove neighbor %s of %s: %w", n.IP, link.Attrs().Name, err)
+		stale = append(stale, neighbor{n, like.via})
+	}
+	return stale, nil
+}
+
+func removeNeighs(tunnel string, entries []neighbor) error {
+	for _, n := range entries {
+		if err := n.remove(); err != nil && !errors.Is(err, unix.ENOENT) {
+			return fmt.Errorf("remove neighbor %s of %s: %w", n.IP, tunnel, err)
 		}
 	}
 	return nil

@@ -128,16 +128,18 @@ func (s State) traffic(encrypted bool) (w traffic) {
 
 // setRoutes sets the tunnel's routes for each IP version that the tunnel carries. If the device has lost
 // IPv6, the kernel has already removed its IPv6 routes.
-func (e *end) setRoutes(w traffic, device int) error {
+func (e *end) setRoutes(w traffic, device tunnelDevice) error {
 	if e == nil {
 		return nil
 	}
 	for _, f := range e.carries {
-		if err := setTunnelRoutes(f, w, device); err != nil {
+		if err := setTunnelRoutes(f, w, device.index); err != nil {
 			return err
 		}
 	}
-	return nil
+	// Remove former next hops last. If a route's next hop has no neighbor entry, its packets are lost, and new
+	// connections can fail with "no route to host".
+	return removeNeighs(e.device.Name, device.formerHops)
 }
 
 // setTunnelRoutes routes packets for remote tasks to the tasks' nodes, and marked replies to the node that

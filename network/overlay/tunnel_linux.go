@@ -65,41 +65,48 @@ func (s State) plainEnd(name string) (*end, error) {
 	return e, nil
 }
 
+// tunnelDevice is a tunnel device that is ready for its routes.
+type tunnelDevice struct {
+	index      int        // the interface index, or 0 if there is no device
+	formerHops []neighbor // the neighbor entries to remove after the routes have been replaced
+}
+
 // setEnd creates or updates a tunnel device, with entries for the endpoints of all other nodes. If e is nil,
-// it removes the device. It returns the device's interface index.
-func setEnd(name string, e *end) (index int, err error) {
+// it removes the device.
+func setEnd(name string, e *end) (tunnelDevice, error) {
 	link, err := findTunnel(name)
 	if err != nil {
-		return 0, err
+		return tunnelDevice{}, err
 	}
 	if e == nil {
 		if link == nil {
-			return 0, nil
+			return tunnelDevice{}, nil
 		}
-		return 0, removeTunnel(link)
+		return tunnelDevice{}, removeTunnel(link)
 	}
 	want := e.device
 	if link != nil && !sameDevice(link, want) {
 		if err := removeTunnel(link); err != nil {
-			return 0, err
+			return tunnelDevice{}, err
 		}
 		link = nil
 	}
 	if link == nil {
 		if err := netlink.LinkAdd(want); err != nil {
-			return 0, fmt.Errorf("add tunnel %s on UDP port %d: %w", want.Name, want.Port, err)
+			return tunnelDevice{}, fmt.Errorf("add tunnel %s on UDP port %d: %w", want.Name, want.Port, err)
 		}
 		if link, err = findTunnel(name); err != nil || link == nil {
-			return 0, errors.Join(errors.New("the tunnel disappeared right after it was created"), err)
+			return tunnelDevice{}, errors.Join(errors.New("the tunnel disappeared right after it was created"), err)
 		}
 	}
 	if err := tuneTunnel(link, want, slices.Contains(e.carries, netkit.IPv6)); err != nil {
-		return 0, err
+		return tunnelDevice{}, err
 	}
 	if err := setForwarding(link, e); err != nil {
-		return 0, err
+		return tunnelDevice{}, err
 	}
-	return link.Attrs().Index, setNeighbors(link, e)
+	formerHops, err := addNextHops(link, e)
+	return tunnelDevice{index: link.Attrs().Index, formerHops: formerHops}, err
 }
 
 func findTunnel(name string) (netlink.Link, error) {
