@@ -94,25 +94,15 @@ func New(ctx context.Context, cfg Config) (*Guest, error) {
 // Socket returns the path of the socket on which the guest takes commands, one per line.
 func (g *Guest) Socket() string { return filepath.Join(g.cfg.Dir, "commands.sock") }
 
-// HasKVM reports whether guests use KVM. Otherwise, qemu emulates their processor.
-func HasKVM() bool {
-	f, err := os.OpenFile("/dev/kvm", os.O_RDWR, 0)
-	return err == nil && f.Close() == nil
-}
-
 // arguments returns the command line of qemu.
 func (g *Guest) arguments() []string {
-	accelerator, cpu := "tcg", "qemu64"
-	if HasKVM() {
-		accelerator, cpu = "kvm", "host"
-	}
 	// Without mitigations and random addresses, the emulator can reuse more of the code that it has translated.
 	const kernelOptions = "console=ttyS0 panic=-1 net.ifnames=0 mitigations=off norandmaps"
 	// The testbed prints and saves the logs in this directory if the test fails.
 	console := filepath.Join(g.cfg.Peer.LogDir(), "guest-console.log")
 	return []string{
 		"qemu-system-x86_64", "-nodefaults", "-no-reboot", "-display", "none",
-		"-accel", accelerator, "-cpu", cpu, "-smp", "1", "-m", "1536",
+		"-accel", "tcg", "-cpu", "qemu64", "-smp", "1", "-m", "1536",
 		"-kernel", filepath.Join(g.kernelDir, "vmlinuz"), "-initrd", filepath.Join(g.cfg.Dir, "initrd"), "-append", kernelOptions,
 		"-drive", "if=virtio,format=qcow2,cache=writeback,file=" + filepath.Join(g.cfg.Dir, "disk"),
 		"-drive", "if=virtio,format=raw,readonly=on,file=" + filepath.Join(g.kernelDir, "modules"),

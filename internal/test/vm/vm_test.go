@@ -65,7 +65,7 @@ func start(t *testing.T, kernel Kernel) *story {
 	s.boot(t)
 
 	release := s.must(t, "uname -r")
-	t.Logf("Linux %s, KVM: %t", release, HasKVM())
+	t.Logf("Linux %s", release)
 	if !strings.HasPrefix(release, kernel.Version+".") {
 		t.Fatalf("the guest runs Linux %s, want %s", release, kernel.Version)
 	}
