@@ -21,11 +21,12 @@ const (
 	Version04 ClusterVersion = 4
 	Version05 ClusterVersion = 5
 	Version06 ClusterVersion = 6
+	Version07 ClusterVersion = 7
 
 	// OldestVersion is the version of the oldest nodes that can share a cluster with this release.
 	OldestVersion = Version05
 	// CurrentVersion is the version of this release.
-	CurrentVersion = Version06
+	CurrentVersion = Version07
 )
 
 // NewClusterVersion returns the version of the releases with this major and minor number.

@@ -127,4 +127,7 @@ type ReplicaFacts struct {
 	// At is the time when the source volume had this data. It is zero if the time is unknown, or if the data
 	// does not correspond to a single point in time.
 	At time.Time `json:",omitzero"`
+	// Final is set if the home node has stopped in order, and this replica has all its writes. The home node then starts
+	// no writer of the volume until a manager tells it to. The next transfer clears Final.
+	Final bool `json:",omitempty"`
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // Number is the version of this source tree. The Makefile reads it from this line.
-const Number = "0.6.0"
+const Number = "0.7.0"
 
 // DataFormat is the highest format of a node's data directory that this version reads.
 const DataFormat = 4
