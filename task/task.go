@@ -97,9 +97,11 @@ type Container struct {
 
 	PID        int
 	StopSignal string // the signal's name as the engine reports it; "" means SIGTERM
-	ExitCode   int
-	OOMKilled  bool
-	Signalled  bool // the container was sent a signal that terminates it
+	// StopGrace is the time between the stop signal and the kill. It is 0 for the engine's default.
+	StopGrace time.Duration
+	ExitCode  int
+	OOMKilled bool
+	Signalled bool // the container was sent a signal that terminates it
 	// ExitForgotten is set if the container exited with 0 while the daemon was not watching, and the engine no longer
 	// knows whether it had sent a signal, usually because the engine has restarted.
 	ExitForgotten bool

@@ -188,6 +188,12 @@ const (
 	JobRemovePoint  JobKind = "remove-point"  // remove the job's Point of the volumes
 )
 
+// These jobs are about the last round, in which a home node that stops in order sends its last writes. They need Version07.
+const (
+	JobStandBy        JobKind = "stand-by"         // stay ready for a last round to the job's node, until the job is canceled
+	JobAwaitLastRound JobKind = "await-last-round" // wait for the last round to the job's node, if the engine has stopped
+)
+
 // ShrunkMarker is part of the error with which release 0.4.0 refuses the transfer of a volume that has shrunk.
 // Programs use ReasonVolumeShrunk.
 const ShrunkMarker = " has shrunk from "

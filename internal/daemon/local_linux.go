@@ -42,6 +42,7 @@ type local struct {
 	inUse       *inuse.Watcher
 	floating    *floating.Holder
 	worker      *task.Worker
+	startGate   *volume.StartGate
 	leases      Leases
 	logs        *logstore.Collector
 	usage       *usage.Sampler
@@ -62,6 +63,7 @@ func (h *host) newLocal(
 		engine:     h.engine,
 		net:        noNetwork{},
 		nameServer: noNameServer{},
+		startGate:  &volume.StartGate{Resume: resumeWriting(ask)},
 		leases:     h.leases,
 		usage:      h.newUsage(state),
 		images:     h.newImageGC(state, ask),
@@ -126,6 +128,7 @@ func (h *host) addWorker(l *local, state func() *api.NodeState, from *downloads,
 	l.logs = logstore.NewCollector(logstore.NewStore(filepath.Join(h.cfg.DataDir, "logs"), usage.FileSystemOf, h.log), h.engine.Logs)
 	guard := volume.NewExecutor(executor, h.engine.AllVolumes)
 	guard.Disks = h.pathDisks()
+	guard.Gate = l.startGate
 	executor = l.logs.Observe(guard)
 	l.worker = task.New(task.Config{
 		Executor:        startedHook{l.images.Guard(h.engine.Images.WithMountedImages(executor)), l.plugin.Started},

@@ -171,6 +171,8 @@ func (a *assembly) addRemote() {
 	a.volumes.HostPath = a.platform.HostPath
 	a.volumes.PollsFiles = a.platform.PollsFiles
 	a.volumes.Disks = a.pathDisks()
+	a.volumes.Host = a.volumeHost()
+	a.volumes.Gate = a.local.startGate
 	a.builder = a.newBuilder()
 	a.remote = &remote.Node{
 		Engine:       a.engine,

@@ -23,9 +23,12 @@ import (
 	"shoal/lb/router"
 	"shoal/network/netkit"
 	"shoal/network/plugin"
+	"shoal/task"
 	"shoal/task/docker"
+	hostagent "shoal/task/host"
 	"shoal/task/lease"
 	"shoal/task/remote"
+	"shoal/task/volume"
 )
 
 // Platform is what a daemon needs from its host, apart from Docker Engine and its data directory. Run uses the
@@ -43,6 +46,10 @@ type Platform struct {
 	HeldPorts func(protocol string, families ...netkit.Family) ([]uint16, error)
 	// OutputIsBlocked, if it is not nil, reports whether a process can write no more output.
 	OutputIsBlocked func(pid int) bool
+	// FindWriters returns the containers that can write to the directories, without asking the engine.
+	FindWriters func(dirs []string) ([]task.VolumeUser, error)
+	// IsShuttingDown reports whether the init system is stopping the host.
+	IsShuttingDown func(context.Context) bool
 	// HostPath, if it is not nil, returns where the daemon finds the source of a bind mount.
 	HostPath func(path string) string
 	// PollsFiles makes the daemon look for written project files periodically, instead of using inotify.
@@ -132,6 +139,8 @@ func hostPlatform(log *zap.Logger) Platform {
 		RunSelf:         runSelf,
 		OutputIsBlocked: docker.OutputIsBlocked,
 		NewHost:         newHostAgent,
+		FindWriters:     volume.FindWriters,
+		IsShuttingDown:  hostagent.IsShuttingDown,
 	}
 }
 

@@ -2,11 +2,14 @@ package daemon
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/containerd/errdefs"
+	sd "github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
@@ -16,6 +19,9 @@ import (
 	"shoal/task/docker"
 	"shoal/task/volume"
 )
+
+// resumeTimeout is how long the start of a container waits for a leader, before the worker tries again.
+const resumeTimeout = 10 * time.Second
 
 // newVolumeAgent returns the agent that manages the volumes on this node.
 func newVolumeAgent(engine *docker.Engine, p *peers, state func() *api.NodeState, log *zap.Logger) *volume.Agent {
@@ -35,6 +41,37 @@ func newVolumeAgent(engine *docker.Engine, p *peers, state func() *api.NodeState
 			return volumeapi.CopyPermitCall.Tell(ctx, p.client.ToLeader, want)
 		},
 	})
+}
+
+// volumeHost returns what the volume agent needs to send the last writes without the engine.
+func (h *host) volumeHost() volume.Host {
+	return volume.Host{
+		FindWriters:    h.platform.FindWriters,
+		Processes:      h.leases,
+		Exits:          h.engine.Conn.Exits,
+		IsShuttingDown: h.platform.IsShuttingDown,
+		ExtendStop: func(timeout time.Duration) {
+			if _, err := sd.SdNotify(false, fmt.Sprint("EXTEND_TIMEOUT_USEC=", timeout.Microseconds())); err != nil {
+				h.log.Warn("cannot notify systemd", zap.Error(err))
+			}
+		},
+	}
+}
+
+// resumeWriting returns the function for volume.StartGate.Resume. It returns nil if the node cannot contact the managers.
+func resumeWriting(leader rpc.Target) func(context.Context) error {
+	if leader == nil {
+		return nil
+	}
+	return func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, resumeTimeout)
+		defer cancel()
+		err := volumeapi.ResumeCall.Tell(ctx, leader, rpc.None{})
+		if errdefs.IsNotFound(err) { // A leader before api.Version07 trusts no final replica.
+			return nil
+		}
+		return err
+	}
 }
 
 // replicationLag returns a feature if the kernel or the file system of the engine's volumes slows continuous replication down.

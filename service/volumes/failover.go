@@ -45,6 +45,9 @@ func (p *planner) failOver(g Group) bool {
 	if p.Failover.whyStale(g, to) != "" {
 		return false
 	}
+	if !p.hasLastRoundEnded(g, to) {
+		return false
+	}
 	if s.HA {
 		p.learnLastTransfer(g, to)
 	}

@@ -67,6 +67,13 @@ func (w *world) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJ
 	if job.Kind == api.JobWatchPath {
 		return r, w.watchPath(ctx, nodeID, job)
 	}
+	switch job.Kind { // The nodes of the model make no last rounds.
+	case api.JobStandBy:
+		<-ctx.Done()
+		return r, ctx.Err()
+	case api.JobAwaitLastRound:
+		return r, nil
+	}
 	n, turns := w.nodes[nodeID], map[string]int{}
 	possible := func(done bool) error {
 		if !n.connected() || job.To != "" && !w.nodes[job.To].connected() {

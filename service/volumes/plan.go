@@ -128,6 +128,9 @@ func planSurvey(s *Survey, results map[string]result, now, leading time.Time, ne
 		} else if len(g) > 0 && p.adoptFiles(g) {
 			p.maintain(g)
 		}
+		if len(g) > 0 {
+			p.standBy(g)
+		}
 		for _, u := range g {
 			p.tidy(u, g)
 			p.recordHomeMachine(u)

@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task/breaker"
 )
 
@@ -26,7 +27,9 @@ const dialTimeout = 10 * time.Second
 type Connection struct {
 	// Breaker makes requests fail while the engine hangs. Other clients of the engine share it.
 	Breaker *breaker.Breaker
-	host    string
+	// Exits is notified when a container exits, and when the stream of the engine's events ends.
+	Exits notify.Chan
+	host  string
 
 	mu     sync.Mutex
 	client *client.Client // nil until the first connection to the engine
@@ -99,6 +102,20 @@ func (cn *Connection) connect(ctx context.Context) (*client.Client, error) {
 	}
 	cn.client = c
 	return c, nil
+}
+
+// checkRunning pings the engine on a new connection. An engine that is stopping accepts no connections, but version 20.10
+// still answers on those that are open.
+func (cn *Connection) checkRunning(ctx context.Context) error {
+	c, err := cn.newClient("")
+	if err != nil {
+		return fmt.Errorf("engine address %q: %w", cn.host, err)
+	}
+	defer func() { _ = c.Close() }()
+	if _, err := c.Ping(ctx); err != nil {
+		return &engineError{kind: errdefs.ErrUnavailable, text: causeOf(err)}
+	}
+	return nil
 }
 
 // newClient returns a client whose requests pass the breaker. An empty API version can be negotiated later.

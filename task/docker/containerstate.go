@@ -17,6 +17,9 @@ func observed(in *container.InspectResponse) *task.Container {
 	c := &task.Container{ID: in.ID, Writes: writtenVolumes(in.Mounts), ImageVolumes: imageVolumes(in)}
 	if in.Config != nil {
 		c.TaskID, c.StopSignal = in.Config.Labels[labelTaskID], in.Config.StopSignal
+		if seconds := in.Config.StopTimeout; seconds != nil {
+			c.StopGrace = time.Duration(*seconds) * time.Second
+		}
 	}
 	st := in.State
 	if st == nil {

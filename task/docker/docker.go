@@ -113,7 +113,7 @@ func New(cfg Config) *Engine {
 		cfg.Log = zap.NewNop()
 	}
 	log := cfg.Log.Named("docker")
-	conn := &Connection{Breaker: breaker.New(), host: cfg.Host}
+	conn := &Connection{Breaker: breaker.New(), Exits: notify.NewChan(), host: cfg.Host}
 	copies := &copyLocks{conn: conn}
 	signals := newSignals()
 	e := &Engine{Conn: conn, ProjectFiles: projectfiles.New(projectsDir(cfg.StateDir))}

@@ -62,6 +62,9 @@ func (e *Executor) Watch(ctx context.Context, up func(), hint func(taskID string
 			case events.ActionStart, events.ActionDie, events.ActionDestroy:
 				e.ports.Republished.Notify()
 			}
+			if m.Action == events.ActionDie {
+				e.conn.Exits.Notify()
+			}
 			if _, ours := m.Actor.Attributes[labelCluster]; !ours {
 				continue
 			}
@@ -97,6 +100,7 @@ func (cn *Connection) beginWatch() (end func()) {
 	return func() {
 		cn.watchEnded.Store(nil)
 		close(ended)
+		cn.Exits.Notify()
 	}
 }
 

@@ -161,6 +161,9 @@ func (lv *LocalVolumes) mountUsers(
 	return users, nil
 }
 
+// CheckRunning returns an error of kind errdefs.ErrUnavailable if the engine has stopped, or is stopping.
+func (lv *LocalVolumes) CheckRunning(ctx context.Context) error { return lv.conn.checkRunning(ctx) }
+
 // RootDir returns the Docker Engine's data directory, such as /var/lib/docker.
 func (lv *LocalVolumes) RootDir(ctx context.Context) (string, error) {
 	c, err := lv.conn.engine(ctx)

@@ -48,6 +48,17 @@ func (run runner) property(ctx context.Context, unit, name string) (string, erro
 	return run(ctx, "systemctl", "show", "--value", "--property", name, unit)
 }
 
+// IsShuttingDown reports whether systemd is stopping or rebooting the host. It is false on a host without systemd.
+func IsShuttingDown(ctx context.Context) bool {
+	if _, err := os.Stat(systemdDir); err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	state, _ := runProgram(ctx, "systemctl", "is-system-running") // The command fails for every state but "running".
+	return state == "stopping"
+}
+
 // daemonPID returns the ID of the daemon's process, or "" if systemd runs none.
 func (run runner) daemonPID(ctx context.Context) string {
 	pid, err := run.property(ctx, daemonUnit, "MainPID")

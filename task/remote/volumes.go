@@ -84,7 +84,7 @@ func (n *Node) volumeJob(ctx context.Context, job api.VolumeJob, w io.Writer) er
 	}()
 	tick := time.NewTicker(progressEvery)
 	defer tick.Stop()
-	if job.Kind == api.JobWatchPath {
+	if job.Kind == api.JobWatchPath || job.Kind == api.JobStandBy {
 		tick.Stop() // The job may wait for months, and has no progress.
 	}
 	for {

@@ -31,6 +31,8 @@ type Engine interface {
 	VolumeUsers(ctx context.Context, name string) ([]task.VolumeUser, error)
 	PathUsers(ctx context.Context, hostPath string) ([]task.VolumeUser, error)
 	RootDir(ctx context.Context) (string, error)
+	// CheckRunning fails if the engine has stopped, or is stopping.
+	CheckRunning(ctx context.Context) error
 	Shell(ctx context.Context, taskID, line string) error
 	// HoldExecs keeps commands from starting in the containers until release is called.
 	HoldExecs(ctx context.Context, containerIDs []string) (release func())
@@ -58,6 +60,9 @@ type Config struct {
 	Images     Images
 	// Reclaimer, if set, frees caches for a new restore point. It gets its sources from Reclaimable.
 	Reclaimer *reclaim.Reclaimer
+	// Host and Gate are needed for the last rounds; see UntilReplicated.
+	Host Host
+	Gate *StartGate
 }
 
 // Agent runs jobs on the volumes of one engine.
@@ -66,6 +71,8 @@ type Agent struct {
 	locks    locks
 	commits  namedBarriers
 	streams  streams
+	last     lastRounds
+	sequence transferSequence
 	replicas openReplicas
 	pausing  contextMutex // Only one job may pause containers at a time, because ending one pause would also end the other.
 	// Only one backup repository is opened at a time, because deriving its key from the passphrase takes 256
@@ -97,7 +104,8 @@ func New(c Config) *Agent {
 	a.asideChanged = notify.NewChan()
 	a.trash.Store(new([]trashed))
 	a.streams = streams{interval: roundInterval, longestPause: shortPause, all: map[streamKey]*stream{}}
-	a.streams.stopped, a.streams.markStopped = context.WithCancel(context.Background())
+	a.last.of = map[*stream]*lastRound{}
+	a.sequence.sender = api.NewID()
 	a.replicas.all = map[string]openReplica{}
 	return a
 }
@@ -120,6 +128,11 @@ func (a *Agent) runJob(ctx context.Context, job api.VolumeJob, progress *atomic.
 	switch job.Kind { // These jobs do not change volumes, so they need no lock here.
 	case api.JobSend:
 		return a.send(ctx, job, progress)
+	case api.JobStandBy:
+		return r, a.standBy(ctx, job)
+	case api.JobAwaitLastRound:
+		a.awaitLastRound(ctx, job)
+		return r, nil
 	case api.JobBackup:
 		return a.backUp(ctx, job, &groupCapture{agent: a, progress: progress})
 	case api.JobBackUpImage:

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
 	"shoal/task/volume/mirror"
 	"shoal/task/volume/tree"
@@ -38,8 +39,6 @@ type continuousJob struct {
 	agent    *Agent
 	job      api.VolumeJob
 	progress *atomic.Uint64
-	// isLast is set for the round with which the daemon stops. The engine may have stopped already.
-	isLast, isEngineDown bool
 
 	report       api.ReplicationReport
 	sent         uint64
@@ -47,19 +46,8 @@ type continuousJob struct {
 }
 
 // sendContinuously keeps the volume replicas on another node up to date for the period of a job.
-func (a *Agent) sendContinuously(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (api.JobResult, error) {
-	if job.Final || job.Version != "" {
-		return api.JobResult{}, fmt.Errorf("a continuous transfer cannot have Final (%t) or Version (%q)", job.Final, job.Version)
-	}
-	s, release := a.streams.acquire(job)
-	defer release()
-	if err := s.running.take(ctx); err != nil {
-		return api.JobResult{}, err
-	}
-	defer s.running.release()
-	s.lastJob = job
-	s.isSuperseded.Store(false)
-	a.streams.invalidate(job, s)
+func (a *Agent) sendContinuously(ctx context.Context, s *stream, job api.VolumeJob, progress *atomic.Uint64) (api.JobResult, error) {
+	s.isContinuous.Store(true)
 	start := time.Now()
 	if start.Sub(s.jobEndAt) > maxJobGap {
 		s.needsCheck.Store(true)
@@ -85,7 +73,7 @@ func (c *continuousJob) runUntil(ctx context.Context, end time.Time) error {
 		if isOver {
 			due = end
 		}
-		if !c.agent.streams.sleepUntil(ctx, due) || isOver {
+		if !notify.Sleep(ctx, time.Until(due)) || isOver {
 			return ctx.Err()
 		}
 		if err := c.round(ctx); err != nil {
@@ -117,10 +105,10 @@ func (c *continuousJob) round(ctx context.Context) (err error) {
 		return err
 	}
 	needsCheck := c.needsCheck.Swap(false)
-	if c.isIdle && (needsCheck || c.isLast || time.Since(c.contactAt) > verifyInterval) {
+	if c.isIdle && (needsCheck || time.Since(c.contactAt) > verifyInterval) {
 		t := c.newTransfer()
 		t.options.Verify = true
-		t.offer.Recheck = !c.isLast && time.Since(c.contactAt) > verifyInterval
+		t.offer.Recheck = time.Since(c.contactAt) > verifyInterval
 		t.offer.At = start.UTC()
 		if err := c.transfer(ctx, t); err != nil && !errors.Is(err, mirror.ErrOutdated) {
 			return err
@@ -165,15 +153,9 @@ func (c *continuousJob) checkVolumes(ctx context.Context) (isUnchanged bool, _ e
 }
 
 // prepare finds the directory of a volume, and tracks its changes.
-func (c *continuousJob) prepare(ctx context.Context, volume api.JobVolume) (err error) {
+func (c *continuousJob) prepare(ctx context.Context, volume api.JobVolume) error {
 	v := c.volumes[volume.Name]
-	var found local
-	var now record
-	if c.isEngineDown {
-		found, now, err = v.asSource()
-	} else {
-		found, now, err = c.agent.source(ctx, volume)
-	}
+	found, now, err := c.agent.source(ctx, volume)
 	if err != nil {
 		return err
 	}
@@ -185,23 +167,20 @@ func (c *continuousJob) prepare(ctx context.Context, volume api.JobVolume) (err 
 	}
 	v.local = found
 	v.seen = now
-	if !c.isLast {
-		c.agent.streams.track(ctx, v, c.agent.Log)
-		v.history.Baseline.Audit(auditSize)
-	}
+	c.agent.streams.track(ctx, v, c.agent.Log)
+	v.history.Baseline.Audit(auditSize)
 	return nil
 }
 
 // confirmPause returns an error if a volume has changed while the group was read. That reveals a container that has run for too
 // short a time to be listed. A process of the host is never paused, and must not prevent replication.
-func (c *continuousJob) confirmPause(paused []task.VolumeUser) error {
-	c.lastWriters = paused
+func (c *continuousJob) confirmPause([]task.VolumeUser) error {
 	for name, v := range c.volumes {
 		if !v.history.Baseline.HasChangedSincePass() {
 			continue
 		}
 		c.disturbed++
-		if c.disturbed > maxDisturbed && !c.isEngineDown { // Without the engine, the writer may be a container that is not listed.
+		if c.disturbed > maxDisturbed {
 			return nil
 		}
 		return fmt.Errorf("%w: volume %s has changed during the pause", errWritersChanged, name)
@@ -212,17 +191,16 @@ func (c *continuousJob) confirmPause(paused []task.VolumeUser) error {
 
 // sendChanges makes one transfer. A pause that reaches its limit is only an error if that happens repeatedly.
 func (c *continuousJob) sendChanges(ctx context.Context) error {
-	if !c.isLast && !c.agent.streams.sleepUntil(ctx, c.budget.nextPause()) { // Another replica may have used the budget.
+	if !notify.Sleep(ctx, time.Until(c.budget.nextPause())) { // Another replica may have used the budget.
 		return ctx.Err()
 	}
 	start := time.Now()
 	var paused time.Duration
 	t := c.newTransfer()
-	isFallback := c.isFallbackDue(start) && !c.isLast
+	isFallback := c.isFallbackDue(start)
 	if !isFallback {
 		t.pause = pauseLimit{longest: c.agent.streams.longestPause, isStrict: true}
 	}
-	t.pause.writers = c.writers
 	t.pause.confirm = c.confirmPause
 	if isFallback {
 		c.disturbed = max(c.disturbed, maxDisturbed-1) // A long pause is worth only one repetition.
@@ -289,7 +267,7 @@ func (c *continuousJob) schedule(start time.Time) {
 
 func (c *continuousJob) countLongPause() error {
 	c.longPauses++
-	if c.longPauses < maxLongPauses || c.isFallbackDue(time.Now()) && !c.isLast {
+	if c.longPauses < maxLongPauses || c.isFallbackDue(time.Now()) {
 		return nil
 	}
 	return c.longPauseError()

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -29,7 +28,6 @@ func newContinuousPair(t *testing.T, dir string) (*pair, func() (api.JobResult, 
 	key := streamKey{volumes: "a/b"}
 	t.Cleanup(func() { p.home.streams.expire(key) })
 	return p, func() (api.JobResult, error) {
-		defer startTogether(p.home, 2)()
 		for {
 			start := time.Now()
 			if s := p.home.streams.all[key]; s != nil {
@@ -42,32 +40,6 @@ func newContinuousPair(t *testing.T, dir string) (*pair, func() (api.JobResult, 
 			}
 		}
 	}
-}
-
-// startTogether makes the requests of a transfer wait until the receiver has locked or refused each of its volumes. Otherwise,
-// when one volume fails, the canceled request for another volume could arrive late and interrupt the next transfer. The leader
-// would repeat the interrupted job, but these tests have no leader.
-func startTogether(home *Agent, volumes int) (undo func()) {
-	exchange := home.Exchange
-	var answered namedBarriers
-	home.Exchange = func(ctx context.Context, node, addr string, body io.Reader) (io.ReadCloser, error) {
-		answer, err := exchange(ctx, node, addr, body)
-		if err != nil {
-			return nil, err
-		}
-		buffered := bufio.NewReader(answer)
-		if _, err = buffered.Peek(1); err == nil {
-			_, err = answered.wait(ctx, "", volumes, 0)
-		}
-		if err != nil {
-			return nil, errors.Join(err, answer.Close())
-		}
-		return struct {
-			io.Reader
-			io.Closer
-		}{buffered, answer}, nil
-	}
-	return func() { home.Exchange = exchange }
 }
 
 func TestContinuousReplication(t *testing.T) {

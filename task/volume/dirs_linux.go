@@ -41,6 +41,8 @@ const (
 	// unmountedFile identifies a disk that belongs to the volume and has been found missing. Unlike the
 	// volume's record, this file survives a restore.
 	unmountedFile = "shoal-unmounted"
+	// finalFile marks a volume that has a final replica. No container starts on it until the leader knows; see StartGate.
+	finalFile = "shoal-final"
 	// trashFile describes a volume that is in the trash.
 	trashFile = "shoal-trash.json"
 	// purgeDir holds a volume's data while the data is being deleted.

@@ -22,6 +22,8 @@ var must = treetest.Must
 
 // engine is a fake engine that keeps volumes in a directory, as Docker's local driver does.
 type engine struct {
+	isStopping atomic.Bool // The engine refuses new connections.
+
 	t   *testing.T
 	dir string
 	// held counts the containers in which no command may start.
@@ -47,6 +49,13 @@ func newAgent(t *testing.T) (*Agent, *engine) {
 func (e *engine) HoldExecs(_ context.Context, ids []string) func() {
 	e.held.Add(int32(len(ids)))
 	return func() { e.held.Add(-int32(len(ids))) }
+}
+
+func (e *engine) CheckRunning(context.Context) error {
+	if e.isStopping.Load() {
+		return errdefs.ErrUnavailable
+	}
+	return nil
 }
 
 func (e *engine) call() error {

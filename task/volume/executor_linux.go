@@ -20,6 +20,7 @@ import (
 type Executor struct {
 	task.Executor
 	Disks  PathDisks
+	Gate   *StartGate
 	engine Engine
 	node   string // this node's hostname
 
@@ -31,7 +32,13 @@ type Executor struct {
 func NewExecutor(inner task.Executor, engine Engine) *Executor {
 	node, _ := os.Hostname() // the hostname is only used in messages, so an error can be ignored
 	inner = watchWrites(inner, engine)
-	return &Executor{Executor: watchNewData(inner, engine), engine: engine, node: node, containers: map[string][]api.TaskVolume{}}
+	return &Executor{
+		Executor:   watchNewData(inner, engine),
+		Gate:       &StartGate{},
+		engine:     engine,
+		node:       node,
+		containers: map[string][]api.TaskVolume{},
+	}
 }
 
 // Create implements task.Executor.
@@ -143,6 +150,11 @@ func (v local) claim(want api.TaskVolume, node string) error {
 // Start implements task.Executor. It checks the volumes again, because a container may start long after it
 // was created, or a second time after a reboot.
 func (e *Executor) Start(ctx context.Context, containerID string) error {
+	leave, err := e.Gate.enter(ctx, e.engine)
+	if err != nil {
+		return err
+	}
+	defer leave()
 	volumes, err := e.volumesOf(ctx, containerID)
 	if err != nil {
 		return err
@@ -170,6 +182,9 @@ func (e *Executor) checkBeforeStart(ctx context.Context, want api.TaskVolume) er
 	if want.Arriving && v.dataMovedAway() { // the volume's data was removed before the container was created
 		return missingError(want.Name, e.node, api.VolumeRemoved)
 	}
+	if err := e.Gate.resume(ctx, v); err != nil {
+		return err
+	}
 	return v.claim(want, e.node)
 }
 
@@ -177,6 +192,8 @@ func (e *Executor) checkBeforeStart(ctx context.Context, want api.TaskVolume) er
 func (e *Executor) Inspect(ctx context.Context, containerID string) (*task.Container, error) {
 	c, err := e.Executor.Inspect(ctx, containerID)
 	switch {
+	case err == nil && c.Phase == task.Running:
+		e.Gate.policies.Store(containerID, stopPolicy{signal: c.StopSignal, grace: c.StopGrace})
 	case err == nil && c.Phase == task.Exited:
 		e.exited(ctx, containerID)
 	case errdefs.IsNotFound(err):
@@ -188,6 +205,7 @@ func (e *Executor) Inspect(ctx context.Context, containerID string) (*task.Conta
 
 // exited records whether an exited container has left data in its volumes. After an error, the next inventory does that.
 func (e *Executor) exited(ctx context.Context, containerID string) {
+	e.Gate.policies.Delete(containerID)
 	volumes, _ := e.volumesOf(ctx, containerID)
 	for _, want := range volumes {
 		if want.HostPath != "" {

@@ -4,6 +4,9 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
+
+	"github.com/containerd/errdefs"
 )
 
 // contextMutex is a mutex whose callers stop waiting when their context is canceled.
@@ -26,7 +29,27 @@ func (t contextMutex) release() { <-t }
 type locks struct {
 	mu   sync.Mutex
 	held map[string]*holder
+	// latest is the newest transfer that has asked for each volume.
+	latest map[string]transferOrder
 }
+
+// transferOrder numbers the transfers of one daemon process. It is zero if the sender does not number its transfers.
+type transferOrder struct {
+	Sender string
+	Number uint64
+}
+
+// transferSequence gives each transfer of this process its transferOrder.
+type transferSequence struct {
+	sender string
+	last   atomic.Uint64
+}
+
+func (s *transferSequence) next() transferOrder {
+	return transferOrder{Sender: s.sender, Number: s.last.Add(1)}
+}
+
+var errOutdatedTransfer = errdefs.ErrUnavailable.WithMessage("a later transfer of the volume has begun")
 
 type holder struct {
 	// cancels the lock holder's work; nil unless the holder gives up the lock when another caller wants it
@@ -37,8 +60,35 @@ type holder struct {
 // take locks a volume. If yields is set, the returned context is canceled as soon as another caller wants the
 // lock. This prevents a transfer from a failed node from delaying the failover.
 func (l *locks) take(ctx context.Context, name string, yields bool) (context.Context, func(), error) {
+	return l.takeIf(ctx, name, yields, func() error { return nil })
+}
+
+// takeForTransfer is like take with yields, but refuses a transfer whose sender has begun a later one. The request of a
+// canceled transfer can arrive late, and must not interrupt the next transfer.
+func (l *locks) takeForTransfer(ctx context.Context, name string, order transferOrder) (context.Context, func(), error) {
+	return l.takeIf(ctx, name, true, func() error {
+		if latest := l.latest[name]; latest.Sender == order.Sender && latest.Number > order.Number {
+			return errOutdatedTransfer
+		}
+		if l.latest == nil {
+			l.latest = map[string]transferOrder{}
+		}
+		l.latest[name] = order
+		return nil
+	})
+}
+
+// takeIf calls admit, with l.mu held, each time before it interrupts the holder or takes the lock.
+func (l *locks) takeIf(ctx context.Context, name string, yields bool, admit func() error) (context.Context, func(), error) {
 	for {
+		if err := ctx.Err(); err != nil {
+			return nil, nil, err
+		}
 		l.mu.Lock()
+		if err := admit(); err != nil {
+			l.mu.Unlock()
+			return nil, nil, err
+		}
 		other := l.held[name]
 		if other == nil {
 			break

@@ -83,7 +83,7 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), got *
 	if err := a.Permit(r.Context(), permission); err != nil {
 		return errdefs.ErrUnavailable.WithMessage(err.Error())
 	}
-	ctx, unlock, err := a.locks.take(r.Context(), o.Volume, true)
+	ctx, unlock, err := a.locks.takeForTransfer(r.Context(), o.Volume, o.Order)
 	if err != nil {
 		return err
 	}
@@ -168,5 +168,5 @@ func (a *Agent) commit(ctx context.Context, replica *mirror.Replica, to local, t
 	if err := replica.Commit(o.Version); err != nil {
 		return err
 	}
-	return to.replicated(record{Data: o.Data, At: o.At, EmptiedAt: o.EmptiedAt})
+	return to.replicated(record{Data: o.Data, At: o.At, Final: o.Final, EmptiedAt: o.EmptiedAt})
 }

@@ -22,6 +22,8 @@ type record struct {
 	Data api.DataIdentity `json:",omitzero"`
 	// At is the point in time of the source volume that a replica reflects.
 	At time.Time `json:",omitzero"`
+	// Final is api.ReplicaFacts.Final.
+	Final bool `json:",omitempty"`
 	// HadData is set if Directory was not empty when it was last seen.
 	HadData   bool      `json:",omitempty"`
 	Directory directory `json:",omitzero"`

@@ -20,7 +20,7 @@ func (v local) replicaData() local {
 func (v local) replicaFacts() *api.ReplicaFacts {
 	r, _ := v.record()
 	emptied := r.HadData && !v.replicaData().hasData()
-	return &api.ReplicaFacts{Complete: mirror.LooksComplete(v.Dir) && !emptied, Data: r.Data, At: r.At}
+	return &api.ReplicaFacts{Complete: mirror.LooksComplete(v.Dir) && !emptied, Data: r.Data, At: r.At, Final: r.Final}
 }
 
 // replicated writes the record of a replica after a commit.

@@ -3,7 +3,6 @@ package volume
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -17,61 +16,6 @@ import (
 	"shoal/task/volume/tree/treetest"
 	"shoal/task/volume/writes"
 )
-
-func stopDaemon(t *testing.T, a *Agent) {
-	ctx, stop := context.WithCancel(t.Context())
-	longer, release := a.UntilReplicated(ctx)
-	stop()
-	<-longer.Done()
-	release()
-}
-
-func TestShutdownSendsTheLastWrites(t *testing.T) {
-	for _, name := range []string{"written", "idle"} {
-		t.Run(name, func(t *testing.T) {
-			p, job := newContinuousPair(t, treetest.Ext4(t))
-			_, err := job()
-			must(t, err)
-			if name == "written" {
-				p.from.put("a", "the last rows")
-			}
-			p.from.failAt = 1 // The engine stops before the daemon.
-			start := time.Now()
-			stopDaemon(t, p.home)
-			stopDaemon(t, p.replica)
-			for _, volume := range []string{"a", "b"} {
-				treetest.Same(t, filepath.Join(p.to.data(copyPrefix+volume), dataDir), treetest.Describe(t, p.from.data(volume)))
-				if facts, err := p.replica.inspectReplica(t.Context(), volume); err != nil || facts.At.Before(start) {
-					t.Errorf("the leader would learn %+v, %v", facts, err)
-				}
-			}
-			_, err = run(t, p.replica, api.VolumeJob{Kind: api.JobActivate, Until: occasion}, "a", "b")
-			must(t, err)
-		})
-	}
-}
-
-func TestShutdownKeepsTheLastTransferOfAMove(t *testing.T) {
-	p, job := newContinuousPair(t, treetest.Tmpfs(t, "8m"))
-	_, err := job()
-	must(t, err)
-	_, err = run(t, p.home, api.VolumeJob{Kind: api.JobSend, Final: true, Version: "moved"}, "a", "b")
-	must(t, err)
-	stopDaemon(t, p.home)
-	_, err = run(t, p.replica, api.VolumeJob{Kind: api.JobActivate, Until: occasion, Version: "moved"}, "a", "b")
-	must(t, err)
-}
-
-func TestShutdownSkipsAGroupThatHasGrown(t *testing.T) {
-	p, job := newContinuousPair(t, treetest.Tmpfs(t, "8m"))
-	_, err := run(t, p.home, api.VolumeJob{Kind: api.JobSend, Pause: true, Continuous: time.Millisecond}, "a")
-	must(t, err)
-	_, err = job()
-	must(t, err)
-	if all := p.home.streams.stop(); len(all) != 1 || all[streamKey{volumes: "a/b"}] == nil {
-		t.Errorf("these streams get a last round: %v", all)
-	}
-}
 
 func TestNoPauseThatCannotSuffice(t *testing.T) {
 	contained(t, func(t *testing.T, c task.VolumeUser, _ freezer) {
@@ -91,7 +35,13 @@ func TestNoPauseThatCannotSuffice(t *testing.T) {
 // changingUsers is an engine that lists other users of volume "a" each time. The last list stays.
 type changingUsers struct {
 	*engine
-	lists [][]task.VolumeUser
+	lists    [][]task.VolumeUser
+	lastHeld []string // the containers of the last pause
+}
+
+func (e *changingUsers) HoldExecs(ctx context.Context, ids []string) func() {
+	e.lastHeld = ids
+	return e.engine.HoldExecs(ctx, ids)
 }
 
 func (e *changingUsers) VolumeUsers(ctx context.Context, name string) ([]task.VolumeUser, error) {
@@ -112,11 +62,12 @@ func TestRoundPausesWritersThatComeAndGo(t *testing.T) {
 			p.home.streams.longestPause = maxPause
 			p.from.users["b"] = []task.VolumeUser{worker}
 			// A job exits just before the first pause, and web starts during that pause.
-			p.home.Engine = &changingUsers{p.from, [][]task.VolumeUser{{{Name: "job", Writes: true}}, nil, {web}}}
+			users := &changingUsers{engine: p.from, lists: [][]task.VolumeUser{{{Name: "job", Writes: true}}, nil, {web}}}
+			p.home.Engine = users
 			r, err := job()
 			must(t, err)
-			paused := p.home.streams.all[streamKey{volumes: "a/b"}].lastWriters
-			if r.Replication.Rounds != 1 || !slices.Equal(paused, []task.VolumeUser{web, worker}) {
+			paused := users.lastHeld
+			if r.Replication.Rounds != 1 || !slices.Equal(paused, []string{web.ID, worker.ID}) {
 				t.Errorf("after %d rounds, the last pause had %v", r.Replication.Rounds, paused)
 			}
 		})

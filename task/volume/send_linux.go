@@ -58,6 +58,10 @@ type offer struct {
 	Index uint64 `json:",omitempty"`
 	// Recheck makes the receiver check all files of its replica even if Index is right.
 	Recheck bool `json:",omitempty"`
+	// Order lets the receiver refuse the late request of an earlier transfer.
+	Order transferOrder `json:",omitzero"`
+	// Final is set for a last round after which no writer runs; see api.ReplicaFacts.
+	Final bool `json:",omitempty"`
 }
 
 // receipt is the receiver's final message in the transfer of one volume.
@@ -71,19 +75,34 @@ type receipt struct {
 // send brings the volume replicas on another node up to date.
 func (a *Agent) send(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (api.JobResult, error) {
 	progress.Store(0)
-	if job.Continuous > 0 {
-		if r, err := a.sendContinuously(ctx, job, progress); a.streams.stopped.Err() == nil {
-			return r, err
-		}
-	} else {
-		a.streams.invalidate(job, nil)
-		defer a.streams.invalidate(job, nil)
-		if a.streams.stopped.Err() == nil {
-			return a.sendAll(ctx, newTransfer(job, progress))
-		}
+	if job.Continuous > 0 && (job.Final || job.Version != "") {
+		return api.JobResult{}, fmt.Errorf("a continuous transfer cannot have Final (%t) or Version (%q)", job.Final, job.Version)
 	}
-	<-ctx.Done() // The daemon is stopping, and the leader would answer any result with another job.
-	return api.JobResult{}, ctx.Err()
+	if job.Continuous == 0 && !job.Guarded { // The transfer belongs to a move.
+		a.streams.supersede(job, nil)
+		return a.sendAll(ctx, newTransfer(job, progress))
+	}
+	s, release, err := a.attach(ctx, job)
+	if err != nil {
+		return api.JobResult{}, err
+	}
+	defer release()
+	turn, unlock, err := a.streams.turns.take(ctx, s.key.String(), true)
+	if err != nil {
+		return api.JobResult{}, err
+	}
+	defer unlock()
+	var r api.JobResult
+	if job.Continuous > 0 {
+		r, err = a.sendContinuously(turn, s, job, progress)
+	} else {
+		s.needsCheck.Store(true)
+		r, err = a.sendAll(turn, newTransfer(job, progress))
+	}
+	if err != nil && turn.Err() != nil && ctx.Err() == nil {
+		return r, errdefs.ErrUnavailable.WithMessage("another transfer of the volumes has interrupted this transfer")
+	}
+	return r, err
 }
 
 func newTransfer(job api.VolumeJob, progress *atomic.Uint64) transfer {
@@ -107,6 +126,7 @@ func newTransfer(job api.VolumeJob, progress *atomic.Uint64) transfer {
 func (a *Agent) sendAll(ctx context.Context, t transfer) (r api.JobResult, err error) {
 	var read moment
 	read.set()
+	t.offer.Order = a.sequence.next()
 	if t.job.Pause {
 		t.options.Pause = a.pauser(t.job.Volumes, t.pause, &read)
 		t.options.CheckPause = a.pauseCheck(t.job.Volumes, t.pause)

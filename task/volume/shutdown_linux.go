@@ -4,39 +4,72 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
 	"shoal/task"
+	"shoal/task/lease"
 )
 
 const (
-	// hostShutdownTime limits the last round if the engine has stopped, as it does before the daemon when the host shuts down.
-	// systemd kills the daemon after 30 s.
-	hostShutdownTime = 20 * time.Second
 	// daemonStopTime limits the last round if the engine still runs. The daemon is then probably about to start again.
 	daemonStopTime = 3 * time.Second
-	// engineCheckTime is how long an engine may take to show that it still runs.
-	engineCheckTime = time.Second
+	// engineCheckTime is how long an engine may take to show that it still runs. With systemd's socket activation, a
+	// connection to an engine that is stopping is not refused, but waits.
+	engineCheckTime = 2 * time.Second
+	// enginePoll is how often a stopped engine is checked.
+	enginePoll = 500 * time.Millisecond
+	// maxStopGrace limits how long a daemon that stops waits for a writer. systemd gives the engine as long.
+	maxStopGrace = 90 * time.Second
 )
 
-// UntilReplicated returns a context that outlasts ctx until the last writes to the continuously replicated volumes have been
-// sent. Call release when the users of that context have returned.
+// Host is what the last rounds need from the node's machine. None of it uses the engine.
+type Host struct {
+	// FindWriters returns the containers that can write to the directories; see the function FindWriters.
+	FindWriters func(dirs []string) ([]task.VolumeUser, error)
+	Processes   Processes
+	// Exits is notified when a container or the engine exits.
+	Exits notify.Chan
+	// IsShuttingDown reports whether the whole host is stopping.
+	IsShuttingDown func(context.Context) bool
+	// ExtendStop asks the init system to let the stopping daemon run for this long.
+	ExtendStop func(time.Duration)
+}
+
+// Processes reaches the processes of containers; see lease.Machine.
+type Processes interface {
+	Sees(lease.Lease) bool
+	Signal(lease.Lease)
+	Kill(containerID string) bool
+}
+
+// lastRounds has the last round of each stream, for as long as the engine or the daemon is stopped.
+type lastRounds struct {
+	mu sync.Mutex
+	of map[*stream]*lastRound
+}
+
+// UntilReplicated sends the last writes of the replicated volumes whenever the engine stops, and when ctx is canceled. It
+// returns a context that outlasts ctx until then. Call release when the users of that context have returned.
 func (a *Agent) UntilReplicated(ctx context.Context) (longer context.Context, release func()) {
 	longer, end := context.WithCancel(context.WithoutCancel(ctx))
-	sent := make(chan struct{})
-	stop := context.AfterFunc(ctx, func() {
-		defer close(sent)
-		a.sendLastWrites(longer)
-		end()
+	running, stop := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		defer end()
+		a.watchEngine(running)
+		if longer.Err() == nil {
+			a.beforeExit(longer)
+		}
 	})
 	return longer, func() {
 		end()
-		if !stop() {
-			<-sent
-		}
+		stop()
+		watcher.Wait()
+		a.cancelLastRounds()
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), daemonStopTime)
 		defer cancel()
 		for _, volume := range slices.Concat(a.locks.ofTransfers(), a.replicas.volumes()) {
@@ -45,58 +78,139 @@ func (a *Agent) UntilReplicated(ctx context.Context) (longer context.Context, re
 	}
 }
 
-// sendLastWrites ends continuous replication with one more round for each volume replica.
-func (a *Agent) sendLastWrites(ctx context.Context) {
-	all := a.streams.stop()
-	if len(all) == 0 {
-		return
-	}
-	checking, cancel := context.WithTimeout(ctx, engineCheckTime)
-	defer cancel()
-	_, engineErr := a.Engine.RootDir(checking)
-	timeout := daemonStopTime
-	if engineErr != nil {
-		timeout = hostShutdownTime
-	}
-	ctx, cancel = context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var rounds sync.WaitGroup
-	for key, s := range all {
-		rounds.Go(func() {
-			log := a.Log.With(zap.String("volumes", key.volumes), zap.String("to", key.to))
-			if err := a.lastRound(ctx, s, engineErr != nil); err != nil {
-				log.Warn("cannot replicate the last writes", zap.Error(err))
-			} else {
-				log.Info("replicated the last writes")
-			}
-		})
-	}
-	rounds.Wait()
-}
-
-// lastRound also contacts the replica of an idle volume. The replica's node then tells the leader that it is not behind.
-func (a *Agent) lastRound(ctx context.Context, s *stream, isEngineDown bool) error {
-	if err := s.running.take(ctx); err != nil {
-		return err
-	}
-	defer s.running.release()
-	defer a.streams.untrackAll(s)
-	c := continuousJob{stream: s, agent: a, job: s.lastJob, progress: new(atomic.Uint64), isLast: true, isEngineDown: isEngineDown}
-	for start := time.Now(); ; {
-		if err := c.round(ctx); err != nil || s.isCommitted && !s.syncedAt.Before(start) {
-			return err
+// watchEngine keeps last rounds running while the engine accepts no requests. It does not wait for the engine's exit,
+// because another container may take longer to stop than a failover takes to begin.
+func (a *Agent) watchEngine(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.Host.Exits:
+		}
+		for !a.streams.isEmpty() && a.isEngineStopped(ctx) && ctx.Err() == nil {
+			a.startLastRounds(ctx, true)
+			notify.Sleep(ctx, enginePoll)
+		}
+		if ctx.Err() == nil {
+			a.cancelLastRounds()
 		}
 	}
 }
 
-// writers returns the containers that a round must pause. Without an engine, no container starts, but those of the last pause
-// may still run.
-func (c *continuousJob) writers(ctx context.Context) ([]task.VolumeUser, error) {
-	if c.isEngineDown {
-		return slices.DeleteFunc(slices.Clone(c.lastWriters), func(u task.VolumeUser) bool {
-			_, err := freezerOf(u)
-			return err != nil
-		}), nil
+func (a *Agent) isEngineStopped(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, engineCheckTime)
+	defer cancel()
+	return a.Engine.CheckRunning(ctx) != nil
+}
+
+// startLastRounds starts a last round for each stream that has none, and returns all rounds. They outlast ctx.
+func (a *Agent) startLastRounds(ctx context.Context, isEngineStopped bool) (rounds []*lastRound) {
+	a.last.mu.Lock()
+	defer a.last.mu.Unlock()
+	for s, release := range a.streams.acquireAll() {
+		// While the engine runs, a periodic replica would be out of date again at once.
+		isWanted := isEngineStopped || s.isContinuous.Load()
+		if a.last.of[s] == nil && isWanted {
+			a.last.of[s] = a.startLastRound(context.WithoutCancel(ctx), s, release, isEngineStopped)
+		} else {
+			release()
+		}
 	}
-	return c.agent.writers(ctx, c.job.Volumes)
+	for _, r := range a.last.of {
+		rounds = append(rounds, r)
+	}
+	return rounds
+}
+
+func (a *Agent) cancelLastRounds() {
+	a.last.mu.Lock()
+	defer a.last.mu.Unlock()
+	for _, r := range a.last.of {
+		r.cancel()
+	}
+	for _, r := range a.last.of {
+		select {
+		case <-r.exited:
+		case <-time.After(daemonStopTime): // The volume's file system may hang.
+		}
+	}
+	clear(a.last.of)
+}
+
+// beforeExit runs when the daemon stops. It ends containers only if the whole host shuts down.
+func (a *Agent) beforeExit(ctx context.Context) {
+	if a.streams.isEmpty() {
+		return
+	}
+	isShutdown := a.Host.IsShuttingDown(ctx)
+	a.Gate.isClosed.Store(isShutdown)
+	isEngineStopped := isShutdown || a.isEngineStopped(ctx)
+	timeout := daemonStopTime
+	if isEngineStopped {
+		timeout = maxStopGrace + lastRoundTimeout
+		a.Host.ExtendStop(timeout + lastRoundRetryTime)
+	} else {
+		a.cancelLastRounds()
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	rounds := a.startLastRounds(ctx, isEngineStopped)
+	if isEngineStopped {
+		a.endWriters(ctx, rounds, isShutdown)
+	}
+	for _, r := range rounds {
+		r.stopWaiting()
+	}
+	for _, r := range rounds {
+		r.wait(ctx)
+	}
+}
+
+// endWriters gives each writer its grace period to exit. At a shutdown it stops the writers itself, because an engine with
+// live-restore leaves them running until the network is down.
+func (a *Agent) endWriters(ctx context.Context, rounds []*lastRound, isShutdown bool) {
+	writers := map[string]task.VolumeUser{}
+	for _, r := range rounds {
+		found, _ := r.writers(ctx) // The round reports the error.
+		for _, u := range found {
+			writers[u.ID] = u
+		}
+	}
+	var stops sync.WaitGroup
+	for _, u := range writers {
+		stops.Go(func() {
+			policy := a.Gate.policyOf(u.ID)
+			process := lease.Lease{Container: u.ID, PID: u.PID, Signal: policy.signal}
+			awaitExit := func(timeout time.Duration) {
+				ctx, cancel := context.WithTimeout(ctx, timeout)
+				defer cancel()
+				notify.Until(ctx, exitPoll, func() bool { return !a.Host.Processes.Sees(process) })
+			}
+			if isShutdown {
+				a.Log.Info("stopping a writer before the last round", zap.String("container", u.Name))
+				a.Host.Processes.Signal(process)
+			}
+			awaitExit(policy.grace)
+			if isShutdown && a.Host.Processes.Kill(u.ID) {
+				awaitExit(daemonStopTime)
+			}
+		})
+	}
+	stops.Wait()
+}
+
+// awaitLastRound returns when a failover need not wait for the last writes to a job's volume replicas any more.
+func (a *Agent) awaitLastRound(ctx context.Context, job api.VolumeJob) {
+	if a.streams.isEmpty() || !a.isEngineStopped(ctx) {
+		return
+	}
+	rounds := a.startLastRounds(ctx, true)
+	a.Host.Exits.Notify() // An engine that hangs reports no exits, and watchEngine must cancel the rounds later.
+	ctx, cancel := context.WithTimeout(ctx, lastRoundTimeout)
+	defer cancel()
+	for _, r := range rounds {
+		if r.stream.key == keyOf(job) {
+			r.wait(ctx)
+		}
+	}
 }

@@ -11,8 +11,6 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task"
 	"shoal/task/volume/fsevents"
 	"shoal/task/volume/mirror"
 	"shoal/task/volume/tree"
@@ -20,22 +18,21 @@ import (
 )
 
 const (
-	// streamExpiry is how long the state of a continuous replication is kept without a job.
+	// streamExpiry is how long the state of a replication is kept without a job.
 	streamExpiry = 2 * time.Minute
 	// trackingRetry is the delay after a failed attempt to track writes.
 	trackingRetry = time.Minute
 )
 
-// streams holds the state of continuous replications between their jobs. It is only in memory: without it, the next round
+// streams holds the state of replications between their jobs. It is only in memory: without it, the next round
 // reads the changed files completely.
 type streams struct {
 	interval     time.Duration // the shortest time between the starts of two rounds
 	longestPause time.Duration
 	watchers     writes.Pool
 	events       fsevents.Pool
-	// stopped is canceled when the daemon stops, so that the jobs make way for the last rounds.
-	stopped     context.Context
-	markStopped context.CancelFunc
+	// turns has a lock for each stream. A job yields it, so that a last round need not wait.
+	turns locks
 
 	mu  sync.Mutex
 	all map[streamKey]*stream
@@ -43,8 +40,19 @@ type streams struct {
 
 type streamKey struct{ volumes, to string }
 
-// stream is the continuous replication of a group of volumes to one node.
+func keyOf(job api.VolumeJob) streamKey {
+	var names []string
+	for _, v := range job.Volumes {
+		names = append(names, v.Name)
+	}
+	return streamKey{strings.Join(names, "/"), job.To}
+}
+
+func (k streamKey) String() string { return k.volumes + " " + k.to }
+
+// stream is the replication of a group of volumes to one node.
 type stream struct {
+	key    streamKey
 	jobs   int // the number of jobs that run or wait; guarded by streams.mu, as is expiry
 	expiry *time.Timer
 	budget *pauseBudget
@@ -54,7 +62,10 @@ type stream struct {
 	// of that transfer, which may belong to a move or to a larger group.
 	isSuperseded atomic.Bool
 
-	running   contextMutex // guards the following fields
+	isContinuous atomic.Bool
+	source       atomic.Pointer[streamSource]
+
+	// The stream's lock in streams.turns guards the following fields.
 	volumes   map[string]*streamVolume
 	last      api.JobResult // the result of the last complete transfer
 	syncedAt  time.Time     // when the replica was last known to have all writes
@@ -67,10 +78,8 @@ type stream struct {
 	longPauses          int    // the number of consecutive rounds that have reached the limit of a pause
 	slow                string // see api.ReplicationReport
 
-	lastJob     api.VolumeJob
-	lastWriters []task.VolumeUser // the containers of the last pause
-	repeats     int               // the number of consecutive rounds that were discarded for a reason that passes
-	disturbed   int               // the number of consecutive pauses during which a volume has changed
+	repeats   int // the number of consecutive rounds that were discarded for a reason that passes
+	disturbed int // the number of consecutive pauses during which a volume has changed
 
 	failedFallbacks int
 	fallbackRetryAt time.Time
@@ -87,32 +96,71 @@ type streamVolume struct {
 	retryAt             time.Time
 }
 
-// acquire returns the stream of a job, and a function to call when the job has ended.
-func (ss *streams) acquire(job api.VolumeJob) (*stream, func()) {
-	var names []string
-	for _, v := range job.Volumes {
-		names = append(names, v.Name)
+// streamSource is what a last round must know about a stream, because it cannot ask the engine or wait for the leader.
+type streamSource struct {
+	job     api.VolumeJob
+	volumes map[string]local
+}
+
+// attach returns the stream of a job, and a function to call when the job has ended.
+func (a *Agent) attach(ctx context.Context, job api.VolumeJob) (*stream, func(), error) {
+	source := &streamSource{job: job, volumes: map[string]local{}}
+	for _, volume := range job.Volumes {
+		v, _, err := a.source(ctx, volume)
+		if err != nil {
+			return nil, nil, err
+		}
+		source.volumes[volume.Name] = v
 	}
-	key := streamKey{strings.Join(names, "/"), job.To}
+	s, release := a.streams.acquire(source)
+	s.isSuperseded.Store(false)
+	a.streams.supersede(job, s)
+	return s, release, nil
+}
+
+func (ss *streams) acquire(source *streamSource) (*stream, func()) {
+	key := keyOf(source.job)
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	s := ss.all[key]
 	if s == nil {
-		s = &stream{budget: ss.budgetOf(key.volumes), running: newContextMutex(), volumes: map[string]*streamVolume{}}
-		s.lastJob = job
-		for _, name := range names {
+		s = &stream{key: key, budget: ss.budgetOf(key.volumes), volumes: map[string]*streamVolume{}}
+		for name := range source.volumes {
 			s.volumes[name] = &streamVolume{local: local{name: name}}
 		}
 		s.expiry = time.AfterFunc(streamExpiry, func() { ss.expire(key) })
 		ss.all[key] = s
 	}
+	s.source.Store(source)
+	return s, ss.hold(s)
+}
+
+// acquireAll returns all streams, each with the function that releases it.
+func (ss *streams) acquireAll() map[*stream]func() {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	all := map[*stream]func(){}
+	for _, s := range ss.all {
+		all[s] = ss.hold(s)
+	}
+	return all
+}
+
+// hold keeps a stream from expiring until release is called. The caller holds ss.mu.
+func (ss *streams) hold(s *stream) (release func()) {
 	s.jobs++
-	return s, func() {
+	return func() {
 		ss.mu.Lock()
 		defer ss.mu.Unlock()
 		s.jobs--
 		s.expiry.Reset(streamExpiry)
 	}
+}
+
+func (ss *streams) isEmpty() bool {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	return len(ss.all) == 0
 }
 
 func (ss *streams) budgetOf(volumes string) *pauseBudget {
@@ -137,31 +185,8 @@ func (ss *streams) expire(key streamKey) {
 	ss.untrackAll(s)
 }
 
-// stop makes all jobs end after their current round, and hands over the streams that need a last round.
-func (ss *streams) stop() map[streamKey]*stream {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	ss.markStopped()
-	all := map[streamKey]*stream{}
-	for key, s := range ss.all {
-		if !s.isSuperseded.Load() {
-			all[key] = s
-			delete(ss.all, key)
-		}
-	}
-	return all
-}
-
-// sleepUntil reports whether it has waited until a time. It returns early if the daemon stops.
-func (ss *streams) sleepUntil(ctx context.Context, due time.Time) bool {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(ss.stopped, cancel)()
-	return notify.Sleep(ctx, time.Until(due)) && ss.stopped.Err() == nil
-}
-
-// invalidate makes the streams check the replicas that a job writes to. own is the job's stream, or nil.
-func (ss *streams) invalidate(job api.VolumeJob, own *stream) {
+// supersede tells the other streams that a job writes to their replicas. own is the job's stream, or nil.
+func (ss *streams) supersede(job api.VolumeJob, own *stream) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	for key, s := range ss.all {

@@ -32,8 +32,11 @@ func Feature(controller *volumes.Controller) feature.Feature {
 			feature.SubmitFor(endpoint.UndeleteVolume, Undelete),
 			feature.Act(endpoint.RemoveFromTrash, RemoveFromTrash),
 		},
-		NodeCalls: []feature.NodeCall{feature.AnswerFromNode(CopyPermitCall, answerCopyPermit)},
-		Jobs:      []feature.Job{{Name: "volumes", Run: feature.WithoutControl(controller.Run)}},
+		NodeCalls: []feature.NodeCall{
+			feature.AnswerFromNode(CopyPermitCall, answerCopyPermit),
+			feature.AnswerFromNode(ResumeCall, answerResume),
+		},
+		Jobs: []feature.Job{{Name: "volumes", Run: feature.WithoutControl(controller.Run)}},
 	}
 }
 

@@ -1,10 +1,12 @@
 package world
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +15,9 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/internal/daemon"
+	"shoal/internal/test/simulation/engine"
 	"shoal/network/netkit"
+	"shoal/task"
 	"shoal/task/remote"
 )
 
@@ -40,7 +44,22 @@ func (p *process) platform() daemon.Platform {
 		RunSelf:      p.runSelf,
 		NewHost:      func(daemon.Config) remote.Host { return hostAgent{process: p, boot: fmt.Sprint(booted.UnixNano())} },
 		Observer:     p,
+
+		FindWriters:    h.findWriters,
+		IsShuttingDown: func(context.Context) bool { return false }, // Simulated engines have no live-restore.
 	}
+}
+
+func (h *Host) findWriters(dirs []string) (writers []task.VolumeUser, _ error) {
+	writes := func(m engine.Mount) bool {
+		return m.Writable && slices.ContainsFunc(dirs, func(dir string) bool { return api.PathContains(dir, m.Source) })
+	}
+	for _, c := range h.Engine.Containers() {
+		if c.Running && slices.ContainsFunc(c.Mounts, writes) {
+			writers = append(writers, task.VolumeUser{ID: c.ID, Name: c.Name, PID: c.PID, Writes: true})
+		}
+	}
+	return writers, nil
 }
 
 func (p *process) openSockets(paths []string, _ string) ([]net.Listener, io.Closer, error) {
