@@ -43,6 +43,9 @@ func NewExecutor(inner task.Executor, engine Engine) *Executor {
 
 // Create implements task.Executor.
 func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignment) (id string, warnings []api.Note, err error) {
+	if err := e.engine.CheckRunning(ctx); err != nil { // The errors of an engine that is stopping would count against the task.
+		return "", nil, err
+	}
 	for _, p := range a.Task.Data().HostPaths {
 		if err := e.Disks.claim(p.HostPath, s.Node.Description.Hostname); err != nil {
 			return "", nil, err

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -57,8 +58,12 @@ func TestOrderlyStops(t *testing.T) {
 			do(t, h.StopEngine)
 			do(t, h.StopShoal)
 			do(t, h.Crash)
+			do(t, func(context.Context) error { return h.LinkDown() })
 		},
-		start: func(t *testing.T, h *testbed.Host) { do(t, h.Boot) },
+		start: func(t *testing.T, h *testbed.Host) {
+			do(t, func(context.Context) error { return h.LinkUp() })
+			do(t, h.Boot)
+		},
 	}
 	slowNeighbor := orderlyStop{
 		stop: func(t *testing.T, h *testbed.Host) {
