@@ -40,6 +40,7 @@ var (
 	}
 	failoverExamples = []command.Example{
 		{Purpose: "Promote a volume replica; writes since the last replication are lost", Command: "shoal volume failover shop_data"},
+		{Purpose: "Without a volume replica, continue with the data on a former home node", Command: "shoal volume failover shop_data host2"},
 	}
 	updateExamples = []command.Example{
 		{Purpose: "Keep a volume replica on a second node", Command: "shoal volume update --label-add shoal.copies=2 shop_data"},

@@ -28,6 +28,6 @@ func RemovalWarning(ctx context.Context, cli *command.CLI, nodeRef string) strin
 		names = append(names, v.Name)
 	}
 	return fmt.Sprintf("node %s has the data of volume %s. If the machine still has the data, join it again. "+
-		"Otherwise a volume fails over to its replica after its failover delay, or waits for a restore: see \"shoal volume ls\"",
+		"Otherwise a volume needs a failover or a restore: \"shoal volume ls\" shows which, and whether it is automatic",
 		node.Description.Hostname, strings.Join(names, ", "))
 }

@@ -16,6 +16,9 @@ type Node struct {
 	// the machine-readable reason for the node's status message; read it with the StatusReason method
 	Reason    *Reason   `json:",omitempty"`
 	DownSince time.Time `json:",omitzero"` // when the node went DOWN; zero if the node is not DOWN
+	// ReadySince is when the node last became able to start tasks: it came back from DOWN, its engine responded again, or
+	// its daemon started. It keeps its value while the node is DOWN.
+	ReadySince time.Time `json:",omitzero"`
 	// NoEngine is set while the node's container engine does not respond. Status.Message then gives the
 	// reason. The node keeps its tasks but gets no new tasks.
 	NoEngine bool `json:",omitempty"`

@@ -189,6 +189,11 @@ type VolumeCopy struct {
 	Continuous bool          `json:",omitempty"`
 	Lag        time.Duration `json:",omitempty"`
 	Slow       string        `json:",omitempty"`
+	// HomeReadySince is the home node's ReadySince at the start of the last successful transfer. It is only tested for
+	// equality: if the home node has another value now, the node may have started a writer after its last transfer.
+	HomeReadySince time.Time `json:",omitzero"`
+	// Final is true if the home node has stopped in order and has not been back since, so the replica has all its writes.
+	Final bool `json:",omitempty"`
 }
 
 // AwaitsConfirmation reports whether the volume replica rejects transfers because this volume, or another

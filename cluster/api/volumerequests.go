@@ -56,6 +56,17 @@ type VolumeStatus struct {
 	HA bool `json:",omitempty"`
 	// MovesOnDrain is true if a drain of the home node would now move the volume to another node automatically.
 	MovesOnDrain bool `json:",omitempty"`
+	// Failover is set if the home node is down, and the volume can continue on another node, but only at a user's command.
+	Failover *FailoverOffer `json:",omitempty"`
+}
+
+// FailoverOffer describes a failover that waits for a user's decision.
+type FailoverOffer struct {
+	Node string // the name of the node whose data would be used
+	// Loss says which writes the failover would lose.
+	Loss string
+	// Command starts the failover of the volume, and of all volumes that are used together with it.
+	Command string
 }
 
 // Values of VolumeStatus.State that need a user's attention.

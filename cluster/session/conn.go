@@ -149,6 +149,7 @@ func (c *conn) serve(w http.ResponseWriter) error {
 	}
 	if first.Has == nil { // A daemon only has a state digest if it has had a session before, so this daemon has just started.
 		c.server.heartbeatMonitor.restarted(c.nodeID, c.timing())
+		first.Hello.isFirst = true
 	}
 	if err := c.server.heartbeatMonitor.hello(c.ctx, c.nodeID, c.timing(), first.Hello); err != nil {
 		return err

@@ -250,6 +250,8 @@ type Hello struct {
 	HungMounts []string `json:",omitempty"`
 	// WrittenFiles lists the folders of project files that containers have written to; see api.Node.
 	WrittenFiles []string `json:",omitempty"`
+
+	isFirst bool // The leader sets isFirst for the first Hello of a daemon that has just started.
 }
 
 // nodeBeat is the encoded heartbeat of a node, which is the frame that the leader reads most often.

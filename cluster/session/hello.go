@@ -50,6 +50,9 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		next.SetStatus(status, time.Now())
 		next.SetReason(api.ReasonNoEngine)
 		next.NoEngine = status.Message != ""
+		if becomesReady(n, next, h) {
+			next.ReadySince = time.Now().UTC()
+		}
 		setLiveTasks(n, next, liveTasksAfter(h, n, &tx.View))
 		next.Addr, next.Networkless, next.Ranges, next.Features = h.Addr, h.Networkless, h.Ranges, h.Features
 		next.NetworklessCode = h.NetworklessCode
@@ -80,6 +83,14 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		p.conflicts.logConflict(nodeID, conflict)
 	}
 	return nil
+}
+
+// becomesReady reports whether a Hello lets a node start tasks after an interruption. A host can restart before the leader
+// notices that it was gone.
+func becomesReady(was, next *api.Node, h *Hello) bool {
+	canStartTasks := func(n *api.Node) bool { return n.Status.State == swarm.NodeStateReady && !n.NoEngine }
+	hasRestarted := h.isFirst || was.Machine.Boot != next.Machine.Boot
+	return canStartTasks(next) && (!canStartTasks(was) || hasRestarted || was.ReadySince.IsZero())
 }
 
 func host(addr string) string {

@@ -111,7 +111,8 @@ func (f *findings) unreplicatedVolumes(all []api.VolumeStatus, previews []string
 		f.ok(CheckProduction, "replication", "no volume needs replication to be turned on")
 		return
 	}
-	todo := `run "shoal volume update --label-add ` + api.CopiesLabel + `=2 VOLUME"`
+	todo := `run "shoal volume update --label-add ` + api.CopiesLabel + `=2 VOLUME" (after a crash of its node, ` +
+		`such a volume waits for "shoal volume failover", unless it has the label ` + api.FailoverLabel + `)`
 	if managers >= 3 && hasNamedVolume {
 		todo = api.HAAdvice("each volume", isInStack)
 	}

@@ -2,10 +2,12 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"shoal/cluster/api"
+	"shoal/service/health"
 )
 
 // volumes warns about volumes whose data is at risk or unavailable.
@@ -75,19 +77,16 @@ func (f *findings) prunableVolumes(names []string) {
 }
 
 func (f *findings) copies(v api.VolumeStatus, now time.Time, todo string) {
-	has := 1
-	for _, c := range v.Copies {
-		if !c.Down {
-			has++
-		}
-	}
-	if has < v.WantedCopies && v.Problem == "" {
+	if has := health.UsableCopies(v); has < v.WantedCopies && v.Problem == "" {
 		otherwise := "lower the value of the volume's label " + api.CopiesLabel
 		if v.HA && v.WantedCopies == 2 {
 			otherwise = "remove the label " + api.HALabel
 		}
-		f.warn(CheckVolumes, v.Name, fmt.Sprintf("the volume should be on %d nodes, but is available on only %d", v.WantedCopies, has),
-			"make more nodes ready and active, or "+otherwise)
+		advice := "make more nodes ready and active, or " + otherwise
+		if i := slices.IndexFunc(v.Copies, func(c api.CopyStatus) bool { return c.At.IsZero() && !c.Down }); i >= 0 {
+			advice = "wait until the first transfer to " + v.Copies[i].Node + " is complete; " + todo
+		}
+		f.warn(CheckVolumes, v.Name, fmt.Sprintf("the volume should be on %d nodes, but is available on only %d", v.WantedCopies, has), advice)
 	}
 	for _, c := range v.Copies {
 		switch {

@@ -41,7 +41,7 @@ func TestVolumes(t *testing.T) {
 		{func(v *status) { v.Copies = nil }, "the volume should be on 2 nodes, but is available on only 1"},
 		{func(v *status) { v.Copies[0].Problem = "no space" }, "the volume's last replication to n2 failed: no space"},
 		{func(v *status) { v.Copies[0].At = ago(time.Hour) }, "the volume's replica on n2 is "},
-		{func(v *status) { v.Copies[0].At = time.Time{} }, fine}, // The first transfer to a volume replica may take a long time.
+		{func(v *status) { v.Copies[0].At = time.Time{} }, "the volume should be on 2 nodes, but is available on only 1"},
 		{func(v *status) { v.Former = []api.FormerStatus{{Node: "n3", Volume: "data.until-1", Until: now}} }, "node n3 has old data of this volume that the swarm has not used since 2026-01-02 03:04:05 UTC"},
 		{func(v *status) { v.Copies[0].Problem, v.Copies[0].Shrunk = "it is empty", true }, "the volume is no longer replicated to n2: it is empty"},
 		{func(v *status) { v.Copies[0].Warning = "a path is too long" }, "the volume's replica on n2 is not complete: a path is too long"},

@@ -75,14 +75,3 @@ func Lag(c api.VolumeCopy, now time.Time) time.Duration {
 	}
 	return max(now.Sub(c.At), 0)
 }
-
-// RecordLastTransfer corrects the time of the group's volume replicas on a node before a failover. Under continuous
-// replication, the record is up to one report older than the replica, which that node has described.
-func (g Group) RecordLastTransfer(nodeID string, replica *api.ReplicaFacts, now time.Time) {
-	if !g.Settings().HA || replica == nil || !replica.At.After(g.CopiedAt(nodeID)) || replica.At.After(now) {
-		return
-	}
-	for _, u := range g {
-		u.editCopy(nodeID).At = replica.At.UTC()
-	}
-}

@@ -142,6 +142,8 @@ func (p *planner) write(tx *store.Tx, g Group) error {
 		switch {
 		case now != u.stored && (now == nil || u.stored == nil || now.ID != u.ID || now.Version != u.Version):
 			return store.ErrConflict
+		case p.homeHasReturned(&tx.View, u):
+			return store.ErrConflict
 		case p.deleted[u]:
 			err = tx.Delete(api.KindVolume, u.ID)
 		default:

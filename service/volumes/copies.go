@@ -145,7 +145,10 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 		}
 	}
 	wait := s.CopyEvery
+	homeReadySince := p.Nodes.readySince(g[0].Home)
 	switch {
+	case p.needsTransferAfterReturn(g, last):
+		wait = 0
 	case s.HA:
 		wait = continuousWait(last)
 	case last.AwaitsConfirmation():
@@ -160,7 +163,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 		return
 	}
 	w := work{
-		key: key(append(g.Names(), "copy", g[0].Home, nodeID, stamp(last.TriedAt))...), nodeID: g[0].Home, routine: true, retryTimeout: shortRetryTimeout,
+		key: key(append(g.Names(), "copy", g[0].Home, nodeID, stamp(last.TriedAt), stamp(homeReadySince))...), nodeID: g[0].Home, routine: true, retryTimeout: shortRetryTimeout,
 		job: api.VolumeJob{
 			Kind: api.JobSend, Volumes: g.jobVolumes(), To: nodeID, ToAddr: p.Nodes.get(nodeID).Addr,
 			Limit: s.CopyLimit, Pause: !s.NoPause, Guarded: true, SkipUnsupported: true,
@@ -176,6 +179,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 	for _, u := range g {
 		if r.err == nil {
 			u.recordTransfer(nodeID, r)
+			u.editCopy(nodeID).HomeReadySince = homeReadySince
 		} else {
 			u.recordFailedTransfer(nodeID, r)
 		}
@@ -191,6 +195,8 @@ func (u *Use) recordTransfer(nodeID string, r result) {
 		TriedAt: r.at.UTC(),
 		Warning: strings.Join(r.Warnings, "; "),
 		OnDisk:  c.OnDisk,
+
+		HomeReadySince: c.HomeReadySince,
 	}
 	if report := r.Replication; report != nil {
 		c.Continuous = true

@@ -12,8 +12,17 @@ import (
 	"shoal/cluster/api"
 )
 
-// withCopy deploys the service db with its volume on n1 and a volume replica on n2.
+// acceptsLoss is the label with which a volume fails over after the usual delay, even if that loses writes.
+const acceptsLoss = "shoal.copies.failover=10m"
+
+// withCopy is withDefaultCopy for a volume that has the label acceptsLoss, unless labels has another value for it.
 func (w *world) withCopy(options []option, labels ...string) {
+	w.t.Helper()
+	w.withDefaultCopy(options, append([]string{acceptsLoss}, labels...)...)
+}
+
+// withDefaultCopy deploys the service db with its volume on n1 and a volume replica on n2.
+func (w *world) withDefaultCopy(options []option, labels ...string) {
 	w.t.Helper()
 	w.deploy("db", "n1", append(options, mounts("data", labels...))...)
 	w.availability("n3", swarm.NodeAvailabilityPause)
@@ -226,7 +235,7 @@ func TestFailover(t *testing.T) {
 
 func TestFailoverWithTwoNodes(t *testing.T) {
 	simulate(t, 2, func(w *world) {
-		w.deploy("db", "n1", mounts("data", "shoal.copies=2"))
+		w.deploy("db", "n1", mounts("data", "shoal.copies=2", acceptsLoss))
 		for _, ids := range [][2]string{{"n1", "n2"}, {"n2", "n1"}, {"n1", "n2"}} {
 			w.copied("data", ids[1])
 			w.lose(ids[0])

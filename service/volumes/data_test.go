@@ -51,6 +51,7 @@ type dir struct {
 	identity api.DataIdentity
 	hadData  bool
 	at       time.Time // for a volume replica, the time of its data
+	final    bool      // for a volume replica, the mark of an orderly stop
 }
 
 // first returns the first write in the history of a volume's data.
@@ -113,7 +114,7 @@ func (n *node) facts(name string) (f api.VolumeFacts) {
 		f = api.VolumeFacts{Exists: true, HasData: d.data != nil && d.driver == "", Driver: d.driver, Data: d.identity, Mounted: d.mounted}
 	}
 	if r := n.dirs[copyPrefix+name]; r != nil {
-		f.Replica = &api.ReplicaFacts{Complete: r.version != "", Data: r.identity, At: r.at}
+		f.Replica = &api.ReplicaFacts{Complete: r.version != "", Data: r.identity, At: r.at, Final: r.final}
 	} else if n.dirs[restorePrefix+name] != nil {
 		f.Replica = &api.ReplicaFacts{}
 	}

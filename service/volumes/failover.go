@@ -22,9 +22,10 @@ type FailoverRules struct {
 // whether it started a failover. A new leader also waits for a while after its own election, because after a
 // power outage the home node may be the last host to boot.
 func (p *planner) failOver(g Group) bool {
+	p.learnLastTransfers(g)
 	home, s := g[0].Home, g.Settings()
 	since, down := p.Nodes.downSince(home)
-	if !down || s.Manual || len(g.Users()) == 0 {
+	if !down {
 		return false
 	}
 	// The home node may return before the lease expires, and then nothing is lost.
@@ -35,21 +36,8 @@ func (p *planner) failOver(g Group) bool {
 	if p.Nodes.isRebooting(home) && (!s.HA || p.Nodes.get(home).Spec.Availability != swarm.NodeAvailabilityPause) {
 		return false
 	}
-	if p.Failover.stayingTask(g) != nil || g.WhyNoFailover() != "" {
-		return false
-	}
 	to := p.Failover.BestCopy(g)
-	if to == "" || !p.Nodes.suitable(g)(p.Nodes.get(to)) || slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
-		return false
-	}
-	if p.Failover.whyStale(g, to) != "" {
-		return false
-	}
-	if s.HA {
-		p.learnLastTransfer(g, to)
-	}
-	// If the host is up, its containers are still running, unless they are fenced.
-	if n := p.Nodes.get(home); n != nil && n.HostUp && !p.Failover.failsOverFast(g, to) {
+	if to == "" || p.Failover.whyNotAutomatic(g, to) != "" || slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
 		return false
 	}
 	delay := p.Failover.failoverDelay(g, to)
@@ -69,11 +57,46 @@ func (p *planner) failOver(g Group) bool {
 	return true
 }
 
+// whyNotAutomatic says why only a user can start the failover of a group to a node. It returns "" if the failover is automatic.
+func (fr FailoverRules) whyNotAutomatic(g Group, to string) string {
+	const prefix = "there is no automatic failover, because "
+	if t := fr.stayingTask(g); t != nil {
+		return fmt.Sprintf("%s%s has the label %s and may still be serving", prefix, taskName(fr.view, t), api.StayLabel)
+	}
+	if why := g.WhyNoFailover(); why != "" {
+		return why
+	}
+	if why := fr.whyStale(g, to); why != "" {
+		return prefix + why
+	}
+	switch settings := g.Settings(); {
+	case settings.Manual:
+		return prefix + "the label " + api.FailoverLabel + " is manual"
+	case len(g.Users()) == 0:
+		return prefix + "no service uses the volume"
+	case !fr.nodes.suitable(g)(fr.nodes.get(to)):
+		return prefix + "the volume's services cannot run on " + fr.nodes.Name(to)
+	case fr.mayRunWithoutDaemon(g, to):
+		return prefix + "only the daemon of the home node is down"
+	case fr.mayLoseWrites(g, to) || fr.HasAllWrites(g, to):
+		return ""
+	case settings.HA:
+		return prefix + fr.whyNotFast(g, to)
+	}
+	return prefix + "the node may have writes that it has not replicated"
+}
+
+// mayRunWithoutDaemon reports whether the host of the home node is up, and its containers may still write the group's volumes.
+func (fr FailoverRules) mayRunWithoutDaemon(g Group, to string) bool {
+	home := fr.nodes.get(g[0].Home)
+	return home != nil && home.HostUp && !fr.failsOverFast(g, to) && !fr.HasAllWrites(g, to)
+}
+
 // confirmFailover reports whether the target node really has the replicas that the stored volumes list,
 // whether it can promote them, and whether no other node has better data.
 func (p *planner) confirmFailover(g Group, to string) bool {
 	confirmed := true
-	var replica *api.ReplicaFacts
+	replicas := map[string]*api.ReplicaFacts{}
 	for _, u := range g {
 		facts, _ := p.ask("", u.Name, askAgain, "failover", u.versionKey())
 		for _, nodeID := range slices.Sorted(maps.Keys(facts)) {
@@ -83,12 +106,13 @@ func (p *planner) confirmFailover(g Group, to string) bool {
 		}
 		f, answered := facts[to]
 		confirmed = confirmed && answered && !f.Mounted && !u.Changed()
-		replica = f.Replica
+		replicas[u.Name] = f.Replica
 	}
-	if confirmed {
-		g.RecordLastTransfer(to, replica, p.now)
+	if !confirmed {
+		return false
 	}
-	return confirmed
+	p.Failover.RecordLastTransfer(g, to, replicas, p.now)
+	return p.Failover.whyNotAutomatic(g, to) == ""
 }
 
 // MayUseReplicaAtHome reports whether a replica on the home node itself may be better than the volumes on
@@ -101,6 +125,9 @@ func (g Group) MayUseReplicaAtHome() bool {
 // whyStale returns the reason why the volume replicas on a node may be too old for an automatic failover. It
 // returns "" if they are recent enough.
 func (fr FailoverRules) whyStale(g Group, nodeID string) string {
+	if fr.HasAllWrites(g, nodeID) {
+		return ""
+	}
 	if c, _ := g[0].CopyOn(nodeID); c.Frozen {
 		return "replication stopped when the volume shrank"
 	}
@@ -156,11 +183,19 @@ func (fr FailoverRules) BestCopy(g Group) (nodeID string) {
 		}
 		n := fr.nodes.get(c.NodeID)
 		ok := suitable(n) && n.Spec.Availability == swarm.NodeAvailabilityActive && g.onDisk(c.NodeID) == nil
-		if nodeID == "" || ok && !fits || ok == fits && at.After(g.CopiedAt(nodeID)) {
+		if nodeID == "" || ok && !fits || ok == fits && fr.hasMoreWrites(g, c.NodeID, nodeID) {
 			nodeID, fits = c.NodeID, ok
 		}
 	}
 	return nodeID
+}
+
+// hasMoreWrites reports whether the group's replicas on a node are newer than those on another node.
+func (fr FailoverRules) hasMoreWrites(g Group, nodeID, otherID string) bool {
+	if fr.HasAllWrites(g, otherID) {
+		return false
+	}
+	return fr.HasAllWrites(g, nodeID) || g.CopiedAt(nodeID).After(g.CopiedAt(otherID))
 }
 
 // Begin starts a failover that promotes the group's replicas on a node to replace the home node. The new
@@ -177,8 +212,11 @@ func (fr FailoverRules) Begin(g Group, nodeID, id string, answers api.VolumeAnsw
 		until, what = since, fr.nodes.Name(from)+" was lost"
 	}
 	notice := fmt.Sprintf("a copy of %s, %s before %s", at.UTC().Format(timeFormat), max(until.Sub(at), 0).Round(time.Second), what)
+	if fr.HasAllWrites(g, nodeID) {
+		notice = fmt.Sprintf("a copy of %s, with all writes until its home node stopped", at.UTC().Format(timeFormat))
+	}
 	newest := g.newestReplica()
-	passesOver := g.CopiedAt(newest).After(at)
+	passesOver := fr.hasMoreWrites(g, newest, nodeID)
 	if passesOver {
 		notice += fmt.Sprintf("; the newer volume replica on %s goes to the trash", fr.nodes.Name(newest))
 	}

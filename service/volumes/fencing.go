@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
 	"shoal/service/orchestrator"
 )
@@ -12,8 +14,8 @@ import (
 // A highly available volume fails over within seconds. That is safe only because all its writers have stopped
 // when the leases of its home node have expired, and because its volume replica is recent.
 
-// maxFastFailoverLoss is the longest span of writes that a fast failover gives up. With an older replica, it is better to
-// wait for a reboot of the home node.
+// maxFastFailoverLoss is the longest span of writes that a fast failover gives up. With an older replica, the group
+// fails over like any other group.
 const maxFastFailoverLoss = 5 * time.Minute
 
 // haFailover returns the failover delay of a group with a highly available volume. The default delay of its other
@@ -37,14 +39,27 @@ func (fr FailoverRules) failsOverFast(g Group, to string) bool {
 	return g.Settings().HA && fr.whyNotFast(g, to) == ""
 }
 
+// HasFailoverLabel reports whether a user has given any volume of the group a valid api.FailoverLabel.
+func (g Group) HasFailoverLabel() bool {
+	return slices.ContainsFunc(g, func(u *Use) bool {
+		_, err := api.ReadVolumeSettings(map[string]string{api.FailoverLabel: u.Labels[api.FailoverLabel]})
+		return err == nil
+	})
+}
+
+// mayLoseWrites reports whether the user has accepted that an automatic failover to a node discards the last writes.
+// api.HALabel accepts only the few seconds that a fast failover loses.
+func (fr FailoverRules) mayLoseWrites(g Group, to string) bool {
+	return g.HasFailoverLabel() || fr.failsOverFast(g, to)
+}
+
 // failoverDelay returns how long the group's home node must be down before an automatic failover to a node.
 func (fr FailoverRules) failoverDelay(g Group, to string) time.Duration {
 	settings := g.Settings()
 	if settings.HA && !fr.failsOverFast(g, to) {
 		return max(settings.Failover, api.DefaultFailover)
 	}
-	hasExplicitDelay := slices.ContainsFunc(g, func(u *Use) bool { return u.Labels[api.FailoverLabel] != "" })
-	if settings.HA && !hasExplicitDelay {
+	if settings.HA && !g.HasFailoverLabel() {
 		// A short outage must not cost a longer span of writes.
 		return max(settings.Failover, fr.lagAtLoss(g, to))
 	}
@@ -60,20 +75,14 @@ func (fr FailoverRules) lagAtLoss(g Group, to string) time.Duration {
 	return min(Lag(c, since), age)
 }
 
-// learnLastTransfer asks a node about volume replicas whose recorded lag delays a failover. The home node may have sent
-// more than it could report, for example its last writes at a shutdown.
-func (p *planner) learnLastTransfer(g Group, to string) {
-	if p.Failover.lagAtLoss(g, to) > api.HAFailover {
-		facts, _ := p.ask(to, g[0].Name, askAgain, "last transfer", g[0].versionKey())
-		g.RecordLastTransfer(to, facts[to].Replica, p.now)
-	}
-}
-
 // whyNotFast says why a highly available group whose home node is down fails over like any other group, or returns "".
 func (fr FailoverRules) whyNotFast(g Group, to string) string {
+	since, _ := fr.nodes.downSince(g[0].Home)
 	for _, u := range g {
 		for _, t := range u.Tasks {
-			if atWork(t, u.Home) && fr.writesUnfenced(t, u) {
+			// A task is marked as orphaned after its node has been down for a day, although it may still run.
+			isOrphaned := t.NodeID == u.Home && t.Status.State == swarm.TaskStateOrphaned && t.Status.Timestamp.After(since)
+			if (atWork(t, u.Home) || isOrphaned) && fr.writesUnfenced(t, u) {
 				return fmt.Sprintf("%s has no lease and may still write volume %s", taskName(fr.view, t), u.Name)
 			}
 		}
@@ -87,7 +96,13 @@ func (fr FailoverRules) whyNotFast(g Group, to string) string {
 // writesUnfenced reports whether a task writes a volume, and keeps running when its node is cut off.
 func (fr FailoverRules) writesUnfenced(t *api.Task, u *Use) bool {
 	r, ok := fr.view.Revisions.Get(t.Revision)
-	if !ok || api.NeedsLease(&r.Spec) {
+	return ok && !api.NeedsLease(&r.Spec) && fr.writes(t, u)
+}
+
+// writes reports whether a task has a writable mount of a volume.
+func (fr FailoverRules) writes(t *api.Task, u *Use) bool {
+	r, ok := fr.view.Revisions.Get(t.Revision)
+	if !ok {
 		return false
 	}
 	svc, _ := fr.view.Services.Get(t.ServiceID) // A Survey only contains tasks whose service exists.

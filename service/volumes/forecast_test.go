@@ -57,9 +57,14 @@ func TestForecastComesTrue(t *testing.T) {
 			w.comesTrue("add the label shoal.ha=true to volume shop_data in the Compose file")
 		},
 		"shared uploads with a volume replica": func(w *world) {
-			w.deploy("web", "n2", mounts("uploads", "shoal.copies=2"))
+			w.deploy("web", "n2", mounts("uploads", "shoal.copies=2", acceptsLoss))
 			w.change("web", replicas(2))
 			w.comesTrue("web would be down for about 10 min; volume uploads would lose up to 5 min of writes", "shoal.ha=true")
+		},
+		"a volume replica with the default settings": func(w *world) {
+			w.deploy("db", "n2", mounts("data", "shoal.copies=2"))
+			w.comesTrue("db would stay down; volume data would lose up to 5 min of writes",
+				`wait for "shoal volume failover data"`, acceptsLoss, "shoal.ha=true")
 		},
 		"a long failover delay": func(w *world) {
 			w.deploy("db", "n2", mounts("data", "shoal.copies=2", "shoal.copies.failover=1h"))
@@ -67,7 +72,7 @@ func TestForecastComesTrue(t *testing.T) {
 		},
 		"manual failover": func(w *world) {
 			w.deploy("db", "n2", mounts("data", "shoal.copies=2", "shoal.copies.failover=manual"))
-			w.comesTrue("stay down", "up to 5 min", "remove the label shoal.copies.failover")
+			w.comesTrue("stay down", "up to 5 min", "set the label shoal.copies.failover of volume data to a duration")
 		},
 		"two servers and a manager without tasks": func(w *world) {
 			w.withHA(mounts("log"))
@@ -78,7 +83,7 @@ func TestForecastComesTrue(t *testing.T) {
 			w.withHA()
 			w.failJobs(api.JobSend, false)
 			time.Sleep(20 * time.Minute)
-			w.comesTrue("down for about 10 min", "up to 21 min", "fix the lag")
+			w.comesTrue("stay down", "up to 21 min", "fix the lag")
 		},
 		"a constraint": func(w *world) {
 			w.deploy("db", "n2", mounts("data", "shoal.ha=true"), constrained("node.hostname==n2"))

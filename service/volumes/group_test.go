@@ -78,7 +78,7 @@ func TestReplicasOfTwoVolumes(t *testing.T) {
 			w.removeService("db")
 			time.Sleep(time.Hour)
 			w.lose("n1")
-			w.create("db", mounts("data", "shoal.copies=2"), mounts("wal"))
+			w.create("db", mounts("data", "shoal.copies=2", acceptsLoss), mounts("wal"))
 			time.Sleep(time.Hour)
 			w.runs("db", "n2")
 		},
@@ -205,7 +205,7 @@ func TestStaleReplicaIsNotPromotedAutomatically(t *testing.T) {
 
 func TestNewerReplicaSurvivesARestoredRecord(t *testing.T) {
 	simulate(t, 3, func(w *world) {
-		w.deploy("db", "n1", mounts("data", "shoal.copies=3"))
+		w.deploy("db", "n1", mounts("data", "shoal.copies=3", acceptsLoss))
 		w.rest()
 		saved := w.saveCluster()
 		time.Sleep(time.Hour)

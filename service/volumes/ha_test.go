@@ -91,6 +91,22 @@ func TestHAFailover(t *testing.T) {
 			w.withHA()
 			w.create("tool", mounts("data"))
 			w.runs("tool", "n1")
+			w.lose("n1")
+			w.waitsForCommand("task tool.1 has no lease")
+		},
+		"a writer without a lease, and an orderly stop": func(w *world) {
+			w.withHA()
+			w.create("tool", mounts("data"))
+			w.runs("tool", "n1")
+			time.Sleep(time.Minute)
+			w.shutDown("n1", "data")
+			w.runs("db", "n2")
+		},
+		"a writer without a lease, and a label that accepts the loss": func(w *world) {
+			w.withHA()
+			w.must(w.relabel("data", "shoal.copies.failover=10s"))
+			w.create("tool", mounts("data"))
+			w.runs("tool", "n1")
 			w.failsOverBetween(api.DefaultFailover, api.DefaultFailover+time.Minute, func() {})
 		},
 		"a replica that is far behind": func(w *world) {
@@ -103,7 +119,8 @@ func TestHAFailover(t *testing.T) {
 			if got := health.LagProblem(w.status("data")); !strings.Contains(got, "behind: no space left") {
 				w.t.Fatalf("the problem is %q", got)
 			}
-			w.failsOverBetween(api.DefaultFailover, api.DefaultFailover+time.Minute, func() {})
+			w.lose("n1")
+			w.waitsForCommand("the volume replica is far behind")
 		},
 		"a fallback to periodic transfers stays visible": func(w *world) {
 			w.withHA()

@@ -57,7 +57,7 @@ func TestLogsHoldNoServiceDown(t *testing.T) {
 			w.leaves("shipper", "n2")
 		},
 		"a volume fails over without the logs, but is backed up with them": func(w *world) {
-			w.deployLogger(mounts("shop_data", "shoal.copies=2"), constrained("node.hostname!=n1"))
+			w.deployLogger(mounts("shop_data", "shoal.copies=2", acceptsLoss), constrained("node.hostname!=n1"))
 			w.copied("shop_data", "n3")
 			if got := volumes.OtherData(volumes.NewSurvey(w.View()).Volume("shop_data")).Names(); !slices.Equal(got, []string{shopPathName}) {
 				w.t.Fatalf("the volume is backed up with %v", got)

@@ -272,7 +272,7 @@ func TestSeveralVolumes(t *testing.T) {
 			w.rest()
 		},
 		"they move, are copied and fail over together": func(w *world) {
-			w.deploy("db", "n1", mounts("data", "shoal.copies=2"), mounts("log"))
+			w.deploy("db", "n1", mounts("data", "shoal.copies=2", acceptsLoss), mounts("log"))
 			w.rest()
 			w.must(w.move("log", "n3"))
 			w.runs("db", "n3")

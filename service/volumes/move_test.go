@@ -69,7 +69,7 @@ func TestMove(t *testing.T) {
 			}
 		},
 		"the new home is lost before the old one has tidied up": func(w *world) {
-			w.deploy("db", "n1", mounts("data", "shoal.copies=2"))
+			w.deploy("db", "n1", mounts("data", "shoal.copies=2", acceptsLoss))
 			w.rest()
 			to := map[string]string{"n2": "n3", "n3": "n2"}[w.completeCopies("data")[0]]
 			w.failJobs(api.JobKeepAsCopy, false)

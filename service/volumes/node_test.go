@@ -61,7 +61,7 @@ func (n *node) object() *api.Node {
 	return &api.Node{
 		Meta: api.Meta{ID: n.id}, Role: swarm.NodeRoleWorker, Features: api.Features(), Status: swarm.NodeStatus{State: swarm.NodeStateReady},
 		Spec: swarm.NodeSpec{Role: swarm.NodeRoleWorker, Availability: swarm.NodeAvailabilityActive}, Description: swarm.NodeDescription{Hostname: n.hostname},
-		Machine: api.Machine{Boot: n.hostname, Hardware: cmp.Or(n.hardware, n.hostname)},
+		Machine: api.Machine{Boot: n.hostname, Hardware: cmp.Or(n.hardware, n.hostname)}, ReadySince: time.Now().UTC(),
 	}
 }
 
@@ -108,7 +108,10 @@ func (n *node) step(ctx context.Context) bool {
 		case !n.connected():
 		case down:
 			act = func() {
-				w.editNode(n.id, func(o *api.Node) { o.Status.State, o.DownSince, o.HostUp = swarm.NodeStateReady, time.Time{}, false })
+				w.editNode(n.id, func(o *api.Node) {
+					o.Status.State, o.DownSince, o.HostUp = swarm.NodeStateReady, time.Time{}, false
+					o.ReadySince = time.Now().UTC()
+				})
 			}
 		default:
 			act = n.next(ctx, v)

@@ -81,6 +81,9 @@ func (u *Use) forgetOrders(now time.Time) {
 		v.Former[i].Moved = false
 	}
 	for i, c := range v.Copies {
+		// The home node may have returned since the state was saved.
+		v.Copies[i].HomeReadySince = time.Time{}
+		v.Copies[i].Final = false
 		if c.Unwanted {
 			v.Copies[i] = api.VolumeCopy{NodeID: c.NodeID}
 		}

@@ -173,11 +173,11 @@ func (p *planner) mayLeaveHome(g Group) bool {
 }
 
 // leaveHostPath gives a host path another home node, and remembers what content was assumed on a node that is down.
-func (p *planner) leaveHostPath(u *Use, to string) {
-	if u.Content.Digest != "" && !p.Nodes.Up(u.Home) {
+func (s *Survey) leaveHostPath(u *Use, to string) {
+	if u.Content.Digest != "" && !s.Nodes.Up(u.Home) {
 		u.Edit().Left = api.LeftPath{NodeID: u.Home, Digest: u.Content.Digest}
 	}
-	p.Locator.setHostHome(u, to, false)
+	s.Locator.setHostHome(u, to, false)
 }
 
 // checkLeftPath looks for files that containers wrote while their node was cut off. The services return to these files

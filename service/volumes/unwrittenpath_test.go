@@ -45,7 +45,7 @@ func (w *world) deployUnwritten(content api.VolumeFacts, options ...option) {
 
 // deployReplicated adds a volume with a replica on n3 to deployUnwritten.
 func (w *world) deployReplicated() {
-	w.deployUnwritten(withContent("config"), mounts("shop_data", "shoal.copies=2"), constrained("node.hostname!=n1"))
+	w.deployUnwritten(withContent("config"), mounts("shop_data", "shoal.copies=2", acceptsLoss), constrained("node.hostname!=n1"))
 	w.copied("shop_data", "n3")
 }
 

@@ -24,15 +24,6 @@ const haReplicaGrace = 5 * time.Minute
 // lagGrace delays the alert about replication lag, because a burst of writes or a returning node causes lag for a moment.
 const lagGrace = time.Minute
 
-func countAvailable(replicas []api.CopyStatus) (n int) {
-	for _, c := range replicas {
-		if !c.Down {
-			n++
-		}
-	}
-	return n
-}
-
 func (f facts) volumeConditions(v api.VolumeStatus) (all []condition) {
 	inspect := "volume inspect --pretty " + v.Name
 	all = f.backupConditions(v)
@@ -42,9 +33,11 @@ func (f facts) volumeConditions(v api.VolumeStatus) (all []condition) {
 			"choose which data to keep", v.Problem, inspect)})
 	case v.State == api.VolumeStateMissing && (len(v.Services) > 0 || len(v.Copies) > 0):
 		all = append(all, condition{Alert: alert(kindVolume, v.Name, "volume "+v.Name+" has lost its data", v.Problem, inspect)})
+	case v.Failover != nil && len(v.Services) > 0:
+		all = append(all, offerCondition(v, inspect))
 	}
 	all = append(all, replicationConditions(v, inspect)...)
-	if has := 1 + countAvailable(v.Copies); v.Node != "" && v.Problem == "" && has < v.WantedCopies {
+	if has := health.UsableCopies(v); v.Node != "" && v.Problem == "" && has < v.WantedCopies {
 		reason := fmt.Sprintf("the volume should be stored on %d nodes, but is available on only %d", v.WantedCopies, has)
 		grace := replicaGrace
 		if v.HA {
@@ -63,6 +56,14 @@ func (f facts) volumeConditions(v api.VolumeStatus) (all []condition) {
 		all = append(all, c)
 	}
 	return all
+}
+
+// offerCondition asks a user to decide on the failover of a volume whose home node is down.
+func offerCondition(v api.VolumeStatus, inspect string) condition {
+	summary := "volume " + v.Name + " is not available, and does not fail over automatically"
+	offer := v.Failover
+	reason := fmt.Sprintf("wait for node %s, or run %q, which continues on %s and loses %s", v.Node, offer.Command, offer.Node, offer.Loss)
+	return condition{Alert: alert(kindVolume, v.Name, summary, reason, inspect), grace: waitGrace}
 }
 
 // replicationConditions returns at most one condition, because the alerts about a volume's transfers share a key.

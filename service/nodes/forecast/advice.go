@@ -79,13 +79,25 @@ func (o *outcome) adviseOnData(stuck []*volumes.Use) string {
 			return fmt.Sprintf("keep the files of %s in a named volume with replicas, or list the mount in the service label %s "+
 				"if they are disposable", u.HostPath, api.NoHomeLabel)
 		case settings.Copies > 1 && settings.Manual:
-			return fmt.Sprintf("remove the label %s from volume %s, so that it fails over automatically", api.FailoverLabel, u.Name)
+			return fmt.Sprintf("set the label %s of volume %s to a duration such as 10m, so that it fails over automatically", api.FailoverLabel, u.Name)
 		case settings.Copies > 1 && o.survey.Failover.BestCopy(g) == "":
 			return fmt.Sprintf(`volume %s has no usable replica yet: "shoal volume inspect --pretty %[1]s" shows why`, u.Name)
+		case settings.Copies > 1 && !g.HasFailoverLabel() && g.WhyNoFailover() == "" && !slices.ContainsFunc(u.Tasks, o.view.Stays):
+			return o.adviseOnLossyFailover(g)
 		}
 	}
 	isReplicated := func(u *volumes.Use) bool { return volumes.GroupOf(u).Settings().Copies > 1 }
 	return o.adviseOnLabels(slices.DeleteFunc(stuck, isReplicated))
+}
+
+// adviseOnLossyFailover says what a user can do about a group that waits for a command, because its failover would lose writes.
+func (o *outcome) adviseOnLossyFailover(g volumes.Group) string {
+	name := g[0].Name
+	text := fmt.Sprintf(`a failover would lose writes, so volume %s would wait for "shoal volume failover %[1]s": `, name)
+	if g.Settings().HA {
+		return text + fmt.Sprintf(`fix the lag or the warnings that "shoal volume inspect --pretty %s" shows`, name)
+	}
+	return text + fmt.Sprintf("accept that loss in advance with the volume label %s=10m, or %s", api.FailoverLabel, o.adviseOnLabels(g))
 }
 
 // adviseOnLabels says how to make volumes highly available, or returns "" if they all are.

@@ -24,6 +24,9 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 	if err != nil {
 		return started, err
 	}
+	if data, isFormer := formerDataFor(survey, g, to); isFormer {
+		return returnToFormerHome(ctx, c, m, survey, g, data)
+	}
 	answers, err := inspectAll(ctx, c, g.Names(), to)
 	if err != nil {
 		return started, err
@@ -34,24 +37,12 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 	if err := refuseOtherTasks(survey, g, to); err != nil {
 		return started, err
 	}
-	started = api.Started{ID: api.NewID(), Volumes: g.Names(), Node: control.NodeName(v, to)}
-	if why := survey.Placer.RecoveryRefusals(g)(to); why != "" {
-		started.Warnings = []string{fmt.Sprintf("on node %s, %s", started.Node, why)}
+	started = startFailover(survey, g, to)
+	replica := "the volume replica"
+	if !g.Settings().HA { // The record of continuous replication lags behind the replica.
+		replica += " of " + g.CopiedAt(to).UTC().Format(timeWithZone)
 	}
-	if home, _ := v.Nodes.Get(g[0].Home); home.ServesWithoutEngine() {
-		started.Warnings = append(started.Warnings, fmt.Sprintf("tasks on node %s still run without their Docker engine: "+
-			"the volume replica does not have what they have written since the engine stopped responding", survey.Nodes.Name(home.ID)))
-	}
-	for _, u := range g {
-		replacement := api.VolumeReplacement{Volume: u.Name, With: "the volume replica"}
-		if !g.Settings().HA { // The record of continuous replication lags behind the replica.
-			replacement.With += " of " + g.CopiedAt(to).UTC().Format(timeWithZone)
-		}
-		if u.Home != "" && u.Lost == "" {
-			replacement.OldNode = unlessRemoved(survey, u, survey.Nodes.Name(u.Home))
-		}
-		started.Replacements = append(started.Replacements, replacement)
-	}
+	started.Replacements = replacements(survey, g, replica)
 	return started, updateOrRehearse(ctx, c, m.DryRun, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		m.Node = to
 		g, _, err := toFailOver(c, v, survey, m)
@@ -61,14 +52,43 @@ func FailOver(ctx context.Context, c *control.Control, m api.VolumeMove) (starte
 		if !slices.Equal(g.Names(), started.Volumes) {
 			return nil, refuse("volume %s has changed meanwhile: try again", m.Names[0])
 		}
-		g.RecordLastTransfer(to, answers[to].Volumes[g[0].Name].Replica, c.Now())
+		replicas := map[string]*api.ReplicaFacts{}
+		for name, f := range answers[to].Volumes {
+			replicas[name] = f.Replica
+		}
+		survey.Failover.RecordLastTransfer(g, to, replicas, c.Now())
 		survey.Failover.Begin(g, to, started.ID, answers, c.Now().UTC())
 		return g, nil
 	})
 }
 
-// toFailOver returns the volumes that a failover request affects, and the node whose volume replicas will be
-// promoted.
+// startFailover returns the response to the request for a failover to a node, with its warnings.
+func startFailover(survey *volumes.Survey, g volumes.Group, to string) api.Started {
+	started := api.Started{ID: api.NewID(), Volumes: g.Names(), Node: control.NodeName(survey.View(), to)}
+	if why := survey.Placer.RecoveryRefusals(g)(to); why != "" {
+		started.Warnings = []string{fmt.Sprintf("on node %s, %s", started.Node, why)}
+	}
+	if home, _ := survey.View().Nodes.Get(g[0].Home); home.ServesWithoutEngine() {
+		started.Warnings = append(started.Warnings, fmt.Sprintf("tasks on node %s still run without their Docker engine: "+
+			"the volume replica does not have what they have written since the engine stopped responding", survey.Nodes.Name(home.ID)))
+	}
+	return started
+}
+
+// replacements says for each volume of a group that other data replaces it.
+func replacements(survey *volumes.Survey, g volumes.Group, with string) (all []api.VolumeReplacement) {
+	for _, u := range g {
+		replacement := api.VolumeReplacement{Volume: u.Name, With: with}
+		if u.Home != "" && u.Lost == "" {
+			replacement.OldNode = unlessRemoved(survey, u, survey.Nodes.Name(u.Home))
+		}
+		all = append(all, replacement)
+	}
+	return all
+}
+
+// toFailOver returns the volumes that a failover request affects, and the node with whose data they will continue. That
+// node has volume replicas, or is a former home node that the request names.
 func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api.VolumeMove) (g volumes.Group, to string, err error) {
 	u, err := find(c, survey, m.Names[0])
 	if err != nil {
@@ -91,16 +111,22 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 			return nil, "", err
 		}
 	}
+	_, isFormer := formerDataFor(survey, g, to)
+	former, hasFormer := survey.Failover.FormerDataOn(g, "")
 	switch home, _ := v.Nodes.Get(u.Home); {
+	case to == "" && hasFormer:
+		err = refuse("no node that is up has a complete copy of volume %s; \"shoal volume failover %s %s\" continues with the earlier data "+
+			"on that node, and loses the writes since %s",
+			strings.Join(g.Names(), " with "), u.Name, survey.Nodes.Name(former.NodeID), former.Until.UTC().Format(timeWithZone))
 	case to == "":
 		err = refuse("no node that is up has a complete copy of volume %s; \"shoal volume restore\" brings a backup back", strings.Join(g.Names(), " with "))
-	case g.CopiedAt(to).IsZero() || to == u.Home && !g.MayUseReplicaAtHome():
+	case g.CopiedAt(to).IsZero() && !isFormer || to == u.Home && !g.MayUseReplicaAtHome():
 		err = refuse("node %s has no complete copy of volume %s", survey.Nodes.Name(to), strings.Join(g.Names(), " with "))
 	case m.Force || u.Operation != nil || len(u.Conflict) > 0:
 	case survey.Nodes.Up(u.Home):
 		err = refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; "+
 			"if the data there is gone or damaged, --force promotes the volume replica", survey.Nodes.Name(u.Home), u.Name)
-	case home != nil && home.HostUp:
+	case home != nil && home.HostUp && !survey.Failover.HasAllWrites(g, to):
 		err = refuse("the host of node %s is reachable, so no data is lost: start its daemon; "+
 			"with --force, the service goes back to the data of the volume replica", survey.Nodes.Name(u.Home))
 	}

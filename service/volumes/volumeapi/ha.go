@@ -115,9 +115,9 @@ func haWarnings(survey *volumes.Survey, u *volumes.Use, reader *api.Service) (ou
 			}
 		}
 		if len(unfenced) > 0 {
-			out = append(out, fmt.Sprintf("a failover may wait for %.0f minutes, because %s can keep writing volume %s on a node that is cut off: "+
+			out = append(out, fmt.Sprintf("a failover may need a user's command, because %s can keep writing volume %s on a node that is cut off: "+
 				"mount it read-only there, or with the volume label %s=true, or add the service label %s=true",
-				api.DefaultFailover.Minutes(), strings.Join(slices.Compact(unfenced), " and "), member.Name,
+				strings.Join(slices.Compact(unfenced), " and "), member.Name,
 				api.HALabel, api.ExclusiveLabel))
 		}
 	}

@@ -196,6 +196,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	case !survey.Nodes.Up(u.Home):
 		s.State, s.Problem = "down", survey.Nodes.WhyUnavailable(u.Home)+"; "+survey.Failover.Remedy(volumes.GroupOf(u))
 		s.ProblemReason = nil
+		s.Failover = survey.Failover.Offer(volumes.GroupOf(u))
 	case u.Lost != "":
 		markMissing(&s, survey.Failover.DescribeLoss(u, u.Lost))
 	case survey.Nodes.IsHung(u):
