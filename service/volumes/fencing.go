@@ -96,13 +96,7 @@ func (fr FailoverRules) whyNotFast(g Group, to string) string {
 // writesUnfenced reports whether a task writes a volume, and keeps running when its node is cut off.
 func (fr FailoverRules) writesUnfenced(t *api.Task, u *Use) bool {
 	r, ok := fr.view.Revisions.Get(t.Revision)
-	return ok && !api.NeedsLease(&r.Spec) && fr.writes(t, u)
-}
-
-// writes reports whether a task has a writable mount of a volume.
-func (fr FailoverRules) writes(t *api.Task, u *Use) bool {
-	r, ok := fr.view.Revisions.Get(t.Revision)
-	if !ok {
+	if !ok || api.NeedsLease(&r.Spec) {
 		return false
 	}
 	svc, _ := fr.view.Services.Get(t.ServiceID) // A Survey only contains tasks whose service exists.

@@ -10,7 +10,7 @@ import (
 
 // A home node that stops in order marks its last transfer as final, and starts no writer until it has reported to the
 // leader again. The mark stays on the replica until the next transfer, so it is outdated if the home node returns and is
-// then lost before that transfer. Every return changes Node.ReadySince before the node gets any task. So a mark counts
+// then lost before that transfer. Every return changes Node.ReadySince before the node starts a writer. So a mark counts
 // only if a transfer has completed under the present value: that transfer has cleared all earlier marks.
 
 // readySince returns the ReadySince of a node, or the zero time if the node was removed.
@@ -114,19 +114,7 @@ func (fr FailoverRules) recordFinal(u *Use, nodeID string, r *api.ReplicaFacts) 
 		return
 	}
 	isFinal := r != nil && r.Final && r.Complete && r.Data.ID == u.Data.ID && fr.mayBeFinal(u, c)
-	if isFinal && fr.hasWriterSince(u, r.At) {
-		u.editCopy(nodeID).HomeReadySince = time.Time{} // The mark must stay outdated when the task is deleted.
-		isFinal = false
-	}
 	if c.Final != isFinal {
 		u.editCopy(nodeID).Final = isFinal
 	}
-}
-
-// hasWriterSince reports whether the home node has reported a running writer of a volume after a time on its own clock.
-// That reveals a restart of the engine that was too short to change Node.ReadySince.
-func (fr FailoverRules) hasWriterSince(u *Use, at time.Time) bool {
-	return slices.ContainsFunc(u.Tasks, func(t *api.Task) bool {
-		return isAssignedTo(t, u.Home) && t.Status.State == running && t.Status.Timestamp.After(at) && fr.writes(t, u)
-	})
 }

@@ -150,14 +150,6 @@ func TestFailoverLosesNoWritesUnasked(t *testing.T) {
 			w.removeNode("n1")
 			w.waitsForCommand(unsent)
 		},
-		"the leader does not notice the stop, but the next task": func(w *world) {
-			w.withDefaultCopy(nil, "shoal.copies.every=1h")
-			w.sendLastWrites("n1", "data")
-			time.Sleep(time.Minute)
-			w.runs("db", "n1")
-			w.lose("n1")
-			w.waitsForCommand(unsent)
-		},
 		"a second orderly stop soon after the return": func(w *world) {
 			w.withDefaultCopy(nil, "shoal.copies.every=1h")
 			w.shutDown("n1", "data")

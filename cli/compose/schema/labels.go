@@ -33,7 +33,7 @@ func volumeLabels() (labels []label) {
 		{api.CopiesLabel, "a number, such as 2", "how many nodes have the data, including the home node"},
 		{api.CopyEveryLabel, "a duration, such as 5m", "the replication interval"},
 		{api.CopyLimitLabel, "a rate, such as 20MB/s", "the bandwidth limit of each transfer"},
-		{api.FailoverLabel, "manual or a duration, such as 10m", "how long the home node must be lost before an automatic failover"},
+		{api.FailoverLabel, "manual or a duration, such as 10m", "how long the home node must be lost before an automatic failover that may lose the last writes"},
 		{api.PauseLabel, boolean, "with false, replication and backups read files while they change"},
 		{api.BackupLabel, boolean, "with false, full backups leave the volume out"},
 		{api.BeforeBackupLabel, "a shell command", "runs in a task before a backup"},

@@ -72,7 +72,7 @@ func failOverInBrowser(t *testing.T, v *viewer, manager, home *testbed.Host) {
 	do(t, home.Crash)
 	for _, page := range []string{"", "services/blog_db", "stacks/blog"} {
 		v.open(page)
-		v.sees("A failover to h1 loses everything written after", "happens automatically")
+		v.sees("A failover to h1 loses everything written after", "there is no automatic failover")
 	}
 	v.usable("stacks/blog")
 	v.do(chromium.Phone.Set)

@@ -303,6 +303,10 @@ func TestVolumeInDanger(t *testing.T) {
 				v.Copies[0].Shrunk, v.Copies[0].Problem = true, "volume data"+api.ShrunkMarker+"much to little"
 			}},
 			{"volume", 22 * time.Minute, func(v *api.Volume) { v.Labels, v.Copies = map[string]string{api.CopiesLabel: "2"}, nil }},
+			{"volume", 22 * time.Minute, func(v *api.Volume) {
+				v.Labels = map[string]string{api.CopiesLabel: "2"}
+				v.Copies[0].At = time.Time{}
+			}},
 		} {
 			put(unharmed)
 			w.expect(time.Hour)
