@@ -29,6 +29,9 @@ type faultCounts struct{ power, daemon, engine, hang, disk faultCount }
 // KeepOff cuts the host's power.
 func (h *Host) KeepOff() (end func()) { return h.faults.power.begin(h.PowerOff, h.PowerOn) }
 
+// KeepShutDown shuts the host down in order.
+func (h *Host) KeepShutDown() (end func()) { return h.faults.power.begin(h.ShutDown, h.PowerOn) }
+
 // KeepDaemonKilled kills the daemon. It does not start with a reboot either.
 func (h *Host) KeepDaemonKilled() (end func()) {
 	return h.faults.daemon.begin(h.KillDaemon, h.StartDaemon)

@@ -119,6 +119,15 @@ func (h *Host) PowerOff() {
 	Must(unix.Unmount(h.runDir(), unix.MNT_DETACH))
 }
 
+// ShutDown switches the host off as systemd does: the engine stops its containers, and then the daemon stops.
+func (h *Host) ShutDown() {
+	h.world.Tracef("%s shuts down", h.Name)
+	h.Engine.Shutdown()
+	h.StopEngine()
+	h.StopDaemon()
+	h.PowerOff()
+}
+
 // IsOn reports whether the host has power.
 func (h *Host) IsOn() bool { return !h.off.Load() }
 

@@ -18,17 +18,46 @@ func drain(t *trial) {
 	t.expectServing(production, t.deployed)
 }
 
-// failOver gives all data a volume replica, as the production checklist says, and destroys the app's host.
-func failOver(t *trial) {
+// replicateAll gives all data a volume replica, as the production checklist says, and a short failover delay.
+func replicateAll(t *trial, interval time.Duration) {
 	for _, v := range t.volumes() {
 		if v.Labels["shoal.ha"] == "" {
 			t.administer("volume", "update", v.Name,
 				"--label-add", "shoal.copies=2",
-				"--label-add", fmt.Sprint("shoal.copies.every=", replicationInterval),
+				"--label-add", fmt.Sprint("shoal.copies.every=", interval),
 				"--label-add", "shoal.copies.failover=10s")
 		}
 	}
 	t.expectServing(production, t.deployed)
+}
+
+// shutDown shuts the app's host down for good.
+func shutDown(t *trial) {
+	stopInOrder(t, func() {
+		t.home.ShutDown()
+		t.home.Unplug()
+	})
+}
+
+// stopEngine stops Docker Engine on the app's host for good, and leaves the daemon running.
+func stopEngine(t *trial) {
+	stopInOrder(t, func() { t.home.KeepEngineStopped() })
+}
+
+// stopInOrder requires that the app continues on another host with all its records. No periodic transfer has the last ones.
+func stopInOrder(t *trial, stop func()) {
+	replicateAll(t, time.Hour)
+	if t.err != nil {
+		return
+	}
+	time.Sleep(replicationInterval)
+	stop()
+	t.expectRecovery()
+}
+
+// failOver destroys the app's host after all data has got a volume replica.
+func failOver(t *trial) {
+	replicateAll(t, replicationInterval)
 	if t.err != nil {
 		return
 	}

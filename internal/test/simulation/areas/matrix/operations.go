@@ -27,6 +27,8 @@ var operations = []operation{
 	{name: "promote", do: promote, needs: []string{"build"}},
 	{name: "drain", do: drain},
 	{name: "failover", do: failOver, needsThreeManagers: true},
+	{name: "shutdown", do: shutDown, needsThreeManagers: true},
+	{name: "stop-engine", do: stopEngine, needsThreeManagers: true},
 	{name: "forecast", do: loseWorstNode, needsThreeManagers: true},
 	{name: "restore-state", do: restoreState},
 	{name: "restore-volume", do: restoreVolume},

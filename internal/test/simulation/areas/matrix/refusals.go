@@ -22,6 +22,8 @@ var refusals = []refusal{
 	{"preview-with-data", []string{"token"}, "needs that right", "the role deploy may not read the data of production"},
 	{"drain", hostPaths, "has no running task: no suitable node", "a host path belongs to its host, so only the user moves it"},
 	{"failover", hostPaths, "does not move or replicate", "a volume replica would overwrite a directory of another host"},
+	{"shutdown", hostPaths, "does not move or replicate", "a volume replica would overwrite a directory of another host"},
+	{"stop-engine", hostPaths, "does not move or replicate", "a volume replica would overwrite a directory of another host"},
 	{"restore-volume", hostPaths, "never replaces a host path", "other programs may use the path; the error says how to get the files"},
 }
 

@@ -28,6 +28,7 @@ func (a *area) faultActions() []play.Action {
 		{Name: "replica-wipe", Weight: 4, Draw: a.drawReplicaWipe, Do: a.wipeReplica},
 		{Name: "docker-prune", Weight: 3, Draw: drawPrune, Do: a.prune},
 		{Name: "home-lost", Weight: 6, Draw: a.drawHomeLost, Do: loseHome},
+		{Name: "home-stop", Weight: 6, Draw: a.drawHomeStop, Do: a.stopHome},
 	}
 }
 

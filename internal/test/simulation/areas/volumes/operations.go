@@ -34,6 +34,7 @@ func (a *area) began(r *play.Run, view *store.View, l *ledger, v *api.Volume) {
 	case op.Kind == api.OperationFailover && !a.wasFailoverAsked(view, op):
 		r.Reach("event: an automatic failover")
 		checkAutomaticFailover(r, view, v)
+		l.checkNoLossUnasked(r, view, v)
 	}
 }
 
@@ -67,6 +68,24 @@ func checkAutomaticFailover(r *play.Run, view *store.View, v *api.Volume) {
 		if ok && serves && slices.ContainsFunc(api.DataMounts(s, &s.Spec, t.Slot), isVolume) && s.Spec.Labels[api.StayLabel] == "true" && view.Stays(t) {
 			r.Violationf(dataChecker, "volume %s fails over automatically, although the task of %s stays on its node", v.Name, s.Spec.Name)
 		}
+	}
+}
+
+// checkNoLossUnasked requires that an automatic failover discards no record, unless a label of the group accepts that.
+func (l *ledger) checkNoLossUnasked(r *play.Run, view *store.View, v *api.Volume) {
+	for member := range view.Volumes.All() {
+		isInGroup := member.Operation != nil && member.Operation.ID == v.Operation.ID
+		if isInGroup && (member.Settings().HA || member.Labels[api.FailoverLabel] != "") {
+			return
+		}
+	}
+	r.Reach("event: an automatic failover after an orderly stop")
+	from, to := r.HostOfNode(v.Operation.From), r.HostOfNode(v.Operation.To)
+	if to == nil || l.host == nil || from != nil && from != l.host || l.lossAccepted(r) || l.damage.happenedSince(l.replacedAt) {
+		return
+	}
+	if lost := missing(l.current, recordsIn(replicaDir(to, v.Name))); len(lost) > 0 {
+		r.Violationf(dataChecker, "volume %s fails over automatically without %s, although no label accepts a loss", v.Name, describe(lost))
 	}
 }
 
