@@ -91,6 +91,7 @@ func TestPackageOrderlyStops(t *testing.T) {
 	if packages == "" {
 		t.Skip("installs packages: make test-packages")
 	}
+	debian := newDebian(t)
 	sh := func(script string) func(*testing.T, *testbed.Host) {
 		return func(t *testing.T, h *testbed.Host) { machine{Host: h}.sh(t, script) }
 	}
@@ -104,7 +105,7 @@ func TestPackageOrderlyStops(t *testing.T) {
 	for name, stop := range map[string]orderlyStop{"engine": engine, "reboot": reboot, "live-restore": reboot} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newStoppedMachines(t, packages, name == "live-restore")
+			c := newStoppedMachines(t, debian, packages, name == "live-restore")
 			c.deploy(t)
 			if name == "live-restore" {
 				c.keepsWriters(t, "systemctl restart docker")
@@ -117,13 +118,13 @@ func TestPackageOrderlyStops(t *testing.T) {
 	}
 }
 
-func newStoppedMachines(t *testing.T, packages string, hasLiveRestore bool) *stoppedCluster {
+func newStoppedMachines(t *testing.T, debian testbed.Debian, packages string, hasLiveRestore bool) *stoppedCluster {
 	platform, err := release.PlatformOf("linux", runtime.GOARCH)
 	if err != nil {
 		t.Fatal(err)
 	}
 	shared := t.TempDir()
-	_, hosts := testbed.StartMachines(t, 3, newDebian(t), packages, shared)
+	_, hosts := testbed.StartMachines(t, 3, debian, packages, shared)
 	for i, h := range hosts {
 		m := machine{Host: h}
 		checkIsolated(t, m)
