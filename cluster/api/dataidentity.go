@@ -21,8 +21,8 @@ type DataIdentity struct {
 	// Origin is the ID of the first generation. A volume that is removed and created again gets a different Origin.
 	Origin string `json:",omitempty"`
 	// Line identifies the lineage of the data. It changes when the data does not continue the previous
-	// generation, such as after a restore. A volume replica from a different lineage is moved to the trash
-	// instead of being overwritten.
+	// generation, such as after a restore. The data of a volume replica from a different lineage is saved in the
+	// trash before it is overwritten.
 	Line string `json:",omitempty"`
 }
 

@@ -74,6 +74,7 @@ const (
 	ReasonStackBusy            ReasonCode = "StackBusy"            // The deployment must wait for another deployment of the stack.
 	ReasonCanceled             ReasonCode = "Canceled"             // A user has canceled the deployment of the stack. Fields: Name.
 	ReasonNoRoomForPoint       ReasonCode = "NoRoomForPoint"       // A node does not have enough free disk space for a restore point.
+	ReasonNoRoomForReplica     ReasonCode = "NoRoomForReplica"     // A node does not have enough free disk space for a volume replica, or for a volume that moves there.
 	ReasonNotFromGit           ReasonCode = "NotFromGit"           // The stack is not deployed from git, or does not exist. Fields: Name.
 	ReasonOutOfSequence        ReasonCode = "OutOfSequence"        // The object has changed since the caller read it: read it again, and retry.
 	ReasonNetworkInUse         ReasonCode = "NetworkInUse"         // The network cannot be removed. Kind says what uses it. Fields: Kind.

@@ -183,6 +183,11 @@ type VolumeCopy struct {
 	// OnDisk is true if a disk is mounted on the volume's directory on the replica's node. Such a replica
 	// cannot be promoted.
 	OnDisk bool `json:",omitempty"`
+	// NoRoom is true if the node does not have enough disk space for the replica, so another node should get it.
+	NoRoom bool `json:",omitempty"`
+	// Superseded is true if the volume has got other data since the last transfer, as from a restore. Only a user can
+	// promote such a replica.
+	Superseded bool `json:",omitempty"`
 	// Unwanted is true if the volume replica should be deleted.
 	Unwanted bool `json:",omitempty"`
 	// Continuous is true if the last successful job returned a ReplicationReport. Lag and Slow are from that report.

@@ -45,9 +45,13 @@ type VolumeFacts struct {
 type NodeVolumes struct {
 	Volumes map[string]VolumeFacts `json:",omitempty"` // the queried volumes that exist on the node, by name
 	Free    uint64                 // free bytes on the file system that holds the container engine's volumes
+	// Reserve is the part of Free that volume replicas and moves must leave free.
+	Reserve uint64 `json:",omitempty"`
 	// Owners identifies how the container engine maps container users to host users, so that nodes with
 	// different mappings can be distinguished.
 	Owners string `json:",omitempty"`
+	// TrashBytes is the part of Free that the trash still occupies.
+	TrashBytes uint64 `json:",omitempty"`
 	// Trash and Aside are set only in a full inventory, which is the response to a query that names no
 	// volumes. Aside lists the volumes whose data was set aside under another name; see AsideName.
 	Trash []TrashEntry `json:",omitempty"`

@@ -26,7 +26,9 @@ const (
 func (p *planner) copies(g Group) {
 	s := g.Settings()
 	keep, leaving := p.copyNodes(g, s.Copies-1)
-	unusable := func(id string) bool { return !p.Nodes.Up(id) || g.CopiedAt(id).IsZero() }
+	unusable := func(id string) bool {
+		return !p.Nodes.Up(id) || g.CopiedAt(id).IsZero() || g.IsSuperseded(id) || g.hasNoRoomOn(id)
+	}
 	complete := len(keep) == s.Copies-1 && !slices.ContainsFunc(keep, unusable)
 	homeHasData := p.Nodes.Up(g[0].Home) && !slices.ContainsFunc(g, func(u *Use) bool { return u.Lost != "" })
 	for _, u := range g {
@@ -39,7 +41,9 @@ func (p *planner) copies(g Group) {
 		// may be the last copy of the data.
 		for i, c := range u.Copies {
 			awaitsConfirmation := c.Frozen && s.Copies > 1
-			spare := c.At.IsZero() || c.NodeID == u.Home && u.Lost == "" || complete && homeHasData && !awaitsConfirmation
+			// A replica without room says why the volume has too few replicas, and delays the next attempt on its node.
+			explainsShortage := c.NoRoom && !complete && c.NodeID != u.Home && p.Nodes.availability(c.NodeID) == 1
+			spare := c.At.IsZero() && !explainsShortage || c.NodeID == u.Home && u.Lost == "" || complete && homeHasData && !awaitsConfirmation
 			// After a move, the old node turns its volumes into replicas one at a time. Wait for all of them
 			// before deciding which to keep.
 			coming := slices.ContainsFunc(g, func(o *Use) bool { return o.isFormer(c.NodeID) }) && !c.At.IsZero() && s.Copies > 1
@@ -55,7 +59,11 @@ func (p *planner) copies(g Group) {
 		return
 	}
 	for _, id := range slices.Concat(keep, leaving) {
-		if p.Nodes.Up(id) && !slices.ContainsFunc(g, func(u *Use) bool { return !u.mayCopyTo(id) }) {
+		switch {
+		case !p.Nodes.Up(id) || slices.ContainsFunc(g, func(u *Use) bool { return !u.mayCopyTo(id) }):
+		case g.waitsForRoomOn(id):
+			p.dropPartialCopies(g, id)
+		default:
 			p.refresh(g, id, s)
 		}
 	}
@@ -85,16 +93,16 @@ func (p *planner) copyNodes(g Group, want int) (keep, leaving []string) {
 		mayReturn := func() bool {
 			return !p.Nodes.get(id).HasLeft() && !g.CopiedAt(id).IsZero() && !p.due(since, lostAfter)
 		}
-		if len(keep) < want && (p.Nodes.isRebooting(id) || suitable(p.Nodes.get(id)) && (!down || mayReturn())) {
+		if len(keep) < want && !g.hasNoRoomOn(id) && (p.Nodes.isRebooting(id) || suitable(p.Nodes.get(id)) && (!down || mayReturn())) {
 			keep = append(keep, id)
 		}
 	}
 	if len(keep) < want && !slices.ContainsFunc(g, func(u *Use) bool { return !u.Created || u.justMoved() }) {
-		for _, n := range p.Placer.Candidates(g) {
-			if len(keep) < want && !slices.Contains(keep, n.ID) {
-				keep = append(keep, n.ID)
-				p.Placer.load[n.ID] += len(g)
-			}
+		keep = append(keep, p.newCopyNodes(g, keep, want-len(keep))...)
+	}
+	for _, id := range has { // A replica on a full disk stays in use until another node has room.
+		if len(keep) < want && g.hasOutgrown(id) && suitable(p.Nodes.get(id)) {
+			keep = append(keep, id)
 		}
 	}
 	return keep, slices.DeleteFunc(has, func(id string) bool { return slices.Contains(keep, id) })
@@ -138,6 +146,10 @@ func (g Group) CopiedAt(nodeID string) time.Time {
 
 // refresh sends the changed data to the group's replicas on a node, if a transfer is due.
 func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
+	// The receiver only saves its data in the trash if the home node sends the identity of the new data.
+	if g.IsSuperseded(nodeID) && slices.ContainsFunc(g, func(u *Use) bool { return !u.Identified }) {
+		return
+	}
 	last, _ := g[0].CopyOn(nodeID)
 	for _, u := range g { // any volume of the group can request a retry by resetting TriedAt
 		if c, _ := u.CopyOn(nodeID); c.TriedAt.IsZero() {
@@ -152,7 +164,7 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 		wait = min(wait, shortRetryTimeout) // Release 0.4.0 has stored this refusal. The node now accepts the transfer.
 	case last.Problem != "":
 		wait = reconcile.Delay(min(wait, copyRetry), copyRetryMax, last.Failures-1)
-	case g.CopiedAt(nodeID).IsZero():
+	case g.CopiedAt(nodeID).IsZero(), g.IsSuperseded(nodeID):
 		wait = 0
 	}
 	// Without a wait, the clock of the leader that recorded the last transfer must not delay the next one.
@@ -185,14 +197,18 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 // recordTransfer records that a successful transfer has made the volume's replica on a node a snapshot of the volume.
 func (u *Use) recordTransfer(nodeID string, r result) {
 	c := u.editCopy(nodeID)
+	wasSuperseded := c.Superseded
 	*c = api.VolumeCopy{
 		NodeID:  nodeID,
 		At:      r.at.UTC().Add(-r.Age),
 		TriedAt: r.at.UTC(),
 		Warning: strings.Join(r.Warnings, "; "),
 		OnDisk:  c.OnDisk,
+		// A disk on which only some transfers fit must not cancel the replacement each time.
+		NoRoom: c.NoRoom && u.isBeingReplaced(nodeID),
 	}
 	if report := r.Replication; report != nil {
+		c.Superseded = wasSuperseded && report.Rounds == 0 && !report.InSync // All rounds may have been discarded.
 		c.Continuous = true
 		c.Lag = report.Lag
 		c.Slow = report.Slow
@@ -222,5 +238,8 @@ func (u *Use) recordFailedTransfer(nodeID string, r result) {
 	c.Problem = r.err.Error()
 	if !errdefs.IsUnavailable(r.err) {
 		c.Failures++
+	}
+	if api.ReasonOf(r.err).Code == api.ReasonNoRoomForReplica {
+		c.NoRoom = true
 	}
 }

@@ -90,6 +90,7 @@ func (c *jobRunner) assign(ctx context.Context, list []work) {
 	before := c.running
 	c.running = make(map[string]*attempt, len(list))
 	questions := map[string][]*attempt{} // queries to the same nodes are sent in one request
+	var measurements []*attempt
 	for _, w := range list {
 		if c.running[w.key] != nil {
 			continue // A second attempt would replace the first one in every plan, and each answer would cause the next plan.
@@ -103,6 +104,8 @@ func (c *jobRunner) assign(ctx context.Context, list []work) {
 				c.workers.Start(ctx, w.key, func(ctx context.Context) { c.takeInventory(ctx, a) })
 			case w.imageOf != "":
 				c.workers.Start(ctx, w.key, func(ctx context.Context) { c.pullImage(ctx, a) })
+			case len(w.measure) > 0:
+				measurements = append(measurements, a)
 			case w.about != "":
 				questions[w.nodeID] = append(questions[w.nodeID], a)
 			default:
@@ -116,6 +119,9 @@ func (c *jobRunner) assign(ctx context.Context, list []work) {
 	}
 	for nodeID, asked := range questions {
 		c.asking.Go(func() { c.ask(ctx, nodeID, asked) })
+	}
+	if len(measurements) > 0 {
+		c.asking.Go(func() { c.measure(ctx, measurements) })
 	}
 }
 
@@ -214,6 +220,20 @@ func (c *jobRunner) ask(ctx context.Context, nodeID string, asked []*attempt) {
 			a.again = min(a.again, askAgain)
 		}
 		c.finish(ctx, a, r)
+	}
+}
+
+// measure asks all nodes for their free space, and for the sizes of volumes.
+func (c *jobRunner) measure(ctx context.Context, asked []*attempt) {
+	var names []string
+	for _, a := range asked {
+		names = append(names, a.measure...)
+	}
+	limited, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	answers := c.nodes.InspectVolumes(limited, names, true)
+	for _, a := range asked {
+		c.finish(ctx, a, result{answers: answers})
 	}
 }
 

@@ -31,7 +31,10 @@ func (p *planner) evacuate(g Group) bool {
 	if slices.ContainsFunc(g, func(u *Use) bool { return u.Operation != nil }) {
 		return false // A backup finishes first.
 	}
-	to, why := p.Placer.EvacuationTarget(g)
+	to, why, isKnown := p.evacuationTarget(g)
+	if !isKnown {
+		return false
+	}
 	if failed := g.FailedMove(); why == "" && failed != nil && !p.due(failed.At, evacuateAgain) {
 		why = failed.Text
 	}
@@ -98,6 +101,10 @@ func (pl *Placer) firstPossibleHome(g Group, candidates []*api.Node) (nodeID, wh
 	refusal := pl.Refusals(g)
 	for _, n := range candidates {
 		refused := refusal(n.ID)
+		if full := pl.room.Refusal(n.ID); refused == "" && full != "" {
+			why = cmp.Or(why, full)
+			continue
+		}
 		if refused == "" {
 			return n.ID, ""
 		}

@@ -104,6 +104,9 @@ func (fr FailoverRules) whyStale(g Group, nodeID string) string {
 	if c, _ := g[0].CopyOn(nodeID); c.Frozen {
 		return "replication stopped when the volume shrank"
 	}
+	if g.IsSuperseded(nodeID) {
+		return "the volume replica still has the data from before the volume was restored or replaced"
+	}
 	newest := g.newestReplica()
 	if g.CopiedAt(newest).Sub(g.CopiedAt(nodeID)) > g.Settings().CopyEvery+copyLostAfter {
 		return fmt.Sprintf("node %s has a much newer volume replica (%s)", fr.nodes.Name(newest), g.CopiedAt(newest).UTC().Format(timeFormat))

@@ -50,8 +50,26 @@ func (u *Use) setLost(why string, now time.Time) {
 // setData starts a new generation of the volume's data.
 func (u *Use) setData(data api.DataIdentity) {
 	v := u.Edit()
+	for i, c := range v.Copies {
+		if data.Line != v.Data.Line && !c.At.IsZero() {
+			v.Copies[i].Superseded = true
+		}
+	}
 	v.Data = data
 	v.Identified = false
+}
+
+// supersedes reports whether a replica has data that the volume has replaced with other data, as in a restore.
+func (u *Use) supersedes(r *api.ReplicaFacts) bool {
+	return r.Data.Line != u.Data.Line && u.Data.Replaces(r.Data)
+}
+
+// IsSuperseded reports whether a failover to the group's replicas on a node would undo a restore, or another choice of data.
+func (g Group) IsSuperseded(nodeID string) bool {
+	return slices.ContainsFunc(g, func(u *Use) bool {
+		c, _ := u.CopyOn(nodeID)
+		return c.Superseded
+	})
 }
 
 // Confirm accepts the data that the home node has now, even if the volume is empty or much smaller than

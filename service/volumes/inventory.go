@@ -134,7 +134,7 @@ func (p *planner) reconcile(u *Use, nodeID string, f api.VolumeFacts) {
 	}
 	// A failed failover marks its replica for removal. Keep that replica, because it may be the only data left.
 	if c, _ := u.CopyOn(nodeID); c.Unwanted && u.Lost != "" && f.Replica != nil && f.Replica.Complete && !f.Replica.At.IsZero() {
-		*u.editCopy(nodeID) = api.VolumeCopy{NodeID: nodeID, At: f.Replica.At}
+		*u.editCopy(nodeID) = api.VolumeCopy{NodeID: nodeID, At: f.Replica.At, Superseded: u.supersedes(f.Replica)}
 	}
 	isRejoinedHome := p.Nodes.hasSameHostname(u.Home, nodeID) && p.Nodes.hasRejoined(u.Home, nodeID) && !p.Nodes.isOtherMachine(u, nodeID)
 	switch {
@@ -169,9 +169,15 @@ func (u *Use) reconcileReplica(nodeID string, r *api.ReplicaFacts) {
 		lost.Problem = replicaGone
 		lost.Shrunk = false
 		lost.Frozen = false
+		lost.Superseded = false
+	case listed && complete && c.Superseded && r.Data.ID == u.Data.ID: // The home node could not report the transfer.
+		u.editCopy(nodeID).Superseded = false
+	case listed && complete && !c.Superseded && !c.At.IsZero() && u.supersedes(r):
+		u.editCopy(nodeID).Superseded = true
 	case listed || r == nil:
 	case u.Data.Related(r.Data) && complete:
 		u.editCopy(nodeID).At = r.At // the replica is then either used again or removed like any spare replica
+		u.editCopy(nodeID).Superseded = u.supersedes(r)
 	case u.Data.Related(r.Data) || r.Data.IsUnset() && !complete:
 		u.editCopy(nodeID).Unwanted = true
 	}

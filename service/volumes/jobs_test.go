@@ -32,7 +32,10 @@ func (w *world) InspectVolumes(ctx context.Context, names []string, _ bool, only
 			if !member || !n.connected() || n.mute || len(only) > 0 && !slices.Contains(only, id) {
 				continue
 			}
-			answer := api.NodeVolumes{Volumes: map[string]api.VolumeFacts{}, Free: 1 << 30}
+			answer := api.NodeVolumes{Volumes: map[string]api.VolumeFacts{}, Free: 1 << 30, Reserve: 1 << 20}
+			if n.full && !n.hidesFull {
+				answer.Free = 0
+			}
 			if len(names) == 0 {
 				n.addInventory(&answer)
 			}
@@ -245,6 +248,11 @@ func (n *node) send(job api.VolumeJob) (r api.JobResult, err error) {
 		job.Version = api.NewID()
 	}
 	to := n.w.nodes[job.To]
+	if to.full {
+		to.refusals++
+		to.dir(copyPrefix + job.Volumes[0].Name) // The other volumes of a group may have arrived in part.
+		return r, api.WithCode(errors.New("no space left on device"), api.ReasonNoRoomForReplica)
+	}
 	r.Bytes = map[string]uint64{}
 	for _, v := range job.Volumes {
 		if err := to.mayReceive(v.Name, n.dirs[v.Name], job.Guarded); err != nil {
@@ -314,6 +322,7 @@ func (n *node) activate(job api.VolumeJob) (r api.JobResult, err error) {
 			return r, err
 		}
 		next := n.dirs[from(name)]
+		n.checkPromotion(name, next)
 		n.dirs[name], n.dirs[from(name)] = &dir{data: next.data, torn: next.torn, arrived: job.Until}, &dir{}
 		delete(n.dirs, job.Undelete)
 		n.dirs[name].assign(v.Data)
@@ -324,6 +333,17 @@ func (n *node) activate(job api.VolumeJob) (r api.JobResult, err error) {
 		}
 	}
 	return r, nil
+}
+
+// checkPromotion fails the test if a failover undoes a restore, unless a user has forced it.
+func (n *node) checkPromotion(name string, replica *dir) {
+	v := n.w.volume(name)
+	if op := v.Operation; op == nil || op.Kind != api.OperationFailover || slices.Contains(n.w.forced, op.ID) {
+		return
+	}
+	if replica.identity.Line != v.Data.Line && v.Data.Replaces(replica.identity) {
+		n.w.violation("%s promotes a replica of volume %s from before the volume got other data", n.id, name)
+	}
 }
 
 func (n *node) setAside(name string, until time.Time) (aside []string, err error) {

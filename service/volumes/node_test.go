@@ -29,6 +29,9 @@ type node struct {
 	left       bool      // the machine has rejoined the cluster under another node ID
 	mute       bool      // the node does not respond to requests about volumes
 	broken     bool      // the node cannot create containers
+	full       bool      // the node's disk has no room for more data
+	hidesFull  bool      // a full node reports free space, as if the data could not be measured
+	refusals   int       // the number of transfers that the node has refused because it is full
 	containers map[string]*container
 	dirs       map[string]*dir // the engine's volumes
 	turn       map[string]int  // counts the jobs for each volume; a later job aborts a running transfer

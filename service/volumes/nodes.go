@@ -58,6 +58,12 @@ func (nv NodeView) isRebooting(id string) bool {
 	return n != nil && n.Rebooting
 }
 
+// isDrained reports whether a node is drained for another reason than a planned reboot.
+func (nv NodeView) isDrained(id string) bool {
+	n := nv.get(id)
+	return n != nil && n.Spec.Availability == swarm.NodeAvailabilityDrain && !n.Rebooting
+}
+
 // suitable returns a function that reports whether the services of a group may run on a node, ignoring the
 // node's free resources.
 func (nv NodeView) suitable(g Group) func(*api.Node) bool {

@@ -15,12 +15,13 @@ type Placer struct {
 	view    *store.View
 	nodes   NodeView
 	volumes []*Use
+	room    Room           // the zero value refuses no node
 	load    map[string]int // the number of volumes and volume replicas on each node; nil until loads is called
 }
 
 // Candidates returns the active nodes other than the group's home node, best first. It prefers nodes where
-// the group's services may run, then nodes with the other volumes of these services, then nodes with a
-// replica of the group, and then nodes that store the fewest volumes.
+// the group's services may run, then nodes that were not too full for its replicas, then nodes with the other volumes of
+// these services, then nodes with a replica of the group, and then nodes that store the fewest volumes.
 func (pl *Placer) Candidates(g Group) []*api.Node {
 	load := pl.loads()
 	var nodes []*api.Node
@@ -37,6 +38,9 @@ func (pl *Placer) Candidates(g Group) []*api.Node {
 		}
 		nodes = append(nodes, n)
 		if !suitable(n) {
+			penalty[n.ID] += 8
+		}
+		if g.hasNoRoomOn(n.ID) {
 			penalty[n.ID] += 4
 		}
 		if !hasOtherVolume[n.ID] {

@@ -32,6 +32,8 @@ type work struct {
 	// about is the name of the volume that a query is about. The query goes to nodeID, or to all nodes if
 	// nodeID is empty.
 	about string
+	// measure is set for a query that asks all nodes for their free space, and for the sizes of these volumes.
+	measure []string
 	// inventory is set for a query that asks a node for all its volumes.
 	inventory bool
 	// imageOf is set instead of job. It is the ID of a revision whose image the node downloads.
@@ -44,6 +46,8 @@ type work struct {
 type result struct {
 	api.JobResult
 	facts map[string]api.VolumeFacts // by the ID of the node that answered
+	// answers is the result of a query that measures volumes.
+	answers api.VolumeAnswers
 	// inventory is nil if the node has not answered.
 	inventory *api.NodeVolumes
 	err       error

@@ -96,7 +96,9 @@ func newChaos(w *world) *chaos {
 func (c *chaos) act() {
 	w := c.world
 	node, volume, service := pick(w, w.machines()...), pick(w, c.volumes...), pick(w, c.names...)
-	switch n := w.record.intN(30); {
+	switch n := w.record.intN(32); {
+	case n >= 30:
+		w.fill(node, pick(w, true, true, false), pick(w, true, false))
 	case n < 5:
 		_ = w.move(volume, pick(w, node, ""))
 	case n < 6:
@@ -163,6 +165,7 @@ func (c *chaos) end() {
 	w.failJobs("", false)
 	for id := range w.nodes {
 		w.reconnect(id)
+		w.fill(id, false, false)
 		w.availability(id, swarm.NodeAvailabilityActive)
 	}
 	for _, name := range c.names { // restart the services, because an update may have paused

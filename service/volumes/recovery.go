@@ -229,7 +229,7 @@ func (l *Locator) learnReplicas(u *Use, facts map[string]api.VolumeFacts) {
 				*u.editCopy(id) = api.VolumeCopy{NodeID: id}
 			}
 		case !r.Data.IsUnset() && (listed || u.Data.Related(r.Data) || u.inConflict(r.Data)) && !c.At.Equal(r.At):
-			*u.editCopy(id) = api.VolumeCopy{NodeID: id, At: r.At, Frozen: c.Frozen}
+			*u.editCopy(id) = api.VolumeCopy{NodeID: id, At: r.At, Frozen: c.Frozen, Superseded: u.supersedes(r)}
 		}
 	}
 }

@@ -270,7 +270,7 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 				if v.Copies[i].AwaitsConfirmation() {
 					v.Copies[i].Shrunk, v.Copies[i].Problem = false, ""
 				}
-				v.Copies[i].TriedAt = time.Time{} // update the replicas at once, or the next failover would bring their old data back
+				v.Copies[i].TriedAt = time.Time{} // update the replicas at once, because they have other data than the volume
 			}
 		}
 		if op.Kind == api.OperationRestore {

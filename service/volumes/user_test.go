@@ -132,7 +132,10 @@ func (w *world) move(name, to string) error {
 }
 
 func (w *world) failOver(name, to string, force bool) error {
-	_, err := volumeapi.FailOver(w.ctx, w.Control, api.VolumeMove{Names: []string{name}, Node: to, Force: force})
+	started, err := volumeapi.FailOver(w.ctx, w.Control, api.VolumeMove{Names: []string{name}, Node: to, Force: force})
+	if force {
+		w.locked(func() { w.forced = append(w.forced, started.ID) })
+	}
 	w.record.note("fail over %s to %s: %v", name, to, err)
 	return err
 }

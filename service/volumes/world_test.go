@@ -49,6 +49,8 @@ type world struct {
 	// fault is called before each volume job and again after the job has taken effect. If it returns an
 	// error, the job fails with that error.
 	fault func(nodeID string, job api.VolumeJob, done bool) error
+	// forced lists the IDs of the failovers that a user has forced.
+	forced []string
 	// replicationProblem is the problem that successful jobs of continuous replication report.
 	replicationProblem string
 }

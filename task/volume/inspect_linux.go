@@ -72,10 +72,14 @@ func (a *Agent) Inspect(ctx context.Context, names []string, measure bool) (api.
 	if err != nil {
 		return out, err
 	}
-	out.Free, out.Owners = freeSpace(filepath.Join(root, "volumes")), remapped().FindString(filepath.Base(root))
+	disk := a.spaceAt(filepath.Join(root, "volumes"))
+	out.Free = disk.free
+	out.Reserve = disk.reserve()
+	out.Owners = remapped().FindString(filepath.Base(root))
 	for _, t := range trashAmong(all) { // count the trash as free space, because the trash is deleted when the disk fills up
 		if t.Bytes != nil && !t.empty {
 			out.Free += *t.Bytes
+			out.TrashBytes += *t.Bytes
 		}
 	}
 	return out, nil

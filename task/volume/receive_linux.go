@@ -49,6 +49,9 @@ func (a *Agent) Receive(w http.ResponseWriter, r *http.Request) {
 		var path *fs.PathError
 		lasts := errors.As(err, &errno) || errors.As(err, &path) || errors.As(err, new(permanentError))
 		got = receipt{Error: fmt.Sprintf("the copy on %s: %v", a.hostname(), err), Repeat: !lasts}
+		if isNoRoom(err) {
+			got.Reason = &api.Reason{Code: api.ReasonNoRoomForReplica}
+		}
 	}
 	endIndex()
 	_ = json.NewEncoder(w).Encode(got) // the sender notices if the receipt does not arrive
@@ -118,12 +121,38 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), got *
 		return err
 	}
 	endIndex()
-	stats, err := replica.Receive(ctx, body, mirror.ReceiveOptions{})
+	kept := supersededData(o, to)
+	hasVersion := replica.State().Version != ""
+	if kept != nil && !hasVersion { // The transfer would overwrite the files at once.
+		return a.startReplicaOver(ctx, kept)
+	}
+	isFirst := !hasVersion && !to.wasComplete()
+	err = a.update(ctx, replica, to, o, body, permission)
+	switch {
+	case err == nil:
+		got.Warnings = replica.Warnings()
+	case !isNoRoom(err):
+	case isFirst:
+		return errors.Join(err, mirror.Release(to.Dir), os.RemoveAll(to.replicaData().Dir))
+	case kept != nil: // A first transfer needs no journal, and the trash can give way to it.
+		return a.startReplicaOver(ctx, kept)
+	}
+	return err
+}
+
+// update receives the changes of a replica, and commits them.
+func (a *Agent) update(ctx context.Context, replica *mirror.Replica, to local, o offer, body io.Reader, permission api.CopyPermission) error {
+	stream := a.guardSpace(ctx, body, to, replica.State().Version != "")
+	stats, err := replica.Receive(ctx, stream, mirror.ReceiveOptions{})
 	if err != nil {
 		return err
 	}
+	defer replica.Discard()
 	defer releaseMemory(stats)
-	large, err := a.cloneIfShrinking(ctx, o, to, replica)
+	if err := a.checkGrowth(ctx, to, replica.Growth(), stream.read); err != nil {
+		return err
+	}
+	kept, err := a.cloneIfKept(ctx, o, to, replica)
 	if err != nil {
 		return err
 	}
@@ -131,16 +160,12 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), got *
 	if err := a.Permit(ctx, permission); err != nil {
 		return errdefs.ErrUnavailable.WithMessage(err.Error())
 	}
-	if err := a.commit(ctx, replica, to, from+o.Transfer, o, large); err != nil {
-		return err
-	}
-	got.Warnings = replica.Warnings()
-	return nil
+	return a.commit(ctx, replica, to, permission.From+o.Transfer, o, kept)
 }
 
 // commit commits the changes to a replica once all replicas of the transfer are known to be able to commit. A
-// mix of new and old replicas would be useless for a failover. large is nil unless the volume has shrunk.
-func (a *Agent) commit(ctx context.Context, replica *mirror.Replica, to local, transfer string, o offer, large *largeReplica) error {
+// mix of new and old replicas would be useless for a failover. kept is nil unless the old data goes to the trash.
+func (a *Agent) commit(ctx context.Context, replica *mirror.Replica, to local, transfer string, o offer, kept *keptReplica) error {
 	if o.Of > 1 {
 		need, err := replica.Prepare()
 		if err != nil {
@@ -149,21 +174,21 @@ func (a *Agent) commit(ctx context.Context, replica *mirror.Replica, to local, t
 		if need, err = a.commits.wait(ctx, transfer+" prepared", o.Of, need); err != nil {
 			return err
 		}
-		if free := freeSpace(to.Dir); uint64(need) > free {
-			return fmt.Errorf("the changes need %d bytes, and %d are free: %w", need, free, syscall.ENOSPC)
+		if err := a.spaceAt(to.Dir).checkTemporary(uint64(need), uint64(need)); err != nil {
+			return err
 		}
 		if _, err = a.commits.wait(ctx, transfer+" fits", o.Of, 0); err != nil {
 			return err
 		}
 	}
-	if large != nil {
+	if kept != nil {
 		// The other replicas of the transfer are being committed, so it is too late to cancel.
 		finishing, cancel := context.WithTimeout(breaker.Bypass(context.WithoutCancel(ctx)), time.Minute)
 		defer cancel()
-		if err := a.trashClone(finishing, large); err != nil {
+		if err := a.trashClone(finishing, kept); err != nil {
 			return err
 		}
-		defer a.deleteDisplaced(ctx, large)
+		defer a.deleteDisplaced(ctx, kept)
 	}
 	if err := replica.Commit(o.Version); err != nil {
 		return err

@@ -80,8 +80,9 @@ func (a *Agent) replicaFor(ctx context.Context, o offer) (local, error) {
 	}
 	r, _ := replica.record()
 	unknown := !r.Data.IsUnset() && (!r.Data.Related(o.Data) || o.Data.Misses(r.Data))
-	if !o.Data.IsUnset() && (unknown || r.Data.Line != o.Data.Line) && replica.wasComplete() {
-		if err := a.clearReplica(ctx, replica, v, "a volume replica from before the volume got other data"); err != nil {
+	cannotBeCloned := r.Data.Line != o.Data.Line && !mirror.LooksComplete(replica.Dir)
+	if !o.Data.IsUnset() && (unknown || cannotBeCloned) && replica.wasComplete() {
+		if err := a.clearReplica(ctx, replica, v, supersededReason); err != nil {
 			return replica, err
 		}
 	}

@@ -64,6 +64,8 @@ type offer struct {
 type receipt struct {
 	Error  string `json:",omitempty"`
 	Repeat bool   `json:",omitempty"` // the error may be temporary
+	// Reason is the reason for Error, if it has one.
+	Reason *api.Reason `json:",omitempty"`
 	// Warnings lists what the replica could not store.
 	Warnings []string `json:",omitempty"`
 }
@@ -208,7 +210,7 @@ func (a *Agent) sendOne(ctx context.Context, t transfer, volume api.JobVolume) (
 	case got.Repeat:
 		return stats, errdefs.ErrUnavailable.WithMessage(got.Error)
 	case got.Error != "":
-		return stats, errors.New(got.Error)
+		return stats, api.WithSentReason(errors.New(got.Error), got.Reason)
 	case t.job.Final: // check that no container has started to use the volume during the transfer
 		return stats, a.checkNotInUse(ctx, name)
 	}

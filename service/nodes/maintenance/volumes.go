@@ -39,12 +39,13 @@ func (f facts) leavingVolumeOf(groups []volumes.Group, main *api.Service) string
 	return ""
 }
 
-// awaitsVolumes reports whether a highly available volume has yet to leave the node. It fails the step if a move has failed.
+// awaitsVolumes reports whether a highly available volume has yet to leave the node. It fails the step if a move has failed,
+// or no node has room.
 func (p *planner) awaitsVolumes(step *api.MaintenanceStep) bool {
 	var problem string
 	for _, g := range p.leavingVolumes(step.NodeID) {
-		if failed := g.FailedMove(); failed != nil && g[0].Stranded == failed.Text {
-			p.fail(step, "volume "+g[0].Name+" could not move to another node, and stays here: "+failed.Text)
+		if why := g[0].Stranded; why != "" {
+			p.fail(step, "volume "+g[0].Name+" could not move to another node, and stays here: "+why)
 			return true
 		}
 		problem = "volume " + g[0].Name + " has not moved yet"

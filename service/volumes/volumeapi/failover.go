@@ -96,6 +96,9 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 		err = refuse("no node that is up has a complete copy of volume %s; \"shoal volume restore\" brings a backup back", strings.Join(g.Names(), " with "))
 	case g.CopiedAt(to).IsZero() || to == u.Home && !g.MayUseReplicaAtHome():
 		err = refuse("node %s has no complete copy of volume %s", survey.Nodes.Name(to), strings.Join(g.Names(), " with "))
+	case g.IsSuperseded(to) && !m.Force:
+		err = refuse("the volume replica on node %s still has the data from before volume %s was restored or replaced: "+
+			"repeat the restore, or go back to that data with --force", survey.Nodes.Name(to), u.Name)
 	case m.Force || u.Operation != nil || len(u.Conflict) > 0:
 	case survey.Nodes.Up(u.Home):
 		err = refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; "+

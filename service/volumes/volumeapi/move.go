@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/go-units"
-
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
@@ -29,6 +27,9 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 	from, to := g[0].Home, ""
 	if !survey.Nodes.Up(from) {
 		return api.Started{}, refuse("volume %s cannot move: %s; %s", g[0].Name, survey.Nodes.WhyUnavailable(from), survey.Failover.Remedy(g))
+	}
+	if m.Node == "" {
+		survey.Placer = survey.Placer.With(measureRoom(ctx, c, survey, g))
 	}
 	if to, err = nextHome(v, survey, g, m.Node); err != nil {
 		return api.Started{}, err
@@ -108,6 +109,13 @@ func toMove(c *control.Control, survey *volumes.Survey, m api.VolumeMove) (volum
 	return g, nil
 }
 
+// measureRoom asks all nodes for the size of a group and for their free space.
+func measureRoom(ctx context.Context, c *control.Control, survey *volumes.Survey, g volumes.Group) volumes.Room {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	return survey.Placer.RoomFor(g, c.Volumes.InspectVolumes(ctx, g.Names(), true))
+}
+
 // nextHome chooses the new home node for a group of volumes: the node that the user named, or else the best
 // candidate. The services that use the volumes must be able to run on that node.
 func nextHome(v *store.View, survey *volumes.Survey, g volumes.Group, ref string) (string, error) {
@@ -168,7 +176,7 @@ func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g 
 	if err != nil {
 		return err
 	}
-	source, target, needed := answers[from], answers[to], uint64(0)
+	source, target := answers[from], answers[to]
 	if source.Owners != target.Owners {
 		return refuse(
 			"the Docker engines of nodes %s and %s map users differently (userns-remap), so the files would get the wrong owners",
@@ -201,13 +209,9 @@ func mayMove(ctx context.Context, c *control.Control, survey *volumes.Survey, g 
 			return refuse("node %s already has a volume %s, and it is not empty: "+
 				"check its contents on that node, and remove it with \"docker volume rm %[2]s\"", survey.Nodes.Name(to), u.Name)
 		}
-		if _, has := u.CopyOn(to); !has && !wasHome && here.Bytes != nil {
-			needed += *here.Bytes
-		}
 	}
-	if needed > target.Free {
-		return refuse("node %s has %s free, and the data takes %s",
-			survey.Nodes.Name(to), units.HumanSize(float64(target.Free)), units.HumanSize(float64(needed)))
+	if why := survey.Placer.RoomFor(g, answers).Refusal(to); why != "" {
+		return refuse("%s", why)
 	}
 	return nil
 }

@@ -152,7 +152,10 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 				Warning: k.Warning,
 				Problem: k.Problem,
 			}
-			if s.HA && !k.At.IsZero() {
+			if k.Superseded { // The replica protects none of the volume's present data.
+				replica.At = time.Time{}
+			}
+			if s.HA && !replica.At.IsZero() {
 				replica.Lag = volumes.Lag(k, time.Now())
 				if !survey.Nodes.Up(u.Home) { // The last report does not cover what the node has written since.
 					replica.Lag = max(time.Since(k.At), 0)
@@ -174,6 +177,9 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		}
 	}
 	s.Warnings = slices.Concat(unprotectedWarnings(u), hostPathWarnings(survey, u), survey.FileWarnings(u), haWarnings(survey, u, nil))
+	if survey.Nodes.LacksRoom(volumes.GroupOf(u)) {
+		s.Warnings = append(s.Warnings, "no node has room for a volume replica: free disk space or add a node, and replication continues automatically")
+	}
 	if u.Stranded != "" && u.Operation == nil {
 		s.Warnings = append(s.Warnings, "it cannot move away from node "+s.Node+": "+u.Stranded)
 	}

@@ -151,3 +151,33 @@ func (r *Replica) finishDirect(d *direct) error {
 	}
 	return err
 }
+
+// Growth returns by how many bytes the next Commit changes the data of the replica's files, not counting holes. It is 0
+// for a replica without a version, whose data Receive has written already.
+func (r *Replica) Growth() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.received == nil {
+		return 0
+	}
+	return dataBytes(r.received.files) - dataBytes(r.received.old)
+}
+
+func dataBytes(files []tree.File) (bytes int64) {
+	for i := range files {
+		for _, e := range files[i].Extents {
+			bytes += e.Length
+		}
+	}
+	return bytes
+}
+
+// Discard frees the disk space of changes that were received and not committed. It does nothing after Commit.
+func (r *Replica) Discard() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.received != nil {
+		r.received = nil
+		_ = remove(r.dir, journalName) // The next round and Open also remove the journal.
+	}
+}
