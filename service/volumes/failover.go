@@ -101,11 +101,11 @@ func (g Group) MayUseReplicaAtHome() bool {
 // whyStale returns the reason why the volume replicas on a node may be too old for an automatic failover. It
 // returns "" if they are recent enough.
 func (fr FailoverRules) whyStale(g Group, nodeID string) string {
-	if c, _ := g[0].CopyOn(nodeID); c.Frozen {
-		return "replication stopped when the volume shrank"
-	}
 	if g.IsSuperseded(nodeID) {
 		return "the volume replica still has the data from before the volume was restored or replaced"
+	}
+	if c, _ := g[0].CopyOn(nodeID); c.Frozen {
+		return "replication stopped when the volume shrank"
 	}
 	newest := g.newestReplica()
 	if g.CopiedAt(newest).Sub(g.CopiedAt(nodeID)) > g.Settings().CopyEvery+copyLostAfter {

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/docker/go-units"
+
 	"shoal/cluster/api"
 	"shoal/cluster/lib/reconcile"
 )
@@ -73,7 +75,7 @@ func (r Room) Refusal(nodeID string) string {
 		return ""
 	}
 	return fmt.Sprintf("no space: node %s has %s free, and the data takes %s; %s must stay free",
-		r.nodes.Name(nodeID), size(disk.Free), size(n.measured), size(disk.Reserve))
+		r.nodes.Name(nodeID), units.HumanSize(float64(disk.Free)), size(n.measured), size(disk.Reserve))
 }
 
 // isTight reports whether a node may have to empty its trash for the group, or may have no room at all.

@@ -37,7 +37,7 @@ func TestVolumes(t *testing.T) {
 	refused(t, m.Shoal("volume", "move", "--all", "shop_data", "h3"), "node h3 already has a volume shop_wal, and it is not empty")
 	testbed.Must(t, b.EngineDocker("volume", "rm", "shop_wal"))
 	testbed.Must(t, b.Run(t.Context(), "mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", "/var/lib/docker/volumes"))
-	refused(t, m.Shoal("volume", "move", "--all", "shop_data", "h3"), "node h3 has 1.05MB free, and the data takes 3")
+	refused(t, m.Shoal("volume", "move", "--all", "shop_data", "h3"), "node h3 has 1.049MB free, and the data takes 3")
 
 	// If the destination disk fills up during a volume move, the move fails without affecting the service.
 	testbed.Must(t, b.Run(t.Context(), "mount", "-o", "remount,size=4m", "/var/lib/docker/volumes"))
