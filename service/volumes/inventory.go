@@ -122,6 +122,12 @@ func (p *planner) nodesToCheck(u *Use) []string {
 	if p.Nodes.Up(u.Home) && len(u.Users) > 0 && (u.Lost != "" || slices.ContainsFunc(u.Tasks, rejected)) {
 		nodes = append(nodes, u.Home)
 	}
+	for _, c := range u.Copies {
+		// The home node may have sent the restored data just before it was lost, and a failover waits for the answer.
+		if c.Superseded && !p.Nodes.Up(u.Home) && p.Nodes.Up(c.NodeID) {
+			nodes = append(nodes, c.NodeID)
+		}
+	}
 	slices.Sort(nodes)
 	return slices.Compact(nodes)
 }

@@ -37,6 +37,19 @@ func TestFailoverAfterRestore(t *testing.T) {
 			w.must(w.failOver("data", "", true))
 			w.runs("db", "n2")
 		}
+		all["the home node could not report the transfer, "+label] = func(w *world) {
+			w.withReplicaOnN2(label)
+			w.saves("data", time.Hour, "")
+			w.failJobs(api.JobSend, true)
+			restore(w)
+			w.await("the transfer has ended", func() bool { return w.volume("data").Copies[0].Problem != "" })
+			w.lose("n1")
+			w.crash("n1")
+			w.takesAtMost(10*time.Second, func() {
+				w.await("the replica may be promoted", func() bool { return !w.volume("data").Copies[0].Superseded })
+			})
+			w.runs("db", "n2")
+		}
 		all["the replica has got the restored data, "+label] = func(w *world) {
 			w.withReplicaOnN2(label)
 			w.saves("data", time.Hour, "")
