@@ -131,6 +131,9 @@ func (fr FailoverRules) whyStale(g Group, nodeID string) string {
 	if fr.HasAllWrites(g, nodeID) {
 		return ""
 	}
+	if g.IsSuperseded(nodeID) {
+		return "the volume replica still has the data from before the volume was restored or replaced"
+	}
 	if c, _ := g[0].CopyOn(nodeID); c.Frozen {
 		return "replication stopped when the volume shrank"
 	}
