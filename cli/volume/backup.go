@@ -34,8 +34,13 @@ func backupCommands() []command.Spec {
 			Examples: backupsExamples,
 		},
 		{
-			Name: "restore", Args: "VOLUME [TARGET]", Usage: "Restore a volume and its group from a backup", Flags: restoreFlags(),
-			Arity: upToTwo, Run: runRestore, Examples: restoreExamples,
+			Name:     "restore",
+			Args:     "VOLUME... [TARGET]",
+			Usage:    "Restore a volume, or the volumes of one group, from a backup",
+			Flags:    restoreFlags(),
+			Arity:    command.AtLeastOne,
+			Run:      runRestore,
+			Examples: restoreExamples,
 		},
 		// The backup-* commands are not subcommands of "backup", because the first argument of "backup" is a
 		// volume name, which could collide with a subcommand name.
@@ -124,7 +129,7 @@ func restoreFlags() flags.Set {
 		partialFlag(),
 		flags.Text("to", "", "Name of the volume to restore into (defaults to the volume that was backed up)"),
 		flags.Text("node", "", "Node to restore the volume on, which becomes its home node (defaults to the current home node)"),
-		flags.Bool("force", "f", "Replace the existing data of the volume and its group; the old data is kept under another name"),
+		flags.Bool("force", "f", "Replace the existing data of the named volumes; the old data is kept under another name"),
 		dryRunFlag(), limitFlag(), detachFlag(),
 	)
 }
@@ -210,15 +215,57 @@ func saveBackup(ctx context.Context, cli *command.CLI, in command.Input, result 
 	return awaitBackup(ctx, cli, started, result)
 }
 
+// splitRestoreArgs returns the further volumes that a restore names, and its arguments without them. A TARGET has a slash
+// or a colon, which no volume name has.
+func splitRestoreArgs(args []string) (others, rest []string) {
+	end := len(args)
+	if last := args[end-1]; end > 1 && (strings.ContainsAny(last, "/:") || strings.TrimSpace(last) == "") {
+		end--
+	}
+	return args[1:end], slices.Concat(args[:1], args[end:])
+}
+
 func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
+	others, args := splitRestoreArgs(in.Args)
+	in.Args = args
 	r, err := groupRequest(cli, in, false)
 	if err != nil {
 		return err
 	}
 	r.Source, r.Snapshot, r.Node, r.Force, r.Limit = in.Args[0], in.Text("backup"), in.Text("node"), in.Bool("force"), flags.Get[uint64](in.Set, "limit")
 	r.Partial = in.Bool("partial")
+	r.With = others
+	name := cmp.Or(in.Text("to"), r.Source)
+	var mismatch error
 	return replaceData(ctx, cli, in, func(isDryRun bool) (api.Started, error) {
+		if mismatch != nil {
+			return api.Started{}, mismatch
+		}
 		r.DryRun = isDryRun
-		return cli.Cluster().RestoreVolume(ctx, cmp.Or(in.Text("to"), r.Source), r)
+		started, err := cli.Cluster().RestoreVolume(ctx, name, r)
+		if err != nil || !isDryRun {
+			return started, err
+		}
+		mismatch = checkRestorePlan(started.Replacements, append([]string{name}, others...))
+		if mismatch != nil {
+			return api.Started{}, mismatch
+		}
+		return started, nil
 	})
+}
+
+// checkRestorePlan returns an error unless a restore would replace the named volumes and no others. A leader before
+// api.Version07 ignores the further names, and replaces the whole group.
+func checkRestorePlan(planned []api.VolumeReplacement, names []string) error {
+	for _, r := range planned {
+		if r.OldNode != "" && !slices.Contains(names, r.Volume) {
+			return fmt.Errorf("the restore would also replace volume %s of the same group: name that volume, too, or add --only", r.Volume)
+		}
+	}
+	for _, name := range names[1:] {
+		if !slices.ContainsFunc(planned, func(r api.VolumeReplacement) bool { return r.Volume == name }) {
+			return fmt.Errorf("volume %s cannot be restored together with %s: restore it with a separate command", name, names[0])
+		}
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -9,10 +10,11 @@ import (
 	"shoal/cluster/api"
 )
 
-// awaitBackup shows the progress of a volume backup until it has ended, and fills in its result.
+// awaitBackup shows the progress of a volume backup until it has ended, and fills in its result. An
+// incomplete backup is an error, because scripts check only the exit code.
 func awaitBackup(ctx context.Context, cli *command.CLI, started api.Started, result *command.BackupResult) error {
 	p := &progress{cli: cli, started: started, names: strings.Join(started.Volumes, ", ")}
-	return watch(ctx, cli, started.Volumes[0], func(s *api.VolumeStatus) (bool, error) {
+	err := watch(ctx, cli, started.Volumes[0], func(s *api.VolumeStatus) (bool, error) {
 		isDone, err := p.show(s)
 		if err != nil {
 			result.Status = command.BackupFailed
@@ -21,6 +23,10 @@ func awaitBackup(ctx context.Context, cli *command.CLI, started api.Started, res
 		}
 		return isDone, err
 	})
+	if err == nil && len(result.Missing) > 0 {
+		return fmt.Errorf("the backup was saved, but is incomplete: %s", strings.Join(result.Missing, "; "))
+	}
+	return err
 }
 
 // describeBackup fills in a result from the status of a volume whose backup has just succeeded.

@@ -41,3 +41,18 @@ type MemberResult struct {
 	Repository RepositoryReport `json:",omitzero"`
 	Warnings   []string         `json:",omitempty"`
 }
+
+// PauseStep is a step of a joint pause, in which the containers of several nodes are paused at the same time. The backup
+// job on a node and the leader's JobPauseStep wait for each other at each step.
+type PauseStep string
+
+// These are the steps of a joint pause, in their order.
+const (
+	PauseStarted  PauseStep = "started"  // The job has its locks, and has run the pre-backup commands.
+	PauseGathered PauseStep = "gathered" // The node has stored most of its changes.
+	PauseCatchUp  PauseStep = "catch-up" // All nodes have done so, and the node reads the changes since then.
+	PauseReady    PauseStep = "ready"    // Only the pause is left.
+	PauseFreeze   PauseStep = "freeze"   // The node may pause its containers.
+	PauseFrozen   PauseStep = "frozen"   // The node's containers are paused.
+	PauseResume   PauseStep = "resume"   // All nodes have paused their containers, and the node has read its data.
+)

@@ -216,6 +216,8 @@ type BackupRequest struct {
 	Source   string `json:",omitempty"`
 	Snapshot string `json:",omitempty"`
 	Node     string `json:",omitempty"` // Node is the node that reads from the backup target.
+	// With names further volumes of the same group that a restore may replace.
+	With []string `json:",omitempty"`
 	// Force allows a restore to replace existing data, and allows a removal to delete the last complete backup.
 	Force bool `json:",omitempty"`
 	// ConfirmPrune confirms that the volume is meant to have less data or different data than in earlier

@@ -127,6 +127,13 @@ type VolumeJob struct {
 	With []BackupMember `json:",omitempty"`
 	// Without names the members that belong in the backup, but cannot be saved.
 	Without []string `json:",omitempty"`
+	// Groups splits the names in Volumes, With and Without into the groups that are restored together. If it is empty,
+	// all of them are one group. It needs Version07.
+	Groups [][]string `json:",omitempty"`
+	// JointPause is the ID of a pause that a backup shares with the backups of other nodes. It needs Version07.
+	JointPause string `json:",omitempty"`
+	// PauseStep is the step of the JointPause that a JobPauseStep takes.
+	PauseStep PauseStep `json:",omitempty"`
 	// Point is the ID of a restore point. A backup with a Point returns once the volumes were read, and the node stores
 	// the data afterwards.
 	Point string `json:",omitempty"`
@@ -185,6 +192,7 @@ const (
 	JobRestoreImage JobKind = "restore-image" // put an image from a backup into the node's content store
 	JobListPoints   JobKind = "list-points"   // list the restore points of volumes, after the job's Point was stored or has failed
 	JobPreparePoint JobKind = "prepare-point" // start the first pass of the next restore point; needs Version06
+	JobPauseStep    JobKind = "pause-step"    // take a step of a joint pause together with the node's backup; needs Version07
 	JobRemovePoint  JobKind = "remove-point"  // remove the job's Point of the volumes
 )
 

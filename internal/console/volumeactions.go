@@ -133,6 +133,10 @@ func restoreVolume(ctx context.Context, o *operation) error {
 	r.Snapshot = o.field("backup")
 	to, force := o.destinationVolume()
 	r.Force = force
+	r.With = strings.Fields(o.field("with"))
+	if o.form.Has("only") {
+		r.Scope = api.ScopeVolume
+	}
 	return o.followVolume(o.Cluster.RestoreVolume(ctx, to, r))
 }
 

@@ -83,7 +83,11 @@ func planRestore(v *visit, c *confirmation) error {
 	}
 	c.Command += flagsOf(c.Fields, "backup")
 	err := planReplacement(v, c, source)
-	c.Effects = append(c.Effects, "Volumes that were saved at the same moment are restored, too, unless you restore into a new volume.")
+	c.Effects = append(c.Effects, "If other volumes of its group have data, name them to restore them to the same moment, or restore only this volume.")
+	c.Inputs = append(c.Inputs,
+		input{Name: "with", Label: "Other volumes of the group to restore", Hint: "Separate the names with spaces."},
+		input{Name: "only", Type: "checkbox", Label: "Leave the rest of the group as it is (--only)"},
+	)
 	return err
 }
 

@@ -100,7 +100,7 @@ type Data struct {
 	Snapshot string
 	At       time.Time
 	Size     api.DataSize
-	// Group is the same for all snapshots from one pause.
+	// Group is the same for the snapshots of one group that were read in one pause.
 	Group  string
 	NodeID string
 	// HostPath is set for a host path. File is the name of the snapshot's only file, if that path is no directory.

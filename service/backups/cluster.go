@@ -15,7 +15,6 @@ import (
 	"shoal/cluster/backup"
 	"shoal/cluster/store"
 	"shoal/service/control"
-	"shoal/service/images/imagecopies"
 	"shoal/service/volumes"
 	"shoal/service/volumes/volumeapi"
 )
@@ -120,6 +119,15 @@ func prepareState(ctx context.Context, state *store.Store, restore *api.Restore,
 		}
 		put(t)
 	}
+	for p := range v.StackPreviews.All() {
+		if b.omitsPreview(v, p.Stack) && !p.Ending {
+			p = api.Clone(p)
+			p.Until = time.Now().UTC() // The leader removes a preview that has expired.
+			put(p)
+			restore.Status.Notes = append(restore.Status.Notes, "preview "+p.Stack+" is removed, because backups have no previews: deploy it again")
+		}
+	}
+	restore.Status.Notes = bounded(restore.Status.Notes)
 	put(api.Clone(restore))
 	for _, edit := range edits {
 		if err := state.Update(ctx, edit); err != nil {
@@ -195,7 +203,7 @@ func errInCluster(v *store.View) error {
 
 // restoreAwaited restores the built images, and the volumes that wait for their data. One failure does not stop the rest.
 func (r *restorer) restoreAwaited(ctx context.Context) {
-	r.problems = append(r.problems, r.restoreImages(ctx, imagecopies.Needed(r.View()))...)
+	r.problems = append(r.problems, r.restoreImages(ctx, r.backup.neededImages(r.View()))...)
 	var awaited []Data
 	for _, u := range volumes.NewSurvey(r.View()).Volumes {
 		switch d, isSaved := r.backup.data(u.Name); {

@@ -18,7 +18,7 @@ import (
 
 // saveImages adds the images that no registry has to a backup. An image that the archive has already needs no node.
 func (s *saver) saveImages(ctx context.Context, b *Backup) error {
-	needed := imagecopies.Needed(s.View())
+	needed := b.neededImages(s.View())
 	if len(needed) == 0 {
 		return nil
 	}

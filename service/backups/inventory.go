@@ -26,7 +26,7 @@ type inventory struct {
 func takeInventory(survey *volumes.Survey) (found inventory) {
 	for _, u := range survey.Volumes {
 		switch {
-		case u.Settings().NoBackup, u.State == api.VolumeRemoving:
+		case u.Settings().NoBackup, u.State == api.VolumeRemoving, u.IsPreviewData():
 		case len(u.Users) > 0 && countIf(slices.Values(u.Users), isRehearsal) == len(u.Users):
 		case u.State == api.VolumeShared && u.IsHostPath():
 		case u.State == api.VolumeShared:
@@ -42,7 +42,7 @@ func takeInventory(survey *volumes.Survey) (found inventory) {
 		found.warnings = append(found.warnings, survey.FileWarnings(survey.Volume(name))...)
 	}
 	for _, data := range volumeapi.Unprotected(survey.View()) {
-		if s, ok := survey.View().Services.One(store.ByName, data.Service); ok && isRehearsal(s) {
+		if s, ok := survey.View().Services.One(store.ByName, data.Service); ok && isTemporary(survey.View(), s) {
 			continue
 		}
 		for _, hidden := range data.ImageVolumes {
@@ -50,7 +50,7 @@ func takeInventory(survey *volumes.Survey) (found inventory) {
 		}
 	}
 	for s := range survey.View().Services.All() {
-		if isRehearsal(s) {
+		if isTemporary(survey.View(), s) {
 			continue
 		}
 		found.addVolumesWithoutHome(survey, s)

@@ -125,7 +125,7 @@ func (r *restorer) resetVolume(tx *store.Tx, name string, remains map[string]boo
 		u.Await(r.Now())
 		return u.Put(tx)
 	}
-	if u.Created && len(u.Users) > 0 {
+	if u.Created && len(u.Users) > 0 && !u.IsPreviewData() {
 		r.note("volume %s starts empty, because it was left out of the backup", name)
 	}
 	if u.Type == api.DataProjectFiles || len(u.Users) == 0 {

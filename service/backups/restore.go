@@ -261,10 +261,10 @@ func (r *restorer) put(tx *store.Tx, next api.RestorePhase) error {
 	return tx.Put(stored)
 }
 
-// stacksOf returns the stacks of a cluster, without the temporary copy of a verification.
+// stacksOf returns the stacks of a cluster, without previews and the temporary copy of a verification.
 func stacksOf(v *store.View) []string {
 	return slices.DeleteFunc(slices.Sorted(v.Services.Keys(store.ByStack)), func(stack string) bool {
 		s, _ := v.Services.One(store.ByStack, stack)
-		return stack == "" || s.Spec.Labels[api.VerificationLabel] != ""
+		return stack == "" || isTemporary(v, s)
 	})
 }

@@ -8,16 +8,16 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/backuprules"
-	"shoal/cluster/lib/notify"
 	"shoal/cluster/lib/release"
 	"shoal/cluster/store"
-	"shoal/service/records/deployments"
+	"shoal/service/volumes"
 )
 
 // backUp runs the backup in progress at a target, and stores its outcome. It returns an error only if that fails.
@@ -69,6 +69,10 @@ type saver struct {
 	// earlier has the backups from before this one, of all histories, and damaged the IDs of those that cannot be read.
 	earlier []Backup
 	damaged []string
+	// waited is how long the backup has waited for deployments.
+	waited time.Duration
+	// added counts what the nodes have uploaded in all rounds.
+	added uint64
 	// isFull is set once the target has refused data, probably because it is full.
 	isFull bool
 	// removedEarly has warnings about backups that were removed for that reason.
@@ -181,78 +185,49 @@ func (s *saver) saveWithRoom(ctx context.Context) error {
 	}
 }
 
-// maxRounds is how often the data is saved if services keep changing meanwhile.
-const maxRounds = 3
-
-// collect has the nodes save the data and the images, and returns them with the state that they belong to. Data from
-// before a migration does not fit the code from after it, so a deployment during the backup causes another round.
+// collect has the nodes save the data and the images, and returns them with the state that they belong to. A deployment
+// during the backup causes another round, which reads only the data of the changed stacks.
 func (s *saver) collect(ctx context.Context) (b Backup, v *store.View, err error) {
-	var added uint64
+	read := readings{}
+	s.added = 0
 	for round := 1; ; round++ {
-		s.awaitDeployments(ctx)
-		before := revisionsOf(s.View())
-		b, s.outcome.Warnings = Backup{Added: added}, nil
 		s.isFull = false
-		if err := errors.Join(s.saveData(ctx, &b), s.saveImages(ctx, &b), ctx.Err()); err != nil {
+		s.outcome.Warnings = nil
+		found, err := s.saveStacks(ctx, read)
+		if err != nil {
 			return b, nil, err
 		}
-		v, added = s.View(), b.Added
-		if maps.Equal(before, revisionsOf(v)) && !isDeploying(v) {
+		b = Backup{Added: s.added}
+		s.addData(&b, found, read)
+		before := versionsOf(s.View())
+		if err := errors.Join(s.saveImages(ctx, &b), ctx.Err()); err != nil {
+			return b, nil, err
+		}
+		s.added = b.Added
+		v = s.View()
+		changed := changedStacks(v, before, read)
+		if len(changed) == 0 {
 			return b, v, nil
 		}
-		if round == maxRounds || isDeploying(v) && round > 1 {
+		isHopeless := s.waited >= deploymentTimeout && slices.Equal(changed, deployingStacks(v))
+		if round == maxRounds || isHopeless {
 			b.IsOvertaken = true
-			s.outcome.Warnings = append(s.outcome.Warnings,
-				"services were being deployed during the backup, so their data may not match their specs, and the last consistent backup is kept")
+			s.outcome.Warnings = append(s.outcome.Warnings, "services were being deployed during the backup ("+strings.Join(changed, ", ")+
+				"), so their data may not match their specs, and the last consistent backup is kept")
 			return b, v, nil
 		}
 	}
 }
 
-// isRehearsal reports whether a service belongs to the temporary copy of a verification, which no backup needs.
-func isRehearsal(s *api.Service) bool { return s.Spec.Labels[api.VerificationLabel] != "" }
-
-func revisionsOf(v *store.View) map[string]string {
-	revisions := map[string]string{}
-	for s := range v.Services.All() {
-		if !isRehearsal(s) {
-			revisions[s.ID] = s.Revision
-		}
-	}
-	return revisions
-}
-
-// isDeploying reports whether a deployment or a restore is changing a stack.
-func isDeploying(v *store.View) bool {
-	isCopy := map[string]bool{}
-	for r := range v.Restores.All() {
-		isCopy[r.Status.Stack] = r.Verification != nil
-		if r.Verification == nil && r.Status.Phase != api.RestoreEnded {
-			return true
-		}
-	}
-	for stack := range v.Deployments.Keys(store.ByStack) {
-		if !isCopy[stack] && deployments.InProgress(v, stack) != nil {
-			return true
-		}
-	}
-	return false
-}
-
-const (
-	// deploymentTimeout limits the wait for deployments, so that one that hangs does not prevent backups.
-	deploymentTimeout = 5 * time.Minute
-	pollEvery         = 200 * time.Millisecond
-)
-
-func (s *saver) awaitDeployments(ctx context.Context) {
-	if !isDeploying(s.View()) {
-		return
-	}
-	s.step("waiting for deployments to end", 0)
-	ctx, cancel := context.WithTimeout(ctx, deploymentTimeout)
-	defer cancel()
-	notify.Until(ctx, pollEvery, func() bool { return !isDeploying(s.View()) })
+// changedStacks returns the sorted names of the stacks whose data or images may not belong to a state. The images were
+// saved for the versions before.
+func changedStacks(v *store.View, before stackVersions, read readings) []string {
+	now := versionsOf(v)
+	survey := volumes.NewSurvey(v)
+	changed := now.changedSince(before, slices.Collect(maps.Keys(now)))
+	changed = append(changed, read.outdated(survey, takeInventory(survey).names)...)
+	slices.Sort(changed)
+	return slices.Compact(changed)
 }
 
 // commit saves the state, which completes the backup.

@@ -10,42 +10,60 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/store"
+	"shoal/service/control"
 	"shoal/service/volumes"
 )
 
-// saveData adds a snapshot of each volume, host path and written project path to a backup, or says that it is missing.
-func (s *saver) saveData(ctx context.Context, b *Backup) error {
-	report := s.step("saving volumes", 0)
+// surveyData returns the volumes, once it is known which of them have data.
+func (s *saver) surveyData(ctx context.Context) (*volumes.Survey, error) {
+	s.step("saving volumes", 0)
 	s.awaitLocations(ctx)
 	if err := s.noticeFilledPaths(ctx); err != nil {
-		return err
+		return nil, err
 	}
-	survey := volumes.NewSurvey(s.View())
-	found := takeInventory(survey)
-	s.outcome.Warnings = append(s.outcome.Warnings, found.warnings...)
+	return volumes.NewSurvey(s.View()), nil
+}
+
+// saveData has the nodes save volumes, host paths and written project paths, and adds the results to read.
+func (s *saver) saveData(ctx context.Context, survey *volumes.Survey, names []string, read readings) {
+	versions := versionsOf(survey.View())
 	plan := s.archive.Plan()
 	plan.Limit = s.request.Limit
 	plan.Every = s.every
 	results := volumes.Snapshot(ctx, s.Store, s.Volumes, volumes.SnapshotRequest{
-		Volumes:  found.names,
+		Volumes:  names,
 		Job:      api.VolumeJob{Backup: plan, TakeOver: true}, // The archive belongs to this cluster, and so do its repositories.
-		Progress: report,
+		Progress: s.step("saving volumes", 0),
 	})
+	for _, r := range results {
+		s.added += r.Snapshot.Added
+		r.Err = cmp.Or(r.Err, s.checkArrived(ctx, survey, r))
+		read[r.Name] = reading{Saved: r, volume: survey.Volume(r.Name), versions: versions, round: read[r.Name].round + 1}
+	}
+}
+
+// addData adds the snapshot of each volume of an inventory to a backup, or says that it is missing.
+func (s *saver) addData(b *Backup, found inventory, read readings) {
+	s.outcome.Warnings = append(s.outcome.Warnings, found.warnings...)
 	failed := found.unsaved
 	own := ownedBy(s.history, s.earlier)
-	for _, r := range results {
-		b.Added += r.Snapshot.Added
-		if err := cmp.Or(r.Err, s.checkArrived(ctx, survey, r)); err != nil {
-			s.isFull = s.isFull || api.ReasonOf(err).Code == api.ReasonTargetFull
-			failed = append(failed, failure{r.Name, err.Error()})
+	for _, name := range found.names {
+		r := read[name]
+		s.isFull = s.isFull || api.ReasonOf(cmp.Or(r.Err, r.Separate)).Code == api.ReasonTargetFull
+		if r.Err != nil {
+			failed = append(failed, failure{name, r.Err.Error()})
 			continue
 		}
-		d := dataOf(survey.Volume(r.Name), r)
+		if r.Separate != nil {
+			b.Missing = append(b.Missing, fmt.Sprintf("volume %s from the same moment as the rest of its stack: "+
+				"it was saved separately, because the common pause failed: %v", name, r.Separate))
+		}
+		d := dataOf(r.volume, r.Saved)
 		d.StartedOverAt = startedOverAt(d, own)
 		b.Data = append(b.Data, d)
 		if r.Repository.Storage == api.StorageOfData {
 			s.outcome.Warnings = append(s.outcome.Warnings, fmt.Sprintf("%s is on the same disk as the data of node %s, and would be lost with it",
-				s.request.Target.URL, survey.Nodes.Name(r.NodeID)))
+				s.request.Target.URL, control.NodeName(s.View(), r.NodeID)))
 		}
 		for _, warning := range r.Warnings {
 			if text := "volume " + r.Name + ": " + warning; r.Repository.Incomplete {
@@ -56,7 +74,6 @@ func (s *saver) saveData(ctx context.Context, b *Backup) error {
 		}
 	}
 	b.takeEarlier(s.lastOwn(), failed)
-	return nil
 }
 
 // failure says why a volume has no new snapshot.

@@ -74,7 +74,7 @@ func planStack(saved *store.View, b Backup, r api.RestoreRequest, isVerification
 	if err != nil {
 		return nil, err
 	}
-	if len(state.Services) == 0 {
+	if len(state.Services) == 0 || b.omitsPreview(saved, r.Stack) {
 		return nil, fmt.Errorf("the backup of %s has no stack %s; its stacks are: %s", b.At().UTC().Format(timeFormat), r.Stack, listOrNone(stacksOf(saved)))
 	}
 	p := &stackPlan{stack: r.Stack, variables: saved.VariablesOf(r.Stack), sources: state.Sources}

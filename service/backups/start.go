@@ -86,6 +86,9 @@ func startingServices(v *store.View, stack string) map[string]*starting {
 		if stack != "" && s.Spec.Labels[api.StackLabel] != stack || s.Spec.Labels[api.VerificationLabel] != "" {
 			continue
 		}
+		if p, isPreview := v.StackPreviews.One(store.ByName, deployedAs(s)); isPreview && !p.Until.After(time.Now()) {
+			continue // The preview is being removed, and may have neither its data nor its images.
+		}
 		main := s
 		for range api.MaxGroupSize {
 			if owner, exists := v.Services.One(store.ByName, main.Spec.Labels[api.SidecarOfLabel]); exists {
@@ -94,8 +97,8 @@ func startingServices(v *store.View, stack string) map[string]*starting {
 		}
 		services[s.Spec.Name] = &starting{id: s.ID, main: main.Spec.Name}
 	}
-	for _, name := range stacksOf(v) {
-		if stack != "" && name != stack {
+	for name := range v.Services.Keys(store.ByStack) {
+		if name == "" || stack != "" && name != stack {
 			continue
 		}
 		state, err := releaseapi.CurrentState(v, name)

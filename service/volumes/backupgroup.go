@@ -14,9 +14,12 @@ import (
 // their own requests.
 
 // OtherData returns the other members of a volume's group that can have data of the application. A host path that no
-// service writes belongs to the host.
+// service writes belongs to the host, and a preview that reads a volume adds nothing to that volume's backups.
 func OtherData(u *Use) Group {
-	return slices.DeleteFunc(BackupGroupOf(u), func(o *Use) bool { return o == u || !o.Created || o.IsHostPath() && len(o.Writers) == 0 })
+	return slices.DeleteFunc(BackupGroupOf(u), func(o *Use) bool {
+		belongsToHost := o.IsHostPath() && len(o.Writers) == 0
+		return o == u || !o.Created || belongsToHost || o.IsPreviewData() && !u.IsPreviewData()
+	})
 }
 
 // BeginBackup starts a backup of a volume, and chooses the members of its group that are saved with it.

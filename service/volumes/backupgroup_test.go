@@ -130,21 +130,46 @@ func TestGroupRestore(t *testing.T) {
 			w.t.Errorf("volume %s was restored: %+v", name, v)
 		}
 	}
+	refused := func(w *world, r api.BackupRequest, texts ...string) {
+		w.t.Helper()
+		_, err := volumeapi.Restore(w.ctx, w.Control, "data", r)
+		for _, text := range texts {
+			if err == nil || !strings.Contains(err.Error(), text) {
+				w.t.Errorf("got %v, want %q", err, text)
+			}
+		}
+		untouched(w, "data")
+		untouched(w, "log")
+	}
 	scenarios{
+		"a member that is not named": func(w *world) {
+			saved(w)
+			for _, force := range []bool{false, true} {
+				refused(w, api.BackupRequest{Force: force, Snapshot: "b1"},
+					`"shoal volume restore --force data log --backup b1"`, `"shoal volume restore --force --only data --backup b1"`)
+			}
+		},
+		"names that cannot be restored": func(w *world) {
+			saved(w)
+			refused(w, api.BackupRequest{With: []string{"log"}}, "add --force")
+			refused(w, api.BackupRequest{Force: true, With: []string{"log", "other"}}, "volume other cannot be restored together with data")
+			refused(w, api.BackupRequest{Force: true, With: []string{"log"}, Snapshot: "b7"}, `no backup "b7"`)
+			refused(w, api.BackupRequest{Force: true, With: []string{"log"}, Source: "other"}, "--to takes the backup of one volume")
+		},
 		"from one moment, whoever leads": func(w *world) {
 			saved(w)
 			w.saves("log", 0, api.ScopeVolume)
-			restore(w, "data", api.BackupRequest{Force: true}, "volume log is restored to the same moment")
+			restore(w, "data", api.BackupRequest{Force: true, With: []string{"log"}}, "")
 			w.lead()
 			w.ends("data", false, "volume log is on n1: backup b2")
 			w.ends("log", false, "is in volume log.until-")
 			w.rest()
 			w.restored("n1", "data")
 		},
-		"after the home was lost, by a script that names each volume": func(w *world) {
+		"after the home was lost, and repeated for the other volume": func(w *world) {
 			saved(w)
 			w.removeNode("n1")
-			restore(w, "log", api.BackupRequest{Force: true, Node: "n2"}, "")
+			restore(w, "log", api.BackupRequest{Force: true, Node: "n2", With: []string{"data"}}, "")
 			restore(w, "data", api.BackupRequest{}, "already being restored")
 			w.runs("db", "n2")
 			restore(w, "data", api.BackupRequest{}, "already restored")
@@ -159,14 +184,14 @@ func TestGroupRestore(t *testing.T) {
 					return nil
 				}
 			})
-			restore(w, "data", api.BackupRequest{Force: true}, "")
+			restore(w, "data", api.BackupRequest{Force: true, With: []string{"log"}}, "")
 			w.ends("data", true, "--only")
 			untouched(w, "data")
 		},
 		"a member that only the backup knows": func(w *world) {
 			saved(w)
 			w.locked(func() { w.backups["data"][0].Without = []string{"uploads"} })
-			restore(w, "data", api.BackupRequest{Force: true}, "volume uploads is not restored")
+			restore(w, "data", api.BackupRequest{Force: true, With: []string{"log"}}, "volume uploads is not restored")
 		},
 		"only one volume": func(w *world) {
 			saved(w)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,7 +26,7 @@ type SnapshotRequest struct {
 	Job api.VolumeJob
 	// ForNode, if set, completes the job for a node.
 	ForNode func(nodeID string, job *api.VolumeJob)
-	// RetryTimeout is how long a group waits for a node that cannot be reached, or for data that is changing its home
+	// RetryTimeout is how long a pause waits for a node that cannot be reached, or for data that is changing its home
 	// node. The default is two minutes.
 	RetryTimeout time.Duration
 	// Progress, if set, is called with the bytes that all jobs have sent so far. Calls may be concurrent.
@@ -41,32 +42,25 @@ type Saved struct {
 	SSHHostKey string
 	Warnings   []string
 	Paused     time.Duration
-	Err        error
+	// Separate is set if the volume was saved, but not in one pause with the data that it should have been read with. It
+	// is the reason why that pause has failed.
+	Separate error
+	Err      error
 }
 
-// Snapshot backs up volumes, each group at one moment, and returns a result for each name in the request. A group that
-// fails does not stop the others. Snapshot stores nothing, so its caller has to repeat it on a new leader.
+// Snapshot backs up volumes, and returns a result for each name in the request. All data of a stack on one node is read
+// in one pause. Across nodes, dependencies are read before the services that depend on them, and nodes that depend on
+// each other pause together. A group that fails does not stop the others. Snapshot stores nothing, so its caller has to
+// repeat it on a new leader.
 func Snapshot(ctx context.Context, st *store.Store, nodes control.VolumeNodes, r SnapshotRequest) []Saved {
-	s := &snapshotter{SnapshotRequest: r, store: st, nodes: nodes}
+	s := &snapshotter{SnapshotRequest: r, store: st, nodes: nodes, slots: map[string]chan struct{}{}}
 	s.RetryTimeout = cmp.Or(r.RetryTimeout, longRetryTimeout)
 	results := make([]Saved, len(r.Volumes))
-	survey := NewSurvey(st.View())
-	slots := map[string]chan struct{}{}
 	var running sync.WaitGroup
-	for _, names := range groupsAmong(survey, r.Volumes) {
-		var home string
-		if u := survey.Volume(names[0]); u != nil {
-			home = u.Home
-		}
-		if slots[home] == nil {
-			slots[home] = make(chan struct{}, routinePerNode)
-		}
-		slot := slots[home]
+	for _, app := range NewSurvey(st.View()).Applications(r.Volumes) {
 		running.Go(func() {
-			slot <- struct{}{}
-			defer func() { <-slot }()
-			for _, saved := range s.saveGroup(ctx, names) {
-				results[slices.Index(r.Volumes, saved.Name)] = saved
+			for name, saved := range s.saveApplication(ctx, app.Volumes) {
+				results[slices.Index(r.Volumes, name)] = saved
 			}
 		})
 	}
@@ -74,92 +68,202 @@ func Snapshot(ctx context.Context, st *store.Store, nodes control.VolumeNodes, r
 	return results
 }
 
-// groupsAmong splits names into the sets that tasks use together.
-func groupsAmong(s *Survey, names []string) (groups [][]string) {
-	isGrouped := map[string]bool{}
-	for _, name := range names {
-		if isGrouped[name] {
-			continue
-		}
-		group := []string{name}
-		if u := s.Volume(name); u != nil {
-			group = slices.DeleteFunc(BackupGroupOf(u).Names(), func(other string) bool { return !slices.Contains(names, other) })
-		}
-		for _, member := range group {
-			isGrouped[member] = true
-		}
-		groups = append(groups, group)
-	}
-	return groups
-}
-
 type snapshotter struct {
 	SnapshotRequest
 	store *store.Store
 	nodes control.VolumeNodes
 	sent  atomic.Uint64
+
+	mu    sync.Mutex
+	slots map[string]chan struct{} // by node ID
 }
 
-// saveGroup makes attempts until each member is saved, or has an error that is not temporary.
-func (s *snapshotter) saveGroup(ctx context.Context, names []string) []Saved {
+// savedVolumes has results by volume name.
+type savedVolumes map[string]Saved
+
+// findError returns one of the errors that match, or nil.
+func (all savedVolumes) findError(matches func(error) bool) error {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if err := all[name].Err; err != nil && matches(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+var errMoved = errors.New("it has moved to another node during the backup")
+
+// maxPlans is how often an application is read if its volumes keep moving.
+const maxPlans = 3
+
+// saveApplication starts again if a volume has moved, because the volume then belongs in another pause.
+func (s *snapshotter) saveApplication(ctx context.Context, names []string) savedVolumes {
+	for plans := 1; ; plans++ {
+		results := saveStages(ctx, planStages(NewSurvey(s.store.View()), names), s.saveSet)
+		if plans == maxPlans || results.findError(func(err error) bool { return errors.Is(err, errMoved) }) == nil {
+			return results
+		}
+	}
+}
+
+// saveStages saves one stage after another, and the sets of a stage concurrently.
+func saveStages(ctx context.Context, stages []stage, save func(context.Context, pauseSet) savedVolumes) savedVolumes {
+	results := savedVolumes{}
+	for _, sets := range stages {
+		each := make([]savedVolumes, len(sets))
+		var running sync.WaitGroup
+		for i, set := range sets {
+			running.Go(func() { each[i] = save(ctx, set) })
+		}
+		running.Wait()
+		for _, saved := range each {
+			maps.Copy(results, saved)
+		}
+	}
+	return results
+}
+
+// saveSet saves the groups of a set in one pause. One group can make that pause fail, so the groups that have no snapshot
+// afterwards get a pause each.
+func (s *snapshotter) saveSet(ctx context.Context, set pauseSet) savedVolumes {
+	groups := set.groups()
+	if len(groups) == 1 {
+		return s.saveWithRetries(ctx, set)
+	}
+	if node := s.findOldNode(set); node != "" {
+		results := saveStages(ctx, planSeparateStages(NewSurvey(s.store.View()), groups), s.saveWithRetries)
+		for name, saved := range results {
+			saved.Warnings = append(saved.Warnings, "it was not read in one pause with the rest of its stack: upgrade node "+node)
+			results[name] = saved
+		}
+		return results
+	}
+	together := s.saveWithRetries(ctx, set)
+	if s.Job.Point != "" || ctx.Err() != nil {
+		return together // A restore point has all of its data, or is not made.
+	}
+	failed := slices.DeleteFunc(groups, func(names []string) bool {
+		return slices.ContainsFunc(names, func(name string) bool {
+			return together[name].Err == nil || errors.Is(together[name].Err, errMoved)
+		})
+	})
+	for name, saved := range saveStages(ctx, planSeparateStages(NewSurvey(s.store.View()), failed), s.attempt) {
+		if saved.Err == nil {
+			saved.Separate = together[name].Err
+		}
+		together[name] = saved
+	}
+	return together
+}
+
+// findOldNode returns the name of a node of a set that would save several groups as one, or "".
+func (s *snapshotter) findOldNode(set pauseSet) string {
+	nodes := NodeView{view: s.store.View()}
+	for _, b := range set {
+		if nodes.Up(b.nodeID) && !nodes.get(b.nodeID).Supports(api.Version07) {
+			return nodes.Name(b.nodeID)
+		}
+	}
+	return ""
+}
+
+// saveWithRetries makes attempts until each volume is saved, or has an error that is not temporary.
+func (s *snapshotter) saveWithRetries(ctx context.Context, set pauseSet) savedVolumes {
 	var failing time.Time
 	for {
 		began := time.Now()
-		results := s.attempt(ctx, names)
+		results := s.attempt(ctx, set)
 		if failing.IsZero() || time.Since(began) > s.RetryTimeout {
 			failing = time.Now()
 		}
-		isTemporary := slices.ContainsFunc(results, func(r Saved) bool { return errdefs.IsUnavailable(r.Err) })
+		isTemporary := results.findError(errdefs.IsUnavailable) != nil
 		if !isTemporary || time.Since(failing) >= s.RetryTimeout || !notify.Sleep(ctx, reachAgain+time.Since(failing)/4) {
 			return results
 		}
 	}
 }
 
-func (s *snapshotter) attempt(ctx context.Context, names []string) []Saved {
+// takeSlots waits until each node of a set runs fewer than routinePerNode jobs of the snapshot.
+func (s *snapshotter) takeSlots(set pauseSet) (release func()) {
+	var slots []chan struct{}
+	s.mu.Lock()
+	for _, b := range set {
+		if s.slots[b.nodeID] == nil {
+			s.slots[b.nodeID] = make(chan struct{}, routinePerNode)
+		}
+		slots = append(slots, s.slots[b.nodeID])
+	}
+	s.mu.Unlock()
+	for _, slot := range slots {
+		slot <- struct{}{}
+	}
+	return func() {
+		for _, slot := range slots {
+			<-slot
+		}
+	}
+}
+
+func (s *snapshotter) attempt(ctx context.Context, set pauseSet) savedVolumes {
+	release := s.takeSlots(set)
+	defer release()
 	survey := NewSurvey(s.store.View())
-	results := make([]Saved, len(names))
-	var g Group
-	var without []string
-	for i, name := range names {
-		u := survey.Volume(name)
-		results[i] = Saved{Name: name, Err: survey.whyNoSnapshot(u)}
-		if results[i].Err == nil && len(g) > 0 && u.Home != g[0].Home {
-			results[i].Err = errors.New("it has moved away from the rest of its group")
+	results := savedVolumes{}
+	var jobs []*snapshotJob
+	for _, b := range set {
+		if j := s.prepareJob(survey, b, results); j != nil {
+			jobs = append(jobs, j)
 		}
-		if results[i].Err != nil {
-			without = append(without, name)
-			continue
-		}
-		results[i].NodeID = u.Home
-		g = append(g, u)
 	}
-	// The other members would be saved again in each attempt.
-	if i := slices.IndexFunc(results, func(r Saved) bool { return errdefs.IsUnavailable(r.Err) }); i >= 0 {
-		for j := range results {
-			results[j].Err = cmp.Or(results[j].Err, results[i].Err)
+	// The other volumes would be saved again in each attempt.
+	if err := results.findError(errdefs.IsUnavailable); err != nil {
+		for name, saved := range results {
+			saved.Err = cmp.Or(saved.Err, err)
+			results[name] = saved
 		}
 		return results
 	}
-	if len(g) == 0 {
-		return results
-	}
-	var counted uint64
-	answer, err := s.nodes.RunVolumeJob(ctx, g[0].Home, s.jobFor(survey, g, without), func(bytes uint64) {
-		total := s.sent.Add(max(bytes, counted) - counted)
-		counted = max(bytes, counted)
-		if s.Progress != nil {
-			s.Progress(total)
-		}
-	})
-	for i, u := range g {
-		saved := &results[slices.Index(names, u.Name)]
-		saved.Err = cmp.Or(err, s.checkUnmoved(u))
-		if saved.Err == nil {
-			saved.fill(answer, i == 0)
+	s.runJobs(ctx, jobs)
+	for _, j := range jobs {
+		for i, u := range j.volumes {
+			saved := results[u.Name]
+			saved.Err = cmp.Or(j.err, s.checkUnmoved(u))
+			if saved.Err == nil {
+				saved.fill(j.answer, i == 0)
+			}
+			results[u.Name] = saved
 		}
 	}
 	return results
+}
+
+// prepareJob adds the volumes of a batch to results, with an error if they cannot be read now. It returns the job for the
+// others, or nil if there are none.
+func (s *snapshotter) prepareJob(survey *Survey, b batch, results savedVolumes) *snapshotJob {
+	var readable Group
+	var without []string
+	for _, name := range b.names() {
+		u := survey.Volume(name)
+		saved := Saved{Name: name, Err: survey.whyNoSnapshot(u)}
+		if saved.Err == nil && u.Home != b.nodeID {
+			saved.Err = errMoved
+		}
+		if saved.Err == nil {
+			saved.NodeID = u.Home
+			readable = append(readable, u)
+		} else {
+			without = append(without, name)
+		}
+		results[name] = saved
+	}
+	if len(readable) == 0 {
+		return nil
+	}
+	job := s.jobFor(survey, readable, without)
+	if len(b.groups) > 1 {
+		job.Groups = b.groups
+	}
+	return &snapshotJob{nodeID: b.nodeID, volumes: readable, job: job}
 }
 
 // whyNoSnapshot returns an error if a volume cannot be read now. The volume may be nil.
@@ -222,7 +326,7 @@ func (s *snapshotter) jobFor(survey *Survey, g Group, without []string) api.Volu
 	return job
 }
 
-// fill takes a volume's part from the result of its group's job.
+// fill takes a volume's part from the result of its job.
 func (s *Saved) fill(r api.JobResult, isFirst bool) {
 	s.Paused, s.SSHHostKey = r.Paused, r.SSHHostKey
 	i := slices.IndexFunc(r.With, func(m api.MemberResult) bool { return m.Name == s.Name })

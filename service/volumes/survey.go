@@ -40,6 +40,8 @@ type Use struct {
 	// came from the same transfer.
 	partners []*partners
 	stored   *api.Volume // nil if the volume is not stored yet
+
+	isPreviewData bool
 }
 
 // Add adds a volume that should get a home node even though no service requests one.

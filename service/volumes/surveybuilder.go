@@ -60,7 +60,9 @@ func NewSurvey(v *store.View) *Survey {
 	}
 	var volumes []*Use
 	for _, name := range slices.Sorted(maps.Keys(b.byName)) {
-		volumes = append(volumes, b.byName[name])
+		u := b.byName[name]
+		u.isPreviewData = belongsToPreview(v, u)
+		volumes = append(volumes, u)
 	}
 	b.linkSidecars(users)
 	findPartners(volumes)

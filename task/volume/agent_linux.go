@@ -84,6 +84,7 @@ type Agent struct {
 
 	// commandLocks has a lock for each volume whose backup commands are in effect.
 	commandLocks locks
+	pauseSteps   namedBarriers
 	points       points
 	spaceAt      func(dir string) diskSpace
 }
@@ -106,6 +107,9 @@ func New(c Config) *Agent {
 func (a *Agent) Run(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, err error) {
 	if len(job.Volumes) == 0 {
 		return r, fmt.Errorf("job %s has no volume", job.Kind)
+	}
+	if job.Kind == api.JobPauseStep {
+		return r, a.takePauseSteps(ctx, job.JointPause, job.PauseStep)
 	}
 	if isPointJob(job) {
 		return a.runPointJob(ctx, job, progress)

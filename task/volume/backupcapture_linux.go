@@ -7,6 +7,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,9 @@ type groupCapture struct {
 	read     moment
 	// wanted names all members that belong in the backup, including those that cannot be saved.
 	wanted []string
+	// groups and jointPause are as in api.VolumeJob.
+	groups     [][]string
+	jointPause string
 
 	// point is the ID of the restore point that the snapshots belong to, if any.
 	point      string
@@ -39,8 +43,8 @@ type groupCapture struct {
 	firstPasses   map[string]*tree.FirstPass // by volume name
 }
 
-// save stores the snapshots, and sets the error of each member that has none. If the group is too large for the target
-// or for one pause, the first member is saved alone.
+// save stores the snapshots, and sets the error of each member that has none. If a single group is too large for the
+// target or for one pause, the first member is saved alone.
 func (c *groupCapture) save(ctx context.Context, members []*backupMember) {
 	if c.point != "" {
 		// A second attempt could read data that the deployment has already changed.
@@ -48,8 +52,12 @@ func (c *groupCapture) save(ctx context.Context, members []*backupMember) {
 		return
 	}
 	own, others := members[0], members[1:]
+	mayAttempt := true
 	own.err = own.old.withRoom(ctx, func() (int64, error) {
-		c.attempt(ctx, members)
+		if mayAttempt {
+			c.attempt(ctx, members)
+		}
+		mayAttempt = c.jointPause == "" // Only the leader can repeat a joint pause.
 		return own.stats.Transferred, own.err
 	})
 	for _, m := range others {
@@ -64,7 +72,8 @@ func (c *groupCapture) save(ctx context.Context, members []*backupMember) {
 		}
 	}
 	isTooLarge := errors.Is(own.err, backup.ErrWrite) || errors.Is(own.err, errLongPause)
-	if isTooLarge && len(others) > 0 {
+	isSingleGroup := len(c.groups) == 0 && c.jointPause == ""
+	if isTooLarge && isSingleGroup && len(others) > 0 {
 		c.save(ctx, members[:1])
 	}
 }
@@ -84,10 +93,14 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 			paused = append(paused, m.JobVolume)
 		}
 	}
-	pause := c.agent.pauser(paused, c.limit(), &c.read)
+	own := members[0]
+	own.err = c.agent.takePauseSteps(ctx, c.jointPause, api.PauseStarted)
+	if own.err != nil {
+		return
+	}
+	pause := sharedPause{gather: c.gatherer(ctx, len(paused)), pause: c.agent.pauser(paused, c.limit(), &c.read)}
 	captured := c.announcer(members)
 	momentID := api.NewID()
-	own := members[0]
 	ownDone := make(chan struct{})
 	var others sync.WaitGroup
 	for _, m := range members[1:] {
@@ -98,9 +111,8 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 			return own.err
 		}
 		others.Go(func() {
-			if missedPause := m.store(ctx, options, pause); missedPause {
-				skipPause(ctx, pause)
-			}
+			skipRest := m.store(ctx, options, pause)
+			skipRest()
 		})
 	}
 	options := c.optionsFor(own, momentID, names)
@@ -113,7 +125,22 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 	others.Wait()
 }
 
-func (c *groupCapture) limit() pauseLimit { return pauseLimit{longest: cmp.Or(c.pauseLimit, maxPause)} }
+func (c *groupCapture) limit() pauseLimit {
+	return pauseLimit{longest: cmp.Or(c.pauseLimit, maxPause), jointPause: c.jointPause}
+}
+
+// gatherer returns a function that waits until all members, also on the other nodes of a joint pause, have stored most of
+// their changes. A member that had to wait then catches up, so a large volume does not lengthen the pause of a busy one.
+func (c *groupCapture) gatherer(ctx context.Context, members int) func() error {
+	var gathered namedBarriers
+	awaitNodes := sync.OnceValue(func() error { return c.agent.takePauseSteps(ctx, c.jointPause, api.PauseGathered, api.PauseCatchUp) })
+	return func() error {
+		if _, err := gathered.wait(ctx, "", members, 0); err != nil {
+			return err
+		}
+		return awaitNodes()
+	}
+}
 
 // announcer returns a function that each member calls when it has been read. The last call passes a result to onCaptured.
 func (c *groupCapture) announcer(members []*backupMember) func(pause time.Duration) {
@@ -151,7 +178,14 @@ func preliminaryResult(members []*backupMember) api.JobResult {
 	return early
 }
 
-func (c *groupCapture) optionsFor(m *backupMember, momentID string, group []string) backup.BackupOptions {
+func (c *groupCapture) optionsFor(m *backupMember, momentID string, read []string) backup.BackupOptions {
+	// The labels connect only the members of one group, because a restore treats what they connect as a unit.
+	wanted := c.wanted
+	if i := slices.IndexFunc(c.groups, func(group []string) bool { return slices.Contains(group, m.Name) }); i >= 0 {
+		wanted = c.groups[i]
+		momentID += "-" + strconv.Itoa(i)
+	}
+	group := slices.DeleteFunc(slices.Clone(read), func(name string) bool { return !slices.Contains(wanted, name) })
 	labels := map[string]string{}
 	maps.Copy(labels, m.source.labels)
 	if c.point != "" {
@@ -164,7 +198,7 @@ func (c *groupCapture) optionsFor(m *backupMember, momentID string, group []stri
 		labels[backup.RequesterLabel] = m.requester
 	}
 	isRead := func(name string) bool { return slices.Contains(group, name) }
-	if without := slices.DeleteFunc(slices.Clone(c.wanted), isRead); len(without) > 0 {
+	if without := slices.DeleteFunc(slices.Clone(wanted), isRead); len(without) > 0 {
 		labels[backup.WithoutLabel] = strings.Join(without, " ")
 	}
 	if len(m.Hostnames) > 0 {
@@ -185,18 +219,35 @@ func (c *groupCapture) optionsFor(m *backupMember, momentID string, group []stri
 	}
 }
 
-// store makes the member's snapshot. It reports whether it failed before a pause for which the other members wait.
-func (m *backupMember) store(ctx context.Context, options backup.BackupOptions, pause tree.PauseFunc) (missedPause bool) {
+// sharedPause has the two points at which the paused members of a capture wait for each other.
+type sharedPause struct {
+	gather func() error
+	pause  tree.PauseFunc
+}
+
+// store makes the member's snapshot. If that fails early, the other members wait for this member until skipRest is called.
+func (m *backupMember) store(ctx context.Context, options backup.BackupOptions, shared sharedPause) (skipRest func()) {
+	hasGathered, hasPaused := !m.job.Pause, !m.job.Pause
 	if m.job.Pause {
-		missedPause = true
-		// The pause gets the context of the whole group, because it must not end when one member's upload fails.
+		// Both use the context of the whole capture, because they must not end when one member's upload fails.
+		options.Gather = func(context.Context) error {
+			hasGathered = true
+			return shared.gather()
+		}
 		options.Pause = func(context.Context) (func() error, error) {
-			missedPause = false
-			return pause(ctx)
+			hasPaused = true
+			return shared.pause(ctx)
 		}
 	}
 	m.saved, m.stats, m.err = m.repository.Backup(ctx, m.source.dir, options)
-	return missedPause
+	return func() {
+		if !hasGathered {
+			_ = shared.gather() // The other members get the same error.
+		}
+		if !hasPaused {
+			skipPause(ctx, shared.pause)
+		}
+	}
 }
 
 // skipPause takes the place of a failed member in a shared pause.

@@ -81,6 +81,8 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, capture *groupCap
 		}
 	}
 	capture.wanted = wanted
+	capture.groups = job.Groups
+	capture.jointPause = job.JointPause
 	a.runWithBackupCommands(ctx, withoutFailed(members), func() { capture.save(ctx, withoutFailed(members)) })
 	if own.err == nil && len(wanted) > 1 {
 		shareHolds(ctx, withoutFailed(members), lastSharedSnapshots(ctx, members, job.Without))
@@ -105,13 +107,19 @@ func (a *Agent) backUp(ctx context.Context, job api.VolumeJob, capture *groupCap
 	r.Repository = &own.old.report
 	r.Snapshots = []api.VolumeSnapshot{own.result().Snapshot}
 	r.Age = capture.read.age()
-	r.Paused = own.stats.Pause
+	for _, m := range members {
+		r.Paused = max(r.Paused, m.stats.Pause)
+	}
 	r.SSHHostKey = store.HostKey()
 	return r, nil
 }
 
 // prepareBackup finds the data and the commands of a member, and opens its repository.
 func (a *Agent) prepareBackup(ctx context.Context, m *backupMember, store *target.Target, requesters []string) (err error) {
+	// A mount that hangs would block all members.
+	if err := a.Disks.Mounts.Check(hostPathsOf(m.job)...); err != nil {
+		return err
+	}
 	if m.source, err = a.backupSourceOf(ctx, m.JobVolume); err != nil {
 		return err
 	}

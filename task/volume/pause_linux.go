@@ -42,6 +42,8 @@ type pauseLimit struct {
 	writers func(context.Context) ([]task.VolumeUser, error)
 	// confirm, if set, gets the paused containers after all volumes have been read. An error fails the pause.
 	confirm func([]task.VolumeUser) error
+	// jointPause is api.VolumeJob.JointPause.
+	jointPause string
 }
 
 func (a *Agent) toPause(ctx context.Context, volumes []api.JobVolume, limit pauseLimit) ([]task.VolumeUser, error) {
@@ -102,7 +104,7 @@ func (a *Agent) pauser(volumes []api.JobVolume, limit pauseLimit, paused *moment
 			return nil, err
 		}
 		begin.Do(func() {
-			resume, pauseErr = a.pause(ctx, volumes, limit)
+			resume, pauseErr = a.pauseJointly(ctx, volumes, limit)
 			paused.set()
 		})
 		if pauseErr != nil {

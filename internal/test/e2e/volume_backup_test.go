@@ -96,7 +96,8 @@ func TestVolumeBackups(t *testing.T) {
 	refused(t, h.Shoal("volume", "backup-rm", "--backup", last, "shop_data"), "no whole backup", "--force")
 
 	// If a volume's data has been deleted, the service must not start with a new, empty volume.
-	refused(t, h.Shoal("volume", "restore", "shop_data"), "has data on node h1", "--force")
+	refused(t, h.Shoal("volume", "restore", "shop_data", "shop_wal"), "has data on node h1", "--force")
+	refused(t, h.Shoal("volume", "restore", "--force", "shop_data"), "restore --force shop_data shop_wal", "restore --force --only shop_data")
 	testbed.Must(t, h.Shoal("service", "stop", "shop_db"))
 	testbed.Must(t, h.EngineDocker("container", "prune", "--force"))
 	testbed.Must(t, h.EngineDocker("volume", "rm", "shop_data"))
@@ -105,7 +106,7 @@ func TestVolumeBackups(t *testing.T) {
 	contains(t, testbed.Must(t, h.Shoal("volume", "ls", "--format", "{{.Name}} {{.State}}")), "shop_data missing")
 
 	// Both volumes return to one moment, which db.started checks.
-	contains(t, testbed.Must(t, h.Shoal("volume", "restore", "--force", "shop_data")), "is in volume shop_wal.until-")
+	contains(t, testbed.Must(t, h.Shoal("volume", "restore", "--force", "shop_data", "shop_wal")), "is in volume shop_wal.until-")
 	db.started(1)
 	if all := db.starts(); all[1].data < written || all[1].seed != all[0].seed {
 		t.Errorf("after the restore: %+v, and record %d was to be in the backup", all, written)

@@ -3,8 +3,6 @@ package volumeapi
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"strings"
 
 	"shoal/cluster/api"
 	"shoal/cluster/store"
@@ -12,8 +10,8 @@ import (
 	"shoal/service/volumes"
 )
 
-// Restore starts restoring a backup into a volume, which does not have to exist yet. The volumes that were saved at the
-// same moment are restored with it. Any existing data is kept under another name.
+// Restore starts restoring a backup into a volume, which does not have to exist yet. The other volumes of its group are
+// restored to the same moment, but only data that the request names is replaced. That data is kept under another name.
 func Restore(ctx context.Context, c *control.Control, name string, request api.BackupRequest) (api.Started, error) {
 	survey := volumes.NewSurvey(c.View())
 	if u := survey.Volume(name); isBeingRestored(u, request) {
@@ -38,16 +36,17 @@ func Restore(ctx context.Context, c *control.Control, name string, request api.B
 		return api.Started{}, refuse(isHostPath, name, hostPathAdvice(r.members[0], found.HostPath))
 	}
 	started := api.Started{ID: api.NewID(), Volumes: []string{name}, Node: survey.Nodes.Name(r.nodeID)}
-	if holder != "" && !request.Force {
-		started.ID = impliedRestore(r.volume, found.ID, c.Now())
-		if started.ID == "" || r.volume.Home != r.nodeID {
-			return api.Started{}, r.needsForce(holder, found)
-		}
+	needsForce := holder != "" && !request.Force
+	if id := impliedRestore(r.volume, found.ID, c.Now()); needsForce && id != "" && r.volume.Home == r.nodeID && len(request.With) == 0 {
+		started.ID = id
 		started.Warnings = []string{"volume " + name + " was already restored with its group; --force restores it again"}
 		return started, nil
 	}
 	if err := r.addGroup(ctx, found); err != nil {
 		return api.Started{}, err
+	}
+	if needsForce {
+		return api.Started{}, refuse(hasData, name, holder)
 	}
 	started.Warnings = r.warnings
 	restoration := Restoration{ID: started.ID, request: &request}
@@ -121,6 +120,9 @@ func newRestorePlanner(
 	if !validName(source) {
 		return nil, control.NotFound(api.KindVolume, source)
 	}
+	if err := checkFurtherNames(name, r); err != nil {
+		return nil, err
+	}
 	plan, err := planOf(r, survey.Volume(source), source)
 	if err != nil {
 		return nil, err
@@ -167,15 +169,6 @@ func (r *restorePlanner) checkDestination(ctx context.Context, u *volumes.Use) (
 	oldNode := nodeWithOldData(r.survey, u, r.nodeID, f)
 	r.oldNodes[u.Name] = unlessRemoved(r.survey, u, oldNode)
 	return oldNode, nil
-}
-
-// needsForce returns the refusal to replace the data that the named volume has on a node.
-func (r *restorePlanner) needsForce(node string, found api.VolumeSnapshot) error {
-	err := refuse(hasData, r.volume.Name, node)
-	if len(found.With) == 0 || r.request.Scope == api.ScopeVolume {
-		return err
-	}
-	return fmt.Errorf("%w. Without --only, the restore includes the rest of the backup: %s. Host paths among them are not restored", err, strings.Join(found.With, ", "))
 }
 
 const isHostPath = "volume %s cannot be restored in place: %s"

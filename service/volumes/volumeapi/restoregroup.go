@@ -18,12 +18,14 @@ type restorePlanner struct {
 	c       *control.Control
 	survey  *volumes.Survey
 	request api.BackupRequest
-	volume  *volumes.Use // the volume that the user has named
+	volume  *volumes.Use // the volume that the user has named first
 	nodeID  string       // the node that reads the backups
 	// members has the named volume first.
 	members  []VolumeRestore
 	oldNodes map[string]string // as in api.VolumeReplacement, by volume name
 	warnings []string
+	// unnamed has the members with data that the request does not name.
+	unnamed []string
 }
 
 func (r *restorePlanner) list(ctx context.Context, m VolumeRestore) listing {
@@ -34,7 +36,7 @@ func (r *restorePlanner) list(ctx context.Context, m VolumeRestore) listing {
 // other data, because opening a repository is slow. The operation itself reports a backup that does not exist.
 func (r *restorePlanner) findBackup(ctx context.Context) (api.VolumeSnapshot, error) {
 	u, own := r.volume, r.members[0]
-	isAlone := u.Home != "" && len(u.Users) > 0 && len(volumes.BackupGroupOf(u)) == 1
+	isAlone := u.Home != "" && len(u.Users) > 0 && len(volumes.BackupGroupOf(u)) == 1 && len(r.request.With) == 0
 	if own.Source != u.Name || isAlone {
 		return api.VolumeSnapshot{}, nil
 	}
@@ -43,6 +45,9 @@ func (r *restorePlanner) findBackup(ctx context.Context) (api.VolumeSnapshot, er
 		return api.VolumeSnapshot{}, refuse("%v", listed.err)
 	}
 	_, found := holderOf([]listing{listed}, own.snapshotID())
+	if len(r.request.With) > 0 {
+		return r.requireBackup(ctx, found)
+	}
 	return found, nil
 }
 
@@ -67,9 +72,14 @@ func (r *restorePlanner) followGroup(ctx context.Context, found api.VolumeSnapsh
 	}
 }
 
-// addGroup adds the volumes that were saved at the same moment as a backup, and warns about the data that stays as it is.
+// addGroup adds the volumes of the group that were saved with a backup, and warns about the data that stays as it is. It
+// refuses to replace data that the request does not name.
 func (r *restorePlanner) addGroup(ctx context.Context, found api.VolumeSnapshot) error {
-	if found.ID == "" || r.request.Scope == api.ScopeVolume {
+	wanted := found.With
+	if r.request.Scope == api.ScopeVolume {
+		wanted = slices.DeleteFunc(slices.Clone(wanted), func(name string) bool { return !r.isNamed(name) })
+	}
+	if found.ID == "" || r.request.Scope == api.ScopeVolume && len(r.request.With) == 0 {
 		return nil
 	}
 	for _, name := range r.request.Exclude {
@@ -79,27 +89,46 @@ func (r *restorePlanner) addGroup(ctx context.Context, found api.VolumeSnapshot)
 	}
 	r.members[0].Snapshot = found.ID
 	// In a new cluster, only the backup knows which members are missing.
-	group := append(volumes.OtherData(r.volume).Names(), found.Without...)
+	group := slices.Concat(volumes.OtherData(r.volume).Names(), found.Without, r.request.With)
 	slices.Sort(group)
 	for _, name := range slices.Compact(group) {
-		if !slices.Contains(found.With, name) {
-			r.leaveOut(name, "it was not saved with backup "+found.ID)
+		if slices.Contains(found.With, name) {
+			continue
+		}
+		if err := r.leaveOut(name, "it was not saved in one group with backup "+found.ID); err != nil {
+			return err
 		}
 	}
-	for _, name := range found.With {
-		if err := r.addMember(ctx, name, found.Moment); err != nil {
+	for _, name := range wanted {
+		err := r.addMember(ctx, name, found.Moment)
+		if err != nil && !r.isNamed(name) {
 			return fmt.Errorf("%w; volume %s belongs to the same backup, and --only restores %s without it", err, name, r.volume.Name)
 		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(r.unnamed) > 0 {
+		return r.refuseUnnamed()
 	}
 	for _, m := range r.members[1:] {
-		r.warnings = append(r.warnings, "volume "+m.Name+" is restored to the same moment; any data that it has is kept under another name")
+		if !r.isNamed(m.Name) {
+			r.warnings = append(r.warnings, "volume "+m.Name+" has no data, and is restored to the same moment")
+		}
 	}
 	return nil
 }
 
-func (r *restorePlanner) leaveOut(name, why string) {
+func (r *restorePlanner) isNamed(name string) bool { return slices.Contains(r.request.With, name) }
+
+// leaveOut warns about a member that cannot be restored. It returns an error instead if the request names the member.
+func (r *restorePlanner) leaveOut(name, why string) error {
+	if r.isNamed(name) {
+		return refuse("volume %s cannot be restored together with %s: %s; restore it with a separate command", name, r.volume.Name, why)
+	}
 	warning := fmt.Sprintf("volume %s is not restored, so its data may not match that of %s: %s", name, r.volume.Name, why)
 	r.warnings = append(r.warnings, warning)
+	return nil
 }
 
 // addMember adds a volume if it has a backup of a moment, and if the request allows replacing its data.
@@ -110,12 +139,10 @@ func (r *restorePlanner) addMember(ctx context.Context, name, moment string) err
 	v := r.c.View()
 	o, err := findOrAdd(v, r.survey, name, readersStay)
 	if err != nil {
-		r.leaveOut(name, err.Error())
-		return nil
+		return r.leaveOut(name, err.Error())
 	}
 	if why := r.whyApart(o); why != "" {
-		r.leaveOut(name, why)
-		return nil
+		return r.leaveOut(name, why)
 	}
 	m := VolumeRestore{Name: name, Source: name, Plan: api.Clone(r.members[0].Plan)}
 	if known := o.BackupTo(m.Plan); known != nil {
@@ -125,19 +152,16 @@ func (r *restorePlanner) addMember(ctx context.Context, name, moment string) err
 	listed := r.list(ctx, m)
 	i := slices.IndexFunc(listed.snapshots, func(s api.VolumeSnapshot) bool { return s.Moment == moment })
 	switch {
-	case listed.err != nil && o.Created && r.request.Force:
+	case listed.err != nil && o.Created:
 		return refuse("%v", listed.err)
 	case listed.err != nil:
-		r.leaveOut(name, listed.err.Error())
-		return nil
+		return r.leaveOut(name, listed.err.Error())
 	case i < 0:
-		r.leaveOut(name, "it has no backup of that moment")
-		return nil
+		return r.leaveOut(name, "it has no backup of that moment")
 	}
 	m.Snapshot = listed.snapshots[i].ID
 	if o.IsHostPath() || listed.snapshots[i].HostPath != "" && o.Version == 0 {
-		r.leaveOut(name, hostPathAdvice(m, cmp.Or(o.HostPath, listed.snapshots[i].HostPath)))
-		return nil
+		return r.leaveOut(name, hostPathAdvice(m, cmp.Or(o.HostPath, listed.snapshots[i].HostPath)))
 	}
 	if _, err := toRestore(v, r.survey, name, r.request.Force); err != nil {
 		return err
@@ -146,8 +170,10 @@ func (r *restorePlanner) addMember(ctx context.Context, name, moment string) err
 	switch {
 	case err != nil:
 		return err
+	case holder != "" && !r.isNamed(name):
+		r.unnamed = append(r.unnamed, name)
 	case holder != "" && !r.request.Force:
-		r.leaveOut(name, "it has data, which only --force replaces")
+		return refuse(hasData, name, holder)
 	default:
 		r.members = append(r.members, m)
 	}
@@ -197,7 +223,7 @@ func impliedRestore(u *volumes.Use, backupID string, now time.Time) string {
 
 // isBeingRestored reports whether the restore of its group is giving a volume the backup that a request asks for.
 func isBeingRestored(u *volumes.Use, r api.BackupRequest) bool {
-	if u == nil || u.Operation == nil || !u.Operation.Implied || u.Problem != "" {
+	if u == nil || u.Operation == nil || !u.Operation.Implied || u.Problem != "" || len(r.With) > 0 {
 		return false
 	}
 	op := u.Operation

@@ -168,6 +168,11 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		}
 	}
 	s.Backup, s.Backups = backupStatus(survey, u)
+	if u.IsPreviewData() { // The label keeps clients from advising a backup.
+		s.Labels = map[string]string{}
+		maps.Copy(s.Labels, u.Labels)
+		s.Labels[api.BackupLabel] = "false"
+	}
 	for t := range survey.View().FullBackupTargets.All() {
 		if at := t.Data[u.Name]; at.After(s.FullBackupAt) {
 			s.FullBackupAt = at

@@ -13,6 +13,8 @@ import (
 // BackupOptions are the options of one backup. All are optional.
 type BackupOptions struct {
 	Pause tree.PauseFunc // pauses the writers; nil if nothing writes to the directory, or if Busy is set
+	// Gather waits for the other backups that share the pause; see tree.Options.
+	Gather func(context.Context) error
 	// CheckPause can refuse a pause that would take too long; see tree.Options.
 	CheckPause func(context.Context, time.Duration) error
 	// Busy allows a backup of a directory that is being written to, without pausing the writers. The backup
@@ -105,6 +107,7 @@ func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err erro
 		Known:           known,
 		Store:           b.storeFile,
 		Pause:           o.Pause,
+		Gather:          o.Gather,
 		CheckPause:      o.CheckPause,
 		Busy:            o.Busy,
 		File:            o.File,

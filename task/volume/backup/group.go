@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// These labels connect the snapshots of several repositories that were read during one pause.
+// These labels connect the snapshots of a group that were read during one pause.
 const (
 	// MomentLabel has the same random value in all these snapshots.
 	MomentLabel = "moment"

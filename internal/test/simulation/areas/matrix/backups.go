@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/internal/test/simulation/areas/fullbackups"
 	"shoal/internal/test/simulation/world"
@@ -23,7 +24,7 @@ func restoreState(t *trial) {
 	t.expectRecovery()
 }
 
-// restoreVolume names only one volume, because the commands must cover that volume's whole group.
+// restoreVolume backs up only one volume, because that must cover the volume's whole group. The restore names all members.
 func restoreVolume(t *trial) {
 	volumes := t.volumes()
 	if len(volumes) == 0 {
@@ -36,7 +37,13 @@ func restoreVolume(t *trial) {
 	}
 	name := volumes[0].Name
 	saved := t.save("volume", "backup", name, dir, t.passphraseFlag())
-	t.restore(production, saved, func() { t.administer("volume", "restore", name, dir, "--force", t.passphraseFlag()) })
+	command := []string{"volume", "restore"}
+	for _, v := range volumes {
+		if v.Name == name || v.Type != api.DataHostPath {
+			command = append(command, v.Name)
+		}
+	}
+	t.restore(production, saved, func() { t.administer(append(command, dir, "--force", t.passphraseFlag())...) })
 	t.expectServing(production, t.deployed)
 }
 
