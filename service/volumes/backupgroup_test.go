@@ -149,6 +149,14 @@ func TestGroupRestore(t *testing.T) {
 					`"shoal volume restore --force data log --backup b1"`, `"shoal volume restore --force --only data --backup b1"`)
 			}
 		},
+		"a member that is not named, and would stay on another node": func(w *world) {
+			saved(w)
+			refused(w, api.BackupRequest{Force: true, Node: "n2"},
+				`"shoal volume restore --force data log --node n2"`, `"shoal volume restore --to data-restored data --node n2"`)
+			w.must(w.restore("data-restored", api.BackupRequest{Source: "data", Node: "n2"}))
+			w.ends("data-restored", false, "backup b1")
+			w.runs("db", "n1")
+		},
 		"names that cannot be restored": func(w *world) {
 			saved(w)
 			refused(w, api.BackupRequest{With: []string{"log"}}, "add --force")

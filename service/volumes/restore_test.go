@@ -65,7 +65,7 @@ func TestRemovedVolumeIsRestoredToItsGroup(t *testing.T) {
 			w.removeService("db")
 			w.must(volumeapi.Remove(w.ctx, w.Control, "data", false))
 			w.await("the volume is removed", func() bool { return w.volume("data").ID == "" })
-			w.must(w.restore("data", api.BackupRequest{Force: true}))
+			w.must(w.restore("data", api.BackupRequest{Force: true, With: []string{"log"}}))
 			w.ends("data", false, "volume log is on "+home)
 		})
 	}

@@ -2,6 +2,7 @@ package volumeapi
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -36,21 +37,38 @@ func (r *restorePlanner) refuseUnnamed() error {
 	for _, name := range r.request.Exclude {
 		excluded = append(excluded, "--exclude", name)
 	}
-	whole := r.command(slices.Concat(excluded, named, r.unnamed))
-	only := r.command(append([]string{"--only"}, named...))
+	whole := r.command(slices.Concat([]string{"--force"}, excluded, named, r.unnamed))
 	var credentials string
 	if r.request.Target.URL != "" {
 		credentials = ". Repeat any options for the passphrase and the target's credentials"
 	}
 	return refuse(`the group of %s also has data in %s, which the command does not name, so nothing was restored. `+
-		`To return the whole group to the backup, run "%s". `+
-		`To restore only %[1]s, which may then not match the other data, run "%[4]s"%[5]s`,
-		strings.Join(named, ", "), strings.Join(r.unnamed, ", "), whole, only, credentials)
+		`To return the whole group to the backup, run "%s". %s%s`,
+		strings.Join(named, ", "), strings.Join(r.unnamed, ", "), whole, r.adviceForNamedOnly(named), credentials)
+}
+
+// adviceForNamedOnly says how to get back the data of only the named volumes. If the rest of the group is on another node
+// than the restore, --only would split the group, and no task could mount all of it.
+func (r *restorePlanner) adviceForNamedOnly(named []string) string {
+	staysElsewhere := slices.ContainsFunc(r.unnamed, func(name string) bool {
+		o := r.survey.Volume(name)
+		return o != nil && o.Home != "" && o.Home != r.nodeID
+	})
+	if !staysElsewhere {
+		return fmt.Sprintf(`To restore only %s, which may then not match the other data, run "%s"`,
+			strings.Join(named, ", "), r.command(append([]string{"--force", "--only"}, named...)))
+	}
+	name := r.volume.Name
+	newName := name + "-restored"
+	for n := 2; r.survey.Volume(newName) != nil; n++ {
+		newName = fmt.Sprintf("%s-restored-%d", name, n)
+	}
+	return fmt.Sprintf(`To get only the data of %s, in a new volume, run "%s"`, name, r.command([]string{"--to", newName, name}))
 }
 
 // command returns a command that restores the requested backup with other arguments.
 func (r *restorePlanner) command(args []string) string {
-	words := append([]string{"shoal volume restore --force"}, args...)
+	words := append([]string{"shoal volume restore"}, args...)
 	if url := r.request.Target.URL; url != "" {
 		words = append(words, shellWord(url))
 	}
