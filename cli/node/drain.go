@@ -23,20 +23,21 @@ import (
 
 // beforeDrain warns about the data that draining a node leaves behind, and moves the node's volumes if the
 // user asks for it. Volumes are moved first, because after the drain their services would be down for the
-// whole move. It returns the IDs of the services that lose a task to the drain.
-func beforeDrain(ctx context.Context, cli *command.CLI, m manage.Client, in command.Input) (displaced []string, err error) {
+// whole move. It returns the IDs of the services that lose a task to the drain, and whether the user wants the data moved.
+func beforeDrain(ctx context.Context, cli *command.CLI, m manage.Client, in command.Input) (displaced []string, movesData bool, err error) {
 	if in.Text("availability") != string(swarm.NodeAvailabilityDrain) {
 		if in.Bool("move-volumes") {
-			return nil, errors.New("--move-volumes applies only when draining a node: add --availability drain")
+			return nil, false, errors.New("--move-volumes applies only when draining a node: add --availability drain")
 		}
-		return nil, nil
+		return nil, false, nil
 	}
 	node, tasks, err := m.CheckDrain(ctx, in.Args[0])
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	offerMove := in.Bool("wait") && !in.Changed("move-volumes")
-	return health.RunningReplicas(tasks), volume.BeforeDrain(ctx, cli, node.ID, node.Description.Hostname, in.Bool("move-volumes"), offerMove)
+	movesData, err = volume.BeforeDrain(ctx, cli, node.ID, node.Description.Hostname, in.Bool("move-volumes"), offerMove)
+	return health.RunningReplicas(tasks), movesData, err
 }
 
 // awaitDrain shows the progress of draining until no task runs on the node and the displaced services run elsewhere,
@@ -131,6 +132,14 @@ func outageError(node swarm.Node, outages []health.Outage, names map[string]stri
 		lines = append(lines, visible.Text(fmt.Sprintf("service %s has no running task: %s", names[o.ServiceID], o.Why)))
 	}
 	slices.Sort(lines)
-	lines = append(lines, fmt.Sprintf("Node %s is drained. To undo that: shoal node update --availability active %[1]s", visible.Text(node.Description.Hostname)))
-	return command.ExitError{Code: code, Msg: strings.Join(lines, "\n")}
+	undo := fmt.Sprintf("Node %s is drained. To undo that: shoal node update --availability active %[1]s", visible.Text(node.Description.Hostname))
+	return outageFailure{ExitError: command.ExitError{Code: code, Msg: strings.Join(lines, "\n") + "\n" + undo}, services: lines}
 }
+
+// outageFailure is the error of a drain that has left services without a running task. services has a line for each.
+type outageFailure struct {
+	command.ExitError
+	services []string
+}
+
+func (f outageFailure) Unwrap() error { return f.ExitError }

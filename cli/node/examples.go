@@ -35,6 +35,7 @@ var (
 		{Purpose: "List the tasks that should run on a node", Command: "shoal node ps --filter desired-state=running node2"},
 	}
 	removeExamples = []command.Example{
+		{Purpose: "Retire a server: move its tasks and data, make it leave, and remove it", Command: "shoal node rm --drain node3"},
 		{Purpose: "Remove a node that has left the cluster", Command: "shoal node rm node3"},
 	}
 	updateExamples = []command.Example{

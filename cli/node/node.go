@@ -32,6 +32,10 @@ func Commands() []command.Spec {
 		flags.Text("role", "", `Role of the node ("worker", "manager")`),
 		flags.Bool("wait", "", "With --availability drain, wait until the node is empty and its services run on other nodes"),
 	}
+	remove := flags.Set{
+		flags.Bool("drain", "", "First move the node's tasks and data to other nodes, demote it, and make it leave"),
+		flags.Bool("force", "f", "Force remove a node from the swarm"),
+	}
 	return []command.Spec{
 		{
 			Name:     "demote",
@@ -74,7 +78,7 @@ func Commands() []command.Spec {
 		},
 		{
 			Name: "rm", Aliases: []string{"remove"}, Args: "NODE [NODE...]", Usage: "Remove one or more nodes from the swarm",
-			Flags: flags.Set{flags.Bool("force", "f", "Force remove a node from the swarm")}, Arity: command.AtLeastOne, Run: command.Connected(runRemove),
+			Flags: remove, Arity: command.AtLeastOne, Run: command.Connected(runRemove),
 			Examples: removeExamples,
 		},
 		{Name: "update", Args: "NODE", Usage: "Update a node", Flags: update, Arity: command.One, Run: runUpdate, Examples: updateExamples},
@@ -239,6 +243,9 @@ func runTasks(ctx context.Context, cli *command.CLI, api command.API, in command
 
 func runRemove(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
 	return cli.Each(in.Args, func(name string) error {
+		if in.Bool("drain") {
+			return retire(ctx, cli, name, in.Bool("force"))
+		}
 		var warning string
 		if !in.Bool("force") {
 			warning = volume.RemovalWarning(ctx, cli, name)
@@ -286,7 +293,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	displaced, err := beforeDrain(ctx, cli, m, in)
+	displaced, movesData, err := beforeDrain(ctx, cli, m, in)
 	if err != nil {
 		return err
 	}
@@ -312,10 +319,13 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 	}
 	fmt.Fprintln(cli.Out, in.Args[0])
-	if in.Bool("wait") {
-		return awaitDrain(ctx, cli, node, displaced)
+	if !in.Bool("wait") {
+		return nil
 	}
-	return nil
+	if err := awaitDrain(ctx, cli, node, displaced); err != nil || !movesData {
+		return err
+	}
+	return awaitDrainedData(ctx, cli, node)
 }
 
 // applyFlags applies the flags of node update to a node's spec.

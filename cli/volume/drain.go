@@ -5,64 +5,146 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cli/command"
 	"shoal/cluster/api"
+	"shoal/cluster/endpoint"
 	"shoal/service/rollout/manage"
 )
 
 // BeforeDrain handles the volumes whose home node is about to be drained. The services that mount these
 // volumes would stop and wait for the node. If move is true, the volumes are moved to other nodes. If offer
 // is true, a user at a terminal is asked whether to move them. Otherwise, BeforeDrain prints a warning.
-func BeforeDrain(ctx context.Context, cli *command.CLI, nodeID, node string, move, offer bool) error {
+// It reports whether the user has chosen to move the volumes.
+func BeforeDrain(ctx context.Context, cli *command.CLI, nodeID, node string, move, offer bool) (moved bool, _ error) {
 	m, err := cli.Manage()
 	if err != nil {
-		return err
+		return false, err
 	}
 	left, err := m.VolumesOn(ctx, nodeID)
 	if err != nil && !move {
-		return nil // the caller may drain nodes but not list services
+		return false, nil // the caller may drain nodes but not list services
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	if what := manage.PinnedServices(node, left); !move && what != "" {
 		if !offer || !cli.AtTerminal() {
 			command.PrintWarning(cli.Err, what+manage.PinnedServicesWait)
-			return nil
+			return false, nil
 		}
 		if move, err = cli.Confirm(what + " Move the node's volumes first?"); err != nil {
-			return err
+			return false, err
 		}
 	}
-	skipped := map[string]bool{}
-	for move { // one move may include several related volumes
-		next := slices.IndexFunc(left, func(s api.VolumeStatus) bool { return s.Type != api.DataHostPath && !skipped[s.Name] })
-		if next < 0 {
-			if what := manage.PinnedServices(node, left); what != "" {
-				command.PrintWarning(cli.Err, what+" shoal does not move host paths, so the tasks wait until the node is active again.")
-			}
-			return nil
-		}
-		volume := left[next]
-		err = moveAway(ctx, cli, volume)
-		if err != nil && ctx.Err() == nil && volume.Type == api.DataProjectFiles && len(volume.Services) == 0 {
-			// Services that use each node's own files block the move, but they can run without it.
-			command.PrintWarning(cli.Err, fmt.Sprintf("volume %s stays on node %s: %v", volume.Name, node, err))
-			skipped[volume.Name] = true
-		} else if err != nil {
-			return fmt.Errorf("%w; node %s was not drained", err, node)
-		}
-		if left, err = m.VolumesOn(ctx, nodeID); err != nil {
-			return err
-		}
+	if !move {
+		return false, nil
 	}
-	return nil
+	left, err = Evacuation{NodeID: nodeID, Node: node}.Run(ctx, cli)
+	if what := manage.PinnedServices(node, left); err == nil && what != "" {
+		command.PrintWarning(cli.Err, what+" shoal does not move host paths, so the tasks wait until the node is active again.")
+	}
+	return true, err
 }
 
-// moveAway moves a volume to another node. If an interrupted drain has already started the move, moveAway waits for it.
-func moveAway(ctx context.Context, cli *command.CLI, volume api.VolumeStatus) error {
-	if op := volume.Operation; op != nil && op.Kind == api.OperationMove {
+// Evacuation moves the volumes of a node that is about to be drained.
+type Evacuation struct {
+	NodeID, Node string
+	// Force also moves volumes whose services leave other data behind.
+	Force bool
+	// Staying has the names of the volumes that are known to be unable to move.
+	Staying map[string]bool
+}
+
+// Run moves the volumes one group at a time, and returns those that stay on the node.
+func (e Evacuation) Run(ctx context.Context, cli *command.CLI) ([]api.VolumeStatus, error) {
+	m, err := cli.Manage()
+	if err != nil {
+		return nil, err
+	}
+	skipped := map[string]bool{}
+	for {
+		left, err := m.VolumesOn(ctx, e.NodeID)
+		if err != nil {
+			return nil, err
+		}
+		// A volume with an operation would make the move of its whole group fail.
+		next := slices.IndexFunc(left, func(s api.VolumeStatus) bool { return s.Operation != nil && !e.Staying[s.Name] })
+		if next >= 0 {
+			if err := awaitOperation(ctx, cli, left[next]); err != nil {
+				return nil, fmt.Errorf("%w; node %s was not drained", err, e.Node)
+			}
+			continue
+		}
+		next = slices.IndexFunc(left, func(s api.VolumeStatus) bool {
+			return s.Type != api.DataHostPath && !skipped[s.Name] && !e.Staying[s.Name]
+		})
+		if next < 0 {
+			return left, nil
+		}
+		volume := left[next]
+		err = e.moveAway(ctx, cli, volume)
+		if err != nil && ctx.Err() == nil && volume.Type == api.DataProjectFiles && len(volume.Services) == 0 {
+			// Services that use each node's own files block the move, but they can run without it.
+			command.PrintWarning(cli.Err, fmt.Sprintf("volume %s stays on node %s: %v", volume.Name, e.Node, err))
+			skipped[volume.Name] = true
+		} else if err != nil {
+			return nil, fmt.Errorf("%w; node %s was not drained", err, e.Node)
+		}
+	}
+}
+
+// awaitOperation waits for the operation of a volume, such as a backup, or the move that an interrupted drain has started.
+func awaitOperation(ctx context.Context, cli *command.CLI, volume api.VolumeStatus) error {
+	op := volume.Operation
+	if op.Kind == api.OperationMove {
 		return follow(ctx, cli, api.Started{ID: op.ID, Volumes: []string{volume.Name}, Node: op.Node}, false)
 	}
-	return start(ctx, cli, cli.Cluster().MoveVolume, api.VolumeMove{Names: []string{volume.Name}, All: true}, false)
+	fmt.Fprintf(cli.Out, "%s: waiting for its %s to finish\n", volume.Name, op.Kind)
+	return watch(ctx, cli, volume.Name, func(s *api.VolumeStatus) (bool, error) {
+		return s == nil || s.Operation == nil || s.Operation.ID != op.ID, nil
+	})
+}
+
+// moveAway moves a volume and its group to another node.
+func (e Evacuation) moveAway(ctx context.Context, cli *command.CLI, volume api.VolumeStatus) error {
+	move := api.VolumeMove{Names: []string{volume.Name}, All: true, Force: e.Force}
+	var err error
+	move.Node, err = e.nodeOfStack(ctx, cli, volume)
+	if err != nil {
+		return err
+	}
+	started, err := cli.Cluster().MoveVolume(ctx, move)
+	if move.Node != "" && (errdefs.IsFailedPrecondition(err) || errdefs.IsInvalidArgument(err)) {
+		move.Node = ""
+		started, err = cli.Cluster().MoveVolume(ctx, move)
+	}
+	if err != nil {
+		return err
+	}
+	return follow(ctx, cli, started, false)
+}
+
+// nodeOfStack returns the ID of an active node that has other unused volumes of an unused volume's stack, or "". After
+// "shoal down", no service shows which volumes belong together, and the stack could not start if they were separated.
+func (e Evacuation) nodeOfStack(ctx context.Context, cli *command.CLI, volume api.VolumeStatus) (string, error) {
+	if volume.Stack == "" || len(volume.Services) > 0 {
+		return "", nil
+	}
+	all, err := cli.Cluster().Volumes(ctx, endpoint.VolumeParams{})
+	if err != nil {
+		return "", err
+	}
+	for _, other := range all {
+		if other.Stack != volume.Stack || len(other.Services) > 0 || other.NodeID == "" || other.NodeID == e.NodeID {
+			continue
+		}
+		n, _, err := cli.Client.NodeInspectWithRaw(ctx, other.NodeID)
+		if err == nil && n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive {
+			return n.ID, nil
+		}
+	}
+	return "", nil
 }

@@ -51,6 +51,8 @@ type Node struct {
 	// Rebooting is set while a maintenance run has paused or drained the node. The node is expected back, so it keeps
 	// its volumes and volume replicas.
 	Rebooting bool `json:",omitempty"`
+	// Retiring tells the node to leave the cluster as soon as it runs as a worker. The leader then removes the node.
+	Retiring bool `json:",omitempty"`
 	// Outages records the node's recent network outages, and whether the node is flapping.
 	Outages Outages `json:",omitzero"`
 	// Machine identifies the host that most recently had a session with this node's identity. Nodes that run

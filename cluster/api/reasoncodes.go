@@ -73,6 +73,7 @@ const (
 	ReasonSuperseded           ReasonCode = "Superseded"           // A later deployment, rollback or removal has taken over the stack. Fields: Name.
 	ReasonStackBusy            ReasonCode = "StackBusy"            // The deployment must wait for another deployment of the stack.
 	ReasonCanceled             ReasonCode = "Canceled"             // A user has canceled the deployment of the stack. Fields: Name.
+	ReasonNodeHasData          ReasonCode = "NodeHasData"          // A node cannot leave or be removed, because the cluster would lose data with it.
 	ReasonNoRoomForPoint       ReasonCode = "NoRoomForPoint"       // A node does not have enough free disk space for a restore point.
 	ReasonNotFromGit           ReasonCode = "NotFromGit"           // The stack is not deployed from git, or does not exist. Fields: Name.
 	ReasonOutOfSequence        ReasonCode = "OutOfSequence"        // The object has changed since the caller read it: read it again, and retry.

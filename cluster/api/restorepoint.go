@@ -64,6 +64,10 @@ type RestorePoint struct {
 	ReadBy string `json:",omitempty"`
 	// OneOff is set if the point was made for a one-off command, and no deployment has adopted it.
 	OneOff bool `json:",omitempty"`
+	// Spare lists the parts that a move may have put or left on another node than the one in Volumes.
+	Spare []PointVolume `json:",omitempty"`
+	// MoveProblem says why the last attempt to move a part off a drained node has failed.
+	MoveProblem string `json:",omitempty"`
 }
 
 // Kind implements Object.

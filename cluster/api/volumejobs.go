@@ -186,6 +186,7 @@ const (
 	JobListPoints   JobKind = "list-points"   // list the restore points of volumes, after the job's Point was stored or has failed
 	JobPreparePoint JobKind = "prepare-point" // start the first pass of the next restore point; needs Version06
 	JobRemovePoint  JobKind = "remove-point"  // remove the job's Point of the volumes
+	JobSendPoint    JobKind = "send-point"    // copy the job's Point of a volume to another node; needs Version07
 )
 
 // ShrunkMarker is part of the error with which release 0.4.0 refuses the transfer of a volume that has shrunk.

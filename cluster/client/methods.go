@@ -537,6 +537,16 @@ func (c *Client) PromoteImage(ctx context.Context, request endpoint.Promotion) (
 	return Call(ctx, c, endpoint.PromoteImage, "", endpoint.None{}, request)
 }
 
+// NodeData lists the volumes, volume replicas, restore points and images that have yet to move off a node.
+func (c *Client) NodeData(ctx context.Context, id string) ([]api.HeldData, error) {
+	return Call(ctx, c, endpoint.NodeData, id, endpoint.None{}, endpoint.None{})
+}
+
+// RetireNode starts to demote a drained node, make it leave and remove it, and returns the data that is still on it.
+func (c *Client) RetireNode(ctx context.Context, id string, request api.RetireRequest) ([]api.HeldData, error) {
+	return Call(ctx, c, endpoint.RetireNode, id, endpoint.None{}, request)
+}
+
 // ReplaceSecret stores a new version of a secret and updates the services that use it.
 func (c *Client) ReplaceSecret(ctx context.Context, id string, params endpoint.ReplaceParams, request swarm.ConfigSpec) (endpoint.Replacement, error) {
 	return Call(ctx, c, endpoint.ReplaceSecret, id, params, request)

@@ -42,7 +42,7 @@ func TestWhoMayCallAWorker(t *testing.T) {
 	own := unusedWorkerEndpoints()
 	paths := []string{
 		collect.ProbeCall.Path, collect.ConnectBackCall.Path, membership.EpochCall.Path, stay.ConfirmCall.Path,
-		images.DescribeCall.Path, images.SendCall.Path, volume.CopyStream.Path,
+		images.DescribeCall.Path, images.SendCall.Path, volume.CopyStream.Path, volume.PointStream.Path,
 	}
 	if len(own) != len(paths) {
 		t.Errorf("a worker answers %+v", own)

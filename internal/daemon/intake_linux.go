@@ -131,6 +131,12 @@ func (in *stateApplier) note(s *api.NodeState) {
 		default: // The move has already been signaled.
 		}
 	}
+	if s.Node.Retiring && in.plan.Role() == swarm.NodeRoleWorker {
+		select {
+		case in.plan.Retirements <- saved.NodeID:
+		default: // The retirement has already been signaled.
+		}
+	}
 	// A manager that was demoted and promoted again while it was disconnected has no role to change. But the leader
 	// completes a promotion only when it issues a certificate.
 	isPromoted := s.Node.Role == swarm.NodeRoleWorker && s.Node.Spec.Role == swarm.NodeRoleManager

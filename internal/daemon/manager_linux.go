@@ -188,6 +188,7 @@ func (m *manager) newControl(
 		Log:           log,
 
 		SoleImageHolders: m.parts.ImageCopies.SoleHolders,
+		HeldImages:       m.parts.ImageCopies.HeldBy,
 	})
 }
 

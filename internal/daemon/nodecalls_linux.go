@@ -27,6 +27,7 @@ func (m *manager) endpoints(common []rpc.Endpoint, api, console http.Handler) []
 		membership.RenewCall.Handle(m.AnswerRenew),
 		membership.ExpiredCall.Handle(m.AnswerExpired),
 		membership.LeaveCall.HandleFromNode(m.AnswerLeave),
+		membership.MayLeaveCall.HandleFromNode(m.AnswerMayLeave),
 		nodenet.RegisterCall.HandleFromNode(m.answerRegister),
 		imageSourcesCall.HandleFromNode(m.answerImageSources),
 		imageTurnCall.HandleFromNode(m.nodes.ImageTurn),

@@ -11,6 +11,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/cluster/rpc"
+	"shoal/service/stacks/pointapi"
 	"shoal/service/volumes"
 	"shoal/service/volumes/volumeapi"
 	"shoal/task/docker"
@@ -33,6 +34,15 @@ func newVolumeAgent(engine *docker.Engine, p *peers, state func() *api.NodeState
 		},
 		Permit: func(ctx context.Context, want api.CopyPermission) error {
 			return volumeapi.CopyPermitCall.Tell(ctx, p.client.ToLeader, want)
+		},
+		ExchangePoint: func(ctx context.Context, nodeID, addr string, body io.Reader) (io.ReadCloser, error) {
+			if now, ok := p.hosts.Addr(nodeID); ok {
+				addr = now
+			}
+			return volume.PointStream.Exchange(ctx, p.client, nodeID, addr, body)
+		},
+		PermitPoint: func(ctx context.Context, want api.PointPermission) error {
+			return pointapi.PermitCall.Tell(ctx, p.client.ToLeader, want)
 		},
 	})
 }

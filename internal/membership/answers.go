@@ -36,6 +36,10 @@ var (
 	LeaveCall = rpc.Call[rpc.None, rpc.None]{
 		Path: "/shoal/leave", Who: rpc.Nodes, Where: rpc.Leader,
 	}
+	// MayLeaveCall fails with api.ReasonNodeHasData if the node has the last copy of any data. It needs a leader with api.Version07.
+	MayLeaveCall = rpc.Call[rpc.None, rpc.None]{
+		Path: "/shoal/may-leave", Who: rpc.Nodes, Where: rpc.Leader,
+	}
 	ProgressCall = rpc.Call[rpc.None, uint64]{
 		Method: http.MethodGet, Path: "/shoal/progress", Who: rpc.OnlyManagers, Where: rpc.AnyNode,
 	}
@@ -92,6 +96,11 @@ func (m *Manager) AnswerExpired(r *http.Request, p ca.Proof) (clusterapi.NodeCre
 		m.cfg.Log.Info("renewed a node's expired certificate after verifying its key", zap.String("node", adm.NodeID))
 	}
 	return issued(adm, err)
+}
+
+// AnswerMayLeave returns an error if the cluster would lose data with a node that wants to leave.
+func (m *Manager) AnswerMayLeave(_ context.Context, nodeID string, _ rpc.None) (rpc.None, error) {
+	return rpc.None{}, clusterapi.CheckLeave(m.cfg.Control, nodeID)
 }
 
 // AnswerLeave records that a node is leaving the cluster. If the node is a manager, the response is sent only

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
 	"shoal/cluster/rpc"
 	"shoal/internal/datalayout"
@@ -36,7 +38,10 @@ func (l *nodeLoop) leave(ctx context.Context, force bool) error {
 		}
 		l.log.Warn("leaving although the cluster refused the demotion", zap.Error(refusal))
 	}
-	if err := p.announceLeave(ctx); err != nil {
+	if err := p.announceLeave(ctx, force); err != nil {
+		if api.ReasonOf(err).Code == api.ReasonNodeHasData {
+			return err
+		}
 		if !force && p.Manager == nil {
 			l.log.Warn("leaving without notifying the managers; they will see this node as Down", zap.Error(err))
 		} else {
@@ -44,6 +49,19 @@ func (l *nodeLoop) leave(ctx context.Context, force bool) error {
 		}
 	}
 	return l.stopAndClean()
+}
+
+// retire makes the node leave for "node rm --drain", unless it has got another identity or role since the leader asked for
+// that. The leader has already checked the node's data.
+func (l *nodeLoop) retire(ctx context.Context, nodeID string) {
+	r, _ := l.Current()
+	if r == nil || r.Parts().Record.Get().NodeID != nodeID || r.Parts().Role() != swarm.NodeRoleWorker {
+		return
+	}
+	l.log.Info(`leaving the cluster because of "node rm --drain"`)
+	if err := l.leave(ctx, true); err != nil {
+		l.log.Error("cannot remove everything of the cluster from this node", zap.Error(err))
+	}
 }
 
 // managerLeaveError returns the error for a manager that tries to leave without --force. It uses Swarm's wording where
@@ -104,7 +122,7 @@ func (l *nodeLoop) removeData(names ...string) error {
 // announceLeave tells the managers that this node is leaving. A manager retries until the other managers have
 // removed it from raft, as long as they have a quorum. A manager that left without being removed would still
 // count toward the quorum, so in a cluster of two managers the remaining manager could not make any changes.
-func (p *Parts) announceLeave(ctx context.Context) error {
+func (p *Parts) announceLeave(ctx context.Context, force bool) error {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	if p.Locked != nil {
@@ -114,6 +132,12 @@ func (p *Parts) announceLeave(ctx context.Context) error {
 		return err // This node was removed from the WireGuard network, so no other node accepts its packets.
 	}
 	if p.Manager == nil {
+		// Only a refusal keeps the node from leaving. If the leader does not answer, "node rm" checks the node's data.
+		if !force {
+			if err := MayLeaveCall.Tell(ctx, p.Client.ToLeader, rpc.None{}); api.ReasonOf(err).Code == api.ReasonNodeHasData {
+				return err
+			}
+		}
 		return LeaveCall.Tell(ctx, p.Client.ToLeader, rpc.None{})
 	}
 	if p.Manager.others() == 0 || p.Manager.Replaced() != nil {

@@ -53,8 +53,10 @@ type Plan struct {
 	New   bool
 	Roles chan<- swarm.NodeRole // Roles receives the new role when the managers promote or demote this node.
 	// Moves receives a request when the managers want this node to move into the cluster's WireGuard network.
-	Moves   chan<- Move
-	Network hostnet.Network // Network is Machine.Network.
+	Moves chan<- Move
+	// Retirements receives this node's ID when the managers want the node to leave the cluster.
+	Retirements chan<- string
+	Network     hostnet.Network // Network is Machine.Network.
 }
 
 // Member is a running node of a cluster.
@@ -102,6 +104,8 @@ type Node struct {
 	ready    chan struct{}
 	ended    chan struct{}
 
+	retirements chan string
+
 	mu      sync.Mutex
 	running *Running  // running is nil if the node is in no cluster or is restarting.
 	again   *Identity // again is the node's identity while the cluster member restarts.
@@ -142,7 +146,7 @@ type Machine struct {
 func NewNode(dataDir string, engine Engine, machine Machine, log *zap.Logger) *Node {
 	return &Node{
 		dir: dataDir, engine: engine, machine: machine, log: log, requests: make(chan request), roles: make(chan swarm.NodeRole, 1), moves: make(chan Move, 1),
-		ready: make(chan struct{}), ended: make(chan struct{}),
+		ready: make(chan struct{}), ended: make(chan struct{}), retirements: make(chan string, 1),
 	}
 }
 
@@ -249,6 +253,9 @@ func (n *Node) Run(ctx context.Context, member func(Plan) Member) error {
 		case m := <-n.moves:
 			l.fatal = l.moveInside(m)
 			continue
+		case nodeID := <-n.retirements:
+			l.retire(ctx, nodeID)
+			continue
 		case <-addressesChanged:
 			l.fatal = l.followAddresses()
 			continue
@@ -331,6 +338,7 @@ func (l *nodeLoop) checkUnused() error {
 // startAs starts a cluster member, which runs until the stop method is called.
 func (l *nodeLoop) startAs(id Identity, plan Plan) (*Running, error) {
 	plan.Record, plan.Roles, plan.Moves = NewRecord(l.dir, id), l.roles, l.moves
+	plan.Retirements = l.retirements
 	plan.Network = l.machine.Network
 	m := l.member(plan)
 	if err := m.Listen(); err != nil {

@@ -95,6 +95,8 @@ type Config struct {
 	ImageProblems func() []api.ImageProblem
 	// SoleImageHolders returns, by service ID, the only node that has the service's image. It may be nil.
 	SoleImageHolders func() map[string]string
+	// HeldImages returns the images that have yet to be copied off a node. It may be nil.
+	HeldImages func(*api.Node) []api.HeldData
 	// AwaitImages waits for the spare copies of a stack's built images; see imagecopies.Controller. It may be nil.
 	AwaitImages func(ctx context.Context, stack string) (copying []string)
 	// Deployments has the logs of the deployments that this manager runs. If it is nil, clients run their deployments.
@@ -159,6 +161,7 @@ type core struct {
 	AwaitImages   func(ctx context.Context, stack string) (copying []string)
 
 	SoleImageHolders func() map[string]string
+	HeldImages       func(*api.Node) []api.HeldData
 
 	// Followers has a channel for each stack that this manager deploys from git, keyed by ID. The channel is
 	// closed when the manager has stopped watching the stack's repository and no deployment of a commit is
@@ -188,6 +191,7 @@ func New(c Config) *Control {
 		), Builders: c.Builders, Repositories: c.Repositories, Transferred: c.Transferred, Log: c.Log.Named("control"), Now: time.Now,
 		ImageProblems: c.ImageProblems, Traffic: c.Traffic, PortProber: c.PortProber, Hosts: c.Hosts, Content: c.Content,
 		AwaitImages: c.AwaitImages,
+		HeldImages:  c.HeldImages,
 		Deployments: c.Deployments,
 		Sandbox:     c.Sandbox,
 

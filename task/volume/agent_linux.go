@@ -48,6 +48,9 @@ type Config struct {
 	// Permit asks the leader whether another node may write to this node's replica of a volume.
 	Permit func(context.Context, api.CopyPermission) error
 	Log    *zap.Logger
+	// ExchangePoint and PermitPoint are like Exchange and Permit, for a restore point (PointStream).
+	ExchangePoint func(ctx context.Context, nodeID, addr string, body io.Reader) (io.ReadCloser, error)
+	PermitPoint   func(context.Context, api.PointPermission) error
 	// HostPath returns where the daemon finds a path of the engine's host. If it is nil, both see the same paths.
 	HostPath func(path string) string
 	// PollsFiles makes the agent read watched host paths periodically, instead of using inotify.

@@ -90,7 +90,7 @@ func (s *pointSave) delay(ctx context.Context, longest time.Duration) {
 }
 
 func isPointJob(job api.VolumeJob) bool {
-	kinds := []api.JobKind{api.JobListPoints, api.JobRemovePoint, api.JobPreparePoint}
+	kinds := []api.JobKind{api.JobListPoints, api.JobRemovePoint, api.JobPreparePoint, api.JobSendPoint}
 	return slices.Contains(kinds, job.Kind) || job.Backup != nil && job.Backup.IsForPoints()
 }
 
@@ -113,6 +113,8 @@ func (a *Agent) runPointJob(ctx context.Context, job api.VolumeJob, progress *at
 		return a.listPoints(ctx, job.Point, namesOf(job))
 	case api.JobRemovePoint:
 		return r, a.removePoint(ctx, job.Point, namesOf(job))
+	case api.JobSendPoint:
+		return a.sendPoint(ctx, job)
 	case api.JobRestore:
 		defer a.points.noteRestore()()
 		return a.runJob(ctx, job, progress)

@@ -24,7 +24,7 @@ import (
 
 // Calls returns the handlers for the requests that other nodes send to this node's volume agent.
 func (a *Agent) Calls() []rpc.Endpoint {
-	return []rpc.Endpoint{CopyStream.Handle(http.HandlerFunc(a.Receive))}
+	return []rpc.Endpoint{CopyStream.Handle(http.HandlerFunc(a.Receive)), PointStream.Handle(http.HandlerFunc(a.ReceivePoint))}
 }
 
 // Receive handles a replication request (CopyStream), in which a volume's home node sends changes to the

@@ -50,6 +50,8 @@ type Controller struct {
 	copied atomic.Pointer[map[string]bool]
 	// sole is the last result of soleHolders.
 	sole atomic.Pointer[map[string]string]
+	// holdings is the last result of state.holdings.
+	holdings atomic.Pointer[holdings]
 }
 
 // New returns a Controller. It does nothing until Run is called.
@@ -96,6 +98,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	defer c.problems.Store(nil)
 	defer c.copied.Store(nil)
 	defer c.sole.Store(nil)
+	defer c.holdings.Store(nil)
 	defer r.copies.Wait()
 	feed := c.store.Watch(releases.Kinds(api.KindService, api.KindNode, api.KindGitStack)...)
 	defer feed.Close()
@@ -156,6 +159,7 @@ func (r *run) pass(ctx context.Context, v *store.View) (next, planned time.Durat
 	r.problems.Store(&problems)
 	r.copied.Store(new(s.copiedRevisions(outcomes)))
 	r.sole.Store(new(soleHolders(outcomes)))
+	r.holdings.Store(s.holdings(outcomes))
 	for id, lost := range s.lostImages(v, outcomes) {
 		r.storeLostImages(ctx, v, id, lost)
 	}

@@ -103,6 +103,8 @@ func UpdateNode(ctx context.Context, c *control.Control, ref string, version uin
 		}
 		n = api.Clone(n)
 		n.Spec = spec
+		// Making the node active or promoting it cancels "node rm --drain".
+		n.Retiring = n.Retiring && spec.Availability == swarm.NodeAvailabilityDrain && spec.Role == swarm.NodeRoleWorker
 		return tx.Put(n)
 	})
 }
@@ -167,9 +169,12 @@ func RemoveNode(ctx context.Context, c *control.Control, ref string, force bool)
 		if !force && n.Status.State != swarm.NodeStateDown {
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 				"node %s is not down and can't be removed: run 'shoal swarm leave' on %s, or stop its daemon, and try again once "+
-					"the node is DOWN; --force removes the node anyway and replaces its tasks", n.ID, cmp.Or(n.Description.Hostname, n.ID)))
+					"the node is DOWN; --drain moves its tasks and data and makes it leave; --force removes the node anyway and replaces its tasks", n.ID, cmp.Or(n.Description.Hostname, n.ID)))
 		}
 		if !force {
+			if err := checkRemovalOfData(c, &tx.View, n); err != nil {
+				return err
+			}
 			if err := delayFailovers(tx, n.ID, c.Now()); err != nil {
 				return err
 			}

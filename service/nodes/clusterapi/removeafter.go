@@ -10,6 +10,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/nodes/nodedata"
 )
 
 const (
@@ -47,6 +48,11 @@ func WhyKept(v *store.View, n *api.Node) string {
 	for u := range v.Volumes.All() {
 		if u.Home == n.ID {
 			return "the node is the home node (primary) of volume " + u.Name
+		}
+	}
+	for _, held := range nodedata.Stored(v, n) {
+		if held.IsLastCopy {
+			return "the node has the last copy of " + held.Description
 		}
 	}
 	for t := range v.Tasks.By(store.ByNode, n.ID) {

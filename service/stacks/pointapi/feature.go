@@ -28,7 +28,8 @@ func Feature() feature.Feature {
 			feature.SubmitFor(endpoint.MakeRestorePoint, Make),
 			feature.SetFor(endpoint.RestoreFromPoint, Restore),
 		},
-		Jobs: []feature.Job{{Name: "restore points", Run: Run}},
+		NodeCalls: []feature.NodeCall{feature.AnswerFromNode(PermitCall, answerPermit)},
+		Jobs:      []feature.Job{{Name: "restore points", Run: Run}, {Name: "restore point moves", Run: RunMoves}},
 	}
 }
 

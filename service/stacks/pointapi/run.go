@@ -140,7 +140,7 @@ func fillSnapshots(parts []api.PointVolume, id, nodeID string, held []api.NodePo
 
 // remove removes a point from its nodes, and then its record.
 func remove(ctx context.Context, c *control.Control, p *api.RestorePoint) (err error) {
-	for nodeID, job := range jobsByNode(api.VolumeJob{Kind: api.JobRemovePoint, Point: p.ID}, p) {
+	for nodeID, job := range jobsByNode(api.VolumeJob{Kind: api.JobRemovePoint, Point: p.ID}, withSpareParts(p)) {
 		if _, isMember := c.View().Nodes.Get(nodeID); isMember {
 			_, nodeErr := runJob(ctx, c, nodeID, job)
 			err = errors.Join(err, nodeErr)

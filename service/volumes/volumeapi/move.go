@@ -20,37 +20,11 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 	if m.DryRun {
 		return api.Started{}, noDryRun("a move")
 	}
-	v := c.View()
-	survey := volumes.NewSurvey(v)
-	g, err := toMove(c, survey, m)
+	planned, err := planMove(ctx, c, m)
 	if err != nil {
 		return api.Started{}, err
 	}
-	from, to := g[0].Home, ""
-	if !survey.Nodes.Up(from) {
-		return api.Started{}, refuse("volume %s cannot move: %s; %s", g[0].Name, survey.Nodes.WhyUnavailable(from), survey.Failover.Remedy(g))
-	}
-	if to, err = nextHome(v, survey, g, m.Node); err != nil {
-		return api.Started{}, err
-	}
-	if err := refuseOtherTasks(survey, g, from, to); err != nil {
-		return api.Started{}, err
-	}
-	lost, err := pathsLeftByMove(ctx, c, survey, g, to)
-	if err != nil {
-		return api.Started{}, err
-	}
-	for _, s := range g.Users() {
-		lost = append(lost, imageVolumeWarnings(v, s)...)
-	}
-	if len(lost) > 0 && !m.Force {
-		return api.Started{}, refuse("moving volume %s would lose data: %s. \"shoal volume move --force\" moves the volume without that data", g[0].Name, lost[0])
-	}
-	if err := mayMove(ctx, c, survey, g, to); err != nil {
-		return api.Started{}, err
-	}
-	started := api.Started{ID: api.NewID(), Volumes: g.Names(), Node: survey.Nodes.Name(to)}
-	started.Warnings = slices.Concat(lost, leftByMove(v, g, survey.Nodes.Name(from)), backupWarningsForMove(survey, g, to))
+	started, from, to := planned.started, planned.from, planned.to
 	return started, update(ctx, c, func(_ *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		g, err := toMove(c, survey, m)
 		if err == nil && (g[0].Home != from || !slices.Equal(g.Names(), started.Volumes)) {
@@ -61,6 +35,53 @@ func Move(ctx context.Context, c *control.Control, m api.VolumeMove) (api.Starte
 		}
 		return g, err
 	})
+}
+
+// CheckMove returns the error with which Move would refuse a request now.
+func CheckMove(ctx context.Context, c *control.Control, m api.VolumeMove) error {
+	_, err := planMove(ctx, c, m)
+	return err
+}
+
+// plannedMove is a move that has passed all checks. from and to are node IDs.
+type plannedMove struct {
+	started  api.Started
+	from, to string
+}
+
+func planMove(ctx context.Context, c *control.Control, m api.VolumeMove) (plannedMove, error) {
+	v := c.View()
+	survey := volumes.NewSurvey(v)
+	g, err := toMove(c, survey, m)
+	if err != nil {
+		return plannedMove{}, err
+	}
+	from, to := g[0].Home, ""
+	if !survey.Nodes.Up(from) {
+		return plannedMove{}, refuse("volume %s cannot move: %s; %s", g[0].Name, survey.Nodes.WhyUnavailable(from), survey.Failover.Remedy(g))
+	}
+	if to, err = nextHome(v, survey, g, m.Node); err != nil {
+		return plannedMove{}, err
+	}
+	if err := refuseOtherTasks(survey, g, from, to); err != nil {
+		return plannedMove{}, err
+	}
+	lost, err := pathsLeftByMove(ctx, c, survey, g, to)
+	if err != nil {
+		return plannedMove{}, err
+	}
+	for _, s := range g.Users() {
+		lost = append(lost, imageVolumeWarnings(v, s)...)
+	}
+	if len(lost) > 0 && !m.Force {
+		return plannedMove{}, refuse("moving volume %s would lose data: %s. \"shoal volume move --force\" moves the volume without that data", g[0].Name, lost[0])
+	}
+	if err := mayMove(ctx, c, survey, g, to); err != nil {
+		return plannedMove{}, err
+	}
+	started := api.Started{ID: api.NewID(), Volumes: g.Names(), Node: survey.Nodes.Name(to)}
+	started.Warnings = slices.Concat(lost, leftByMove(v, g, survey.Nodes.Name(from)), backupWarningsForMove(survey, g, to))
+	return plannedMove{started: started, from: from, to: to}, nil
 }
 
 // toMove returns the volumes that a move request affects. It returns an error if the move would include

@@ -1,0 +1,130 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cli/command"
+	"shoal/cluster/api"
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/visible"
+)
+
+const (
+	// dataPollEvery is how often a drain asks for the node's data. The leader looks at all volumes for each answer.
+	dataPollEvery = 500 * time.Millisecond
+	// failingLimit is how long a drain waits for data whose transfers fail. The leader makes at least two attempts in that time.
+	failingLimit = 3 * time.Minute
+)
+
+// dataWait follows the volume replicas, restore points and images that the leader moves off a drained node.
+type dataWait struct {
+	cli  *command.CLI
+	node swarm.Node
+	// shown has the lines that were printed.
+	shown map[string]bool
+	// failingSince has, by description, when the first failure of a transfer was seen.
+	failingSince map[string]time.Time
+}
+
+// awaitData waits until all data that can move has left a drained node, and returns the data that stays. That includes
+// data whose transfers keep failing.
+func awaitData(ctx context.Context, cli *command.CLI, node swarm.Node) (staying []api.HeldData, _ error) {
+	w := dataWait{cli: cli, node: node, shown: map[string]bool{}, failingSince: map[string]time.Time{}}
+	name := visible.Text(node.Description.Hostname)
+	for answered := time.Now(); ; {
+		now, _, err := cli.Client.NodeInspectWithRaw(ctx, node.ID)
+		if err == nil && now.Spec.Availability != swarm.NodeAvailabilityDrain {
+			return nil, fmt.Errorf("node %s is no longer being drained: its availability is %q", name, now.Spec.Availability)
+		}
+		var held []api.HeldData
+		if err == nil {
+			held, err = cli.Cluster().NodeData(ctx, node.ID)
+		}
+		switch {
+		case err == nil && !w.show(held):
+			return held, nil
+		case err == nil:
+			answered = time.Now()
+		case ctx.Err() != nil:
+		case errdefs.IsNotFound(err), errdefs.IsPermissionDenied(err), time.Since(answered) > command.UnreachableFor:
+			return nil, err
+		}
+		if !notify.Sleep(ctx, dataPollEvery) {
+			fmt.Fprintf(cli.Out, "The data of node %s keeps moving in the background. Repeat the command to continue.\n", name)
+			return nil, command.ErrInterrupted
+		}
+	}
+}
+
+// show prints what has changed, and reports whether any data is still moving.
+func (w *dataWait) show(all []api.HeldData) (isMoving bool) {
+	for _, held := range all {
+		// Only a request moves a volume. Those requests come before this wait.
+		if held.Obstacle != "" || held.Kind == api.HeldVolume {
+			continue
+		}
+		w.print("drain: moving " + held.Description + " to another node")
+		if held.Problem == "" {
+			delete(w.failingSince, held.Description)
+			isMoving = true
+			continue
+		}
+		w.print("drain: " + held.Description + " has not moved yet: " + held.Problem)
+		if _, isKnown := w.failingSince[held.Description]; !isKnown {
+			w.failingSince[held.Description] = time.Now()
+		}
+		isMoving = isMoving || time.Since(w.failingSince[held.Description]) < failingLimit
+	}
+	return isMoving
+}
+
+func (w *dataWait) print(line string) {
+	if !w.shown[line] {
+		w.shown[line] = true
+		fmt.Fprintln(w.cli.Out, visible.Text(line))
+	}
+}
+
+// failedTransfer returns an error for the first data that stays on a node only because its transfers have failed.
+func failedTransfer(node swarm.Node, staying []api.HeldData) error {
+	i := slices.IndexFunc(staying, func(held api.HeldData) bool { return held.Obstacle == "" && held.Problem != "" })
+	if i < 0 {
+		return nil
+	}
+	return fmt.Errorf("%s has not moved off node %s: %s; the node is drained, and the cluster keeps trying: fix the cause, and repeat the command",
+		staying[i].Description, node.Description.Hostname, staying[i].Problem)
+}
+
+// awaitDrainedData is the last step of a drain that moves volumes. Data that no other node can take is no error.
+func awaitDrainedData(ctx context.Context, cli *command.CLI, node swarm.Node) error {
+	staying, err := awaitData(ctx, cli, node)
+	if err != nil && isBeforeVersion07(ctx, cli) {
+		cli.Warnf(`cannot wait for the volume replicas of node %s while nodes run a version before %s: check them with "shoal volume ls"`,
+			node.Description.Hostname, api.Version07)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, held := range staying {
+		switch {
+		case held.Obstacle != "":
+			cli.Warnf("%s stays on node %s: %s", held.Description, node.Description.Hostname, held.Obstacle)
+		case held.Kind == api.HeldVolume:
+			cli.Warnf("%s stays on node %s", held.Description, node.Description.Hostname)
+		}
+	}
+	return failedTransfer(node, staying)
+}
+
+// isBeforeVersion07 reports whether the leader may not have the endpoints for a node's data.
+func isBeforeVersion07(ctx context.Context, cli *command.CLI) bool {
+	status, err := cli.Cluster().Maintenance(ctx)
+	return err == nil && status.ClusterVersion < api.Version07
+}
