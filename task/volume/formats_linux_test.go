@@ -10,6 +10,7 @@ import (
 func TestFormats(t *testing.T) {
 	golden.Check(t, map[string]any{
 		"record": new(record), "offer": new(offer), "receipt": new(receipt),
+		"point-offer": new(pointOffer), "point-receipt": new(pointReceipt),
 		"shrink": new(shrink.Event), "shrink-names": []string{cloneDir, shrinkFile},
 		"names": []string{copyPrefix, restorePrefix, ownerLabel, dataDir, leftFile, arrivedFile, recordFile, trashFile, versionFile},
 	})

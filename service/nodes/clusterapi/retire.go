@@ -47,8 +47,14 @@ func RetireNode(ctx context.Context, c *control.Control, ref string, request api
 	if err != nil {
 		return nil, err
 	}
-	if err := refuseData(control.NodeName(c.View(), n.ID), held, request); err != nil || request.DryRun {
-		return held, err
+	if err := refuseData(control.NodeName(c.View(), n.ID), held, request); err != nil {
+		return nil, err
+	}
+	if request.DryRun && !request.Force {
+		return held, refuseOutages(c.View(), n)
+	}
+	if request.DryRun {
+		return held, nil
 	}
 	return held, c.Update(ctx, func(tx *store.Tx) error {
 		n, err := control.FindNode(&tx.View, n.ID)

@@ -72,7 +72,7 @@ func New() play.Area {
 	return play.Area{
 		Name: "nodes",
 		Actions: slices.Concat(a.joinActions(), a.roleActions(), a.removalActions(), a.cloneActions(), a.lockActions(),
-			a.recoveryActions(), a.restoreActions(), a.upgradeActions(), a.maintenanceActions(), a.settingsActions()),
+			a.recoveryActions(), a.restoreActions(), a.upgradeActions(), a.maintenanceActions(), a.settingsActions(), a.retireActions()),
 		Watch:   a.watch,
 		Started: a.started,
 		Repair:  a.repair,

@@ -3,6 +3,7 @@ package nodes
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -53,7 +54,11 @@ func (a *area) leave(r *play.Run, args story.Args) {
 	if isForced {
 		command = append(command, "--force")
 	}
-	if outcome := runOn(h, command...); outcome.OK() {
+	outcome := runOn(h, command...)
+	if strings.Contains(outcome.Stderr, "has the last copy of") {
+		outcome = runOn(h, "swarm", "leave", "--force")
+	}
+	if outcome.OK() {
 		checkLeft(r, h)
 	}
 	if !args.Has("rejoin") {
