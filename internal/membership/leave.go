@@ -132,9 +132,8 @@ func (p *Parts) announceLeave(ctx context.Context, force bool) error {
 		return err // This node was removed from the WireGuard network, so no other node accepts its packets.
 	}
 	if p.Manager == nil {
-		// Only a refusal keeps the node from leaving. If the leader does not answer, "node rm" checks the node's data.
 		if !force {
-			if err := MayLeaveCall.Tell(ctx, p.Client.ToLeader, rpc.None{}); api.ReasonOf(err).Code == api.ReasonNodeHasData {
+			if err := p.refusalToLeave(ctx); err != nil {
 				return err
 			}
 		}
@@ -157,6 +156,17 @@ func (p *Parts) announceLeave(ctx context.Context, force bool) error {
 			return err
 		}
 	}
+}
+
+// refusalToLeave returns the leader's refusal if this node has the last copy of any data. A leader that does not answer
+// does not keep the node from leaving, because "node rm" checks the node's data again.
+func (p *Parts) refusalToLeave(ctx context.Context) error {
+	err := MayLeaveCall.Tell(ctx, p.Client.ToLeader, rpc.None{})
+	answer, hasAnswered := errors.AsType[*rpc.AnswerError](err)
+	if !hasAnswered || api.ReasonOf(err).Code != api.ReasonNodeHasData {
+		return nil
+	}
+	return api.WithCode(errdefs.ErrFailedPrecondition.WithMessage(answer.Text), api.ReasonNodeHasData)
 }
 
 // leaveRaft asks the leader to remove this manager from raft. If this manager is the leader, it first

@@ -20,7 +20,11 @@ func Check(ctx context.Context, c *control.Control, n *api.Node, force bool) ([]
 	l.willMove = map[string]bool{}
 	obstacles := map[string]string{}
 	for _, u := range l.Volumes {
-		if u.Home != n.ID || u.IsHostPath() || u.State == api.VolumeRemoving || u.State == api.VolumeShared {
+		if u.Home != n.ID || u.State == api.VolumeRemoving || u.State == api.VolumeShared {
+			continue
+		}
+		if u.IsHostPath() { // The record of a path that keeps no service on its node follows the tasks.
+			l.willMove[u.Name] = len(u.Users) > 0 && len(l.hostPath(u)) == 0
 			continue
 		}
 		var err error

@@ -146,7 +146,7 @@ func (m partMove) transfer(ctx context.Context, c *control.Control) error {
 	}
 	err := edit(ctx, c, m.point, func(p *api.RestorePoint) {
 		if indexOf(p.Volumes, m.volume, m.from) >= 0 && indexOf(p.Spare, m.volume, m.to) < 0 {
-			p.Spare = append(p.Spare, api.PointVolume{Name: m.volume, NodeID: m.to})
+			p.Spare = append(slices.Clone(p.Spare), api.PointVolume{Name: m.volume, NodeID: m.to})
 		}
 	})
 	if err != nil {
@@ -186,6 +186,8 @@ func (m partMove) swap(p *api.RestorePoint, snapshotID string) bool {
 	if part < 0 || spare < 0 || p.ReadBy != "" {
 		return false
 	}
+	p.Volumes = slices.Clone(p.Volumes)
+	p.Spare = slices.Clone(p.Spare)
 	p.Volumes[part].NodeID = m.to
 	p.Volumes[part].Snapshot = snapshotID
 	p.Spare[spare].NodeID = m.from
@@ -201,7 +203,7 @@ func (m partMove) removeSpare(ctx context.Context, c *control.Control) error {
 	}
 	return edit(ctx, c, m.point, func(p *api.RestorePoint) {
 		if i := indexOf(p.Spare, m.volume, m.from); i >= 0 {
-			p.Spare = slices.Delete(p.Spare, i, i+1)
+			p.Spare = slices.Delete(slices.Clone(p.Spare), i, i+1)
 		}
 	})
 }
