@@ -49,7 +49,7 @@ func TestBashCompletion(t *testing.T) {
 		{"service update web --publish-", "--publish-add --publish-rm"},
 		{"swarm join-token w", "worker"},
 		{"service rm w", "web"},
-		{"node rm ", "--force --help web db host-1_a.test"},
+		{"node rm ", "--drain --force --help web db host-1_a.test"},
 	} {
 		words := append([]string{"shoal"}, strings.Split(test.line, " ")...)
 		quoted := "'" + strings.Join(words, "' '") + "'"
