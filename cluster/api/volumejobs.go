@@ -198,6 +198,7 @@ const (
 	JobPreparePoint JobKind = "prepare-point" // start the first pass of the next restore point; needs Version06
 	JobPauseStep    JobKind = "pause-step"    // take a step of a joint pause together with the node's backup; needs Version07
 	JobRemovePoint  JobKind = "remove-point"  // remove the job's Point of the volumes
+	JobSendPoint    JobKind = "send-point"    // copy the job's Point of a volume to another node; needs Version07
 )
 
 // These jobs are about the last round, in which a home node that stops in order sends its last writes. They need Version07.
