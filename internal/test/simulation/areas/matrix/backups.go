@@ -5,10 +5,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/internal/test/simulation/areas/fullbackups"
 	"shoal/internal/test/simulation/world"
+	"shoal/service/volumes"
 	"shoal/task/volume/backup"
 	"shoal/task/volume/target"
 )
@@ -26,21 +26,21 @@ func restoreState(t *trial) {
 
 // restoreVolume backs up only one volume, because that must cover the volume's whole group. The restore names all members.
 func restoreVolume(t *trial) {
-	volumes := t.volumes()
-	if len(volumes) == 0 {
+	all := t.volumes()
+	if len(all) == 0 {
 		t.failf("the cluster lists no volume for the app's data")
 		return
 	}
 	dir := t.Dir("backups")
-	for _, v := range volumes {
+	for _, v := range all {
 		t.createRepository(dir, v.Name)
 	}
-	name := volumes[0].Name
+	name := all[0].Name
 	saved := t.save("volume", "backup", name, dir, t.passphraseFlag())
-	command := []string{"volume", "restore"}
-	for _, v := range volumes {
-		if v.Name == name || v.Type != api.DataHostPath {
-			command = append(command, v.Name)
+	command := []string{"volume", "restore", name}
+	for _, member := range volumes.OtherData(volumes.NewSurvey(t.State()).Volume(name)) {
+		if !member.IsHostPath() {
+			command = append(command, member.Name)
 		}
 	}
 	t.restore(production, saved, func() { t.administer(append(command, dir, "--force", t.passphraseFlag())...) })
