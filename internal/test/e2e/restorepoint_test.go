@@ -95,23 +95,24 @@ func TestRestorePoints(t *testing.T) {
 	has("shop", "schema-1 order-1 schema-2 order-2 two")
 
 	t.Run("the node of the data and the points is retired", func(t *testing.T) {
+		// The last rollback has taken the data to the node with the point of release 2.
 		old, rest := m, bed.Host(1)
-		if other == m.Name {
+		if other != m.Name {
 			old, rest = rest, m
 			refused(t, old.Shoal("swarm", "leave"), "has the last copy of", "volume shop_data", "restore point", "node rm --drain")
-		} else {
-			refused(t, m.Shoal("node", "rm", "--drain", m.Name), "last manager")
 		}
+		testbed.Must(t, in("shop", "echo order-3 >> /data/rows"))
 		testbed.Must(t, m.Shoal("node", "promote", bed.Host(1).Name))
 		hasRoles(t, m, map[string]string{m.Name: "Ready Leader", bed.Host(1).Name: "Ready Reachable"})
-		// The command runs on the node that it removes.
-		contains(t, testbed.Must(t, old.Shoal("node", "rm", "--drain", old.Name)), "moved from "+old.Name+" to "+rest.Name)
+		// The first rollback has set data aside on the node, which cannot move. The command runs on the node that it removes.
+		refused(t, old.Shoal("node", "rm", "--drain", old.Name), "the set-aside data shop_data.until-", "--force")
+		contains(t, testbed.Must(t, old.Shoal("node", "rm", "--drain", "--force", old.Name)), "moved from "+old.Name+" to "+rest.Name)
 		contains(t, testbed.Must(t, old.Shoal("info", "--format", "{{.Swarm.LocalNodeState}}")), "inactive")
 		hasRoles(t, rest, map[string]string{rest.Name: "Ready Leader"})
 		m = rest
+		has("shop", "schema-1 order-1 schema-2 order-2 order-3 two")
+		testbed.Must(t, m.Shoal("stack", "rollback", "--with-data", "--to", "2", "shop"))
 		has("shop", "schema-1 order-1 schema-2 order-2 two")
-		testbed.Must(t, m.Shoal("stack", "rollback", "--with-data", "--to", "1", "shop"))
-		has("shop", "schema-1 order-1 one")
 	})
 }
 
