@@ -161,7 +161,7 @@ func (l *lister) setAside(u *volumes.Use) (all []api.HeldData) {
 			if name == "" {
 				name = api.AsideName(u.Name, h.Until)
 			}
-			add("the set-aside data "+name, fmt.Sprintf(`copy the files that you need, and run "docker volume rm %s" on the node`, name))
+			add("the set-aside data "+name, fmt.Sprintf(`copy the files that you need, and run "shoal volume rm %s"`, name))
 		}
 	}
 	if u.Home != l.node.ID && slices.ContainsFunc(u.Conflict, func(f api.FoundData) bool { return f.NodeID == l.node.ID }) {

@@ -32,6 +32,9 @@ func (a *area) drawRetire(d *play.Draft) (story.Args, bool) {
 func (a *area) retireNode(r *play.Run, args story.Args) {
 	h, n, ok := a.pick(r, args.Get("host"))
 	if !ok || !a.isSpare(r, h, n) {
+		if args.Bool("must-succeed") {
+			r.Violationf(removalChecker, "the story has no host %s that can be retired", args.Get("host"))
+		}
 		return
 	}
 	defer r.Facts.Begin(play.Fact{Kind: play.StopAsked, Host: h.Name})()

@@ -1,7 +1,7 @@
 # Servers are retired with "node rm --drain": the leader on its own daemon, and then the nodes that have the data.
 # No record is lost, and the restore point still works when its node has gone.
 seed 1
-cluster managers=3 workers=2
+cluster managers=5 workers=1
 db-create name=db1 volume=data1 copies=2 copies.every=10s copies.limit=100kB/s large=true
 replica-wait volume=data1
 ledger-deploy version=1 must-succeed=true
