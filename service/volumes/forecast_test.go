@@ -59,7 +59,7 @@ func TestForecastComesTrue(t *testing.T) {
 		"shared uploads with a volume replica": func(w *world) {
 			w.deploy("web", "n2", mounts("uploads", "shoal.copies=2", acceptsLoss))
 			w.change("web", replicas(2))
-			w.comesTrue("web would be down for about 10 min; volume uploads would lose up to 5 min of writes", "shoal.ha=true")
+			w.comesTrue("web would be down for about 10 min; volume uploads would lose up to 5 min of writes", "lower "+acceptsLoss)
 		},
 		"a volume replica with the default settings": func(w *world) {
 			w.deploy("db", "n2", mounts("data", "shoal.copies=2"))
