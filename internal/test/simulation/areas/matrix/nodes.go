@@ -39,9 +39,12 @@ func shutDown(t *trial) {
 	})
 }
 
-// stopEngine stops Docker Engine on the app's host for good, and leaves the daemon running.
+// stopEngine stops Docker Engine on the app's host until the app runs elsewhere, and leaves the daemon running.
 func stopEngine(t *trial) {
-	stopInOrder(t, func() { t.home.KeepEngineStopped() })
+	startEngine := func() {}
+	stopInOrder(t, func() { startEngine = t.home.KeepEngineStopped() })
+	startEngine() // The next deployment may use this manager.
+	time.Sleep(replicationInterval)
 }
 
 // stopInOrder requires that the app continues on another host with all its records. No periodic transfer has the last ones.
