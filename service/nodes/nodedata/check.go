@@ -3,6 +3,7 @@ package nodedata
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -13,11 +14,15 @@ import (
 	"shoal/service/volumes/volumeapi"
 )
 
+// measureTimeout is how long nodes may take to measure their volumes.
+const measureTimeout = 5 * time.Second
+
 // Check is like List, and also asks the nodes whether the volumes can move. It adds the data that services have written
 // on the node and that the cluster does not manage. With force, a volume may move without the other data of its services.
 func Check(ctx context.Context, c *control.Control, n *api.Node, force bool) ([]api.HeldData, error) {
 	l := newLister(c.View(), n)
 	l.willMove = map[string]bool{}
+	l.answers = l.measureReplicas(ctx, c)
 	obstacles := map[string]string{}
 	for _, u := range l.Volumes {
 		if u.Home != n.ID || u.State == api.VolumeRemoving || u.State == api.VolumeShared {
@@ -49,6 +54,22 @@ func Check(ctx context.Context, c *control.Control, n *api.Node, force bool) ([]
 		}
 	}
 	return append(all, localData(l.View(), n)...), nil
+}
+
+// measureReplicas asks all nodes for their free space, and for the sizes of the replicated volumes that the node has.
+func (l *lister) measureReplicas(ctx context.Context, c *control.Control) api.VolumeAnswers {
+	var names []string
+	for _, u := range l.Volumes {
+		if _, hasReplica := u.CopyOn(l.node.ID); hasReplica || u.Home == l.node.ID && len(u.Copies) > 0 {
+			names = append(names, u.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	return c.Volumes.InspectVolumes(ctx, names, true)
 }
 
 // localData also looks at tasks that have exited, because the node may have been drained before.

@@ -4,6 +4,7 @@ package nodedata
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -29,6 +30,8 @@ type lister struct {
 	node *api.Node
 	// willMove has the volumes that are expected to get another home node, so that their restore points can follow.
 	willMove map[string]bool
+	// answers has the sizes of volumes and the free space of nodes. It is nil unless the nodes have been asked.
+	answers api.VolumeAnswers
 }
 
 func newLister(v *store.View, n *api.Node) *lister {
@@ -103,7 +106,7 @@ func (l *lister) replica(u *volumes.Use) []api.HeldData {
 	g := volumes.GroupOf(u)
 	isReplicated := g.Settings().Copies > 1
 	held := api.HeldData{Kind: api.HeldReplica, Name: u.Name, Description: "the replica of volume " + u.Name}
-	if isReplicated && l.countOtherNodes(g) < g.Settings().Copies {
+	if isReplicated && (l.countOtherNodes(g) < g.Settings().Copies || l.Nodes.LacksRoom(g)) {
 		held.Obstacle = "no other node can take it"
 	}
 	if u.Home == l.node.ID { // A move turns the data here into a replica.
@@ -135,16 +138,17 @@ func (l *lister) replica(u *volumes.Use) []api.HeldData {
 // countOtherNodes returns how many other nodes have the data of a group and can keep it, or can take it.
 func (l *lister) countOtherNodes(g volumes.Group) int {
 	nodes := map[string]bool{g[0].Home: true}
+	room := l.Placer.RoomFor(g, l.answers)
 	for _, n := range l.Placer.Candidates(g) {
-		nodes[n.ID] = true
+		nodes[n.ID] = room.Refusal(n.ID) == ""
 	}
 	for _, c := range g[0].Copies {
 		n, exists := l.View().Nodes.Get(c.NodeID)
 		if exists && !c.Unwanted && l.Nodes.Up(n.ID) && n.Spec.Availability != swarm.NodeAvailabilityDrain {
-			nodes[n.ID] = true
+			nodes[n.ID] = !c.NoRoom
 		}
 	}
-	delete(nodes, l.node.ID)
+	maps.DeleteFunc(nodes, func(id string, canKeep bool) bool { return id == l.node.ID || !canKeep })
 	return len(nodes)
 }
 
