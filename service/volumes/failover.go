@@ -128,11 +128,11 @@ func (g Group) MayUseReplicaAtHome() bool {
 // whyStale returns the reason why the volume replicas on a node may be too old for an automatic failover. It
 // returns "" if they are recent enough.
 func (fr FailoverRules) whyStale(g Group, nodeID string) string {
-	if fr.HasAllWrites(g, nodeID) {
-		return ""
-	}
 	if g.IsSuperseded(nodeID) {
 		return "the volume replica still has the data from before the volume was restored or replaced"
+	}
+	if fr.HasAllWrites(g, nodeID) {
+		return ""
 	}
 	if c, _ := g[0].CopyOn(nodeID); c.Frozen {
 		return "replication stopped when the volume shrank"

@@ -117,4 +117,7 @@ func (fr FailoverRules) recordFinal(u *Use, nodeID string, r *api.ReplicaFacts) 
 	if c.Final != isFinal {
 		u.editCopy(nodeID).Final = isFinal
 	}
+	if isFinal && c.Superseded { // The last round has brought the restored data.
+		u.editCopy(nodeID).Superseded = false
+	}
 }

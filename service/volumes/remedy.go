@@ -57,7 +57,11 @@ func (fr FailoverRules) Offer(g Group) *api.FailoverOffer {
 
 func (fr FailoverRules) offerPromotion(g Group, to string) api.FailoverOffer {
 	offer := api.FailoverOffer{Node: fr.nodes.Name(to), Loss: writesSince(g.CopiedAt(to)), Command: "shoal volume failover " + g[0].Name}
-	if fr.HasAllWrites(g, to) {
+	switch {
+	case g.IsSuperseded(to):
+		offer.Loss += ", including the restore"
+		offer.Command = "shoal volume failover --force " + g[0].Name
+	case fr.HasAllWrites(g, to):
 		offer.Loss = "no writes"
 	}
 	return offer

@@ -12,6 +12,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/internal/test/controltest"
+	"shoal/service/control"
 	"shoal/service/nodes/clusterapi"
 )
 
@@ -30,7 +31,18 @@ func newRetirementWorld(t *testing.T) retirementWorld {
 		w.Upgraded(id, true)
 	}
 	w.Upgraded("node1", true)
+	w.Volumes = measuredNodes{}
 	return w
+}
+
+// measuredNodes gives the same answers to each query about volumes.
+type measuredNodes struct {
+	control.VolumeNodes
+	answers api.VolumeAnswers
+}
+
+func (m measuredNodes) InspectVolumes(context.Context, []string, bool, ...string) api.VolumeAnswers {
+	return m.answers
 }
 
 func (w retirementWorld) edit(id string, change func(*api.Node)) {
@@ -116,6 +128,18 @@ func TestLastCopiesNeedForce(t *testing.T) {
 				check(clusterapi.RemoveNode(t.Context(), w.Control, "node2", true), "")
 			}
 		})
+	}
+}
+
+func TestRetirementNeedsRoomForReplicas(t *testing.T) {
+	w := newRetirementWorld(t)
+	w.putVolume("node1", "node2")
+	home := api.NodeVolumes{Volumes: map[string]api.VolumeFacts{"data": {Exists: true, Bytes: new(uint64(100))}}}
+	w.Volumes = measuredNodes{answers: api.VolumeAnswers{"node1": home, "node3": {Free: 99}}}
+	controltest.WantError(t, w.retire(api.RetireRequest{DryRun: true}), errdefs.IsFailedPrecondition, "no other node can take it")
+	w.Volumes = measuredNodes{answers: api.VolumeAnswers{"node1": home, "node3": {Free: 100}}}
+	if err := w.retire(api.RetireRequest{DryRun: true}); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -106,7 +106,7 @@ func (l *lister) replica(u *volumes.Use) []api.HeldData {
 	g := volumes.GroupOf(u)
 	isReplicated := g.Settings().Copies > 1
 	held := api.HeldData{Kind: api.HeldReplica, Name: u.Name, Description: "the replica of volume " + u.Name}
-	if isReplicated && (l.countOtherNodes(g) < g.Settings().Copies || l.Nodes.LacksRoom(g)) {
+	if isReplicated && l.countOtherNodes(g) < g.Settings().Copies {
 		held.Obstacle = "no other node can take it"
 	}
 	if u.Home == l.node.ID { // A move turns the data here into a replica.
