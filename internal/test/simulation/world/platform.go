@@ -2,6 +2,7 @@ package world
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -45,16 +46,20 @@ func (p *process) platform() daemon.Platform {
 		NewHost:      func(daemon.Config) remote.Host { return hostAgent{process: p, boot: fmt.Sprint(booted.UnixNano())} },
 		Observer:     p,
 
-		FindWriters:    h.findWriters,
+		FindWriters:    p.findWriters,
 		IsShuttingDown: func(context.Context) bool { return false }, // Simulated engines have no live-restore.
 	}
 }
 
-func (h *Host) findWriters(dirs []string) (writers []task.VolumeUser, _ error) {
+func (p *process) findWriters(dirs []string) (writers []task.VolumeUser, _ error) {
+	if p.killed.Load() {
+		// A killed daemon must not keep repeating a last round, because the fault that kills it waits for its exit.
+		return nil, errors.New("the daemon was killed")
+	}
 	writes := func(m engine.Mount) bool {
 		return m.Writable && slices.ContainsFunc(dirs, func(dir string) bool { return api.PathContains(dir, m.Source) })
 	}
-	for _, c := range h.Engine.Containers() {
+	for _, c := range p.host.Engine.Containers() {
 		if c.Running && slices.ContainsFunc(c.Mounts, writes) {
 			writers = append(writers, task.VolumeUser{ID: c.ID, Name: c.Name, PID: c.PID, Writes: true})
 		}
