@@ -104,7 +104,7 @@ func failedTransfer(node swarm.Node, staying []api.HeldData) error {
 // awaitDrainedData is the last step of a drain that moves volumes. Data that no other node can take is no error.
 func awaitDrainedData(ctx context.Context, cli *command.CLI, node swarm.Node) error {
 	staying, err := awaitData(ctx, cli, node)
-	if err != nil && isBeforeVersion07(ctx, cli) {
+	if errdefs.IsNotFound(err) && isBeforeVersion07(ctx, cli) {
 		cli.Warnf(`cannot wait for the volume replicas of node %s while nodes run a version before %s: check them with "shoal volume ls"`,
 			node.Description.Hostname, api.Version07)
 		return nil

@@ -243,6 +243,9 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 		r.DryRun = isDryRun
 		started, err := cli.Cluster().RestoreVolume(ctx, name, r)
+		if err != nil && len(others) > 0 {
+			mismatch = err // Without a plan, nothing shows that the leader knows the further names.
+		}
 		if err != nil || !isDryRun {
 			return started, err
 		}

@@ -91,6 +91,7 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	saved := r.Snapshots[0]
 	members, missing := p.membersBackedUp(u, r)
 	ownWarnings := r.Warnings
+	missing = append(missing, skippedInMembers(members)...)
 	r.Warnings = slices.Concat(r.Warnings, missing)
 	before := cmp.Or(u.BackupTo(op.Backup), &api.VolumeBackup{})
 	b := recordAfter(*before, op, r, u.Home)

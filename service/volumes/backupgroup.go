@@ -138,6 +138,16 @@ func (p *planner) membersBackedUp(u *Use, r result) (saved []api.MemberResult, m
 	return saved, missing
 }
 
+// skippedInMembers returns a warning for each member of a group that was saved without some of its files.
+func skippedInMembers(saved []api.MemberResult) (warnings []string) {
+	for _, m := range saved {
+		if m.Repository.Incomplete {
+			warnings = append(warnings, fmt.Sprintf("volume %s of the same group is incomplete: %s", m.Name, strings.Join(m.Warnings, "; ")))
+		}
+	}
+	return warnings
+}
+
 // recordAsMember records a backup that was made with another volume. Unless the backup stands for this volume's own
 // schedule, the volume's schedules, number of backups to keep and default target stay as they are.
 func (u *Use) recordAsMember(op *api.VolumeOperation, r result, nodeID string) {

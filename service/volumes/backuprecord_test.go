@@ -88,3 +88,14 @@ func TestEndingAScheduleConfirmsNothing(t *testing.T) {
 		t.Errorf("the node is to remove all but %d backups", job.Keep)
 	}
 }
+
+func TestSkippedFilesOfAMemberAreNamed(t *testing.T) {
+	saved := []api.MemberResult{
+		{Name: "logs", Warnings: []string{"a socket was skipped"}},
+		{Name: "wal", Warnings: []string{"a disk is mounted on archive"}, Repository: api.RepositoryReport{Incomplete: true}},
+	}
+	got := skippedInMembers(saved)
+	if len(got) != 1 || got[0] != "volume wal of the same group is incomplete: a disk is mounted on archive" {
+		t.Errorf("the warnings are %q", got)
+	}
+}

@@ -151,6 +151,14 @@ func (o *shopOwner) retireFirstServer(t *testing.T) error {
 	o.awaitManagers(t)
 	o.must(t, "shoal --context prod node update --availability drain --wait --move-volumes h1")
 	o.must(t, "shoal --context prod node demote h1")
+	// The server still has the data that the failover has replaced.
+	for _, volume := range shopVolumes {
+		for _, old := range volumeIs(t, o.servers[1], volume, func(api.VolumeStatus) bool { return true }).Former {
+			if old.Node == "h1" && old.Volume != volume {
+				o.must(t, "shoal --context prod volume rm "+old.Volume)
+			}
+		}
+	}
 	o.must(t, "shoal swarm leave")
 	o.servers = o.servers[1:]
 	o.awaitServices(t)

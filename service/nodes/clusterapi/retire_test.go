@@ -88,7 +88,11 @@ func TestLastCopiesNeedForce(t *testing.T) {
 	}{
 		"a volume":                {func(w retirementWorld) { w.putVolume("node2") }, "volume data", "volume data"},
 		"a volume with a replica": {func(w retirementWorld) { w.putVolume("node2", "node3") }, "volume data", ""},
-		"a replica":               {func(w retirementWorld) { w.putVolume("node3", "node2") }, "", ""},
+		"a volume with a replica from before a restore": {func(w retirementWorld) {
+			copies := []api.VolumeCopy{{NodeID: "node3", At: time.Now(), Superseded: true}}
+			w.Put(&api.Volume{Meta: api.Meta{ID: "data"}, Name: "data", Home: "node2", Created: true, Copies: copies})
+		}, "volume data", "volume data"},
+		"a replica": {func(w retirementWorld) { w.putVolume("node3", "node2") }, "", ""},
 		"the replica of a lost home node": {func(w retirementWorld) {
 			w.putVolume("node3", "node2")
 			w.setDown("node3")
@@ -101,7 +105,7 @@ func TestLastCopiesNeedForce(t *testing.T) {
 		"set-aside data": {func(w retirementWorld) {
 			former := []api.FormerHome{{NodeID: "node2", Aside: "data.until-1"}}
 			w.Put(&api.Volume{Meta: api.Meta{ID: "data"}, Name: "data", Home: "node3", Created: true, Former: former})
-		}, "the set-aside data data.until-1", ""},
+		}, "the set-aside data data.until-1", "the set-aside data data.until-1"},
 		"a restore point": {func(w retirementWorld) {
 			parts := []api.PointVolume{{Name: "data", NodeID: "node2"}}
 			w.Put(&api.RestorePoint{Meta: api.Meta{ID: "p"}, Stack: "shop", Release: 4, Deployment: "d", State: api.PointComplete, Volumes: parts})

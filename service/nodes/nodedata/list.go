@@ -94,7 +94,7 @@ func (l *lister) home(u *volumes.Use) []api.HeldData {
 // hasOtherReplica reports whether another node that is up has a complete replica of a volume.
 func (l *lister) hasOtherReplica(u *volumes.Use) bool {
 	return slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool {
-		return c.NodeID != l.node.ID && isComplete(c) && l.Nodes.Up(c.NodeID)
+		return c.NodeID != l.node.ID && isComplete(c) && !c.Superseded && l.Nodes.Up(c.NodeID)
 	})
 }
 
@@ -159,8 +159,8 @@ func (l *lister) setAside(u *volumes.Use) (all []api.HeldData) {
 		all = append(all, api.HeldData{Kind: api.HeldSetAside, Name: u.Name, Description: description, IsLastCopy: true, Obstacle: obstacle})
 	}
 	for _, h := range u.Former {
-		isKept := h.Aside != "" || !h.Moved
-		if h.NodeID == l.node.ID && isKept && l.Nodes.Up(h.NodeID) && !u.IsHostPath() {
+		isKept := h.Aside != "" || !h.Moved && l.Nodes.Up(h.NodeID)
+		if h.NodeID == l.node.ID && isKept && !u.IsHostPath() {
 			name := h.Aside
 			if name == "" {
 				name = api.AsideName(u.Name, h.Until)
