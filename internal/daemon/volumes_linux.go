@@ -69,14 +69,14 @@ func (h *host) volumeHost() volume.Host {
 }
 
 // resumeWriting returns the function for volume.StartGate.Resume. It returns nil if the node cannot contact the managers.
-func resumeWriting(leader rpc.Target) func(context.Context) error {
+func resumeWriting(leader rpc.Target) func(context.Context, string) error {
 	if leader == nil {
 		return nil
 	}
-	return func(ctx context.Context) error {
+	return func(ctx context.Context, volume string) error {
 		ctx, cancel := context.WithTimeout(ctx, resumeTimeout)
 		defer cancel()
-		err := volumeapi.ResumeCall.Tell(ctx, leader, rpc.None{})
+		err := volumeapi.ResumeCall.Tell(ctx, leader, volume)
 		if errdefs.IsNotFound(err) { // A leader before api.Version07 trusts no final replica.
 			return nil
 		}

@@ -82,6 +82,18 @@ func TestFailoverToFormerHome(t *testing.T) {
 			w.lose("n2")
 			w.returnsToFirstHome(w.asideOn("data", "n1"), w.asideOn("log", "n1"))
 		},
+		"another node has a newer replica": func(w *world) {
+			w.withHA(mounts("log"))
+			w.lose("n1")
+			w.runs("db", "n2")
+			w.copied("data", "n3")
+			time.Sleep(time.Minute)
+			w.reconnect("n1")
+			w.await("the data is set aside", func() bool { return w.asideOn("data", "n1") != "" && w.asideOn("log", "n1") != "" })
+			if err := w.failOver("data", "n1", false); err == nil || !strings.Contains(err.Error(), "node n3 has a newer volume replica") {
+				w.t.Fatalf("got the error %v", err)
+			}
+		},
 		"it has lost one of the volumes": func(w *world) {
 			w.withoutReplicaOnSecondHome()
 			w.lose("n2")

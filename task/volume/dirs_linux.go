@@ -142,7 +142,7 @@ func (v local) moveDataTo(to string) error {
 		}
 		return err
 	}
-	return errors.Join(os.Mkdir(v.Dir, 0o755), v.forgetRecord())
+	return errors.Join(os.Mkdir(v.Dir, 0o755), v.forgetRecord(), os.RemoveAll(v.beside(finalFile)))
 }
 
 // moveDir renames a directory, replacing an empty destination directory, and returns once the rename is

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/containerd/errdefs"
@@ -162,10 +163,21 @@ func (e *Executor) Start(ctx context.Context, containerID string) error {
 	if err != nil {
 		return err
 	}
+	// A volume can get its home node after the task was created, so the task's own list is not enough for the gate.
+	names, err := e.engine.ContainerVolumes(ctx, containerID)
+	if err != nil {
+		return err
+	}
 	for _, want := range volumes {
 		if err := e.checkBeforeStart(ctx, want); err != nil {
 			return err
 		}
+		if want.HostPath == "" && !slices.Contains(names, want.Name) {
+			names = append(names, want.Name)
+		}
+	}
+	if err := e.Gate.resume(ctx, e.engine, names); err != nil {
+		return err
 	}
 	return e.Executor.Start(ctx, containerID)
 }
@@ -184,9 +196,6 @@ func (e *Executor) checkBeforeStart(ctx context.Context, want api.TaskVolume) er
 	v := local{found, want.Name}
 	if want.Arriving && v.dataMovedAway() { // the volume's data was removed before the container was created
 		return missingError(want.Name, e.node, api.VolumeRemoved)
-	}
-	if err := e.Gate.resume(ctx, v); err != nil {
-		return err
 	}
 	return v.claim(want, e.node)
 }
@@ -208,7 +217,6 @@ func (e *Executor) Inspect(ctx context.Context, containerID string) (*task.Conta
 
 // exited records whether an exited container has left data in its volumes. After an error, the next inventory does that.
 func (e *Executor) exited(ctx context.Context, containerID string) {
-	e.Gate.policies.Delete(containerID)
 	volumes, _ := e.volumesOf(ctx, containerID)
 	for _, want := range volumes {
 		if want.HostPath != "" {
@@ -257,6 +265,7 @@ func (e *Executor) remember(containerID string, volumes []api.TaskVolume) {
 }
 
 func (e *Executor) forget(containerID string) {
+	e.Gate.policies.Delete(containerID)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.containers, containerID)

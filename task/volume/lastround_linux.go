@@ -40,7 +40,7 @@ type lastRound struct {
 	agent  *Agent
 	stream *stream
 	log    *zap.Logger
-	// mayBeFinal is false if only the daemon stops, because the engine can then start writers later.
+	// mayBeFinal is false if a writer can start later without a manager, as when only the daemon stops.
 	mayBeFinal bool
 
 	// stopWaiting makes the round begin although writers still run. It then pauses them.
@@ -52,6 +52,9 @@ type lastRound struct {
 
 func (a *Agent) startLastRound(ctx context.Context, s *stream, release func(), mayBeFinal bool) *lastRound {
 	r := &lastRound{agent: a, stream: s, mayBeFinal: mayBeFinal, decided: make(chan struct{}), exited: make(chan struct{})}
+	if s.hasPlainWriter.Load() || hasStayingUser(a.State(), s) {
+		r.mayBeFinal = false
+	}
 	r.log = a.Log.With(zap.String("volumes", s.key.volumes), zap.String("to", s.key.to))
 	ctx, r.cancel = context.WithCancel(ctx)
 	waiting, stopWaiting := context.WithCancel(ctx)
@@ -62,6 +65,25 @@ func (a *Agent) startLastRound(ctx context.Context, s *stream, release func(), m
 		r.run(ctx, waiting)
 	}()
 	return r
+}
+
+// hasStayingUser reports whether a task with api.StayLabel mounts a volume of a stream. Such a task must start again
+// even if its node is cut off.
+func hasStayingUser(state *api.NodeState, s *stream) bool {
+	if state == nil {
+		return false
+	}
+	isReplicated := func(m api.VolumeMount) bool { return s.volumes[m.Name] != nil }
+	for _, a := range state.Tasks {
+		if !a.Stay || a.Revision == nil {
+			continue
+		}
+		service := &api.Service{Meta: api.Meta{ID: a.Task.ServiceID}, Spec: a.Revision.Spec}
+		if slices.ContainsFunc(api.DataMounts(service, &service.Spec, a.Task.Slot), isReplicated) {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *lastRound) run(ctx, waiting context.Context) {
@@ -86,7 +108,7 @@ func (r *lastRound) run(ctx, waiting context.Context) {
 		return
 	}
 	defer unlock()
-	deadline := time.Now().Add(lastRoundRetryTime)
+	var failingSince time.Time
 	backoff := reconcile.Backoff{Min: lastRoundRetryMin, Max: lastRoundRetryMax}
 	for range backoff.Attempts(ctx) {
 		isFinal, err := r.send(ctx)
@@ -94,7 +116,10 @@ func (r *lastRound) run(ctx, waiting context.Context) {
 			decide(err)
 			return
 		}
-		if err == nil || time.Now().After(deadline) {
+		if failingSince.IsZero() {
+			failingSince = time.Now()
+		}
+		if err == nil || time.Since(failingSince) > lastRoundRetryTime {
 			decide(err)
 		}
 		if err == nil && (isFinal || !r.mayBeFinal) {
@@ -136,6 +161,9 @@ func (r *lastRound) awaitWriters(ctx context.Context) {
 		writers, _ := r.writers(ctx) // The transfer reports the error.
 		if len(writers) == 0 {
 			return
+		}
+		if slices.ContainsFunc(writers, func(u task.VolumeUser) bool { return !r.agent.Gate.controls(u.ID) }) {
+			r.mayBeFinal = false
 		}
 		rescanAt := time.Now().Add(rescanEvery)
 		for notify.Sleep(ctx, exitPoll) && time.Now().Before(rescanAt) && slices.ContainsFunc(writers, runs) {

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
@@ -41,6 +43,7 @@ func newStoppingHome(t *testing.T) *stoppingHome {
 	h := &stoppingHome{}
 	h.pair, h.continuousJob = newContinuousPair(t, treetest.Ext4(t))
 	h.home.Gate = &StartGate{}
+	h.home.Gate.policies.Store("db", stopPolicy{signal: "SIGINT", grace: time.Minute})
 	h.home.Host = Host{
 		FindWriters:    h.findWriters,
 		Processes:      h,
@@ -217,7 +220,6 @@ func TestOnlyAShutdownStopsWriters(t *testing.T) {
 			_, err := h.periodicJob()
 			must(t, err)
 			h.setWriter(true)
-			h.home.Gate.policies.Store("db", stopPolicy{signal: "SIGINT", grace: time.Minute})
 			h.isShutdown.Store(isShutdown)
 			start := time.Now()
 			h.stopDaemon()
@@ -246,17 +248,35 @@ func TestDaemonStopIsNotFinal(t *testing.T) {
 	h.wantReplicas(start, false)
 }
 
-func TestNoFinalReplicaWhileAContainerStarts(t *testing.T) {
-	h := newStoppingHome(t)
-	_, err := h.periodicJob()
-	must(t, err)
-	leave, err := h.home.Gate.enter(t.Context(), h.from)
-	must(t, err)
-	defer leave()
-	start := time.Now()
-	h.stopEngine()
-	h.stopDaemon()
-	h.wantReplicas(start, false)
+func TestNoFinalReplicaIfAWriterCanStartUnnoticed(t *testing.T) {
+	for name, prepare := range map[string]func(*stoppingHome){
+		"a container is starting": func(h *stoppingHome) {
+			leave, err := h.home.Gate.enter(h.t.Context(), h.from)
+			must(h.t, err)
+			h.t.Cleanup(leave)
+		},
+		"a writer is not a task": func(h *stoppingHome) {
+			h.from.users["b"] = []task.VolumeUser{{Name: "standalone", Writes: true}}
+		},
+		"a task stays on its node": func(h *stoppingHome) {
+			revision := &api.Revision{}
+			revision.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "a"}}}
+			state := &api.NodeState{Tasks: map[string]*api.Assignment{"db": {Task: &api.Task{}, Revision: revision, Stay: true}}}
+			h.home.State = func() *api.NodeState { return state }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newStoppingHome(t)
+			prepare(h)
+			_, err := run(t, h.home, api.VolumeJob{Kind: api.JobSend, Guarded: true}, "a", "b")
+			must(t, err)
+			h.from.put("a", "the last rows")
+			start := time.Now()
+			h.stopEngine()
+			h.stopDaemon()
+			h.wantReplicas(start, false)
+		})
+	}
 }
 
 func TestShutdownKeepsTheLastTransferOfAMove(t *testing.T) {
@@ -305,7 +325,8 @@ func TestStartGate(t *testing.T) {
 	_, engine := newAgent(t)
 	engine.put("a", "rows")
 	inner := &startCounter{}
-	e := &Executor{Executor: inner, Gate: &StartGate{}, engine: engine, containers: map[string][]api.TaskVolume{"db": {{Name: "a"}}}}
+	e := &Executor{Executor: inner, Gate: &StartGate{}, engine: engine, containers: map[string][]api.TaskVolume{"db": nil}}
+	engine.mounts["db"] = []string{"a"} // The volume has got its home node after the task was created.
 	wantRefusal := func(when string) {
 		t.Helper()
 		if err := e.Start(t.Context(), "db"); !errdefs.IsUnavailable(err) || inner.starts > 0 {
@@ -318,11 +339,11 @@ func TestStartGate(t *testing.T) {
 
 	must(t, os.WriteFile(filepath.Join(engine.dir, "a", finalFile), nil, 0o600))
 	wantRefusal("on a locked manager with a final replica")
-	e.Gate.Resume = func(context.Context) error { return errors.New("no leader") }
+	e.Gate.Resume = func(context.Context, string) error { return errors.New("no leader") }
 	wantRefusal("offline with a final replica")
 
 	resumes := 0
-	e.Gate.Resume = func(context.Context) error {
+	e.Gate.Resume = func(context.Context, string) error {
 		resumes++
 		return nil
 	}

@@ -17,13 +17,13 @@ const defaultStopGrace = 10 * time.Second
 // StartGate keeps the writers of a volume from starting again unnoticed after its last round. The Executor and the Agent
 // of a node share one StartGate.
 type StartGate struct {
-	// Resume tells the leader that this node starts writers again, so that no final volume replica is trusted any more. It
-	// is nil if the node cannot contact the managers.
-	Resume func(context.Context) error
+	// Resume tells the leader that this node starts a writer of a volume again, so that no final volume replica is trusted
+	// any more. It is nil if the node cannot contact the managers.
+	Resume func(ctx context.Context, volume string) error
 
 	isClosed atomic.Bool  // The host is shutting down.
 	starting atomic.Int32 // the number of containers that the engine is starting
-	policies sync.Map     // the stopPolicy of each running container, by container ID
+	policies sync.Map     // the stopPolicy of each task's container that has run, by container ID
 }
 
 // stopPolicy says how a container wants to be stopped.
@@ -48,20 +48,39 @@ func (g *StartGate) enter(ctx context.Context, engine Engine) (leave func(), _ e
 	return func() { g.starting.Add(-1) }, nil
 }
 
-// resume returns nil once the leader no longer assumes that a volume replica has all writes of a volume.
-func (g *StartGate) resume(ctx context.Context, v local) error {
+// resume returns nil once the leader no longer assumes that a volume replica has all writes of one of the volumes.
+func (g *StartGate) resume(ctx context.Context, engine Engine, names []string) error {
+	for _, name := range names {
+		found, err := engine.Volume(ctx, name)
+		if err == nil {
+			err = g.resumeVolume(ctx, local{found, name})
+		}
+		if err != nil && !errdefs.IsNotFound(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *StartGate) resumeVolume(ctx context.Context, v local) error {
 	if v.Dir == "" || !exists(v.beside(finalFile)) {
 		return nil
 	}
 	err := error(errdefs.ErrUnavailable)
 	if g.Resume != nil {
-		err = g.Resume(ctx)
+		err = g.Resume(ctx, v.name)
 	}
 	if err != nil {
-		return errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("volume %s may have failed over, and no manager answers: %v", v.name, err))
+		return errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("volume %s may have failed over: %v", v.name, err))
 	}
 	_ = os.Remove(v.beside(finalFile)) // A file that stays only makes the next start ask again.
 	return nil
+}
+
+// controls reports whether a container starts only through the gate. The engine may restart any other container.
+func (g *StartGate) controls(containerID string) bool {
+	_, isTask := g.policies.Load(containerID)
+	return isTask
 }
 
 // policyOf returns how to stop a container when its engine has exited. Only the policies of tasks are known.

@@ -3,6 +3,7 @@ package volume
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"shoal/cluster/api"
+	"shoal/task"
 	"shoal/task/volume/fsevents"
 	"shoal/task/volume/mirror"
 	"shoal/task/volume/tree"
@@ -63,7 +65,9 @@ type stream struct {
 	isSuperseded atomic.Bool
 
 	isContinuous atomic.Bool
-	source       atomic.Pointer[streamSource]
+	// hasPlainWriter is set if a container that is not a task wrote the volumes when the last single job began.
+	hasPlainWriter atomic.Bool
+	source         atomic.Pointer[streamSource]
 
 	// The stream's lock in streams.turns guards the following fields.
 	volumes   map[string]*streamVolume
@@ -113,6 +117,11 @@ func (a *Agent) attach(ctx context.Context, job api.VolumeJob) (*stream, func(),
 		source.volumes[volume.Name] = v
 	}
 	s, release := a.streams.acquire(source)
+	if job.Continuous == 0 {
+		if writers, err := a.writers(ctx, job.Volumes); err == nil {
+			s.hasPlainWriter.Store(slices.ContainsFunc(writers, func(u task.VolumeUser) bool { return u.TaskID == "" }))
+		}
+	}
 	s.isSuperseded.Store(false)
 	a.streams.supersede(job, s)
 	return s, release, nil

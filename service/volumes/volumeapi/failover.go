@@ -111,7 +111,8 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 			return nil, "", err
 		}
 	}
-	_, isFormer := formerDataFor(survey, g, to)
+	earlier, isFormer := formerDataFor(survey, g, to)
+	best := survey.Failover.BestCopy(g)
 	former, hasFormer := survey.Failover.FormerDataOn(g, "")
 	switch home, _ := v.Nodes.Get(u.Home); {
 	case to == "" && hasFormer:
@@ -125,6 +126,10 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 	case g.IsSuperseded(to) && !m.Force:
 		err = refuse("the volume replica on node %s still has the data from before volume %s was restored or replaced: "+
 			"repeat the restore, or go back to that data with --force", survey.Nodes.Name(to), u.Name)
+	case isFormer && g.CopiedAt(best).After(earlier.Until) && !m.Force:
+		err = refuse("node %s has only the data until %s, and node %s has a newer volume replica: "+
+			"name that node, or go back to the earlier data with --force",
+			survey.Nodes.Name(to), earlier.Until.UTC().Format(timeWithZone), survey.Nodes.Name(best))
 	case m.Force || u.Operation != nil || len(u.Conflict) > 0:
 	case survey.Nodes.Up(u.Home):
 		err = refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; "+
