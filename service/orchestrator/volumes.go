@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -237,14 +238,15 @@ func (p *draft) heldByVolumes(t *task) bool {
 	return held
 }
 
-// volumeRepaired reports whether one of a task's volumes got its data back after the previous task in the
-// slot failed.
+// volumeRepaired reports whether one of a task's volumes got its data back, or has failed over, after the previous
+// task in the slot failed.
 func (p *serviceView) volumeRepaired(t *task) bool {
 	if t.CreatedAt.IsZero() { // this plan creates the task
 		return false
 	}
+	isSinceFailure := func(at time.Time) bool { return at.After(t.CreatedAt) && at.Sub(p.now) <= clockSkew }
 	return slices.ContainsFunc(p.pin(t).volumes, func(vol *api.Volume) bool {
-		return vol.RepairedAt.After(t.CreatedAt) && vol.RepairedAt.Sub(p.now) <= clockSkew
+		return isSinceFailure(vol.RepairedAt) || isSinceFailure(vol.FailedOverAt)
 	})
 }
 

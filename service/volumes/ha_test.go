@@ -50,6 +50,17 @@ func (w *world) failsOverBetween(least, most time.Duration, meanwhile func()) {
 func TestHAFailover(t *testing.T) {
 	const killedAfter, promised = 14500 * time.Millisecond, 25 * time.Second
 	scenarios{
+		"earlier stops of the service do not delay it": func(w *world) {
+			w.withHA()
+			for range 6 {
+				w.crash("n1")
+				w.await("the task has failed", func() bool { return len(w.runsOn("db")) == 0 })
+				w.runs("db", "n1")
+			}
+			w.sendLastWrites("n1", "data")
+			w.await("the task has failed", func() bool { return len(w.runsOn("db")) == 0 })
+			w.failsOverBetween(0, promised, func() {})
+		},
 		"the whole group fails over, and gets a new replica": func(w *world) {
 			w.withHA(mounts("log", "shoal.copies=2"))
 			if !w.record.has("n2 pulls an image") || w.record.has("n3 pulls an image") {
