@@ -123,14 +123,14 @@ func TestFindings(t *testing.T) {
 		"nodes":          {func(*Facts) {}, CheckNodes, OK, "3 of 3 nodes: are Ready"},
 		"node down": {func(f *Facts) {
 			f.Member.Nodes[2] = Node{Name: "n3", Down: true, DownSince: now.Add(-3 * time.Minute), Message: "no heartbeat for 15s", Closed: "drained"}
-		}, CheckNodes, Fail, `if the node is permanently lost, run "shoal node rm --force n3"`},
+		}, CheckNodes, Fail, `if the node is permanently lost, run "shoal node rm n3"`},
 		"since when": {func(f *Facts) {
 			f.Member.Nodes[2] = Node{Name: "n3", Down: true, DownSince: now.Add(-3 * time.Minute), Message: "no heartbeat for 15s"}
 		}, CheckNodes, Fail, "n3: is Down for 3 minutes: no heartbeat for 15s"},
 		"whole seconds": {func(f *Facts) {
 			f.Member.Nodes[2] = Node{Name: "n3", Down: true, DownSince: now.Add(-9642 * time.Millisecond)}
 		}, CheckNodes, Fail, "n3: is Down for 10s"},
-		"manager down": {func(f *Facts) { f.Member.Nodes[1] = Node{Name: "n2", Manager: true, Down: true} }, CheckNodes, Fail, `"shoal node demote n2", then "shoal node rm --force n2" on a manager that has a quorum`},
+		"manager down": {func(f *Facts) { f.Member.Nodes[1] = Node{Name: "n2", Manager: true, Down: true} }, CheckNodes, Fail, `"shoal node demote n2", then "shoal node rm n2" on a manager that has a quorum`},
 		"node without engine": {func(f *Facts) {
 			f.Member.Nodes[2] = Node{Name: "n3", Down: true, NoEngine: true, Message: "Docker engine: refused"}
 		}, CheckNodes, Fail, "systemctl restart docker"},

@@ -40,7 +40,7 @@ func (f *findings) nodes(all []Node, now time.Time) {
 
 // removalCommands returns the shoal commands that remove the node from the cluster, for use in advice.
 func (n Node) removalCommands() string {
-	remove := fmt.Sprintf(`"shoal node rm --force %s" on a manager that has a quorum`, n.Name)
+	remove := fmt.Sprintf(`"shoal node rm %s" on a manager that has a quorum`, n.Name)
 	if n.Manager {
 		return fmt.Sprintf(`"shoal node demote %s", then %s`, n.Name, remove)
 	}

@@ -131,6 +131,9 @@ func toFailOver(c *control.Control, v *store.View, survey *volumes.Survey, m api
 			"name that node, or go back to the earlier data with --force",
 			survey.Nodes.Name(to), earlier.Until.UTC().Format(timeWithZone), survey.Nodes.Name(best))
 	case m.Force || u.Operation != nil || len(u.Conflict) > 0:
+	case survey.Nodes.Up(u.Home) && home.NoEngine:
+		err = refuse("the Docker engine of node %s has just stopped responding, and the node may still send its last writes: "+
+			"start the engine, or try again when \"shoal node ls\" shows the node as down", survey.Nodes.Name(u.Home))
 	case survey.Nodes.Up(u.Home):
 		err = refuse("node %s, the home of volume %s, is up: \"shoal volume move\" loses nothing; "+
 			"if the data there is gone or damaged, --force promotes the volume replica", survey.Nodes.Name(u.Home), u.Name)
