@@ -51,15 +51,6 @@ func watch(ctx context.Context, cli *command.CLI, name string, look func(*api.Vo
 	}
 }
 
-// start sends a request that starts a volume operation, and shows the operation's progress until it finishes.
-func start(ctx context.Context, cli *command.CLI, send func(context.Context, api.VolumeMove) (api.Started, error), move api.VolumeMove, detach bool) error {
-	started, err := send(ctx, move)
-	if err != nil {
-		return err
-	}
-	return follow(ctx, cli, started, detach)
-}
-
 // follow shows the progress of a volume operation until it finishes.
 func follow(ctx context.Context, cli *command.CLI, started api.Started, detach bool) error {
 	cli.Warn(started.Warnings)
