@@ -72,6 +72,7 @@ func TestEndpointRules(t *testing.T) {
 		"POST /shoal/volume/point":        {rpc.Nodes, rpc.AnyNode},
 		"POST /shoal/volume/point-permit": {rpc.Nodes, rpc.Leader},
 		"POST /shoal/volume/permit":       {rpc.Nodes, rpc.Leader},
+		"POST /shoal/volume/resume":       {rpc.Nodes, rpc.Leader},
 		"POST /shoal/token":               {rpc.Anyone, rpc.Leader},
 		"POST /shoal/certificate":         {rpc.Nodes, rpc.Leader},
 		" /shoal/api/{rest...}":           {rpc.OnlyManagers, rpc.AnyNode},
