@@ -29,6 +29,7 @@ var notInConsole = map[string][]string{
 	},
 	"it repairs or rewires the cluster, and the console may be unreachable meanwhile": {
 		"RestoreBackup", "RestoreCluster", "Reconnect", "MoveToWireGuard", "SetDefaultIPv6", "DisableIPv6",
+		"NodeData", "RetireNode",
 	},
 	"it attaches the user's terminal to a new container; the console has a shell and logs for existing tasks": {
 		"CheckRunCommand", "RunCommand", "TaskOutput", "Debug",

@@ -40,7 +40,11 @@ func (f *findings) nodes(all []Node, now time.Time) {
 
 // removalCommands returns the shoal commands that remove the node from the cluster, for use in advice.
 func (n Node) removalCommands() string {
-	remove := fmt.Sprintf(`"shoal node rm %s" on a manager that has a quorum`, n.Name)
+	command := "shoal node rm --force"
+	if n.Down { // Without --force, the command names the data that would be lost.
+		command = "shoal node rm"
+	}
+	remove := fmt.Sprintf(`"%s %s" on a manager that has a quorum`, command, n.Name)
 	if n.Manager {
 		return fmt.Sprintf(`"shoal node demote %s", then %s`, n.Name, remove)
 	}

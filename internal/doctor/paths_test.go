@@ -154,7 +154,7 @@ func TestPaths(t *testing.T) {
 				m.Nodes[2] = Node{Name: "n3", Down: true, Removal: now, Kept: "the node is the home node (primary) of volume v"}
 			},
 			[]string{"fail n3: the node is Down, but will not be removed automatically despite its label shoal.remove-after: the node is the home"},
-			"node rm --force n3",
+			`"shoal node rm n3"`,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

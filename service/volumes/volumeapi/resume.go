@@ -19,7 +19,7 @@ var ResumeCall = rpc.Call[string, rpc.None]{
 }
 
 func answerResume(ctx context.Context, c *control.Control, nodeID, volume string) (rpc.None, error) {
-	return rpc.None{}, c.Store.Update(ctx, func(tx *store.Tx) error {
+	return rpc.None{}, c.Update(ctx, func(tx *store.Tx) error {
 		n, ok := tx.Nodes.Get(nodeID)
 		if !ok {
 			return errdefs.ErrPermissionDenied.WithMessage("node " + nodeID + " is not a member of this cluster")

@@ -1,0 +1,3 @@
+package volumeapi
+
+var AnswerResume = answerResume
