@@ -150,7 +150,6 @@ func (o *shopOwner) retireFirstServer(t *testing.T) error {
 	o.addServer(t, o.bed.Host(3), "manager")
 	o.awaitManagers(t)
 	o.must(t, "shoal --context prod node update --availability drain --wait --move-volumes h1")
-	o.must(t, "shoal --context prod node demote h1")
 	// The server still has the data that the failover has replaced.
 	for _, volume := range shopVolumes {
 		for _, old := range volumeIs(t, o.servers[1], volume, func(api.VolumeStatus) bool { return true }).Former {
@@ -159,6 +158,7 @@ func (o *shopOwner) retireFirstServer(t *testing.T) error {
 			}
 		}
 	}
+	o.must(t, "shoal --context prod node demote h1")
 	o.must(t, "shoal swarm leave")
 	o.servers = o.servers[1:]
 	o.awaitServices(t)
