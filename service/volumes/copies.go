@@ -175,7 +175,10 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 		return
 	}
 	w := work{
-		key: key(append(g.Names(), "copy", g[0].Home, nodeID, stamp(last.TriedAt), stamp(homeReadySince))...), nodeID: g[0].Home, routine: true, retryTimeout: shortRetryTimeout,
+		key:          key(append(g.Names(), "copy", g[0].Home, nodeID, stamp(last.TriedAt), stamp(homeReadySince))...),
+		nodeID:       g[0].Home,
+		routine:      true,
+		retryTimeout: shortRetryTimeout,
 		job: api.VolumeJob{
 			Kind: api.JobSend, Volumes: g.jobVolumes(), To: nodeID, ToAddr: p.Nodes.get(nodeID).Addr,
 			Limit: s.CopyLimit, Pause: !s.NoPause, Guarded: true, SkipUnsupported: true,

@@ -169,7 +169,8 @@ func RemoveNode(ctx context.Context, c *control.Control, ref string, force bool)
 		if !force && n.Status.State != swarm.NodeStateDown {
 			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 				"node %s is not down and can't be removed: run 'shoal swarm leave' on %s, or stop its daemon, and try again once "+
-					"the node is DOWN; --drain moves its tasks and data and makes it leave; --force removes the node anyway and replaces its tasks", n.ID, cmp.Or(n.Description.Hostname, n.ID)))
+					"the node is DOWN; --drain moves its tasks and data and makes it leave; "+
+					"--force removes the node anyway and replaces its tasks", n.ID, cmp.Or(n.Description.Hostname, n.ID)))
 		}
 		if !force {
 			if err := checkRemovalOfData(c, &tx.View, n); err != nil {

@@ -75,7 +75,8 @@ func planMove(ctx context.Context, c *control.Control, m api.VolumeMove) (planne
 		lost = append(lost, imageVolumeWarnings(v, s)...)
 	}
 	if len(lost) > 0 && !m.Force {
-		return plannedMove{}, refuse("moving volume %s would lose data: %s. \"shoal volume move --force\" moves the volume without that data", g[0].Name, lost[0])
+		return plannedMove{}, refuse("moving volume %s would lose data: %s. "+
+			"\"shoal volume move --force\" moves the volume without that data", g[0].Name, lost[0])
 	}
 	if err := mayMove(ctx, c, survey, g, to); err != nil {
 		return plannedMove{}, err
