@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -106,7 +107,7 @@ func TestUpgrade(t *testing.T) {
 	backup := saveBackup(t, before, first)
 
 	u.request(t, bed.Client()) // Without URLs, this only stops and checks the earlier requests.
-	if err := sameOnDisk(t, u.managers); err != nil {
+	if err := sameOnDisk(t, u.managers, old); err != nil {
 		t.Error(err)
 	}
 	t.Run("backup", func(t *testing.T) { restoresBackup(t, before, worker, backup) })
@@ -418,8 +419,9 @@ func checksums(t *testing.T, h *testbed.Host) string {
 	return run(t, h.DataDir(), "sh", "-c", "find node.json raft tls -type f | sort | xargs sha256sum")
 }
 
-// sameOnDisk kills all managers at once, and returns an error if their stored objects differ.
-func sameOnDisk(t *testing.T, managers []*testbed.Host) error {
+// sameOnDisk kills all managers at once, and returns an error if their stored objects differ. older is a manager that runs
+// the last release, or nil. Its snapshots cannot have the fields that were added since.
+func sameOnDisk(t *testing.T, managers []*testbed.Host, older *testbed.Host) error {
 	t.Helper()
 	var all sync.WaitGroup
 	for _, h := range managers {
@@ -430,20 +432,42 @@ func sameOnDisk(t *testing.T, managers []*testbed.Host) error {
 		})
 	}
 	all.Wait()
-	var want []string
+	stored := map[*testbed.Host][]string{}
 	for _, h := range managers {
-		got, err := datadir.Objects(h.DataDir(), "")
+		objects, err := datadir.Objects(h.DataDir(), "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want == nil {
-			want = got
-		}
-		if !slices.Equal(want, got) {
-			return fmt.Errorf("%s has other objects than %s:\n%s\nand\n%s", h.Name, managers[0].Name, strings.Join(got, "\n"), strings.Join(want, "\n"))
+		stored[h] = objects
+	}
+	for i, a := range managers {
+		for _, b := range managers[:i] {
+			inA, inB := stored[a], stored[b]
+			if a == older || b == older {
+				inA, inB = withoutNewFields(inA), withoutNewFields(inB)
+			}
+			if !slices.Equal(inA, inB) {
+				return fmt.Errorf("only %s has:\n%s\nonly %s has:\n%s", a.Name, linesNotIn(inB, inA), b.Name, linesNotIn(inA, inB))
+			}
 		}
 	}
 	return nil
+}
+
+// withoutNewFields removes from the JSON of objects the fields that the last release does not know. Losing one of them must
+// be safe: without ReadySince, a volume waits for the user instead of failing over automatically.
+func withoutNewFields(objects []string) (known []string) {
+	newField := regexp.MustCompile(`,"ReadySince":"[^"]*"`)
+	for _, object := range objects {
+		known = append(known, newField.ReplaceAllString(object, ""))
+	}
+	return known
+}
+
+// linesNotIn joins the lines that are not among the others.
+func linesNotIn(others, lines []string) string {
+	isCommon := func(line string) bool { return slices.Contains(others, line) }
+	return strings.Join(slices.DeleteFunc(slices.Clone(lines), isCommon), "\n")
 }
 
 // leaderAmong waits until there is a leader, and returns its host.
