@@ -19,6 +19,11 @@ const HTTPLabel = SettingPrefix + "http"
 // StripAuthLabel prevents the password of a password-protected route from being forwarded to the service's tasks.
 const StripAuthLabel = HTTPLabel + ".strip-auth"
 
+// HTTPGuardLabels returns the labels that give a service's routes a login or a list of allowed addresses.
+func HTTPGuardLabels() []string {
+	return []string{HTTPLabel + ".allow", HTTPLabel + ".auth", HTTPLabel + ".forward-auth"}
+}
+
 const (
 	traefikPrefix  = "traefik."
 	traefikEnable  = "traefik.enable"

@@ -26,7 +26,7 @@ func readOutbound(value string, s *Settings) error {
 	return err
 }
 
-// Allowance is something that an isolated copy of a stack may do only after a user has allowed it.
+// Allowance is something that a preview environment or an isolated copy of a stack may do only after a user has allowed it.
 type Allowance string
 
 // The values of Allowance.

@@ -194,6 +194,8 @@ type Endpoint struct {
 	Starting []StartingTask `json:",omitempty"`
 	// PreviewOf is the original stack, if the service belongs to a preview environment.
 	PreviewOf string `json:",omitempty"`
+	// ScrapePorts lists the TCP ports that other stacks may use on the ingress network; see IngressScrapePorts.
+	ScrapePorts []uint16 `json:",omitempty"`
 }
 
 // Recovery says whether a service without a serving task will have one soon. In the meantime, the built-in
@@ -344,8 +346,8 @@ type Remote struct {
 	Networks []Attachment
 	// Names holds the DNS names of a standalone container. A task's names are in its service's Endpoint.
 	Names []string `json:",omitempty"`
-	// Service identifies the task's service. It is set on networks where some tasks restrict which clients
-	// may connect.
+	// Service identifies the task's service. It is set on the ingress network, and on networks where some tasks
+	// restrict which clients may connect.
 	Service *Identity `json:",omitempty"`
 }
 

@@ -44,12 +44,21 @@ func TaskPortsOf(spec *swarm.ServiceSpec) TaskPorts {
 		}
 	}
 	slices.SortFunc(out.Host, ComparePorts)
-	if bound := HostIPsOf(spec.Labels); len(bound) > 0 {
+	isSpecific := func(e HostIP) bool { return !e.Addr.IsUnspecified() }
+	if bound := HostIPsOf(spec.Labels); slices.ContainsFunc(bound, isSpecific) {
 		for _, p := range out.Host {
 			out.HostIPs = append(out.HostIPs, bound.Of(string(p.Protocol), uint16(p.PublishedPort)))
 		}
 	}
 	return out
+}
+
+// PortsOf returns the published ports of a spec, in both modes.
+func PortsOf(spec *swarm.ServiceSpec) []swarm.PortConfig {
+	if spec.EndpointSpec == nil {
+		return nil
+	}
+	return spec.EndpointSpec.Ports
 }
 
 // PublishesIngress reports whether a spec publishes ports through the routing mesh.
@@ -160,6 +169,15 @@ func (h HostIPs) Of(protocol string, published uint16) []netip.Addr {
 	}
 	slices.SortFunc(own, netip.Addr.Compare)
 	return slices.Compact(own)
+}
+
+// Covers reports whether the user has chosen an IP address for a port. That includes 0.0.0.0, which says that the port is
+// public on purpose.
+func (h HostIPs) Covers(p swarm.PortConfig) bool {
+	protocol := string(cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP))
+	return slices.ContainsFunc(h, func(e HostIP) bool {
+		return e.Port == 0 || uint32(e.Port) == p.PublishedPort && e.Protocol == protocol
+	})
 }
 
 // HostIPsOf returns the HostIPLabel entries from a service's labels. The label was validated when the service

@@ -98,7 +98,8 @@ type Explanation struct {
 type Connection struct {
 	From, To string
 	Networks []ConnectionOn // Networks has an entry for each network that both services are attached to.
-	// Published lists the target service's published ports, which are open to every client.
+	// Published lists the target service's published ports that other tasks can use. A port that is published on specific
+	// IP addresses has one of them as a prefix.
 	Published []string `json:",omitempty"`
 }
 

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -22,6 +24,51 @@ type StackPreview struct {
 	Volumes []string `json:",omitempty"`
 	// HasData is true once a deployment has asked for a copy of the original stack's data. The preview then stays isolated.
 	HasData bool `json:",omitempty"`
+	// Allowed lists what the owner of the original stack has allowed this preview, in the syntax of a role's allow list. In
+	// the API's responses, it includes GitSpec.PreviewAllow of the original stack.
+	Allowed []string `json:",omitempty"`
+}
+
+// These are the entries of StackPreview.Allowed that give a preview environment access to the outside.
+const (
+	PreviewPorts    = "ports"
+	PreviewNetworks = "network" // A value after a colon limits this entry to the networks with that name.
+)
+
+// Allow adds what a user has asked for with --allow or "stack allow". The other allowances only matter for a preview
+// environment with data.
+func (p *StackPreview) Allow(asked []Allowance) {
+	entries := slices.Clone(p.Allowed)
+	if slices.Contains(asked, AllowPorts) {
+		entries = append(entries, PreviewPorts)
+	}
+	if slices.Contains(asked, AllowOutbound) {
+		entries = append(entries, PreviewNetworks)
+	}
+	p.Allowed = slices.Compact(slices.Sorted(slices.Values(entries)))
+}
+
+// MayPublish reports whether the preview environment may publish ports.
+func (p *StackPreview) MayPublish() bool { return p.permits(PreviewPorts, "") }
+
+// MayJoin reports whether the preview environment may use a network that is not its own.
+func (p *StackPreview) MayJoin(network string) bool { return p.permits(PreviewNetworks, network) }
+
+// permits leaves a preview environment with data to its isolation, which withholds more; see StackIsolation.
+func (p *StackPreview) permits(name, value string) bool {
+	return p.HasData || slices.ContainsFunc(p.Allowed, func(entry string) bool { return Permits(entry, name, value) })
+}
+
+// HowToAllowPorts tells a user how the preview environment gets published ports.
+func (p *StackPreview) HowToAllowPorts() string { return p.howToAllow(AllowPorts, PreviewPorts) }
+
+// HowToAllowNetwork tells a user how the preview environment gets an external network.
+func (p *StackPreview) HowToAllowNetwork(network string) string {
+	return p.howToAllow(AllowOutbound, PreviewNetworks+":"+network)
+}
+
+func (p *StackPreview) howToAllow(forThis Allowance, forBranches string) string {
+	return fmt.Sprintf("the owner of stack %s can allow that with --allow %s, or for branches with --preview-allow %s", p.Of, forThis, forBranches)
 }
 
 // Kind implements Object.
@@ -51,6 +98,9 @@ type StackPreviewRequest struct {
 	Volumes  []string      `json:",omitempty"`
 	// WithData announces that the deployment copies the original stack's data.
 	WithData bool `json:",omitempty"`
+	// Allow gives a preview environment without data published ports or external networks. It needs the right to update
+	// the original stack.
+	Allow []Allowance `json:",omitempty"`
 }
 
 // maxPreviewName is the maximum length of a preview's name. It leaves room for the stack name and service
