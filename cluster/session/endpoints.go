@@ -358,6 +358,7 @@ func headOf(s *api.Service, v *store.View, hasBackends bool) (head []byte, to au
 		Prefer:        s.Spec.Labels[api.PreferLabel],
 		Scope:         s.Scope(),
 		HostIP:        s.Spec.Labels[api.HostIPLabel],
+		ScrapePorts:   v.IngressScrapePorts(s),
 	}
 	if len(e.HTTP) > 0 || !hasBackends && api.PublishesIngress(&s.Spec) {
 		e.Recovery = recoveryOf(s.ID, v)

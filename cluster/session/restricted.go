@@ -9,7 +9,7 @@ import (
 )
 
 // A node whose tasks accept only certain clients must know the service of every task on those tasks'
-// networks. Such networks are called restricted, and only there do remote task entries include the service. A
+// networks. Such networks are called restricted, and remote task entries there include the service. A
 // network stays restricted for as long as this node is the leader, because the tasks of a removed service may
 // still be finishing their open connections.
 
@@ -79,10 +79,11 @@ func restrictNetworks(known map[string]bool, v *store.View, dirty []store.Dirty,
 	return now, fresh
 }
 
-// identity returns the identity of a task's service if the task is on a restricted network, where other nodes
-// need that identity. The identity comes from the service revision, which is kept until the task has exited.
+// identity returns the identity of a task's service if the task is on the ingress network or a restricted network, where
+// other nodes need that identity. The identity comes from the service revision, which is kept until the task has exited.
 func identity(t *api.Task, v *store.View, restricted map[string]bool) *api.Identity {
-	if !slices.ContainsFunc(t.Networks, func(at api.Attachment) bool { return restricted[at.NetworkID] }) {
+	needsIdentity := func(at api.Attachment) bool { return restricted[at.NetworkID] || isIngress(v, at.NetworkID) }
+	if !slices.ContainsFunc(t.Networks, needsIdentity) {
 		return nil
 	}
 	r, ok := v.Revisions.Get(t.Revision)

@@ -18,7 +18,12 @@ type Restricted struct {
 	// published port or is the host itself, and is never rejected.
 	Subnets []netip.Prefix
 	Groups  []Group // sorted by service, then by network
+	// Ingress restricts the connections that this node's tasks open on the ingress network.
+	Ingress Ingress
 }
+
+// isEmpty reports whether the kernel needs no rules.
+func (r *Restricted) isEmpty() bool { return len(r.Groups) == 0 && len(r.Ingress.Subnets) == 0 }
 
 // Group is the set of a service's tasks on one network, with the clients that may connect to them.
 type Group struct {
@@ -55,10 +60,11 @@ var protocols = map[string]byte{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP
 // service, so a permission ends with the task that had it and does not pass to the next owner of its IP
 // address.
 func CompileRestricted(state *api.NodeState) Restricted {
-	if !anyRestricted(state) {
-		return Restricted{}
-	}
 	own := ownTasks(state)
+	r := Restricted{Ingress: compileIngress(state, own)}
+	if !anyRestricted(state) {
+		return r
+	}
 	groups := map[[2]string]*Group{} // keyed by service ID and network ID
 	for at, a := range own {
 		n := state.Networks[at.network]
@@ -77,7 +83,7 @@ func CompileRestricted(state *api.NodeState) Restricted {
 		}
 		g.Tasks = append(g.Tasks, at.addr)
 	}
-	r := Restricted{Subnets: Compile(&api.NodeState{Networks: state.Networks}).subnets(all)}
+	r.Subnets = Compile(&api.NodeState{Networks: state.Networks}).subnets(all)
 	on := directories(state, own, groups)
 	for _, g := range groups {
 		g.admit(on[g.Network])
@@ -313,7 +319,7 @@ func (r *Restricted) stricter(old *Restricted) (tasks []netip.Addr) {
 }
 
 func (r *Restricted) equal(o *Restricted) bool {
-	return slices.Equal(r.Subnets, o.Subnets) && slices.EqualFunc(r.Groups, o.Groups, func(a, b Group) bool {
+	return r.Ingress.equal(&o.Ingress) && slices.Equal(r.Subnets, o.Subnets) && slices.EqualFunc(r.Groups, o.Groups, func(a, b Group) bool {
 		return a.Service == b.Service && a.Network == b.Network && a.AllowFrom == b.AllowFrom &&
 			slices.Equal(a.Tasks, b.Tasks) && slices.Equal(a.Clients, b.Clients) && slices.Equal(a.Open, b.Open)
 	})

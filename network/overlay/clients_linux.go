@@ -16,9 +16,8 @@ import (
 	"shoal/network/netkit"
 )
 
-// clientsName is the nftables table that blocks disallowed clients from reaching restricted tasks. It is a
-// separate table because it changes whenever tasks on other nodes change, and it exists only on nodes with
-// restricted tasks.
+// clientsName is the nftables table that blocks disallowed clients from reaching restricted tasks, and separates the
+// stacks on the ingress network. It is a separate table because it changes whenever tasks on other nodes change.
 const clientsName = "shoal_clients"
 
 const (
@@ -65,17 +64,18 @@ func clientsRuleset(f netkit.Family, r Restricted, ended map[pair]bool) *netkit.
 	afterOne := f.After(netkit.Reg0)
 	afterTwo := f.After(afterOne)
 	accept := []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}
+	ingressSets, ingressChains := ingressRules(f, r.Ingress)
 	return &netkit.Ruleset{
 		Table: clientsName,
-		Sets: []netkit.Set{
+		Sets: slices.Concat(ingressSets, []netkit.Set{
 			{Name: setSubnets, Key: f.AddrType(), Interval: true, Elements: netkit.Subnets(r.Subnets)},
 			{Name: setRestricted, Key: f.AddrType(), Elements: restricted},
 			{Name: setClients, Key: pairType(f), Elements: clients},
 			{Name: setClientPorts, Key: pairType(f, nftables.TypeInetProto, nftables.TypeInetService), Elements: ports},
 			{Name: setOpen, Key: typeTarget(f), Elements: open},
 			{Name: setEnded, Key: pairType(f), Elements: past},
-		},
-		Chains: []netkit.Chain{
+		}),
+		Chains: slices.Concat(ingressChains, []netkit.Chain{
 			{
 				// The rules of this chain are added one by one, slightly after the other rules (see
 				// netkit.Chain). The chain accepts no packets until its second rule has been added.
@@ -95,10 +95,7 @@ func clientsRuleset(f netkit.Family, r Restricted, ended map[pair]bool) *netkit.
 							f.Source(netkit.Reg0), f.Dest(afterOne), netkit.Proto(afterTwo), netkit.DestPort(afterTwo + 1),
 							&expr.Lookup{SourceRegister: netkit.Reg0, SetName: setClientPorts},
 						}, accept)},
-						{Why: "a port for everybody", Exprs: netkit.Join([]expr.Any{
-							f.Dest(netkit.Reg0), netkit.Proto(afterOne), netkit.DestPort(afterOne + 1),
-							&expr.Lookup{SourceRegister: netkit.Reg0, SetName: setOpen},
-						}, accept)},
+						{Why: "a port for everybody", Exprs: netkit.Join(targetIn(f, setOpen), accept)},
 						{Why: "published ports", Exprs: netkit.Jump("published")},
 					},
 					f.Reject("the service does not allow this client", nil),
@@ -109,6 +106,7 @@ func clientsRuleset(f netkit.Family, r Restricted, ended map[pair]bool) *netkit.
 				Rules: slices.Concat(
 					[]netkit.Rule{
 						{Why: "open connections", Exprs: netkit.Join(netkit.NotNew(), accept)},
+						{Why: "from containers to the ingress network", Exprs: netkit.Join(f.DestIn(setIngress), netkit.FromContainer(), netkit.Jump(chainToIngress))},
 						{Why: "to tasks with rules of their own", Exprs: netkit.Join(f.DestIn(setRestricted), netkit.Goto("to_restricted"))},
 					},
 					// Reject packets of a connection that was terminated because its client is no longer
@@ -117,7 +115,7 @@ func clientsRuleset(f netkit.Family, r Restricted, ended map[pair]bool) *netkit.
 					f.Reject("a connection that was ended", netkit.Join(netkit.NotOpening(), f.PairIn(setEnded)))[:1],
 				),
 			},
-		},
+		}),
 	}
 }
 
@@ -166,8 +164,8 @@ func (k *clientFilter) converge() error {
 
 func (k *clientFilter) load(before *Restricted) error {
 	k.open = nil
-	if len(k.want.Groups) == 0 {
-		if before != nil && len(before.Groups) == 0 {
+	if k.want.isEmpty() {
+		if before != nil && before.isEmpty() {
 			return nil
 		}
 		clear(k.ended)
@@ -244,7 +242,7 @@ func (k *clientFilter) verify() (repaired bool, err error) {
 	if k.want == nil {
 		return false, nil
 	}
-	if len(k.want.Groups) > 0 {
+	if !k.want.isEmpty() {
 		repaired, err = k.table.Verify()
 	}
 	return repaired, errors.Join(err, k.converge())
@@ -253,24 +251,23 @@ func (k *clientFilter) verify() (repaired bool, err error) {
 func (k *clientFilter) differs() (string, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.want == nil || len(k.want.Groups) == 0 {
+	if k.want == nil || k.want.isEmpty() {
 		return "", nil
 	}
 	return k.table.Differs()
 }
 
-// closed returns an error if the task at addr restricts its clients but the kernel does not enforce the
-// restriction yet.
+// closed returns an error if the task at addr restricts its clients or is on the ingress network, but the kernel does not
+// enforce the restriction yet.
 func (k *clientFilter) closed(addr netip.Addr) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.open == nil {
 		return nil
 	}
-	for _, g := range k.want.Groups {
-		if slices.Contains(g.Tasks, addr) {
-			return fmt.Errorf("the client restrictions for %s are not in effect yet: %w", addr, k.open)
-		}
+	isRestricted := slices.ContainsFunc(k.want.Groups, func(g Group) bool { return slices.Contains(g.Tasks, addr) })
+	if isRestricted || k.want.Ingress.contains(addr) {
+		return fmt.Errorf("the client restrictions for %s are not in effect yet: %w", addr, k.open)
 	}
 	return nil
 }

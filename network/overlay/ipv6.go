@@ -34,7 +34,7 @@ func (s State) ipv6() State {
 // ipv6 returns the same client restrictions, translated to IPv6 addresses. Tasks without an IPv6 address are
 // listed too, which is harmless because no IPv6 packet can reach them.
 func (r Restricted) ipv6(networks map[string]*api.Network) Restricted {
-	out := Restricted{}
+	out := Restricted{Ingress: r.Ingress.ipv6(networks)}
 	for _, g := range r.Groups {
 		n := networks[g.Network]
 		if !n.RoutedIPv6().IsValid() {

@@ -114,7 +114,10 @@ func (t *ipv6Overlay) differs() (out []string, err error) {
 
 // restrict applies the client restrictions of tasks to their IPv6 addresses.
 func (t *ipv6Overlay) restrict(r Restricted) error {
-	if len(r.Groups) == 0 {
+	if netkit.IPv6Disabled() {
+		r.Ingress = Ingress{} // The kernel may not even have IPv6 tables.
+	}
+	if r.isEmpty() {
 		if there, err := t.exists(); !there {
 			return err
 		}

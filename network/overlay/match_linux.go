@@ -26,12 +26,21 @@ func sentBy(name string) []expr.Any {
 	}
 }
 
-// toNetwork matches packets whose destination is in the network with the given number. The cost does not
-// depend on the number of subnets.
-func toNetwork(f netkit.Family, number uint32) []expr.Any {
+// targetIn matches packets whose destination address, protocol and port are in a set.
+func targetIn(f netkit.Family, set string) []expr.Any {
+	proto := f.After(netkit.Reg0)
+	return []expr.Any{
+		f.Dest(netkit.Reg0), netkit.Proto(proto), netkit.DestPort(proto + 1),
+		&expr.Lookup{SourceRegister: netkit.Reg0, SetName: set},
+	}
+}
+
+// destHasNumber matches packets whose destination has the given number in a map. The cost does not depend on the size of
+// the map.
+func destHasNumber(f netkit.Family, numbers string, number uint32) []expr.Any {
 	return []expr.Any{
 		f.Dest(netkit.Reg0),
-		&expr.Lookup{SourceRegister: netkit.Reg0, SetName: mapNumbers, IsDestRegSet: true, DestRegister: netkit.Reg0},
+		&expr.Lookup{SourceRegister: netkit.Reg0, SetName: numbers, IsDestRegSet: true, DestRegister: netkit.Reg0},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: netkit.Reg0, Data: []byte(netkit.IndexKey(number))},
 	}
 }

@@ -108,17 +108,11 @@ func ruleset(s State, bridges []string) *netkit.Ruleset {
 // removed.
 func isolated(f netkit.Family, all []Network) (networks, numbers netkit.Elements, within []netkit.Chain) {
 	networks, numbers = netkit.Elements{}, netkit.Elements{}
-	taken := map[uint32]bool{}
+	taken := hashedNumbers{}
 	for _, n := range all {
-		h := fnv.New32a()
-		_, _ = h.Write([]byte(n.ID))
-		i := h.Sum32()
-		for taken[i] {
-			i++
-		}
-		taken[i] = true
+		i := taken.add(n.ID)
 		c := netkit.Chain{Name: fmt.Sprintf("within_%08x", i), Rules: []netkit.Rule{
-			{Why: "within the network", Exprs: netkit.Join(toNetwork(f, i), netkit.Return())},
+			{Why: "within the network", Exprs: netkit.Join(destHasNumber(f, mapNumbers, i), netkit.Return())},
 			{Why: "tasks and virtual addresses of other networks", Exprs: netkit.Drop()},
 		}}
 		within = append(within, c)
@@ -128,4 +122,19 @@ func isolated(f netkit.Family, all []Network) (networks, numbers netkit.Elements
 		}
 	}
 	return networks, numbers, within
+}
+
+// hashedNumbers is a set of numbers that are derived from names.
+type hashedNumbers map[uint32]bool
+
+// add returns a new number for a name: the hash of the name, or else the next free number.
+func (taken hashedNumbers) add(name string) uint32 {
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(name))
+	number := h.Sum32()
+	for taken[number] {
+		number++
+	}
+	taken[number] = true
+	return number
 }

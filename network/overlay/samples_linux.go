@@ -21,6 +21,7 @@ func SampleRulesets(f netkit.Family) []*netkit.Ruleset {
 	}
 	bridges := []string{"docker0"}
 	restricted := Restricted{Subnets: []netip.Prefix{subnet}, Groups: []Group{{Tasks: []netip.Addr{subnet.Addr().Next()}}}}
+	restricted.Ingress = Ingress{Subnets: restricted.Subnets, Tasks: []StackTask{{Addr: subnet.Addr().Next(), Stack: "sample", IsLocal: true}}}
 	all := []*netkit.Ruleset{ruleset(s, bridges), clientsRuleset(f, restricted, nil)}
 	if f == netkit.IPv6 {
 		all = append(all, hostOnlyRuleset(bridges))

@@ -325,11 +325,19 @@ func (b *bed) service(id, network, vip string, published uint16, tasks ...string
 	b.services[id] = e
 }
 
+func (b *bed) specOf(task string) swarm.ServiceSpec {
+	if spec, ok := b.specs[task]; ok {
+		return spec
+	}
+	return inOneStack(task)
+}
+
 // state returns the node state that the managers would send to a node.
 func (b *bed) state(self *node) *api.NodeState {
 	s := &api.NodeState{
 		Node: &api.Node{Meta: api.Meta{ID: self.id}, DataPath: self.addr.String(), Second: api.Second{DataPath: self.second}}, DataPathPort: 4789,
 		Networks: map[string]*api.Network{}, Endpoints: b.services, Remotes: map[string]*api.Remote{}, Peers: map[string]api.Peer{},
+		Tasks: map[string]*api.Assignment{},
 	}
 	if b.version == ipv6 {
 		s.Node.Features = []api.Feature{api.FeatureIPv6}
@@ -343,14 +351,10 @@ func (b *bed) state(self *node) *api.NodeState {
 		for _, at := range t.Networks {
 			s.Networks[at.NetworkID] = b.networks[at.NetworkID]
 		}
-		if spec, ok := b.specs[name]; ok {
-			if s.Tasks == nil {
-				s.Tasks = map[string]*api.Assignment{}
-			}
-			t := api.Clone(t)
-			t.ServiceID = spec.Name
-			s.Tasks[name] = &api.Assignment{Task: t, Revision: &api.Revision{Spec: spec}, AllowFrom: new(spec.Labels[api.AllowFromLabel])}
-		}
+		spec := b.specOf(name)
+		t := api.Clone(t)
+		t.ServiceID = spec.Name
+		s.Tasks[name] = &api.Assignment{Task: t, Revision: &api.Revision{Spec: spec}, AllowFrom: new(spec.Labels[api.AllowFromLabel])}
 	}
 	for _, n := range b.nodes {
 		if n == self || n.away {
@@ -360,10 +364,8 @@ func (b *bed) state(self *node) *api.NodeState {
 		for name, t := range n.tasks {
 			for _, at := range t.Networks {
 				if s.Networks[at.NetworkID] != nil && !b.unlisted[name] {
-					s.Remotes[name] = &api.Remote{TaskID: name, NodeID: n.id, Networks: t.Networks}
-					if spec, ok := b.specs[name]; ok {
-						s.Remotes[name].Service = new(api.IdentityOf(&spec))
-					}
+					spec := b.specOf(name)
+					s.Remotes[name] = &api.Remote{TaskID: name, NodeID: n.id, Networks: t.Networks, Service: new(api.IdentityOf(&spec))}
 				}
 			}
 		}

@@ -35,7 +35,7 @@ func allowFrom(t *testing.T, kind func(*api.Network)) {
 	here, there := b.nodes[0], b.nodes[1]
 	spec := func(service, rule string, tasks ...string) {
 		for _, name := range tasks {
-			s := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: service, Labels: map[string]string{}}}
+			s := inOneStack(service)
 			if rule != "" {
 				s.Labels[api.AllowFromLabel] = rule
 			}
@@ -137,14 +137,14 @@ func allowFrom(t *testing.T, kind func(*api.Network)) {
 		b.sync()
 	}
 
-	// When no task restricts its clients, the nftables table for such restrictions is removed.
+	// When no task restricts its clients, the nftables table has no restricted task.
 	for name := range b.specs {
 		spec(b.specs[name].Name, "", name)
 	}
 	b.sync()
 	there.want(otherAway, "tcp", "10.0.1.10:80", "db1 10.0.1.31")
-	if out := here.sh("nft list tables"); out == "" || strings.Contains(out, "shoal_clients") {
-		t.Errorf("tables left:\n%s", out)
+	if out := here.sh("nft list set ip shoal_clients restricted"); out == "" || strings.Contains(out, "elements") {
+		t.Errorf("restricted tasks are left:\n%s", out)
 	}
 }
 

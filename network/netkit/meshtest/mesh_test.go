@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/vishvananda/netlink"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
@@ -69,6 +70,8 @@ type host struct {
 	state   *api.NodeState
 	tasks   int
 	sysctls profile
+	// onIngress has the addresses of the containers on the ingress network.
+	onIngress []api.Attachment
 }
 
 // newMesh returns a routing mesh that forwards and counts traffic in the kernel, as on a real node. asked
@@ -205,6 +208,13 @@ func (h *host) network(id, subnet string, change func(*api.Network)) {
 
 func ingress(n *api.Network) { n.Spec.Ingress = true }
 
+// oneStack is the stack of all tasks for which a test chooses none, so that they reach each other on the ingress network.
+const oneStack = "app"
+
+func inOneStack(service string) swarm.ServiceSpec {
+	return swarm.ServiceSpec{Annotations: swarm.Annotations{Name: service, Labels: map[string]string{api.StackLabel: oneStack}}}
+}
+
 // task is a container with an IP address on one network.
 type task struct {
 	*nettest.NS
@@ -225,6 +235,9 @@ func (h *host) connect(ns *nettest.NS, iface, network, addr string) *task {
 	h.tasks++
 	c := &task{NS: ns, id: fmt.Sprintf("%012d-endpoint", h.tasks), addr: netip.MustParsePrefix(addr)}
 	own := h.of(c.addr.Addr())
+	if n := h.state.Networks[network]; n != nil && n.Spec.Ingress {
+		h.onIngress = append(h.onIngress, api.Attachment{NetworkID: network, Addr: c.addr})
+	}
 	ends := map[string]string{"Address": addr}
 	if h.version == ipv6 {
 		ends["AddressIPv6"] = netip.PrefixFrom(own, own.BitLen()).String()
@@ -344,6 +357,12 @@ func (h *host) set() {
 	h.t.Helper()
 	state := *h.state // Copy the state, because a state must not be modified after it has been set.
 	state.Endpoints, state.Networks = maps.Clone(state.Endpoints), maps.Clone(state.Networks)
+	state.Tasks = map[string]*api.Assignment{}
+	maps.Copy(state.Tasks, h.state.Tasks)
+	for _, at := range h.onIngress {
+		id := at.Addr.String()
+		state.Tasks[id] = &api.Assignment{Task: &api.Task{Networks: []api.Attachment{at}}, Revision: &api.Revision{Spec: inOneStack(id)}}
+	}
 	if err := h.mesh.Set(context.Background(), &state); err != nil {
 		h.t.Fatal(err)
 	}
