@@ -62,6 +62,7 @@ func (n entry) httpService(e, canary *api.Endpoint, ingress string) HTTPService 
 		Service:  route.Service{ID: e.ServiceID, Name: e.ServiceName, Labels: e.HTTP, Stack: e.Stack, Scope: e.Scope},
 		Backends: n.httpBackends(e, ingress, fit), Sleeper: sleeper(e),
 	}
+	s.IsPreview = e.PreviewOf != ""
 	s.Recovery, s.FormerPort = e.Recovery, e.FormerHTTPPort
 	s.Revision, s.Maintenance, s.Pages = e.Revision, e.Maintenance, e.Pages
 	if s.Recovery == api.RecoveryNone && len(s.Backends) == 0 && len(e.Backends) > 0 {

@@ -15,7 +15,8 @@ import (
 
 // Equal reports whether two versions of a service have the same routing configuration.
 func (s *Service) Equal(o *Service) bool {
-	return s.ID == o.ID && s.Name == o.Name && s.Stack == o.Stack && s.Scope.Equal(o.Scope) && maps.Equal(s.Labels, o.Labels)
+	return s.ID == o.ID && s.Name == o.Name && s.Stack == o.Stack && s.IsPreview == o.IsPreview &&
+		s.Scope.Equal(o.Scope) && maps.Equal(s.Labels, o.Labels)
 }
 
 // home returns the stack that a service belongs to. A canary has no stack label, so its stack is taken from

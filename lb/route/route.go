@@ -19,6 +19,8 @@ type Service struct {
 	// Scope is the service's access control scope. It restricts which objects the names in the routing labels
 	// can refer to, and which other services can see the names that the labels define.
 	Scope *api.Scope `json:",omitempty"`
+	// IsPreview is true if the service belongs to a preview environment.
+	IsPreview bool `json:",omitempty"`
 }
 
 // Route is a route of the built-in reverse proxy, which sends matching HTTP requests to a service.

@@ -150,6 +150,13 @@ func headers(h route.Headers) step {
 	}
 }
 
+// noIndex asks search engines to leave out every response of a preview environment. It must be the first step, so that it
+// covers the responses of other steps, and no middleware can remove the header.
+func noIndex(x *exchange) bool {
+	x.hooks = append(x.hooks, func(_ int, h http.Header) { h.Add("X-Robots-Tag", "noindex") })
+	return false
+}
+
 func allowFrom(a route.AllowFrom) step {
 	return func(x *exchange) bool {
 		from, err := netip.ParseAddr(x.key(a.By))

@@ -261,6 +261,9 @@ func (t *tables) target(r *route.Route, key targetKey, was *table) *target {
 		to.limits[name] = l
 		return l
 	})
+	if t.services[r.By()].IsPreview {
+		to.steps = slices.Insert(to.steps, 0, noIndex)
+	}
 	return to
 }
 
