@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,6 +58,16 @@ func (c *Control) MayReadData(stack string) error {
 		return fmt.Errorf("%w; a preview with the data of stack %s needs that right", err, stack)
 	}
 	return nil
+}
+
+// WithBranchAllowances returns a copy of a preview environment that also has what --preview-allow gives the previews of
+// its original stack.
+func WithBranchAllowances(v *store.View, p *api.StackPreview) api.StackPreview {
+	all := *p
+	if original, isFromGit := v.GitStacks.One(store.ByName, p.Of); isFromGit {
+		all.Allowed = slices.Concat(p.Allowed, original.PreviewAllow)
+	}
+	return all
 }
 
 // beginsPreview reports whether an object is the record of a preview environment of one of the caller's
@@ -117,5 +128,5 @@ func previewFacts(p *api.StackPreview) []fact {
 	if p.HasData {
 		data = "copied"
 	}
-	return []fact{{"of", p.Of}, {"until", until}, {"data", data}}
+	return []fact{{"of", p.Of}, {"until", until}, {"data", data}, {"allowed", strings.Join(p.Allowed, ", ")}}
 }

@@ -17,13 +17,34 @@ import (
 func keepRestrictions(earlier, present specs.Exposure) specs.Exposure {
 	earlier.Labels = maps.Clone(earlier.Labels)
 	keepHostIPs(earlier, present)
+	guards := route.Guards(earlier.Labels)
 	keepRouteGuards(earlier.Labels, present.Labels)
+	if !slices.Equal(guards, route.Guards(earlier.Labels)) {
+		earlier.Endpoint = withoutBypasses(earlier, present)
+	}
 	return earlier
+}
+
+// withoutBypasses returns the earlier ports, except for those that would open again and bypass a guard of a route.
+func withoutBypasses(earlier, present specs.Exposure) *swarm.EndpointSpec {
+	if earlier.Endpoint == nil {
+		return nil
+	}
+	spec := &swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: earlier.Labels}, EndpointSpec: earlier.Endpoint}
+	routed := api.HTTPPorts(earlier.Labels)
+	open := route.UnboundTCPPorts(&swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: present.Labels}, EndpointSpec: present.Endpoint})
+	unbound := route.UnboundTCPPorts(spec)
+	kept := slices.DeleteFunc(slices.Clone(earlier.Endpoint.Ports), func(p swarm.PortConfig) bool {
+		isRouted := len(routed) == 0 || slices.Contains(routed, uint16(p.TargetPort))
+		return isRouted && slices.Contains(unbound, p) && !slices.Contains(open, p)
+	})
+	return &swarm.EndpointSpec{Mode: earlier.Endpoint.Mode, Ports: kept}
 }
 
 // keepHostIPs adds the present host IPs of the earlier ports to an exposure that has none.
 func keepHostIPs(earlier, present specs.Exposure) {
-	if earlier.Labels[api.HostIPLabel] != "" || earlier.Endpoint == nil {
+	isSpecific := func(e api.HostIP) bool { return !e.Addr.IsUnspecified() }
+	if slices.ContainsFunc(api.HostIPsOf(earlier.Labels), isSpecific) || earlier.Endpoint == nil {
 		return
 	}
 	ports := earlier.Endpoint.Ports

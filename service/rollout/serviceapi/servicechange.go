@@ -344,6 +344,9 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	if err := fillEndpoint(&tx.View, s, old, ch.answers.ports); err != nil {
 		return err
 	}
+	if err := ch.checkExposure(c, &tx.View, s, old); err != nil {
+		return err
+	}
 	if err := routeapi.CheckPages(&tx.View, s); err != nil {
 		return err
 	}

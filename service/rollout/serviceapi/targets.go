@@ -19,13 +19,14 @@ import (
 // tasks of services that have scrape labels. from is the IP address that Prometheus's request came from. If
 // that address belongs to a task, each target task is listed with its address on a network that it shares
 // with the Prometheus task. Otherwise, the address on the ingress network is used, which is reachable from
-// the host on every node and from a Prometheus service that publishes a port.
+// the host on every node. A Prometheus service that publishes a port reaches api.IngressScrapePorts there.
 func Targets(c *control.Control, from netip.Addr) []api.TargetGroup {
 	v := c.Visible()
 	out := daemonTargets(v)
 	near := networksAt(v, from)
-	if ingress := v.Ingress(); near == nil && ingress != nil {
-		near = []string{ingress.ID}
+	if ingress := v.Ingress(); ingress != nil && (near == nil || slices.Contains(near, ingress.ID)) {
+		// The ingress network is the last choice, because it has only some of the ports.
+		near = append(slices.DeleteFunc(near, func(id string) bool { return id == ingress.ID }), ingress.ID)
 	}
 	for s := range v.Services.All() {
 		scrape, _ := scrapeOf(v, &s.Spec)
@@ -96,8 +97,8 @@ func networksAt(v *store.View, from netip.Addr) []string {
 	return nil
 }
 
-// scrapeAddr returns the address at which Prometheus can scrape a task's port. It prefers a network that
-// Prometheus is attached to, then any other network of the task. If the task is on no cluster network, it
+// scrapeAddr returns the address at which Prometheus can scrape a task's port. It prefers the networks in
+// near, in their order, then any other network of the task. If the task is on no cluster network, it
 // uses the address of the task's node. It returns "" if the task does not expose the port on its node,
 // because that node port may belong to another service.
 func scrapeAddr(t *api.Task, n *api.Node, port string, near []string, onHost bool) string {
@@ -113,9 +114,9 @@ func scrapeAddr(t *api.Task, n *api.Node, port string, near []string, onHost boo
 		return ""
 	}
 	best := t.Networks[0]
-	for _, a := range t.Networks {
-		if slices.Contains(near, a.NetworkID) {
-			best = a
+	for _, id := range near {
+		if i := slices.IndexFunc(t.Networks, func(a api.Attachment) bool { return a.NetworkID == id }); i >= 0 {
+			best = t.Networks[i]
 			break
 		}
 	}

@@ -72,6 +72,12 @@ func TestTargets(t *testing.T) {
 	if got := serviceapi.Targets(w.Control, netip.Addr{})[1].Targets[0]; got != "10.0.1.5:8080" {
 		t.Errorf("from outside, the address on ingress counts; got %s", got)
 	}
+	prometheus := taskOn("node1", "prometheus", 1, "10.0.1.9/24", "10.0.0.9/24")
+	prometheus.Networks[0].NetworkID = "ingress1"
+	w.Put(prometheus)
+	if got := serviceapi.Targets(w.Control, netip.MustParseAddr("10.0.1.9"))[1].Targets[0]; got != "10.0.0.5:8080" {
+		t.Errorf("a shared network comes before ingress; got %s", got)
+	}
 }
 
 // TestScrapeLabels covers Prometheus scrape labels that are invalid or belong to a service that cannot be

@@ -33,10 +33,12 @@ func checkWorkflow(c *control.Control, s *api.GitSpec) error {
 			return control.Invalid("--preview-branches %.80q: must be one name of a branch, in which * matches any text, such as feature/*", pattern)
 		}
 	}
-	if err := access.CheckAllow(s.PreviewAllow); err != nil {
-		return control.Invalid("--preview-allow: %v", err)
+	// Published ports are no privilege: the owner of a stack can always have them.
+	privileges := slices.DeleteFunc(slices.Clone(s.PreviewAllow), func(entry string) bool { return entry == api.PreviewPorts })
+	if err := access.CheckAllow(privileges); err != nil {
+		return control.Invalid("--preview-allow takes %s or a privilege: %v", api.PreviewPorts, err)
 	}
-	for _, entry := range s.PreviewAllow {
+	for _, entry := range privileges {
 		if err := c.MayAllowBranches(s.Stack, entry); err != nil {
 			return err
 		}

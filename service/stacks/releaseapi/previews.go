@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/service/control"
@@ -73,6 +74,12 @@ func BeginPreviewWith(
 				return err
 			}
 		}
+		if len(req.Allow) > 0 && !p.HasData {
+			if err := c.May(access.Update, access.Services, "", req.Of); err != nil {
+				return fmt.Errorf("%w; only the owner of stack %s can allow its previews more", err, req.Of)
+			}
+			p.Allow(req.Allow)
+		}
 		p.TTL = cmp.Or(req.TTL, p.TTL)
 		p.Until = c.Now().Add(p.TTL).UTC()
 		p.Volumes = union(p.Volumes, req.Volumes)
@@ -85,7 +92,7 @@ func BeginPreviewWith(
 			)
 		}
 		err := orchestrator.InheritQuota(tx, p)
-		made = *p
+		made = control.WithBranchAllowances(v, p)
 		return errors.Join(err, tx.Put(p), change(tx, !ok))
 	})
 	return made, err
@@ -160,7 +167,7 @@ func hasVolumes(v *store.View, stack string) bool {
 func Previews(c *control.Control) []api.StackPreview {
 	out := []api.StackPreview{}
 	for p := range c.Visible().StackPreviews.All() {
-		out = append(out, *p)
+		out = append(out, control.WithBranchAllowances(c.View(), p))
 	}
 	return out
 }

@@ -45,6 +45,18 @@ func deploys(stack string) api.TokenRequest {
 	return api.TokenRequest{Role: access.Deploy, Stacks: []string{stack}}
 }
 
+func TestOnlyOwnerAllowsPreviewMore(t *testing.T) {
+	w := newWorld(t)
+	request := api.StackPreviewRequest{Of: "shop", Name: "pr-1", Allow: []api.Allowance{api.AllowPorts}}
+	_, err := releaseapi.BeginPreview(t.Context(), w.LimitedTo("shop--*"), request)
+	controltest.WantError(t, err, errdefs.IsPermissionDenied, "only the owner of stack shop")
+	_, err = releaseapi.BeginPreview(t.Context(), w.LimitedTo("shop"), request)
+	w.must(err)
+	if p := w.mustPreview(w.LimitedTo("shop--*"), "pr-1"); !p.MayPublish() || p.MayJoin("shared") {
+		t.Errorf("the next deployment is allowed %q", p.Allowed)
+	}
+}
+
 func TestTokenOfStackDeploysItsPreviews(t *testing.T) {
 	w := newWorld(t)
 	controltest.WantError(t, w.createIn(deploys("shop"), "shop--pr-1", "web", 1), errdefs.IsPermissionDenied, "of stack shop--pr-1")

@@ -1,0 +1,107 @@
+package routeapi
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/lb/route"
+	"shoal/service/control"
+)
+
+// Bypass is a published port through which every client reaches tasks that a route protects with a login or a list of
+// allowed addresses.
+type Bypass struct {
+	Service string
+	Port    swarm.PortConfig
+	Rule    string // the rule of the route
+}
+
+// Bypasses returns the bypasses of a cluster's services, in the order of the routes.
+func Bypasses(v *store.View) []Bypass {
+	return bypassesOf(slices.Collect(v.Services.All()), route.Compile)
+}
+
+// CheckBypasses refuses a change with which a bypass begins. The port may belong to another service, because Traefik labels
+// can protect the routes of other services. old is nil for a new service.
+func CheckBypasses(c *control.Control, v *store.View, s, old *api.Service) error {
+	if !concernsRoutes(s) || old != nil && hasSameExposure(s, old) {
+		return nil
+	}
+	others := slices.DeleteFunc(slices.Collect(v.Services.All()), func(o *api.Service) bool { return o.ID == s.ID })
+	c.Routing.Lock()
+	defer c.Routing.Unlock()
+	after := bypassesOf(append(slices.Clip(others), s), c.Routes.Compile)
+	if len(after) == 0 {
+		return nil
+	}
+	if old != nil {
+		others = append(others, old)
+	}
+	before := bypassesOf(others, c.Routes.Compile)
+	for _, b := range after {
+		if !slices.ContainsFunc(before, b.isSamePort) {
+			return control.Invalid("%s", b.refusal())
+		}
+	}
+	return nil
+}
+
+func concernsRoutes(s *api.Service) bool {
+	return api.HTTPLabels(s.Spec.Labels) != nil || s.Spec.Labels[api.CanaryOfLabel] != ""
+}
+
+func hasSameExposure(s, old *api.Service) bool {
+	return maps.Equal(api.HTTPLabels(s.Spec.Labels), api.HTTPLabels(old.Spec.Labels)) &&
+		s.Spec.Labels[api.CanaryOfLabel] == old.Spec.Labels[api.CanaryOfLabel] &&
+		slices.Equal(route.UnboundTCPPorts(&s.Spec), route.UnboundTCPPorts(&old.Spec))
+}
+
+// bypassesOf compiles the routes only if some service could have a bypass, because that is slow in a large cluster.
+func bypassesOf(services []*api.Service, compile func([]route.Service) (*route.Table, []route.Problem)) (all []Bypass) {
+	var routed []route.Service
+	hasGuard := false
+	names := map[string]string{}              // the names of the services with routes, by ID
+	publishers := map[string][]*api.Service{} // the services with open ports, by the service whose requests they serve
+	for _, s := range services {
+		if one := control.RouteService(s); one.Labels != nil {
+			routed, names[s.ID] = append(routed, one), s.Spec.Name
+			hasGuard = hasGuard || len(route.Guards(one.Labels)) > 0
+		}
+		if concernsRoutes(s) && len(route.UnboundTCPPorts(&s.Spec)) > 0 {
+			name := cmp.Or(s.Spec.Labels[api.CanaryOfLabel], s.Spec.Name)
+			publishers[name] = append(publishers[name], s)
+		}
+	}
+	if !hasGuard || len(publishers) == 0 {
+		return nil
+	}
+	table, _ := compile(routed)
+	for _, guarded := range table.Guarded() {
+		for _, s := range publishers[names[guarded.Service]] {
+			for _, port := range guarded.Bypasses(&s.Spec) {
+				if b := (Bypass{Service: s.Spec.Name, Port: port, Rule: guarded.Route.Rule}); !slices.ContainsFunc(all, b.isSamePort) {
+					all = append(all, b)
+				}
+			}
+		}
+	}
+	return all
+}
+
+func (b Bypass) isSamePort(other Bypass) bool {
+	return b.Service == other.Service && b.Port.TargetPort == other.Port.TargetPort && b.Port.PublishedPort == other.Port.PublishedPort
+}
+
+func (b Bypass) refusal() string {
+	line := fmt.Sprintf("%d:%d", cmp.Or(b.Port.PublishedPort, b.Port.TargetPort), b.Port.TargetPort)
+	return fmt.Sprintf("port %[1]s of service %[2]s would let every client bypass the login or the allowed addresses of the route %[3]s: "+
+		`remove the port, or name its IP address: "127.0.0.1:%[1]s" for the nodes' own programs, or "0.0.0.0:%[1]s" for everyone. `+
+		"Without a Compose file, or with docker stack deploy, put the IP address into the label %[4]s",
+		line, b.Service, b.Rule, api.HostIPLabel)
+}

@@ -1,0 +1,50 @@
+package serviceapi
+
+import (
+	"slices"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/cluster/store"
+	"shoal/service/control"
+	"shoal/service/networks/routeapi"
+	"shoal/service/orchestrator"
+)
+
+// checkExposure refuses a change that opens something private by accident. What is open already stays open, and a
+// rollback or a restore may bring it back. The spec must refer to its networks by ID.
+func (ch *change) checkExposure(c *control.Control, v *store.View, s, old *api.Service) error {
+	if ch.Rollback || ch.restored != nil {
+		return nil
+	}
+	if err := checkPreviewAccess(v, s, old); err != nil {
+		return err
+	}
+	return routeapi.CheckBypasses(c, v, s, old)
+}
+
+// checkPreviewAccess refuses new published ports and external networks that the owner of the original stack has not allowed
+// a preview environment. The client leaves them out of a deployment, so this stops other clients and commands.
+func checkPreviewAccess(v *store.View, s, old *api.Service) error {
+	stored, isPreview := v.StackPreviews.One(store.ByName, orchestrator.StackOf(v, s.Spec.Labels))
+	if !isPreview {
+		return nil
+	}
+	preview, had := control.WithBranchAllowances(v, stored), &swarm.ServiceSpec{}
+	if old != nil && orchestrator.StackOf(v, old.Spec.Labels) == preview.Stack {
+		had = &old.Spec
+	}
+	for _, p := range api.PortsOf(&s.Spec) {
+		if !preview.MayPublish() && !slices.Contains(api.PortsOf(had), p) {
+			return control.Invalid("preview %s may not publish %s: %s", preview.Stack, portName(p), preview.HowToAllowPorts())
+		}
+	}
+	for _, n := range networksNamed(v, s) {
+		isAttached := slices.ContainsFunc(had.TaskTemplate.Networks, func(a swarm.NetworkAttachmentConfig) bool { return a.Target == n.ID })
+		if !isAttached && n.Spec.Labels[api.StackLabel] != preview.Stack && !preview.MayJoin(n.Spec.Name) {
+			return control.Invalid("preview %s may not use the external network %s: %s", preview.Stack, n.Spec.Name, preview.HowToAllowNetwork(n.Spec.Name))
+		}
+	}
+	return nil
+}
