@@ -25,12 +25,8 @@ type Workload struct {
 type PublishedPort struct {
 	api.Port
 	Service string
-}
-
-// databasePorts maps the default TCP ports of common databases to their names.
-var databasePorts = map[uint16]string{
-	1433: "SQL Server", 1521: "Oracle", 2379: "etcd", 3306: "MySQL", 5432: "PostgreSQL", 5984: "CouchDB", 6379: "Redis",
-	6432: "PgBouncer", 9042: "Cassandra", 9200: "Elasticsearch", 11211: "Memcached", 26257: "CockroachDB", 27017: "MongoDB",
+	// BypassedRoute is the rule of a route whose login or list of allowed addresses the port bypasses, or "".
+	BypassedRoute string
 }
 
 // vpnRange is the shared address space of RFC 6598, which VPNs such as Tailscale use.
@@ -58,7 +54,7 @@ func (f *findings) production(m *Member) {
 		f.unreplicatedVolumes(m.Volumes, m.Workload.Previews, managers)
 		f.publicTraffic(m.Workload)
 	}
-	f.publishedDatabases(m.Workload.Ports)
+	f.openPorts(m.Workload.Ports)
 }
 
 func (f *findings) backupSchedule(b Backup) {
@@ -129,10 +125,15 @@ func (f *findings) publicTraffic(w Workload) {
 		`open port 2378/udp between the nodes, and run "shoal swarm update --wireguard"`)
 }
 
-func (f *findings) publishedDatabases(ports []PublishedPort) {
+func (f *findings) openPorts(ports []PublishedPort) {
 	before := len(*f)
 	for _, p := range ports {
-		database := databasePorts[p.Target]
+		if p.BypassedRoute != "" {
+			f.warn(CheckProduction, p.Service,
+				fmt.Sprintf("every client can use port %d to bypass the login or the allowed addresses of the route %s", p.Published, p.BypassedRoute),
+				"remove the port, or publish it on 127.0.0.1; to keep it public, publish it on 0.0.0.0")
+		}
+		database := api.DatabaseOn(p.Target)
 		isOpen := len(p.HostIPs) == 0 || slices.ContainsFunc(p.HostIPs, mayBePublic)
 		if database == "" || p.Protocol != "tcp" || !isOpen {
 			continue
@@ -142,7 +143,7 @@ func (f *findings) publishedDatabases(ports []PublishedPort) {
 			`remove the port and use "shoal port-forward", or publish it on 127.0.0.1 or a private IP address`)
 	}
 	if len(*f) == before {
-		f.ok(CheckProduction, "ports", "no default port of a database is public")
+		f.ok(CheckProduction, "ports", "no default port of a database is public, and no port bypasses the login of a route")
 	}
 }
 

@@ -51,6 +51,10 @@ func TestProduction(t *testing.T) {
 		"on a public IP":     {publish("tcp", 5432, "127.0.0.1", "192.0.2.1"), "db"},
 		"on private IPs":     {publish("tcp", 5432, "127.0.0.1", "10.0.0.1", "100.64.0.1", "fd00::1"), ""},
 		"web server":         {publish("tcp", 80), ""},
+		"bypassed login": {func(m *Member) {
+			publish("tcp", 80)(m)
+			m.Workload.Ports[0].BypassedRoute = "Host(`admin.test`)"
+		}, "db"},
 		"different protocol": {publish("udp", 5432), ""},
 	} {
 		facts := healthy()

@@ -10,18 +10,20 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/store"
 	"shoal/internal/doctor"
+	"shoal/service/networks/routeapi"
 )
 
 // workload returns what the production checklist needs to know about the services.
 func workload(v *store.View) doctor.Workload {
 	w := doctor.Workload{Services: v.Services.Len(), PublicNodes: publicNodes(v)}
+	bypasses := routeapi.Bypasses(v)
 	for s := range v.Services.All() {
 		w.HasPlainTraffic = w.HasPlainTraffic || hasPlainTraffic(v, s)
 		bound := api.HostIPsOf(s.Spec.Labels)
 		for _, p := range s.Endpoint.Ports {
 			port := api.Port{Protocol: string(p.Protocol), Target: uint16(p.TargetPort), Published: uint16(p.PublishedPort)}
 			port.HostIPs = bound.Of(port.Protocol, port.Published)
-			w.Ports = append(w.Ports, doctor.PublishedPort{Port: port, Service: s.Spec.Name})
+			w.Ports = append(w.Ports, doctor.PublishedPort{Port: port, Service: s.Spec.Name, BypassedRoute: bypassedRoute(bypasses, s, p)})
 		}
 	}
 	slices.SortStableFunc(w.Ports, func(a, b doctor.PublishedPort) int { return cmp.Compare(a.Service, b.Service) })
@@ -29,6 +31,17 @@ func workload(v *store.View) doctor.Workload {
 		w.Previews = append(w.Previews, p.Stack)
 	}
 	return w
+}
+
+// bypassedRoute returns the rule of the route that a port of a service's endpoint bypasses, or "".
+func bypassedRoute(bypasses []routeapi.Bypass, s *api.Service, p swarm.PortConfig) string {
+	for _, b := range bypasses {
+		isSameNumber := b.Port.PublishedPort == p.PublishedPort || b.Port.PublishedPort == 0 // The cluster has chosen the number.
+		if b.Service == s.Spec.Name && b.Port.Protocol == p.Protocol && b.Port.TargetPort == p.TargetPort && isSameNumber {
+			return b.Rule
+		}
+	}
+	return ""
 }
 
 func publicNodes(v *store.View) (names []string) {
