@@ -24,7 +24,8 @@ func withDataFlag() *flags.Flag {
 }
 
 func allowFlag() *flags.Flag {
-	return flags.Many("allow", "", "list", `Allow a preview environment with data "routes", "ports" or "outbound" connections`, parseAllowances)
+	usage := `Allow a preview environment "ports", or external networks ("outbound"); with data, also "routes"`
+	return flags.Many("allow", "", "list", usage, parseAllowances)
 }
 
 func parseAllowances(list string) ([]api.Allowance, error) {
@@ -38,7 +39,7 @@ func allowancesOf(in command.Input) []api.Allowance {
 func allowCommand() command.Spec {
 	return command.Spec{
 		Name: "allow", Args: "STACK routes|ports|schedules|outbound...",
-		Usage: "Give an isolated copy of a stack its HTTP routes, published ports, schedules or outbound connections",
+		Usage: "Give a preview or an isolated copy of a stack its HTTP routes, published ports, schedules or outbound connections",
 		Arity: command.Arity{Min: 2, Max: -1}, Run: runAllow, Examples: allowExamples,
 	}
 }

@@ -84,7 +84,7 @@ func TestRenameAndRollBack(t *testing.T) {
 	}
 	names := []string{"db", "postgres"}
 	for _, name := range names {
-		file := "{" + dataWithoutHome + ", services: {" + name + ": {image: 'db:1', ports: ['5432:5432'], volumes: ['data:/data']}}}"
+		file := "{" + dataWithoutHome + ", services: {" + name + ": {image: 'db:1', ports: ['0.0.0.0:5432:5432'], volumes: ['data:/data']}}}"
 		s.must(s.deploy(file, deploy.Options{}, nil))
 		wantActive(name)
 	}

@@ -316,15 +316,15 @@ func TestReaderGetsAPlanWithoutValues(t *testing.T) {
 func TestUpNamesPortsOfOverrideFile(t *testing.T) {
 	u := newProjectUser(t, map[string]string{
 		"shop/compose.yaml":          "services: {db: {image: db, " + idle + ", ports: ['80:80']}}",
-		"shop/compose.override.yaml": "services: {db: {ports: ['5432:5432']}}",
+		"shop/compose.override.yaml": "services: {db: {ports: ['9229:9229']}}",
 	})
-	const warning = "compose.override.yaml opens port 5432 of service shop_db"
+	const warning = "compose.override.yaml opens port 9229 of service shop_db"
 	u.run("shop", "up --pull never --dry-run", 0, warning)
 	u.run("shop", "up --pull never --dry-run -f compose.yaml -f compose.override.yaml", 0, "!opens port")
 	u.run("shop", "up --pull never", 0, "Warning: "+warning)
 	u.run("shop", "up --pull never", 0, "!opens port")
 	u.run("shop", "down", 0)
-	u.write("shop/compose.override.yaml", "services: {db: {ports: ['127.0.0.1:5432:5432']}}")
+	u.write("shop/compose.override.yaml", "services: {db: {ports: ['127.0.0.1:9229:9229']}}")
 	u.run("shop", "up --pull never", 0, "!opens port")
 }
 

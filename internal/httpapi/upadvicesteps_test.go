@@ -71,7 +71,7 @@ var adviceSteps = map[string]func(u projectUser){
 	},
 	"override file": func(u projectUser) {
 		u.write("shop/compose.override.yaml", "services: {web: {ports: ['5432:5432']}}")
-		flag := u.findAdvice(u.output("shop", upStaging+" --dry-run", 0), `the other file with (--\w+)`)[0][1]
+		flag := u.findAdvice(u.output("shop", upStaging+" --dry-run", 1), `the other file with (--\w+)`)[0][1]
 		u.run("shop", upStaging+" "+flag+" compose.yaml", 0, "!5432")
 	},
 	"preview without its flag": func(u projectUser) {

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"slices"
@@ -12,8 +13,9 @@ import (
 )
 
 // hostIPs returns the value of the label that restricts a service's published ports to specific host IP
-// addresses. It returns "" if the ports are published on all IP addresses.
-func (c converter) hostIPs(path string, ports []types.ServicePortConfig) (label string, wrong error) {
+// addresses. It returns "" if the ports are published on all IP addresses, and none has to say so; see needsAddress.
+func (c converter) hostIPs(path string, s types.ServiceConfig) (label string, wrong error) {
+	ports := s.Ports
 	var (
 		entries api.HostIPs
 		common  []netip.Addr // the host IP address that all ports so far have in common; valid only while the variable "same" is true
@@ -23,6 +25,9 @@ func (c converter) hostIPs(path string, ports []types.ServicePortConfig) (label 
 	for i, p := range ports {
 		addr, err := c.hostIP(path, p)
 		wrong = errors.Join(wrong, err)
+		if addr.IsUnspecified() && !needsAddress(s, p) {
+			addr = netip.Addr{}
+		}
 		if i == 0 {
 			common = []netip.Addr{addr}
 		}
@@ -31,7 +36,7 @@ func (c converter) hostIPs(path string, ports []types.ServicePortConfig) (label 
 		if err != nil {
 			continue // Skip the invalid port, because the code that converts the service's ports to an endpoint spec reports this error.
 		}
-		if first == 0 && addr.IsValid() {
+		if first == 0 && addr.IsValid() && !addr.IsUnspecified() {
 			chosen = p.HostIP
 		}
 		for n := first; n <= last && n != 0; n++ {
@@ -39,7 +44,7 @@ func (c converter) hostIPs(path string, ports []types.ServicePortConfig) (label 
 			if c.checker.merged[path+".ports"] { // A port in a later Compose file replaces the same port from an earlier file.
 				entries = slices.DeleteFunc(entries, func(o api.HostIP) bool { return o.Port == is.Port && o.Protocol == is.Protocol })
 			}
-			if addr.IsValid() {
+			if addr.IsValid() && !(addr.IsUnspecified() && slices.Contains(entries, is)) {
 				entries = append(entries, is)
 			}
 		}
@@ -56,8 +61,17 @@ func (c converter) hostIPs(path string, ports []types.ServicePortConfig) (label 
 	return entries.String(), nil
 }
 
-// hostIP returns the host IP address that a port is restricted to, or the zero Addr if the port is published
-// on all IP addresses.
+// needsAddress reports whether a deployment may refuse a port that does not name its IP address: a TCP port of a database,
+// or of a service with routes. For other ports, 0.0.0.0 says nothing, and long ranges would fill the label.
+func needsAddress(s types.ServiceConfig, p types.ServicePortConfig) bool {
+	labels := copied(s.Deploy).Labels
+	hasRoutes := api.OnIngress(labels) || api.ForTraefik(labels)
+	isTCP := strings.EqualFold(cmp.Or(p.Protocol, "tcp"), "tcp")
+	return isTCP && (hasRoutes || api.DatabaseOn(uint16(p.Target)) != "")
+}
+
+// hostIP returns the host IP address that a port names, or the zero Addr if it names none. Both 0.0.0.0 and :: mean all
+// addresses of both IP versions.
 func (c converter) hostIP(path string, p types.ServicePortConfig) (netip.Addr, error) {
 	if p.HostIP == "" {
 		return netip.Addr{}, nil
@@ -67,7 +81,7 @@ func (c converter) hostIP(path string, p types.ServicePortConfig) (netip.Addr, e
 	case err != nil:
 		return netip.Addr{}, c.checker.errorAt(path+".ports", "host_ip %q of port %d is not a valid IP address", p.HostIP, p.Target)
 	case addr.IsUnspecified():
-		return netip.Addr{}, nil
+		return netip.IPv4Unspecified(), nil
 	}
 	return addr, nil
 }

@@ -61,7 +61,7 @@ func plainModel(model *types.Project) (map[string]any, error) {
 
 // portable rewrites the fields of a service whose syntax docker stack deploy does not support.
 func (p *Project) portable(name string, service map[string]any) error {
-	hostIPs, err := (converter{Project: p}).hostIPs("services."+name, p.model.Services[name].Ports)
+	hostIPs, err := (converter{Project: p}).hostIPs("services."+name, p.model.Services[name])
 	if ports, ok := service["ports"].([]any); ok {
 		for _, port := range ports {
 			if port, ok := port.(map[string]any); ok && err == nil {

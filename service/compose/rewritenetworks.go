@@ -151,16 +151,19 @@ func (r *rewriter) rewritePorts(path string, s *types.ServiceConfig) {
 		return
 	}
 	var ports []types.ServicePortConfig
-	seen := map[[4]any]bool{}
+	seen := map[[4]any]int{} // the index in ports
 	for _, p := range s.Ports {
 		p.Protocol = strings.ToLower(cmp.Or(p.Protocol, "tcp"))
+		key := [4]any{p.HostIP, p.Published, p.Target, p.Protocol}
 		if p.HostIP == "0.0.0.0" || strings.Trim(p.HostIP, "[]") == "::" {
-			p.HostIP = ""
+			key[0] = ""
 		}
-		if key := [4]any{p.HostIP, p.Published, p.Target, p.Protocol}; !seen[key] {
-			seen[key] = true
-			ports = append(ports, p)
+		if i, isListed := seen[key]; isListed {
+			ports[i].HostIP = cmp.Or(ports[i].HostIP, p.HostIP)
+			continue
 		}
+		seen[key] = len(ports)
+		ports = append(ports, p)
 	}
 	s.Ports = ports
 }

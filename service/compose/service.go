@@ -35,7 +35,7 @@ func (c converter) service(key string, s types.ServiceConfig) (Service, error) {
 	spec.Name = scope(c.stack, key)
 	spec.Labels = withStackLabel(c.stack, deploy.Labels)
 	spec.Labels[LabelImage] = s.Image
-	hostIPs, err := c.hostIPs(path, s.Ports)
+	hostIPs, err := c.hostIPs(path, s)
 	wrong = append(wrong, err)
 	addSettingLabels(spec.Labels, s, hostIPs)
 	adds, drops := api.Capabilities(s.CapAdd, s.CapDrop)

@@ -15,7 +15,8 @@ import (
 )
 
 // Allow gives the services of an isolated copy of a stack some of what the isolation has withheld. It does not wait for
-// the services, and returns the hostnames of the new routes.
+// the services, and returns the hostnames of the new routes. A preview environment without data gets its published ports
+// or external networks with its next deployment.
 func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowance) (hosts []string, err error) {
 	run, err := d.newDeployment(&compose.Stack{Name: stack}, Options{})
 	if err != nil {
@@ -25,15 +26,19 @@ func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowan
 	if err != nil {
 		return nil, err
 	}
-	services = slices.DeleteFunc(services, func(s swarm.Service) bool { return s.Spec.Labels[api.IsolationLabel] == "" })
-	if len(services) == 0 {
-		return nil, fmt.Errorf("stack %s has no isolated services: only a preview with data, or a copy from a backup, has them", stack)
-	}
-	networks, err := run.docker.NetworkList(ctx, network.ListOptions{Filters: StackFilter(stack)})
+	previews, err := run.cluster.StackPreviews(ctx)
 	if err != nil {
 		return nil, err
 	}
-	previews, err := run.cluster.StackPreviews(ctx)
+	preview := slices.IndexFunc(previews, func(p api.StackPreview) bool { return p.Stack == stack })
+	if preview >= 0 && !previews[preview].HasData {
+		return nil, run.allowPreview(ctx, previews[preview], allowed)
+	}
+	services = slices.DeleteFunc(services, func(s swarm.Service) bool { return s.Spec.Labels[api.IsolationLabel] == "" })
+	if len(services) == 0 {
+		return nil, fmt.Errorf("stack %s has no isolated services: only a preview, or a copy from a backup, has restrictions", stack)
+	}
+	networks, err := run.docker.NetworkList(ctx, network.ListOptions{Filters: StackFilter(stack)})
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +47,7 @@ func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowan
 		return nil, err
 	}
 	a := newAllower(run.stack, services, networks)
-	a.isPreview = slices.ContainsFunc(previews, func(p api.StackPreview) bool { return p.Stack == stack })
+	a.isPreview = preview >= 0
 	for _, s := range services {
 		if hasEnded(s, tasks) {
 			continue // An update would run a migration again.

@@ -161,7 +161,9 @@ func (p *planner) dryRun(ctx context.Context, checks []serviceCheck) error {
 		})
 		p.result.Changes[described].addPreview(checks[i], preview)
 	}
-	return p.refuseLostRoutes(ctx)
+	err = p.refuseLostRoutes(ctx)
+	p.showRefusals()
+	return err
 }
 
 // addPreview adds the result of the cluster's dry run to a planned change. It corrects the planned action,

@@ -21,8 +21,8 @@ type Preview struct {
 	Of, Name string
 	// TTL is how long the preview stays after its last deployment. 0 keeps the earlier TTL, or the default.
 	TTL time.Duration
-	// WithData replaces the preview's data by a copy of the original stack's data. From then on, the preview is isolated,
-	// except for what Options.Allow lists.
+	// WithData replaces the preview's data by a copy of the original stack's data. From then on, the preview is isolated.
+	// Options.Allow lifts restrictions, with or without data.
 	WithData bool
 }
 
@@ -57,9 +57,7 @@ func (d *submission) beginPreview(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(made.Limits.Ports) > 0 {
-		c.dropPorts("the ports in the quota are reserved for the original stack")
-	}
+	c.restrict(made)
 	if err := d.isolatePreview(ctx, c, made.HasData); err != nil {
 		return err
 	}
@@ -100,7 +98,7 @@ const removalPatience = 2 * time.Minute
 
 func (d *submission) askForPreview(ctx context.Context) (api.StackPreview, error) {
 	p := d.asPreview
-	req := api.StackPreviewRequest{Of: p.of, Name: p.name, TTL: p.ttl, Volumes: p.volumes, WithData: p.withData}
+	req := api.StackPreviewRequest{Of: p.of, Name: p.name, TTL: p.ttl, Volumes: p.volumes, WithData: p.withData, Allow: p.allowed}
 	giveUp := time.Now().Add(removalPatience)
 	for told := false; ; told = true {
 		made, err := d.cluster.BeginStackPreview(ctx, req)

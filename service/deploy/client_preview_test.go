@@ -102,8 +102,30 @@ configs:
 		t.Errorf("web publishes %v", ports)
 	}
 	equal(t, "what was only for its node", len(specs["db"].EndpointSpec.Ports)+len(specs["db"].Labels), 0)
-	c.dropPorts("it may not")
+	c.restrict(api.StackPreview{Allowed: []string{api.PreviewPorts}, Limits: api.QuotaLimits{Ports: make([]api.PortRange, 1)}})
 	equal(t, "ports", len(web.EndpointSpec.Ports), 0)
+}
+
+func TestPreviewGetsOnlyAllowedNetworks(t *testing.T) {
+	c, _ := mustPreview(t, `
+services:
+  web: {image: web, networks: [default, proxy, databases]}
+  worker: {image: web, networks: [databases]}
+networks: {proxy: {external: true}, databases: {external: true}}
+`)
+	c.restrict(api.StackPreview{Allowed: []string{"network:proxy"}})
+	got := map[string][]string{}
+	for _, s := range c.stack.Services {
+		for _, a := range s.Spec.TaskTemplate.Networks {
+			got[s.Key] = append(got[s.Key], strings.TrimPrefix(a.Target, "shop--pr-1_"))
+		}
+		slices.Sort(got[s.Key])
+	}
+	equal(t, "networks", got, map[string][]string{
+		"web":    {"-databases", "-proxy", "default", "proxy"},
+		"worker": {"-databases", "-databases-outbound"},
+	})
+	equal(t, "networks that must exist", c.stack.External, []string{"proxy"})
 }
 
 func TestPreviewWritesOnlyItsOwnVolumes(t *testing.T) {

@@ -32,7 +32,9 @@ type previewConverter struct {
 	notes   []string // notes about the conversion to a preview environment, which are shown to the user
 	hosts   []string
 	volumes []string // the names of the preview environment's own volumes
-	wrong   []error
+	// external has the user-defined networks of the Compose files that do not belong to the preview environment.
+	external []string
+	wrong    []error
 }
 
 // convert turns a stack into a preview environment. The stack must have been loaded under the preview's stack name.
@@ -181,7 +183,7 @@ func (c *previewConverter) allowFrom(labels map[string]string) {
 }
 
 // networks prevents a preview's service from using the original service's DNS aliases on external networks.
-// The aliases move to a network that belongs to the preview. Without the aliases, the preview's services
+// The aliases move to a twin network that belongs to the preview. Without the aliases, the preview's services
 // would connect to the original stack's services instead of each other.
 func (c *previewConverter) networks(s *swarm.ServiceSpec) {
 	task := &s.TaskTemplate
@@ -195,8 +197,9 @@ func (c *previewConverter) networks(s *swarm.ServiceSpec) {
 			c.refuse(s, "on the host network, a preview would use the ports of the original stack: "+
 				"change the network in an override Compose file for previews")
 		case container.NetworkMode(a.Target).IsUserDefined():
-			c.note("the preview can reach everything on the external network %s, just like the original stack", a.Target)
-			twins = append(twins, swarm.NetworkAttachmentConfig{Target: c.twin(a.Target), Aliases: a.Aliases})
+			c.external = append(c.external, a.Target)
+			// The twin is internal, so that it gives no more connectivity than the external network does.
+			twins = append(twins, swarm.NetworkAttachmentConfig{Target: c.addNetwork(a.Target, true), Aliases: a.Aliases})
 			a.Aliases = nil
 		}
 	}
@@ -227,13 +230,11 @@ func (c *previewConverter) dropFixedAddress(s *swarm.ServiceSpec, a *swarm.Netwo
 	c.note("service %s does not get its address %s", s.Name, addr)
 }
 
-// twin returns the name of the preview's own network that accompanies an external network, and adds that
-// network to the stack if needed.
-func (c *previewConverter) twin(external string) string {
-	name := c.own(external)
+// addNetwork adds a network to the preview that the Compose files do not have, once, and returns its name in the preview.
+func (c *previewConverter) addNetwork(name string, isInternal bool) string {
+	name = c.own(name)
 	if !slices.ContainsFunc(c.stack.Networks, func(n compose.Network) bool { return n.Name == name }) {
-		// The preview's network is internal, so that it gives no more connectivity than the external network does.
-		options := network.CreateOptions{Driver: api.OverlayDriver, Internal: true, Labels: map[string]string{compose.LabelNamespace: c.stack.Name}}
+		options := network.CreateOptions{Driver: api.OverlayDriver, Internal: isInternal, Labels: map[string]string{compose.LabelNamespace: c.stack.Name}}
 		c.stack.Networks = append(c.stack.Networks, compose.Network{Name: name, Options: options})
 	}
 	return name
@@ -324,45 +325,4 @@ func (c *previewConverter) writes(volume string) bool {
 			return m.Type == mount.TypeVolume && !m.ReadOnly && (m.Source == volume || m.Source == c.ownVolume(volume))
 		})
 	})
-}
-
-// ports lets the cluster choose the published port numbers of a preview's service. Ports in host mode and
-// ports bound to a specific host IP are not published.
-func (c *previewConverter) ports(s *swarm.ServiceSpec) {
-	if s.EndpointSpec == nil {
-		return
-	}
-	var kept []swarm.PortConfig
-	for _, p := range s.EndpointSpec.Ports {
-		if p.PublishMode == swarm.PortConfigPublishModeHost || s.Labels[api.HostIPLabel] != "" {
-			c.note("service %s does not publish port %d", s.Name, p.TargetPort)
-		} else if p.PublishedPort = 0; !slices.Contains(kept, p) {
-			kept = append(kept, p)
-		}
-	}
-	if len(kept) > 0 {
-		c.note(chosenPorts, c.stack.Name)
-	}
-	s.EndpointSpec.Ports = kept
-	delete(s.Labels, api.HostIPLabel)
-	if len(kept) == 0 {
-		delete(s.Labels, api.ProxyProtocolLabel)
-	}
-}
-
-const chosenPorts = "the cluster chooses the preview's published ports: see 'shoal stack services %s'"
-
-// dropPorts removes all published ports from the preview environment.
-func (c *previewConverter) dropPorts(why string) {
-	i := slices.Index(c.notes, "preview: "+fmt.Sprintf(chosenPorts, c.stack.Name))
-	if i < 0 {
-		return
-	}
-	c.notes[i] = "preview: no ports are published, because " + why
-	for _, s := range c.stack.Services {
-		if s.Spec.EndpointSpec != nil {
-			s.Spec.EndpointSpec.Ports = nil
-			delete(s.Spec.Labels, api.ProxyProtocolLabel)
-		}
-	}
 }

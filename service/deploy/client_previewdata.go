@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,9 +18,6 @@ import (
 // isolatePreview isolates the services of a preview environment that has, or is about to get, real data. What a user has
 // allowed the preview before stays allowed.
 func (d *submission) isolatePreview(ctx context.Context, c *previewConverter, hasData bool) error {
-	if !hasData && len(c.allowed) > 0 {
-		return errors.New("--allow only applies to a preview environment with data: add --with-data")
-	}
 	if !hasData {
 		return nil
 	}
@@ -74,13 +70,4 @@ func (c *previewConverter) describeIsolation(allowed []api.Allowance) {
 		c.note("it has real data, so it gets no %s: use 'shoal port-forward', or allow some of that (%s) as in 'shoal stack allow %s %s'",
 			strings.Join(withheld, ", "), strings.Join(words, ", "), c.stack.Name, words[0])
 	}
-}
-
-// previewHasData reports whether a dry run is about a preview environment with data.
-func (d *submission) previewHasData(ctx context.Context) bool {
-	if d.asPreview.withData {
-		return true
-	}
-	previews, _ := d.cluster.StackPreviews(ctx) // The next request of the plan reports an error that lasts.
-	return slices.ContainsFunc(previews, func(p api.StackPreview) bool { return p.Stack == d.stack.Name && p.HasData })
 }

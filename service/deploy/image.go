@@ -126,8 +126,7 @@ func (p *planner) lookUp(ctx context.Context, spec *swarm.ServiceSpec, current, 
 	}
 	needsNoRegistry := hasDigest(key.image) || found.isOnlyOnNodes() && !hasDigest(current)
 	if p.RequireRegistry && found.failure != nil && !needsNoRegistry {
-		const text = "service %s: cannot look up image %s in its registry: %s; try again, or deploy without --pull always"
-		p.result.refusals = append(p.result.refusals, p.stack.ErrorAt("service", spec.Name, text, spec.Name, key.image, found.cause()))
+		p.refuseService(spec.Name, "cannot look up image %s in its registry: %s; try again, or deploy without --pull always", key.image, found.cause())
 	}
 	found.warnings = slices.Clone(found.warnings)
 	return found

@@ -44,8 +44,8 @@ func (p *planner) refuseLostRoutes(ctx context.Context) error {
 		// The cluster ignores Traefik labels if it is set to, or if it runs Traefik itself.
 		exists := listErr != nil || slices.ContainsFunc(served, func(r api.HTTPRoute) bool { return r.Name == lost.route.Name && r.Rule != "" })
 		if _, own := p.had[name]; own && exists && !p.leaderAccepts(lost.problem) {
-			const text = "service %s: %s\nthe service would lose its route %s: correct the label, or remove the router's labels to remove the route"
-			p.result.refusals = append(p.result.refusals, p.stack.ErrorAt("service", name, text, name, lost.problem, lost.route.Rule))
+			const text = "%s\nthe service would lose its route %s: correct the label, or remove the router's labels to remove the route"
+			p.refuseService(name, text, lost.problem, lost.route.Rule)
 		}
 	}
 	return nil

@@ -38,7 +38,7 @@ type Plan struct {
 	returning map[string]swarm.ServiceSpec
 	// ids maps the names of the existing networks, secrets and configs that services can refer to, to their IDs.
 	ids objectIDs
-	// refusals are the errors that the cluster has returned in the dry run.
+	// refusals are the errors of the cluster's dry run, and the planner's own.
 	refusals []error
 	// removedFirst holds the takeovers whose old service is removed at the start. For orphans, see RunningOrphans.
 	removedFirst []*takeover

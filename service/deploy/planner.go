@@ -37,9 +37,11 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 		return nil, err
 	}
 	if run.asPreview != nil {
+		preview := run.plannedPreview(ctx)
 		c, err := run.asPreview.convert(run.stack)
 		if err == nil {
-			err = run.isolatePreview(ctx, c, run.previewHasData(ctx))
+			c.restrict(preview)
+			err = run.isolatePreview(ctx, c, preview.HasData)
 		}
 		d.warn(c.notes...)
 		if err != nil {
@@ -122,20 +124,23 @@ type planner struct {
 	generations map[string]string
 	// renewed is the set of the services that are planned so far, and that are created or get new tasks.
 	renewed map[string]bool
+	// ownRefusals holds the reasons of refuseService, by service.
+	ownRefusals map[string][]string
 }
 
 // newPlanner reads the stack's services, and decides in which order they change.
 func (d *deployment) newPlanner(ctx context.Context) (*planner, error) {
 	p := &planner{
-		deployment: d,
-		result:     &Plan{Stack: d.stack.Name, stack: d.stack, options: d.Options, ids: newObjectIDs()},
-		had:        map[string]swarm.Service{},
-		updates:    map[string]health.Update{},
-		rolledBack: map[string][]string{},
-		renewed:    map[string]bool{},
-		rebuilt:    map[string]string{},
-		resolved:   map[imageLookup]resolvedImage{},
-		compared:   map[[2]string]bool{},
+		deployment:  d,
+		result:      &Plan{Stack: d.stack.Name, stack: d.stack, options: d.Options, ids: newObjectIDs()},
+		had:         map[string]swarm.Service{},
+		updates:     map[string]health.Update{},
+		rolledBack:  map[string][]string{},
+		renewed:     map[string]bool{},
+		rebuilt:     map[string]string{},
+		resolved:    map[imageLookup]resolvedImage{},
+		compared:    map[[2]string]bool{},
+		ownRefusals: map[string][]string{},
 	}
 	services, err := d.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
 	for _, s := range services {
@@ -194,6 +199,7 @@ func (p *planner) makePlan(ctx context.Context) (*Plan, error) {
 	p.describeGroups()
 	p.describeLeftovers()
 	if !p.isPinned {
+		p.refuseDatabasePorts()
 		p.askAboutOverridePorts()
 		p.warnOfRevertedChanges(ctx)
 		p.warnOfChangedVariables(ctx)

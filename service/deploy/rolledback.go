@@ -74,9 +74,8 @@ func (p *planner) avoidRolledBack(op Operation) (notes []string) {
 		p.result.warnings = append(p.result.warnings, note)
 		return []string{note}
 	case refuseImage:
-		p.result.refusals = append(p.result.refusals, p.stack.ErrorAt("service", op.Name,
-			"service %s: the same update to image %s was rolled back, so it is not tried again: push a new image or change the service; %s",
-			op.Name, image, howToRetry))
+		p.refuseService(op.Name, "the same update to image %s was rolled back, so it is not tried again: push a new image or change the service; %s",
+			image, howToRetry)
 	}
 	return nil
 }

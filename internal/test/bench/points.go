@@ -37,7 +37,7 @@ const (
     entrypoint: [sh, -c, "echo %s >/tmp/given; rm -f /tmp/password; exec postgres-entrypoint postgres -c jit=off"]
     environment: {PGDATA: /var/lib/postgresql/data/files, POSTGRES_PASSWORD_FILE: /tmp/given}
     stop_signal: SIGINT
-    ports: ["5432:5432"]
+    ports: ["0.0.0.0:5432:5432"]
     volumes: ["data:/var/lib/postgresql/data"]
   web:
     %s

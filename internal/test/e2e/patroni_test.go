@@ -99,7 +99,7 @@ func startPatroniCluster(t testing.TB) *patroniCluster {
 	t.Cleanup(c.logFailure)
 	t.Log(c.sh(fmt.Sprintf(`cp -r '%s/examples/postgres-ha' /root/db; cd /root/db
 		echo %s >db_password.txt
-		echo 'services: {primary: {ports: ["5432:5432"]}}' >compose.override.yaml
+		echo 'services: {primary: {ports: ["0.0.0.0:5432:5432"]}}' >compose.override.yaml
 		shoal up --timeout 5m 2>&1`, source, patroniPassword)))
 	c.awaitMembers()
 	// This command uses the name that applications use.

@@ -4,7 +4,7 @@ services:
     container_name: redis-primary
     command: ["redis-server", "/usr/local/etc/redis/redis.conf"]
     ports:
-      - "6305:6379"
+      - "0.0.0.0:6305:6379"
     volumes:
       - ./redis.conf:/usr/local/etc/redis/redis.conf
       - ./data:/data
@@ -20,5 +20,5 @@ services:
     links:
       - primary:upstream
     ports:
-      - "6306:6379"
+      - "0.0.0.0:6306:6379"
     restart: always

@@ -13,7 +13,7 @@ services:
     environment:
       POSTGRES_PASSWORD: example
     ports:
-      - 5402:5432
+      - 0.0.0.0:5402:5432
     volumes:
       - ./pgdata:/var/lib/postgresql/data
       - ./init.sql:/docker-entrypoint-initdb.d/init.sql

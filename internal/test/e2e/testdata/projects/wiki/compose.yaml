@@ -18,7 +18,7 @@ services:
     image: 127.0.0.1:9/redis
     profiles: [tools]
     ports:
-      - "6310:6379"
+      - "0.0.0.0:6310:6379"
   debug:
     image: 127.0.0.1:9/not-available
     profiles: [debug]

@@ -1,0 +1,136 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"shoal/cluster/api"
+	"shoal/service/compose"
+)
+
+// This file decides which published ports and external networks a preview environment gets. The leader refuses those that
+// the owner of the original stack has not allowed; see serviceapi/exposure.go.
+
+// ports lets the cluster choose the published port numbers of a preview's service. Ports in host mode are not published,
+// and neither are the ports of a service that binds a port to a specific IP address.
+func (c *previewConverter) ports(s *swarm.ServiceSpec) {
+	hostIPs := api.HostIPsOf(s.Labels)
+	isBound := slices.ContainsFunc(hostIPs, func(e api.HostIP) bool { return !e.Addr.IsUnspecified() })
+	// The label cannot name a port without a number, so it says for all ports whether they are public on purpose.
+	isOnPurpose := len(hostIPs) > 0 && len(unboundDatabasePorts(s)) == 0
+	var kept []swarm.PortConfig
+	for _, p := range api.PortsOf(s) {
+		if p.PublishMode == swarm.PortConfigPublishModeHost || isBound {
+			c.note("service %s does not publish port %d", s.Name, p.TargetPort)
+		} else if p.PublishedPort = 0; !slices.Contains(kept, p) {
+			kept = append(kept, p)
+		}
+	}
+	removePorts(s)
+	if len(kept) == 0 {
+		delete(s.Labels, api.ProxyProtocolLabel)
+		return
+	}
+	c.note(chosenPorts, c.stack.Name)
+	s.EndpointSpec.Ports = kept
+	if isOnPurpose {
+		s.Labels[api.HostIPLabel] = netip.IPv4Unspecified().String()
+	}
+}
+
+func removePorts(s *swarm.ServiceSpec) {
+	if s.EndpointSpec != nil {
+		s.EndpointSpec.Ports = nil
+	}
+	delete(s.Labels, api.HostIPLabel)
+}
+
+const chosenPorts = "the cluster chooses the preview's published ports: see 'shoal stack services %s'"
+
+// restrict takes from the preview environment what the cluster's record of it does not allow.
+func (c *previewConverter) restrict(preview api.StackPreview) {
+	switch {
+	case !preview.MayPublish():
+		c.dropPorts("no ports are published: " + preview.HowToAllowPorts())
+	case len(preview.Limits.Ports) > 0:
+		c.dropPorts("no ports are published, because the ports in the quota are reserved for the original stack")
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(c.external))) {
+		if preview.MayJoin(name) {
+			c.note("the preview can reach everything on the external network %s, just like the original stack", name)
+			continue
+		}
+		c.note("no service is attached to the external network %s: %s", name, preview.HowToAllowNetwork(name))
+		c.dropNetwork(name)
+	}
+}
+
+// dropPorts removes all published ports from the preview environment, and replaces the note about them.
+func (c *previewConverter) dropPorts(note string) {
+	i := slices.Index(c.notes, "preview: "+fmt.Sprintf(chosenPorts, c.stack.Name))
+	if i < 0 {
+		return
+	}
+	c.notes[i] = "preview: " + note
+	for i := range c.stack.Services {
+		s := &c.stack.Services[i].Spec
+		removePorts(s)
+		delete(s.Labels, api.ProxyProtocolLabel)
+	}
+}
+
+// dropNetwork detaches the services from an external network. They still reach each other on its twin, which is internal. A
+// service that then has no way to the internet gets a network for that.
+func (c *previewConverter) dropNetwork(external string) {
+	c.stack.External = slices.DeleteFunc(c.stack.External, func(name string) bool { return name == external })
+	isExternal := func(a swarm.NetworkAttachmentConfig) bool { return a.Target == external }
+	isOutbound := func(a swarm.NetworkAttachmentConfig) bool {
+		return !slices.ContainsFunc(c.stack.Networks, func(n compose.Network) bool { return n.Name == a.Target && n.Options.Internal })
+	}
+	for i := range c.stack.Services {
+		task := &c.stack.Services[i].Spec.TaskTemplate
+		if !slices.ContainsFunc(task.Networks, isExternal) {
+			continue
+		}
+		task.Networks = slices.DeleteFunc(task.Networks, isExternal)
+		if !slices.ContainsFunc(task.Networks, isOutbound) {
+			task.Networks = append(task.Networks, swarm.NetworkAttachmentConfig{Target: c.addNetwork(external+"-outbound", false)})
+		}
+	}
+}
+
+// plannedPreview returns the record that a deployment of the preview environment would get, for a dry run. The leader checks
+// a dry run against the record that it has, so --allow counts only for a new preview.
+func (d *submission) plannedPreview(ctx context.Context) api.StackPreview {
+	preview := api.StackPreview{Stack: d.stack.Name, Of: d.asPreview.of}
+	preview.Allow(d.asPreview.allowed)
+	previews, _ := d.cluster.StackPreviews(ctx) // The next request of the plan reports an error that lasts.
+	if i := slices.IndexFunc(previews, func(p api.StackPreview) bool { return p.Stack == d.stack.Name }); i >= 0 {
+		isNew := func(entry string) bool { return !slices.Contains(previews[i].Allowed, entry) }
+		if !previews[i].HasData && slices.ContainsFunc(preview.Allowed, isNew) {
+			d.warn("preview: a dry run does not show what --allow adds to an existing preview")
+		}
+		preview = previews[i]
+	}
+	preview.HasData = preview.HasData || d.asPreview.withData
+	return preview
+}
+
+// allowPreview records what the next deployments of a preview environment without data may have.
+func (d *deployment) allowPreview(ctx context.Context, preview api.StackPreview, allowed []api.Allowance) error {
+	name := strings.TrimPrefix(preview.Stack, api.PreviewStack(preview.Of, ""))
+	made, err := d.cluster.BeginStackPreview(ctx, api.StackPreviewRequest{Of: preview.Of, Name: name, Allow: allowed})
+	switch {
+	case err != nil:
+		return err
+	case made.Ending:
+		return fmt.Errorf("preview %s is being removed", preview.Stack)
+	}
+	d.warn(fmt.Sprintf("preview %s gets this with its next deployment: deploy it again, or push to its branch", preview.Stack))
+	return nil
+}
