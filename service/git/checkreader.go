@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -19,10 +18,7 @@ import (
 	"shoal/cluster/lib/secret/redact"
 )
 
-const (
-	maxCheckPages    = 30
-	maxCheckPageSize = 16 << 20
-)
+const maxCheckPages = 30
 
 // CheckQuery asks for the checks of a commit.
 type CheckQuery struct {
@@ -44,7 +40,8 @@ func (*RateLimitError) Error() string { return "the rate limit of the git server
 var (
 	errNoChecksAPI = errors.New("the git server does not list checks like GitHub, GitLab and Gitea do, or the repository needs a token: " +
 		"see --git-status-url and --git-status-secret")
-	errChecksDenied = errors.New("the token is not allowed to read checks and commit statuses: see --git-status-secret")
+	errChecksDenied = errors.New("the token is not allowed to read checks and commit statuses: see --git-status-secret; " +
+		"a fine-grained token of GitHub needs read access to Actions or to commit statuses")
 )
 
 // ReadChecks returns the states of a commit's checks by name. It finds the server's API as SetStatus does.
@@ -62,7 +59,7 @@ func ReadChecks(ctx context.Context, q CheckQuery) (map[string]api.GitCheckState
 		switch {
 		case err == nil:
 			return combineChecks(results), nil
-		case errors.Is(err, errChecksDenied):
+		case errors.Is(err, errChecksDenied), isMoved(err):
 			why = err
 		case !errors.Is(err, errNoChecksAPI):
 			return nil, err
@@ -71,38 +68,31 @@ func ReadChecks(ctx context.Context, q CheckQuery) (map[string]api.GitCheckState
 	return nil, why
 }
 
+func (q CheckQuery) client() apiClient { return apiClient{token: q.Token, guarded: q.Guarded} }
+
 // readProject reads the checks from the URL of the repository in an API.
 func (q CheckQuery) readProject(ctx context.Context, project string) ([]checkResult, error) {
-	commit := project + "/commits/" + q.Commit
 	switch {
-	case strings.Contains(project, gitlabAPI+"/projects/"):
-		return q.readPages(ctx, project+"/repository/commits/"+q.Commit+"/statuses?per_page=100", hasNextLink)
+	case isGitLab(project):
+		return readPages[checkResult](ctx, q.client(), project+"/repository/commits/"+q.Commit+"/statuses?per_page=100", hasNextLink)
 	case strings.Contains(project, giteaAPI+"/repos/"):
 		// Not every version sends a Link header, and the server's settings can shorten the pages.
-		return q.readPages(ctx, commit+"/status?limit=50", func(http.Header) bool { return true })
+		always := func(http.Header) bool { return true }
+		return readPages[checkResult](ctx, q.client(), project+"/commits/"+q.Commit+"/status?limit=50", always)
 	}
-	statuses, err := q.readPages(ctx, commit+"/status?per_page=100", hasNextLink)
-	if err != nil {
-		return nil, err
-	}
-	runs, err := q.readPages(ctx, commit+"/check-runs?filter=latest&per_page=100", hasNextLink)
-	known := combineChecks(statuses)
-	if errors.Is(err, errChecksDenied) && !slices.ContainsFunc(q.Names, func(name string) bool { return known[name] == "" }) {
-		return statuses, nil // GitHub has a separate permission for check runs.
-	}
-	return append(statuses, runs...), err
+	return q.readGitHub(ctx, project)
 }
 
 func hasNextLink(h http.Header) bool { return strings.Contains(h.Get("Link"), `rel="next"`) }
 
 // readPages counts the pages itself, so that a link in a response cannot send the token to another server.
-func (q CheckQuery) readPages(ctx context.Context, address string, mayHaveMore func(http.Header) bool) (all []checkResult, _ error) {
+func readPages[T comparable](ctx context.Context, c apiClient, address string, mayHaveMore func(http.Header) bool) (all []T, _ error) {
 	for page := 1; page <= maxCheckPages; page++ {
-		results, header, err := q.readPage(ctx, address+"&page="+strconv.Itoa(page))
+		results, header, err := readPage[T](ctx, c, address+"&page="+strconv.Itoa(page))
 		if err != nil {
 			return nil, err
 		}
-		hasNews := slices.ContainsFunc(results, func(r checkResult) bool { return !slices.Contains(all, r) })
+		hasNews := slices.ContainsFunc(results, func(r T) bool { return !slices.Contains(all, r) })
 		if all = append(all, results...); !hasNews || !mayHaveMore(header) {
 			return all, nil
 		}
@@ -110,43 +100,34 @@ func (q CheckQuery) readPages(ctx context.Context, address string, mayHaveMore f
 	return nil, fmt.Errorf("the commit has more than %d pages of checks", maxCheckPages)
 }
 
-func (q CheckQuery) readPage(ctx context.Context, address string) ([]checkResult, http.Header, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+func readPage[T any](ctx context.Context, c apiClient, address string) ([]T, http.Header, error) {
+	response, err := c.send(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	if !q.Token.IsZero() {
-		request.Header.Set("Authorization", "Bearer "+q.Token.Reveal())
-	}
-	client := httpClient(q.Guarded, func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse })
-	client.Timeout = connectTimeout
-	response, err := client.Do(request)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer func() { _ = response.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(response.Body, maxCheckPageSize))
-	if err := cmp.Or(err, checksError(response, body)); err != nil {
+	if err := checksError(response); err != nil {
 		return nil, nil, err
 	}
 	var page struct {
-		Statuses []checkResult `json:"statuses"`
-		Runs     []checkResult `json:"check_runs"`
+		Statuses     []T `json:"statuses"`
+		CheckRuns    []T `json:"check_runs"`
+		WorkflowRuns []T `json:"workflow_runs"`
+		Jobs         []T `json:"jobs"`
 	}
 	// GitLab sends a plain list.
-	if json.Unmarshal(body, &page.Statuses) != nil && json.Unmarshal(body, &page) != nil {
+	if json.Unmarshal(response.body, &page.Statuses) != nil && json.Unmarshal(response.body, &page) != nil {
 		return nil, nil, errNoChecksAPI
 	}
-	return append(page.Statuses, page.Runs...), response.Header, nil
+	return slices.Concat(page.Statuses, page.CheckRuns, page.WorkflowRuns, page.Jobs), response.header, nil
 }
 
 // checksError returns the error that a response stands for, or nil.
-func checksError(response *http.Response, body []byte) error {
-	switch code := response.StatusCode; {
+func checksError(response *apiResponse) error {
+	switch code := response.status; {
 	case code == http.StatusOK:
 		return nil
-	case code == http.StatusTooManyRequests, code == http.StatusForbidden && isRateLimit(response.Header, body):
-		return &RateLimitError{Wait: rateLimitWait(response.Header)}
+	case code == http.StatusTooManyRequests, code == http.StatusForbidden && isRateLimit(response.header, response.body):
+		return &RateLimitError{Wait: rateLimitWait(response.header)}
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
 		return errChecksDenied
 	case code >= http.StatusInternalServerError:

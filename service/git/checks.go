@@ -17,17 +17,26 @@ type checkResult struct {
 	State      string `json:"state"`
 	Status     string `json:"status"`
 	Conclusion string `json:"conclusion"`
+	// Description is the text beside a commit status.
+	Description string `json:"description"`
 	// Suite tells apart the check runs of different workflows and events on GitHub, which may have the same name.
 	Suite struct {
 		ID int64 `json:"id"`
 	} `json:"check_suite"`
 }
 
+// skippedByGitea is the description of a job that Gitea or Forgejo has skipped. It is never translated. Older versions
+// have no state for such a job, and report it as a success.
+const skippedByGitea = "Has been skipped"
+
 func (r checkResult) name() string { return cmp.Or(r.Context, r.Name) }
 
 func (r checkResult) state() api.GitCheckState {
 	switch cmp.Or(r.Conclusion, r.State, r.Status) {
 	case "success":
+		if r.Description == skippedByGitea {
+			return api.GitCheckSkipped
+		}
 		return api.GitCheckSucceeded
 	case "failure", "failed", "error", "warning", "timed_out", "action_required", "startup_failure":
 		return api.GitCheckFailed

@@ -1,7 +1,6 @@
 package git
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,15 +9,20 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/go-git/go-git/v5/plumbing/transport"
 
+	"shoal/cluster/lib/notify"
+	"shoal/cluster/lib/secret"
 	"shoal/cluster/lib/secret/redact"
 )
 
 // Status is a commit status, which a git hosting service shows next to a commit.
 type Status struct {
 	Commit string
+	// Ref is the ref that the commit was fetched from, as in api.GitSpec. It selects the pipeline on GitLab.
+	Ref string
 	// Context distinguishes this status from the commit's other statuses. A later status with the same
 	// Context replaces it.
 	Context     string
@@ -56,46 +60,82 @@ func SetStatus(ctx context.Context, address, token string, guarded bool, s Statu
 	if err != nil {
 		return err
 	}
-	s.Description = statusText(s.Description)
-	// Do not follow redirects, because they go to a login page that responds with status 200.
-	client := httpClient(guarded, func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse })
-	client.Timeout = connectTimeout
-	why := errors.New("the git server does not support commit statuses like GitHub, GitLab and Gitea do, " +
-		"or the token is not allowed to set them: if the server's API has another URL, name it with --git-status-url")
+	client := apiClient{token: secret.New(token), guarded: guarded}
+	why := errNoStatusAPI
 	for _, to := range endpoints {
-		state := s.State
-		if strings.Contains(to, gitlabAPI+"/projects/") {
-			state = map[State]State{Pending: "running", Success: "success", Failure: "failed", Canceled: "canceled"}[state]
+		if isGitLab(to) {
+			err = client.setGitLabStatus(ctx, strings.TrimSuffix(to, "/statuses/"+s.Commit), s)
+		} else {
+			err = client.postStatus(ctx, to, s.body(string(s.State)))
 		}
-		fields := map[string]string{"state": string(state), "context": s.Context, "description": s.Description}
-		if s.Link != "" {
-			fields["target_url"] = s.Link
-		}
-		body, err := json.Marshal(fields)
-		if err != nil {
+		switch {
+		case errors.Is(err, errStatusDenied), isMoved(err):
+			why = err
+		case !errors.Is(err, errNoStatusAPI):
 			return err
-		}
-		r, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
-		if err != nil {
-			return err
-		}
-		r.Header.Set("Authorization", "Bearer "+token)
-		r.Header.Set("Content-Type", "application/json")
-		answer, err := client.Do(r)
-		if err != nil {
-			return err
-		}
-		_ = answer.Body.Close()
-		switch code := answer.StatusCode; {
-		case code/100 == 2:
-			return nil
-		case code == http.StatusUnauthorized || code == http.StatusForbidden:
-			why = fmt.Errorf("the token is not allowed to set commit statuses (%s)", redact.HTTPStatus(code))
-		case code == http.StatusBadRequest || code == http.StatusUnprocessableEntity || code == http.StatusTooManyRequests || code/100 == 5:
-			return errors.New("the git server answered " + redact.HTTPStatus(code))
 		}
 	}
 	return why
+}
+
+var (
+	errNoStatusAPI = errors.New("the git server does not support commit statuses like GitHub, GitLab and Gitea do, " +
+		"or the token is not allowed to set them: if the server's API has another URL, name it with --git-status-url")
+	errStatusDenied = errors.New("the token is not allowed to set commit statuses")
+)
+
+// statusBody is the request that sets a status. Only GitLab has Ref and Pipeline.
+type statusBody struct {
+	State       string `json:"state"`
+	Context     string `json:"context"`
+	Description string `json:"description"`
+	Link        string `json:"target_url,omitempty"`
+	Ref         string `json:"ref,omitempty"`
+	Pipeline    int64  `json:"pipeline_id,omitempty"`
+}
+
+func (s Status) body(state string) statusBody {
+	return statusBody{State: state, Context: s.Context, Description: statusText(s.Description), Link: s.Link}
+}
+
+// GitLab answers with status 409 while another request sets a status of the same commit.
+const (
+	conflictRetries = 3
+	conflictPause   = 500 * time.Millisecond
+)
+
+// postStatus sends a status, and repeats it after a conflict with another request.
+func (c apiClient) postStatus(ctx context.Context, address string, body statusBody) error {
+	data, err := json.Marshal(body)
+	if err != nil {
+		return err
+	}
+	for retries := 0; ; retries++ {
+		response, err := c.send(ctx, http.MethodPost, address, data)
+		if err != nil {
+			return err
+		}
+		if response.status != http.StatusConflict || retries == conflictRetries || !notify.Sleep(ctx, conflictPause) {
+			return statusError(response.status)
+		}
+	}
+}
+
+// statusError returns the error that an HTTP status stands for when a commit status is set, or nil.
+func statusError(code int) error {
+	switch {
+	case code/100 == 2:
+		return nil
+	case code == http.StatusUnauthorized, code == http.StatusForbidden:
+		return fmt.Errorf("%w (%s)", errStatusDenied, redact.HTTPStatus(code))
+	case code == http.StatusBadRequest, code == http.StatusUnprocessableEntity, isTemporary(code):
+		return errors.New("the git server answered " + redact.HTTPStatus(code))
+	}
+	return errNoStatusAPI
+}
+
+func isTemporary(code int) bool {
+	return code == http.StatusConflict || code == http.StatusTooManyRequests || code >= http.StatusInternalServerError
 }
 
 // statusText shortens a description to GitHub's limit, and replaces emoji and all other characters that have four bytes

@@ -7,7 +7,6 @@ import (
 	"crypto/ed25519"
 	"crypto/elliptic"
 	"crypto/rand"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"io"
@@ -116,19 +115,17 @@ func (r *Repository) ServeHTTP(l net.Listener) string {
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		r.Requests.Add(1)
-		var s struct{ State, Context, Description string }
 		switch _, password, _ := q.BasicAuth(); {
 		case r.Away.Load():
 			http.Error(w, "<h1>maintenance</h1>", http.StatusServiceUnavailable)
 		case password != Token && q.Header.Get("Authorization") != "Bearer "+Token:
 			w.WriteHeader(http.StatusUnauthorized)
+		case strings.Contains(q.URL.Path, FormerName):
+			redirectFormerName(w, q)
 		case strings.Contains(q.URL.Path, ".git/info/lfs/objects/"):
 			r.serveLFS(w, q)
-		case path.Dir(q.URL.Path) == "/api/v1/repos/team/shop/statuses" && json.NewDecoder(q.Body).Decode(&s) == nil:
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.statuses = append(r.statuses, strings.Join([]string{path.Base(q.URL.Path), s.Context, s.State, s.Description}, " "))
-			w.WriteHeader(http.StatusCreated)
+		case path.Dir(q.URL.Path) == "/api/v1/repos/team/shop/statuses":
+			r.serveStatuses(w, q)
 		case strings.HasPrefix(q.URL.Path, "/api/v1/repos/team/shop/commits/"):
 			r.serveCheck(w, q)
 		default:
