@@ -92,7 +92,7 @@ func (f *follower) updatePreviews(ctx context.Context, g *api.GitStack, listed m
 		}
 	}
 	for _, b := range refused {
-		if !f.reportNoPreview(ctx, g, b) {
+		if !f.reportNoPreview(ctx, g, noPreviewStatus(b, whyNotCreated, g.Stack)) {
 			break
 		}
 	}
@@ -124,30 +124,21 @@ func askPreview(ctx context.Context, owner *control.Control, g *api.GitStack, br
 	return err
 }
 
-// reportNoPreview says in a commit status why a branch of stack g has no preview. It returns false if that has failed.
-func (f *follower) reportNoPreview(ctx context.Context, g *api.GitStack, b api.GitBranch) bool {
-	owner, err := f.Control.For(g.Requester)
-	if err != nil {
-		return false // The stack's next poll reports this error, and the following one.
+// reportNoPreview sets the status of a branch of stack g that has no preview. It returns false if that has failed.
+func (f *follower) reportNoPreview(ctx context.Context, g *api.GitStack, status git.Status) bool {
+	to, err := statusTargetOf(f.Control, g)
+	if err != nil || to.token.IsZero() {
+		return false // The stack's next poll reports the error.
 	}
-	given, err := secretsOf(owner, &g.GitSpec)
-	if err != nil || given.statusToken == "" {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
-	status := git.Status{
-		Commit: b.Commit, Context: statusContext(b.Stack), State: git.Failure, Description: "no preview: " + b.Problem, API: g.StatusURL,
-	}
-	if err := f.SetStatus(ctx, g.URL, given.statusToken, owner.IsGuarded(g.Stack), status); err != nil {
-		f.log.Warn("cannot set the commit status of a branch", zap.String("branch", b.Name), zap.Error(err))
+	if err := f.sendStatus(ctx, to, status); err != nil {
+		f.log.Warn("cannot set the commit status of a branch", zap.String("ref", status.Ref), zap.Error(err))
 		return false
 	}
 	return true
 }
 
 // reportFailedDownload sets the status of the commit that a preview cannot download, once. Only the original stack knows
-// that commit. The status does not quote the error, because it may be public.
+// that commit.
 func (f *follower) reportFailedDownload(ctx context.Context, preview *api.GitStack) {
 	g, ok := f.Control.View().GitStacks.One(store.ByName, preview.PreviewOf)
 	if !ok {
@@ -158,8 +149,7 @@ func (f *follower) reportFailedDownload(ctx context.Context, preview *api.GitSta
 		if b.Stack != preview.Stack || hasStatus {
 			continue
 		}
-		b.Problem = fmt.Sprintf("the download has failed; see 'shoal stack status %s'", b.Stack)
-		if f.reportNoPreview(ctx, g, b) {
+		if f.reportNoPreview(ctx, g, noPreviewStatus(b, whyNotDownloaded, b.Stack)) {
 			f.reportedCommit = b.Commit
 		}
 	}

@@ -145,7 +145,7 @@ func TestPreviewsAtTheQuota(t *testing.T) {
 		w.set(func() { w.statuses = nil })
 		w.pushBranch("feature/late", "late")
 		w.set(func() {
-			want := []string{"t0ken late failure no preview: stack shop already has 10 previews, which is the limit"}
+			want := []string{"t0ken late failure no preview: it cannot be created; see 'shoal stack status shop'"}
 			if diff := cmp.Diff(want, w.statuses); diff != "" {
 				t.Error(diff)
 			}

@@ -14,9 +14,7 @@ import (
 	"shoal/cluster/access"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
-	"shoal/service/git"
 	"shoal/service/records/deployments"
 	"shoal/service/records/releases"
 )
@@ -35,19 +33,18 @@ const (
 
 // These errors are the reasons why a git deployment is canceled.
 var (
-	errReplaced = errors.New("a later deployment has replaced this deployment")
+	errReplaced = errors.New(string(whyReplaced))
 	errStopped  = errors.New("this manager no longer deploys from the repository")
 )
 
 // deployment is the deployment of one git commit. The methods that stop it can be called on a nil pointer.
 type deployment struct {
 	*follower
-	dir     string
-	job     api.GitJob
-	as      access.Caller
-	token   secret.Value // the token for setting the commit status on the git server
-	record  api.GitDeployment
-	guarded bool // guarded is true if connections to the git server must not go to node-local IP addresses; see api.GitFetch.
+	dir    string
+	job    api.GitJob
+	as     access.Caller
+	target statusTarget
+	record api.GitDeployment
 	// refused is the reason why the commit can never be deployed, for example that it is too large; see
 	// api.GitCommit.
 	refused string
@@ -95,14 +92,14 @@ func (d *deployment) begin(ctx context.Context) {
 		result := d.deploy(work)
 		switch {
 		case errors.Is(context.Cause(work), errReplaced):
-			d.report(ctx, git.Canceled, errReplaced.Error())
+			d.reportCanceled(ctx, d.job.Commit, whyReplaced)
 		// If the deployment was interrupted, no result is stored, and the next leader deploys the commit again.
 		case work.Err() == nil:
 			d.finish(ctx, result)
 		// No leader will finish this commit, and GitLab would keep its pipeline running forever.
 		case d.isUnfollowed():
 			d.cancelSubmitted(context.WithoutCancel(ctx))
-			d.report(context.WithoutCancel(ctx), git.Canceled, "the stack no longer deploys from this repository")
+			d.reportCanceled(ctx, d.job.Commit, whyUnfollowed)
 		}
 	}()
 }
@@ -124,17 +121,20 @@ func (d *deployment) cancelSubmitted(ctx context.Context) {
 	}
 }
 
-func (d *deployment) isUnfollowed() bool {
-	_, follows := d.Control.View().GitStacks.Get(d.id)
+func (f *follower) isUnfollowed() bool {
+	_, follows := f.Control.View().GitStacks.Get(f.id)
 	return !follows
 }
 
 // cancelAbandonedStatus ends the pending status of another commit, whose deployment an earlier leader has not finished.
 func (d *deployment) cancelAbandonedStatus(ctx context.Context, last *api.GitDeployment, running bool) {
-	if running || last == nil || last.State != api.GitDeploying || last.Rebuild || last.Commit == d.job.Commit {
-		return
+	if !running && isPending(last) && last.Commit != d.job.Commit {
+		d.reportCanceled(ctx, last.Commit, whyReplaced)
 	}
-	_ = d.reportFor(ctx, last.Commit, git.Canceled, errReplaced.Error()) // A failure shows in the status of the new commit.
+}
+
+func (d *deployment) reportCanceled(ctx context.Context, commit string, why cancelReason) {
+	_ = d.report(ctx, canceledStatus(&d.job.GitSpec, commit, why)) // After a failure, the status is retried.
 }
 
 // deploy runs the deployment job and periodically saves its output.
@@ -145,7 +145,9 @@ func (d *deployment) deploy(ctx context.Context) api.GitResult {
 	d.warnOfUnfetched()
 	var meanwhile sync.WaitGroup
 	defer meanwhile.Wait()
-	meanwhile.Go(func() { d.report(ctx, git.Pending, string(api.GitDeploying)) })
+	meanwhile.Go(func() {
+		_ = d.report(ctx, pendingStatus(&d.job.GitSpec, d.job.Commit)) // The final status shows a failure.
+	})
 	work, cancel := context.WithTimeout(ctx, d.job.ConvergeWithin()+buildTime)
 	defer cancel()
 	meanwhile.Go(func() {
@@ -170,7 +172,10 @@ func (d *deployment) finish(ctx context.Context, result api.GitResult) {
 	}
 	stored := d.change(ctx, func(g *api.GitStack) bool {
 		ended.AskedAtEnd = g.Asked
-		g.Last = &ended
+		g.Last = api.Clone(&ended)
+		if !d.target.token.IsZero() {
+			g.Last.Unreported = notReportedYet // If this leader fails now, the next leader sets the status.
+		}
 		if ended.State == api.GitDeployed {
 			g.Live = withoutOutput(&ended)
 			g.LostImages = nil // The leader queries the nodes again and records any images that are still lost.
@@ -181,14 +186,7 @@ func (d *deployment) finish(ctx context.Context, result api.GitResult) {
 		return // The next leader deploys the commit again.
 	}
 	d.log.Info("finished deploying a commit", zap.Stringer("result", &ended))
-	state, text := git.Success, string(ended.State)
-	if ended.State != api.GitDeployed {
-		state, text = git.Failure, text+": "+ended.Reason
-	}
-	// The status must be set even if the stack is being removed.
-	if err := d.report(context.WithoutCancel(ctx), state, text); err != nil {
-		d.edit(ctx, func(now *api.GitDeployment) { now.Unreported = err.Error() })
-	}
+	d.storeUnreported(ctx, ended.Commit, d.report(ctx, resultStatus(d.Control, &d.job.GitSpec, &ended)))
 }
 
 // outcome returns a copy of a deployment record with the result filled in.
@@ -213,29 +211,6 @@ func (d *deployment) edit(ctx context.Context, edit func(*api.GitDeployment)) {
 		edit(g.Last)
 		return *g.Last != was
 	})
-}
-
-// reportTimeout is the timeout for setting a commit status. It limits how long an unresponsive git server can
-// delay the next deployment.
-const reportTimeout = 5 * time.Second
-
-func (d *deployment) report(ctx context.Context, state git.State, text string) error {
-	return d.reportFor(ctx, d.job.Commit, state, text)
-}
-
-func (d *deployment) reportFor(ctx context.Context, commit string, state git.State, text string) error {
-	if d.token.IsZero() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
-	status := git.Status{Commit: commit, Context: statusContext(d.job.Stack), State: state, Description: text, API: d.job.StatusURL}
-	if state == git.Success && d.job.PreviewOf != "" {
-		if status.Link = firstURL(d.Control, d.job.Stack); status.Link != "" {
-			status.Description += ": " + status.Link
-		}
-	}
-	return d.SetStatus(ctx, d.job.URL, d.token.Reveal(), d.guarded, status)
 }
 
 // tail is a writer that keeps only the last lines of its input.

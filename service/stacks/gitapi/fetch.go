@@ -77,7 +77,7 @@ func (f *follower) askRepository(ctx context.Context, g *api.GitStack, request a
 
 func (f *follower) download(ctx context.Context, g *api.GitStack, from source, have string, again *repeat) (*deployment, error) {
 	d := &deployment{
-		follower: f, dir: filepath.Join(f.Dir, api.NewID()), as: from.by.Caller(), token: secret.New(from.statusToken), guarded: from.request.Guarded,
+		follower: f, dir: filepath.Join(f.Dir, api.NewID()), as: from.by.Caller(), target: newStatusTarget(g, from.secrets, from.request.Guarded),
 	}
 	from.request.Dir, from.request.Have = filepath.Join(d.dir, Files), have
 	found, err := f.askRepository(ctx, g, from.request)

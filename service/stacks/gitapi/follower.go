@@ -89,7 +89,7 @@ func (l Leader) Run(ctx context.Context) error {
 				running.Start(ctx, g.ID, func(ctx context.Context) {
 					defer close(ended)
 					defer l.Control.Followers.CompareAndDelete(g.ID, ended)
-					f.run(ctx)
+					f.run(ctx, g)
 				})
 			}
 			if g.Asked > f.told && (!g.CheckFinished(g.Asked) || g.PendingRecheck != 0) {
@@ -129,11 +129,19 @@ type follower struct {
 	// reportedCommit is the last commit whose status says that its download has failed.
 	reportedCommit string
 
+	statuses statusQueue
+
 	last *deployment // the last deployment that this leader started
 }
 
-func (f *follower) run(ctx context.Context) {
-	defer func() { f.last.end(errStopped) }()
+// run follows a stack until ctx is canceled. seen is the stack's state when the follower starts.
+func (f *follower) run(ctx context.Context, seen *api.GitStack) {
+	inherited := seen.Last
+	f.resumeStatus(seen)
+	defer func() {
+		f.last.end(errStopped)
+		f.closeStatuses(ctx, seen, inherited)
+	}()
 	var previews sync.WaitGroup
 	defer previews.Wait()
 	previews.Go(func() { f.followBranches(ctx) })
@@ -148,6 +156,10 @@ func (f *follower) run(ctx context.Context) {
 		case <-f.asked:
 		case <-awaited:
 		case <-next.C:
+		}
+		if g, ok := f.Control.View().GitStacks.Get(f.id); ok && !f.last.running() {
+			seen = g
+			f.retryStatuses(ctx, g)
 		}
 		pause, began := f.Every, time.Now()
 		// Check this before reading the store, because a deployment stores its result before it stops running.

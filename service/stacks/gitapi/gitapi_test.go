@@ -50,6 +50,10 @@ type world struct {
 	checks     map[string]api.GitCheckState
 	checksErr  error
 	checkReads int
+	// statusErr makes the server refuse commit statuses. statusRef is the ref of the last status that it has accepted.
+	statusErr       error
+	refusedStatuses int
+	statusRef       string
 
 	registry registry
 }
@@ -78,12 +82,17 @@ func (w *world) lead() {
 	var done sync.WaitGroup
 	l := gitapi.Leader{Control: w.Control, Dir: w.T.TempDir(), Every: gitapi.Every, Deploy: w.deploy, ReadChecks: w.readChecks}
 	l.Registries = func() serviceapi.Registries { return &w.registry }
-	l.SetStatus = func(_ context.Context, _, token string, guarded bool, s git.Status) error {
+	l.SetStatus = func(_ context.Context, _, token string, guarded bool, s git.Status) (err error) {
 		w.set(func() {
+			if err = w.statusErr; err != nil {
+				w.refusedStatuses++
+				return
+			}
+			w.statusRef = s.Ref
 			w.guarded = append(w.guarded, guarded)
 			w.statuses = append(w.statuses, fmt.Sprint(token, " ", s.Commit, " ", s.State, " ", s.Description))
 		})
-		return nil
+		return err
 	}
 	done.Go(func() { _ = l.Run(ctx) })
 	w.depose = func() { cancel(); done.Wait() }
@@ -135,6 +144,9 @@ func (w *world) deploy(ctx context.Context, _ string, job api.GitJob, as access.
 		}
 	}
 	w.set(func() { w.events = append(w.events, event) })
+	if job.Commit == "unhealthy" {
+		return api.GitResult{Began: true, ExitCode: 1, Error: "shop_web is unhealthy: invalid password s3cret"}
+	}
 	return api.GitResult{Began: true}
 }
 
@@ -201,7 +213,7 @@ func TestEachCommitIsDeployedOnce(t *testing.T) {
 		if s := w.status(); s.Last.State != api.GitRefused || s.Live.Commit != "b" || !strings.Contains(s.Last.Output, "the log of a task") {
 			t.Errorf("got %+v, live %+v", s.Last, s.Live)
 		}
-		if last := w.statuses[len(w.statuses)-1]; last != "t0ken bad failure refused: compose.yml:3: wrong" {
+		if last := w.statuses[len(w.statuses)-1]; last != "t0ken bad failure refused; see 'shoal stack status shop'" {
 			t.Errorf("status: %s", last)
 		}
 		w.follow(w.Control) // Repeating the command requests a new attempt to deploy the commit.
@@ -225,7 +237,7 @@ func TestCommitPastTheLimitsIsDownloadedOnce(t *testing.T) {
 		if s := w.status(); s.Last.String() != "commit huge: "+want || s.Problem != "" || s.Live.Commit != "a" {
 			t.Errorf("got %s, problem %q, live %s", s.Last, s.Problem, s.Live)
 		}
-		if last := w.statuses[len(w.statuses)-1]; last != "t0ken huge failure "+want {
+		if last := w.statuses[len(w.statuses)-1]; last != "t0ken huge failure refused; see 'shoal stack status shop'" {
 			t.Errorf("status: %s", last)
 		}
 		w.push("b")

@@ -99,7 +99,7 @@ func repeatsDeployedCommit(g *api.GitStack, commit string) bool {
 // images for their tags, and does not change the commit status on the git server.
 func (d *deployment) markAsRebuild() {
 	d.record.Rebuild = true
-	d.token = secret.Value{}
+	d.target.token = secret.Value{}
 	if cmp.Or(d.job.ResolveImage, "always") == "always" {
 		d.job.ResolveImage = "changed"
 	}

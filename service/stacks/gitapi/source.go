@@ -21,11 +21,9 @@ type source struct {
 // sourceOf reads the secrets of a stack with its owner's current rights. The preview of a branch is fetched with those of the
 // original stack, but its files can use only the secrets that the owner has allowed.
 func sourceOf(c *control.Control, g *api.GitStack) (s source, err error) {
-	original := g
-	if g.PreviewOf != "" {
-		if original, err = find(c.View(), g.PreviewOf); err != nil || original.URL != g.URL {
-			return s, fmt.Errorf("stack %s no longer deploys from this repository", g.PreviewOf)
-		}
+	original, err := originalOf(c, g)
+	if err != nil {
+		return s, err
 	}
 	owner, err := ownerOf(c, original)
 	if err != nil {
@@ -50,6 +48,18 @@ func sourceOf(c *control.Control, g *api.GitStack) (s source, err error) {
 		s.ageKeys = nil
 	}
 	return s, nil
+}
+
+// originalOf returns the stack that a preview belongs to, or any other stack itself.
+func originalOf(c *control.Control, g *api.GitStack) (*api.GitStack, error) {
+	if g.PreviewOf == "" {
+		return g, nil
+	}
+	original, err := find(c.View(), g.PreviewOf)
+	if err != nil || original.URL != g.URL {
+		return nil, fmt.Errorf("stack %s no longer deploys from this repository", g.PreviewOf)
+	}
+	return original, nil
 }
 
 // ownerOf returns the rights of the user who has made a stack deploy from git.
