@@ -102,7 +102,11 @@ func (m *Manager) choose(wanted map[string]Wanted, host string) (*pair, error) {
 	if p := m.issuedFor(settings, name); p != nil {
 		return p, nil
 	}
-	return nil, m.pending(m.orderedName(settings, wanted, name))
+	ordered := m.orderedName(settings, wanted, name)
+	if quotaAllows(m.cfg.Store.View(), settings, ordered, wanted[ordered]).After(m.now()) {
+		return nil, quotaProblem(ordered)
+	}
+	return nil, m.pending(ordered)
 }
 
 func (m *Manager) secret(secret, name string) (*pair, error) {

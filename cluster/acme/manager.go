@@ -24,6 +24,8 @@ type Wanted struct {
 	Secret   string // name of a secret with the certificate chain and private key in PEM format
 	// Request changes whenever a user asks to retry a failed certificate order.
 	Request string
+	// Preview is set if only preview environments route the name.
+	Preview bool
 }
 
 // anyName matches the host names that no route lists, as a route without a host does. It also stands for
@@ -165,6 +167,7 @@ func (m *Manager) due() []plan {
 		}
 		a := m.attempts(name, c)
 		p.order, p.tried = later(p.order, a.next(w.Request, now)), a.Tried
+		p.order = later(p.order, quotaAllows(m.cfg.Store.View(), settings, name, w))
 		p.failures = a.Failures
 		m.mu.Lock()
 		p.order = later(p.order, m.record.General.next("", now))

@@ -115,7 +115,7 @@ func (m *Manager) orderable(s Settings) map[string]Wanted {
 	for wildcard, ofHosts := range requests {
 		slices.Sort(ofHosts)
 		sum := sha256.Sum256(fmt.Append(nil, out[wildcard].Request, ofHosts))
-		out[wildcard] = Wanted{Request: fmt.Sprintf("%x", sum[:8])}
+		out[wildcard] = Wanted{Request: fmt.Sprintf("%x", sum[:8]), Preview: out[wildcard].Preview}
 	}
 	return out
 }

@@ -136,12 +136,12 @@ func (r *httpServices) Certificates(v *store.View) map[string]acme.Wanted {
 		return out
 	}
 	table, _ := r.compiler.Compile(slices.Collect(maps.Values(r.services)))
-	requests := r.requests(table)
+	requests, permanent := r.requests(table), r.hostsOutsidePreviews(v, table)
 	for name, w := range table.Hosts() {
 		if _, console := out[name]; console {
 			continue
 		}
-		out[name] = acme.Wanted{Internal: w.Internal, Secret: w.Secret, Request: requests[name]}
+		out[name] = acme.Wanted{Internal: w.Internal, Secret: w.Secret, Request: requests[name], Preview: !permanent[name]}
 	}
 	for _, r := range table.Routes() {
 		if r.Secure && len(r.Hosts()) == 0 { // The route's rule does not list any domains.
@@ -149,6 +149,20 @@ func (r *httpServices) Certificates(v *store.View) map[string]acme.Wanted {
 		}
 	}
 	return out
+}
+
+// hostsOutsidePreviews returns the domains that a service routes that does not belong to a preview environment.
+func (r *httpServices) hostsOutsidePreviews(v *store.View, table *route.Table) map[string]bool {
+	hosts := map[string]bool{}
+	for _, one := range table.Routes() {
+		if v.Stack(r.services[one.Service].Stack).IsPreview() {
+			continue
+		}
+		for _, name := range one.Hosts() {
+			hosts[name] = true
+		}
+	}
+	return hosts
 }
 
 // requests returns a value for each domain that changes when a user force-updates or recreates a service.
