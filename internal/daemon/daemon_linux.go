@@ -92,6 +92,7 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 		FilesDir:         platform.runDir("files", cfg.DataDir),
 		StateDir:         cfg.DataDir,
 		ContainerNetwork: platform.Containers,
+		MaxOpenFiles:     platform.MaxOpenFiles,
 		Gate:             leases.Gate,
 		PortOwner:        portOwnerOutsideMesh(routing.ServesIPv6, user, web),
 		Published:        routing.Published,

@@ -46,6 +46,8 @@ type Platform struct {
 	HeldPorts func(protocol string, families ...netkit.Family) ([]uint16, error)
 	// OutputIsBlocked, if it is not nil, reports whether a process can write no more output.
 	OutputIsBlocked func(pid int) bool
+	// MaxOpenFiles, if it is not nil, returns the hard limit of open files that containers inherit.
+	MaxOpenFiles func() int64
 	// FindWriters returns the containers that can write to the directories, without asking the engine.
 	FindWriters func(dirs []string) ([]task.VolumeUser, error)
 	// IsShuttingDown reports whether the init system is stopping the host.
@@ -122,6 +124,7 @@ func hostPlatform(log *zap.Logger) Platform {
 		Machine:      thisMachine,
 		Booted:       func() time.Time { return booted(time.Now()) },
 		HeldPorts:    netkit.HeldPorts,
+		MaxOpenFiles: (&docker.RuntimeLimit{Proc: os.DirFS("/proc")}).MaxOpenFiles,
 		RunDir:       "/run/shoal",
 		PluginSocket: plugin.DefaultSocket,
 		PluginSpec:   plugin.DefaultSpec,

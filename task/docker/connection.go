@@ -44,8 +44,8 @@ type Connection struct {
 	lastInfo atomic.Pointer[system.Info]
 	// lastDataDir is the data directory that the engine last reported, on any connection.
 	lastDataDir atomic.Pointer[string]
-	// logDefaults has the engine's default log settings. It is nil until they have been read on the current connection.
-	logDefaults atomic.Pointer[container.LogConfig]
+	// hostDefaults has the engine's default log settings and ulimits. It is nil until they have been read on the current connection.
+	hostDefaults atomic.Pointer[container.HostConfig]
 
 	watchEnded atomic.Pointer[chan struct{}]
 	watches    atomic.Uint64 // how many streams of events Watch has opened
@@ -92,7 +92,7 @@ func (cn *Connection) connect(ctx context.Context) (*client.Client, error) {
 	}
 	cn.api, cn.origins = ping.APIVersion, origins
 	cn.lastInfo.Store(nil)
-	cn.logDefaults.Store(nil)
+	cn.hostDefaults.Store(nil)
 	if cn.client != nil && cn.client.ClientVersion() == c.ClientVersion() {
 		_ = c.Close()
 		return cn.client, nil

@@ -145,6 +145,9 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	if cc.config.Image, err = e.images.imageFor(ctx, c, a.Revision); err != nil {
 		return "", nil, err
 	}
+	if err := e.limitOpenFiles(ctx, c, cc); err != nil {
+		return "", nil, err
+	}
 	if err := e.ports.checkPorts(ctx, s, a, cc); err != nil {
 		return "", nil, err
 	}

@@ -67,6 +67,9 @@ type Config struct {
 	// kernel. Only a simulated engine needs another value.
 	ContainerNetwork ContainerNetwork
 
+	// MaxOpenFiles is RuntimeLimit.MaxOpenFiles. If it is nil, tasks get no default limit of open files.
+	MaxOpenFiles func() int64
+
 	Log *zap.Logger
 }
 

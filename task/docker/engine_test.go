@@ -41,6 +41,7 @@ func TestEngine(t *testing.T) {
 		"Grown network": testGrownNetwork, "Other volume options": testOtherVolumeOptions, "Volumes in scope": testVolumesInScope,
 		"Resolver": testResolver, "Listed volumes": testListedVolumes, "Preparation": testPreparation,
 		"Log rotation": testLogRotation, "Build cache": testBuildCache, "Stop during copy": testStopDuringCopy,
+		"Open files": testOpenFiles,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newBench(t, host)) })
 	}

@@ -30,10 +30,10 @@ func (lg *Logs) rotated(ctx context.Context, c client.ContainerAPIClient, task *
 	if logs.Type != "" && logs.Type != jsonFile || logs.Config["max-size"] != "" {
 		return logs, nil
 	}
-	defaults, err := lg.engineLogDefaults(ctx, c, task)
+	defaults, err := lg.engineDefaults(ctx, c, task)
 	switch {
 	case err == nil:
-		return withRotation(logs, defaults), nil
+		return withRotation(logs, defaults.LogConfig), nil
 	case errdefs.IsUnavailable(err) || ctx.Err() != nil:
 		return logs, err
 	}
@@ -57,13 +57,13 @@ func withRotation(logs, defaults container.LogConfig) container.LogConfig {
 	return container.LogConfig{Type: jsonFile, Config: options}
 }
 
-// engineLogDefaults returns the engine's default log driver and its options (log-opts in daemon.json). The API shows
+// engineDefaults returns the engine's defaults for containers (log-opts and default-ulimits in daemon.json). The API shows
 // these options only in a container that has inherited them. So this creates a container from a task's image, and
 // removes it without starting it.
-func (lg *Logs) engineLogDefaults(ctx context.Context, c client.ContainerAPIClient, task *container.Config) (container.LogConfig, error) {
+func (lg *Logs) engineDefaults(ctx context.Context, c client.ContainerAPIClient, task *container.Config) (container.HostConfig, error) {
 	lg.probing.Lock()
 	defer lg.probing.Unlock()
-	if known := lg.conn.logDefaults.Load(); known != nil {
+	if known := lg.conn.hostDefaults.Load(); known != nil {
 		return *known, nil
 	}
 	probe := &container.Config{
@@ -73,15 +73,15 @@ func (lg *Logs) engineLogDefaults(ctx context.Context, c client.ContainerAPIClie
 	}
 	made, err := createContainer(ctx, c, "shoal-log-probe-"+api.NewID(), probe, &container.HostConfig{NetworkMode: "none"}, nil)
 	if err != nil {
-		return container.LogConfig{}, translateError(err)
+		return container.HostConfig{}, translateError(err)
 	}
 	defer removeLogProbe(ctx, c, made.ID)
 	in, err := c.ContainerInspect(ctx, made.ID)
 	if err != nil || in.ContainerJSONBase == nil || in.HostConfig == nil {
-		return container.LogConfig{}, translateError(err)
+		return container.HostConfig{}, translateError(err)
 	}
-	lg.conn.logDefaults.Store(&in.HostConfig.LogConfig)
-	return in.HostConfig.LogConfig, nil
+	lg.conn.hostDefaults.Store(in.HostConfig)
+	return *in.HostConfig, nil
 }
 
 func removeLogProbe(ctx context.Context, c client.ContainerAPIClient, id string) {

@@ -23,7 +23,7 @@ import (
 type Logs struct {
 	conn    *Connection
 	log     *zap.Logger
-	probing sync.Mutex // probing is held while the container of engineLogDefaults exists.
+	probing sync.Mutex // probing is held while the container of engineDefaults exists.
 }
 
 // DescribeLog implements logstore.Engine.
