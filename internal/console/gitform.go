@@ -15,6 +15,7 @@ import (
 	"shoal/cluster/api"
 	"shoal/cluster/endpoint"
 	"shoal/cluster/lib/lazyregexp"
+	"shoal/service/deploy"
 	"shoal/service/git"
 )
 
@@ -41,7 +42,7 @@ func newGitDraft(v *visit, stack string) (*gitDraft, error) {
 	}
 	current, err := v.gitStatus(stack)
 	d := &gitDraft{Current: current}
-	d.Stack = stack
+	d.Stack, d.ResolveImage = stack, string(deploy.ResolveChanged)
 	if current != nil {
 		d.GitSpec = current.GitSpec
 		// The stack already sends these secrets with every poll, so the form starts with the box checked.
@@ -125,6 +126,9 @@ func (d *gitDraft) confirmPlainHTTP(form url.Values) error {
 func (d *gitDraft) params() endpoint.GitChangeParams {
 	return endpoint.GitChangeParams{AllowHTTP: d.AllowsHTTP}
 }
+
+// UpdatesImages is the state of the checkbox for "--resolve-image always".
+func (d *gitDraft) UpdatesImages() bool { return updatesImages(d.GitSpec) }
 
 // Hash identifies the settings that a plan was made for.
 func (d *gitDraft) Hash() string {

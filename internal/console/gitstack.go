@@ -42,12 +42,12 @@ func (c *confirmation) warnOfGit(v *visit, stack string) error {
 // which the form has no field. It does not read the variables.
 func readGitSpec(form url.Values, current *api.GitStatus) (spec api.GitSpec, err error) {
 	field := func(name string) string { return strings.TrimSpace(form.Get(name)) }
-	spec.ResolveImage = string(deploy.ResolveAlways)
 	if current != nil && current.URL == field("url") {
 		spec = current.GitSpec
 	}
 	spec.Stack, spec.URL, spec.Ref, spec.Path = form.Get("stack"), field("url"), field("ref"), field("path")
 	spec.Credentials = field("credentials")
+	spec.ResolveImage = string(resolveModeOf(form, current))
 	spec.Files, spec.Env, spec.Set = nil, nil, nil
 	spec.Prune, spec.Compose = form.Has("prune"), form.Has("compose")
 	for file := range strings.SplitSeq(field("files"), ",") {
@@ -59,6 +59,23 @@ func readGitSpec(form url.Values, current *api.GitStatus) (spec api.GitSpec, err
 		return spec, invalidField("stack name", spec.Stack, "use letters, digits, dashes and underscores")
 	}
 	return spec, nil
+}
+
+// resolveModeOf returns when commits look up the tags of images. Unless the user asks for it, a push does not upgrade an
+// image that the commit has not changed, such as that of a database.
+func resolveModeOf(form url.Values, current *api.GitStatus) deploy.ResolveMode {
+	switch {
+	case form.Has("update-images"):
+		return deploy.ResolveAlways
+	case current != nil && current.ResolveImage == string(deploy.ResolveNever):
+		return deploy.ResolveNever
+	}
+	return deploy.ResolveChanged
+}
+
+// updatesImages reports whether each commit updates all images whose tags have moved.
+func updatesImages(spec api.GitSpec) bool {
+	return spec.ResolveImage == "" || spec.ResolveImage == string(deploy.ResolveAlways)
 }
 
 // gitCommand returns the command that deploys a stack from git with the given settings.
@@ -75,6 +92,7 @@ func gitCommand(spec api.GitSpec) string {
 	add("--ref", spec.Ref)
 	add("--path", spec.Path)
 	add("--git-secret", spec.Credentials)
+	add("--git-host-key", spec.HostKey)
 	add("--git-status-secret", spec.StatusToken)
 	add("--git-status-url", spec.StatusURL)
 	add("--age-secret", spec.AgeKeys)
@@ -89,6 +107,15 @@ func gitCommand(spec api.GitSpec) string {
 	add("--profile", spec.Profiles...)
 	for _, variable := range spec.Env {
 		add("--env", maskVariable(variable))
+	}
+	if !updatesImages(spec) {
+		add("--resolve-image", spec.ResolveImage)
+	}
+	if spec.Timeout != 0 {
+		add("--timeout", spec.Timeout.String())
+	}
+	if spec.Build {
+		words = append(words, "--build")
 	}
 	if spec.Prune {
 		words = append(words, "--prune")
@@ -109,6 +136,7 @@ func droppedGitFlags(before, after api.GitSpec) (flags []string) {
 		"--git-status-url":    before.StatusURL != after.StatusURL,
 		"--wait-for-check":    len(before.WaitForChecks) > len(after.WaitForChecks),
 		"--preview-branches":  len(before.PreviewBranches) > len(after.PreviewBranches),
+		"--timeout":           before.Timeout != after.Timeout,
 		"--build":             before.Build != after.Build,
 	} {
 		if dropped {

@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"shoal/cluster/api"
 )
@@ -64,4 +65,23 @@ func TestGitSecretNeedsConsentForPlainHTTP(t *testing.T) {
 
 	f.answers["/shoal/git-stacks/blog"] = api.GitSpec{Stack: "blog", URL: "http://git.test/blog", Credentials: "forge"}
 	f.open("deploy-git?stack=blog", "", sent+`" checked>`)
+}
+
+func TestGitFormUpdatesImagesOnlyOnRequest(t *testing.T) {
+	const (
+		form    = "stack=blog&url=https://git.test/blog"
+		checked = `name="update-images" checked>`
+	)
+	f := newShopFixture(t)
+	f.answers["/shoal/git-stacks/blog/plan"] = api.GitPlan{}
+	f.open("deploy-git", "", `name="update-images">`)
+	f.open("deploy-git", form, "--resolve-image changed blog")
+	f.open("deploy-git", form+"&update-images=on", checked, "--git https://git.test/blog blog")
+
+	stored := api.GitSpec{Stack: "blog", URL: "https://git.test/blog"}
+	f.answers["/shoal/git-stacks/blog"] = stored
+	f.open("deploy-git?stack=blog", "", checked)
+	stored.ResolveImage, stored.Timeout, stored.Build = "never", time.Hour, true
+	f.answers["/shoal/git-stacks/blog"] = stored
+	f.open("deploy-git", form, "--resolve-image never --timeout 1h0m0s --build blog")
 }
