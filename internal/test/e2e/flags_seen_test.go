@@ -203,6 +203,9 @@ func (s seen) comparableBox() any {
 	if fmt.Sprint(host["LogConfig"]) == "map[Config:map[max-file:3 max-size:20m] Type:json-file]" { // Docker Swarm has no default log rotation.
 		host["LogConfig"] = map[string]any{"Type": "json-file", "Config": map[string]any{}}
 	}
+	if limits, ok := host["Ulimits"].([]any); ok {
+		host["Ulimits"] = slices.DeleteFunc(slices.Clone(limits), isDefaultOpenFiles)
+	}
 	if mounts, ok := host["Mounts"].([]any); ok {
 		host["Mounts"] = withoutPruneGuard(mounts)
 	}
@@ -221,6 +224,13 @@ func (s seen) comparableBox() any {
 		return v == nil
 	})
 	return map[string]any{"Config": config, "HostConfig": host}
+}
+
+// isDefaultOpenFiles reports whether a ulimit is shoal's default limit of open files, which Docker Swarm does not have.
+func isDefaultOpenFiles(ulimit any) bool {
+	limit, _ := ulimit.(map[string]any)
+	hard, _ := limit["Hard"].(float64)
+	return limit["Name"] == "nofile" && limit["Soft"] == min(hard, 524288)
 }
 
 // withoutPruneGuard returns the mounts without the extra driver option that shoal sets when it creates a
