@@ -47,12 +47,13 @@ func (n *Node) WatchPorts(ctx context.Context, tell func(api.HeldPorts)) error {
 		at        time.Time
 	)
 	for stale := true; ; {
-		if n.isOnlyNode() {
-			// Without a list, the leader asks this node about each new port. That is cheaper than scanning all the time.
+		if !n.hasPeers() {
+			// Without a list, the leader asks this node about each new port. For the only node, that is cheaper than scanning
+			// all the time. A node that has no state yet is still opening its own ports, so a list would miss them.
 			tell(api.HeldPorts{Incomplete: true})
 			told, stale = nil, true
 			for range poll.Every(ctx, poll.Relaxed) {
-				if !n.isOnlyNode() {
+				if n.hasPeers() {
 					break
 				}
 			}
@@ -86,13 +87,10 @@ func (n *Node) WatchPorts(ctx context.Context, tell func(api.HeldPorts)) error {
 	}
 }
 
-// isOnlyNode reports whether the cluster is known to have no other node.
-func (n *Node) isOnlyNode() bool {
-	if n.State == nil {
-		return false
-	}
+// hasPeers reports whether the node has received a state that lists other nodes.
+func (n *Node) hasPeers() bool {
 	s := n.State()
-	return s != nil && len(s.Peers) == 0
+	return s != nil && len(s.Peers) > 0
 }
 
 // heldPorts returns the ports that host processes listen on, plus the ports that containers publish.

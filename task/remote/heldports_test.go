@@ -53,6 +53,27 @@ func TestWorthTelling(t *testing.T) {
 	}
 }
 
+// TestNoPortListBeforeFirstState checks that the leader asks a starting node about every port, because that node has not
+// opened its own ports yet.
+func TestNoPortListBeforeFirstState(t *testing.T) {
+	n := &Node{
+		Engine:    docker.New(docker.Config{Host: "unix://" + t.TempDir() + "/no-engine.sock", FilesDir: t.TempDir()}),
+		State:     func() *api.NodeState { return nil },
+		Listeners: func() (api.HeldPorts, error) { return tcp(22), nil },
+	}
+	t.Cleanup(func() { _ = n.Engine.Close() })
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	var told []api.HeldPorts
+	err := n.WatchPorts(ctx, func(held api.HeldPorts) {
+		told = append(told, held)
+		cancel()
+	})
+	if !errors.Is(err, context.Canceled) || len(told) != 1 || !told[0].MayHave("tcp", 2377) {
+		t.Errorf("the node has reported %v, and ended with %v", told, err)
+	}
+}
+
 // TestHeldPortsOfNode checks that a node lists the ports of both processes and containers, each port once.
 func TestHeldPortsOfNode(t *testing.T) {
 	listeners, failed := tcp(443, 22), error(nil)
@@ -92,6 +113,7 @@ func TestWhoIsAsked(t *testing.T) {
 		t.Cleanup(engine.Close)
 		n := &Node{
 			Engine:    docker.New(docker.Config{Host: "tcp://" + engine.Listener.Addr().String(), FilesDir: t.TempDir()}),
+			State:     func() *api.NodeState { return &api.NodeState{Peers: map[string]api.Peer{"other": {}}} },
 			PortOwner: func(api.Port) (string, error) { return "", nil },
 			Listeners: func() (api.HeldPorts, error) { return tcp(22), nil }, Log: zap.NewNop(),
 		}

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"strconv"
@@ -47,25 +46,6 @@ func occupyPort(t *testing.T, h *testbed.Host, port int) {
 	})
 }
 
-// awaitPortCheck waits until the leader refuses the ports that a new node has opened so far. The node can send
-// its first list of used ports before it opens the cluster port. Up to a second later, it replaces that list, or
-// tells the leader to ask about every port: see WatchPorts in task/remote.
-func awaitPortCheck(t *testing.T, h *testbed.Host) {
-	t.Helper()
-	occupyPort(t, h, 9009)
-	testbed.Eventually(t, patience, func() error {
-		r := h.Shoal("service", "create", "-d", "--name", "probe", "--replicas", "0", "--no-resolve-image", "--publish", "9009:80", testbed.WebV1)
-		if r.Code == 0 {
-			testbed.Must(t, h.Shoal("service", "rm", "probe"))
-			return errors.New("port 9009 can be published, although it is in use")
-		}
-		if !strings.Contains(r.Stderr, "port 9009/tcp is already in use") {
-			return r.Err()
-		}
-		return nil
-	})
-}
-
 // TestPortInUse checks that a port that is in use on a node cannot be published, and that the error names the
 // port's owner.
 func TestPortInUse(t *testing.T) {
@@ -85,11 +65,10 @@ func TestPortInUse(t *testing.T) {
 		}
 		return h.Shoal(append(args, testbed.WebV1)...)
 	}
+	refused(t, publish("2377:80"), "2377/tcp", "shoal (pid ")
 	refused(t, publish("9000:80"), "port 9000/tcp is already in use on node h1 by busybox (pid ")
 	refused(t, publish("9001:80"), "9001/tcp", "h1", "container", "database")
 	refused(t, publish("9001:80/udp"), "9001/udp", "h1", "container", "database")
-	awaitPortCheck(t, h)
-	refused(t, publish("2377:80"), "2377/tcp", "shoal (pid ")
 	refused(t, publish("70000:80"), "70000")
 	refused(t, publish("9002:80", "9002:81"), "duplicate published ports")
 	if out := testbed.Must(t, h.Shoal("service", "ls", "-q")); out != "" {
@@ -107,7 +86,7 @@ func TestPortInUse(t *testing.T) {
 	served(t, outside, url(h, "9001"), 1)
 	// A service update must also be rejected if it publishes a port that is in use.
 	refused(t, h.Shoal("service", "update", "-d", "--publish-add", "9000:81", "web"), "9000/tcp", "busybox")
-	// By now, the only node of the cluster is asked about every port, so a new listener counts at once.
+	// The only node of the cluster is asked about every port, so a new listener counts at once.
 	occupyPort(t, h, 9003)
 	refused(t, h.Shoal("service", "update", "-d", "--publish-add", "9003:81", "web"), "9003/tcp", "busybox")
 }
