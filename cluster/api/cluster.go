@@ -30,6 +30,9 @@ type Cluster struct {
 
 	DataPathPort uint32   // UDP port of the tunnels between nodes
 	Underlay     Underlay `json:",omitzero"`
+	// ProtectsPublicTraffic makes a cluster without a WireGuard network refuse nodes whose tunnels would use a public IP
+	// address. It is set for clusters that were created by release 0.7.0 or later. WireGuardLabel overrides it.
+	ProtectsPublicTraffic bool `json:",omitempty"`
 	// LastNodeAddr is the IP address in the WireGuard network (Underlay) that was most recently assigned to a
 	// node. The search for the next free address begins after it.
 	LastNodeAddr netip.Addr `json:",omitzero"`

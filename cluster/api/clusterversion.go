@@ -97,6 +97,7 @@ var ClusterSettings = []Setting{
 	{Label: DomainLabel, Flag: "--domain", Since: Version05},
 	{Label: OfflineSecretsLabel, Flag: "--offline-secrets", Since: Version05},
 	{Label: APIPortLabel, Flag: "--api-port", Since: Version06},
+	{Label: WireGuardLabel, Flag: "--wireguard=false", Since: Version07},
 }
 
 // Name returns what messages call the setting.

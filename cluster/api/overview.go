@@ -65,7 +65,7 @@ const (
 // NodeOverview describes the health of a node and the reason for any problem.
 type NodeOverview struct {
 	ID, Name     string
-	Addr         string // Addr is the node's IP address.
+	Addr         string // Addr is the node's IP address, outside of any WireGuard network.
 	Manager      bool   `json:",omitempty"`
 	Leader       bool   `json:",omitempty"`
 	Availability string

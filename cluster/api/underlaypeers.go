@@ -81,10 +81,13 @@ func (u Underlay) UsableEndpoints(all []netip.AddrPort) (out []netip.AddrPort) {
 	return out
 }
 
-// Public reports whether an IP address is publicly routable.
+// Public reports whether an IP address is publicly routable. The ranges for documentation, such as 192.0.2.0/24, count
+// as public, because they stand for public addresses.
 func Public(a netip.Addr) bool {
-	shared := netip.MustParsePrefix("100.64.0.0/10") // This is the shared address space that providers use for carrier-grade NAT.
-	return a.IsGlobalUnicast() && !a.IsPrivate() && !shared.Contains(a)
+	shared := netip.MustParsePrefix("100.64.0.0/10")     // Carrier-grade NAT and VPNs such as Tailscale use this range.
+	benchmarks := netip.MustParsePrefix("198.18.0.0/15") // This range includes the default pool of the WireGuard network.
+	a = a.Unmap()
+	return a.IsGlobalUnicast() && !a.IsPrivate() && !shared.Contains(a) && !benchmarks.Contains(a)
 }
 
 // OuterAddr returns the best address of the node's TLS port for machines that are not in the cluster.
@@ -110,7 +113,8 @@ func (n *Node) OuterAddrs() (best []netip.AddrPort) {
 // InitRequest is Docker's swarm init request, extended with shoal-specific fields.
 type InitRequest struct {
 	swarm.InitRequest
-	// WireGuard requests a WireGuard network between the nodes. Fields with zero values get defaults.
+	// WireGuard requests a WireGuard network between the nodes. Fields with zero values get defaults. Without
+	// it, a cluster gets that network if its data path address is public, unless it has WireGuardLabel.
 	WireGuard *Underlay `json:",omitempty"`
 }
 

@@ -52,6 +52,7 @@ func ClusterSettingLabels() []string {
 		api.AddressesLabel,
 		api.VolumeHomesLabel,
 		api.OfflineSecretsLabel,
+		api.WireGuardLabel,
 	}
 	return slices.Concat(general, audit.Labels(), api.LogLimitLabels(), []string{api.DownAfterLabel, api.MaintenanceWindowLabel})
 }
@@ -70,6 +71,9 @@ func ValidateClusterLabels(labels map[string]string) error {
 				return Invalid("label %s=%s: must be true or false", label, v)
 			}
 		}
+	}
+	if v, set := labels[api.WireGuardLabel]; set && !api.DeclinesWireGuard(labels) {
+		return Invalid(`label %s=%s: must be false: to turn WireGuard on, run "shoal swarm update --wireguard"`, api.WireGuardLabel, v)
 	}
 	if v, set := labels[BackupEvery]; set {
 		if d, err := parse.Duration(v); err != nil || d <= 0 {
