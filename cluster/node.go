@@ -33,6 +33,7 @@ type NodeConfig struct {
 	Credentials *ca.Credentials // Credentials is the result of ca.Load(TLSDir(DataDir), Key).
 	Key         *seal.Key       // Key encrypts the raft log. Only managers have this key.
 	ListenAddr  string          // DefaultListenAddr if empty
+	InsideAddr  string          // InsideAddr is the port's second address; see PortConfig.
 	Start       Start
 	// After applies when raft starts in recovery mode: the new epoch (generation of the raft group) is higher
 	// than this value.
@@ -73,7 +74,10 @@ func NewNode(cfg NodeConfig) *Node {
 	}
 	log := cfg.Logger.Named("cluster")
 	n := &Node{nodes: cfg.Nodes, lastState: cfg.LastState}
-	n.Port = NewPort(PortConfig{Addr: cfg.ListenAddr, Credentials: cfg.Credentials, Admit: n.Admit, Reach: cfg.Reach, Network: cfg.Network, Logger: log})
+	n.Port = NewPort(PortConfig{
+		Addr: cfg.ListenAddr, InsideAddr: cfg.InsideAddr,
+		Credentials: cfg.Credentials, Admit: n.Admit, Reach: cfg.Reach, Network: cfg.Network, Logger: log,
+	})
 	id := cfg.Credentials.Identity()
 	if id.Role != ca.RoleManager {
 		return n

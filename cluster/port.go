@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -45,7 +46,9 @@ const backlog = 128
 
 // PortConfig configures a Port.
 type PortConfig struct {
-	Addr        string // DefaultListenAddr if empty
+	Addr string // DefaultListenAddr if empty
+	// InsideAddr is the port's address in the WireGuard network. It is set only if Addr does not include that address.
+	InsideAddr  string
 	Credentials *ca.Credentials
 	// Admit may reject a node that has a valid certificate, for example a node that was removed or demoted.
 	// It is called for every incoming and outgoing connection, and for every read from an incoming raft
@@ -122,7 +125,8 @@ func (p *Port) OfferUnderlay() { p.underlay.Store(true) }
 // Ready returns a channel that is closed once the port is listening.
 func (p *Port) Ready() <-chan struct{} { return p.ready }
 
-// Addr returns the address on which the port listens, or nil if the port is not listening yet.
+// Addr returns the address on which the port listens, or nil if the port is not listening yet. Of two addresses, it
+// returns the address in the WireGuard network, because other nodes use that address.
 func (p *Port) Addr() net.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -131,34 +135,69 @@ func (p *Port) Addr() net.Addr {
 
 // Run listens until ctx is canceled, then closes every incoming connection.
 func (p *Port) Run(ctx context.Context) error {
-	inner, err := hostnet.OrWith(p.cfg.Network, acceptAfterData).Listen(ctx, "tcp", p.cfg.Addr)
+	sockets, err := p.listen(ctx)
 	if err != nil {
 		return fmt.Errorf("listen for other nodes: %w", err)
 	}
 	p.mu.Lock()
-	p.addr = inner.Addr()
+	p.addr = sockets[len(sockets)-1].Addr()
 	p.mu.Unlock()
 	close(p.ready)
-	p.log.Info("listening for other nodes", zap.Stringer("addr", inner.Addr()))
 
-	stop := context.AfterFunc(ctx, func() { _ = inner.Close() })
-	defer stop()
-
-	var refusing sync.WaitGroup
+	var refusing, accepting, handshakes sync.WaitGroup
 	refusing.Go(p.rejectServer.run)
+	for _, socket := range sockets {
+		p.log.Info("listening for other nodes", zap.Stringer("addr", socket.Addr()))
+		accepting.Go(func() { p.accept(ctx, socket, &handshakes) })
+	}
+	accepting.Wait()
 
-	var handshakes sync.WaitGroup
+	for _, l := range p.listeners {
+		_ = l.Close()
+	}
+	p.rejectServer.close()
+	p.closeAll() // This call aborts pending handshakes.
+	handshakes.Wait()
+	p.closeAll() // closes connections whose handshake has just completed
+	refusing.Wait()
+	return nil
+}
+
+// listen opens the socket for Addr, followed by the socket for InsideAddr if that is set.
+func (p *Port) listen(ctx context.Context) ([]net.Listener, error) {
+	first, err := hostnet.OrWith(p.cfg.Network, acceptAfterData).Listen(ctx, "tcp", p.cfg.Addr)
+	if err != nil {
+		return nil, err
+	}
+	if p.cfg.InsideAddr == "" {
+		return []net.Listener{first}, nil
+	}
+	options := func(network, addr string, c syscall.RawConn) error {
+		return errors.Join(acceptAfterData(network, addr, c), BindBeforeAssigned(network, addr, c))
+	}
+	inside, err := hostnet.OrWith(p.cfg.Network, options).Listen(ctx, "tcp", p.cfg.InsideAddr)
+	if err != nil {
+		return nil, errors.Join(err, first.Close())
+	}
+	return []net.Listener{first, inside}, nil
+}
+
+// accept starts a handshake for each connection to a socket until ctx is canceled, and closes the socket.
+func (p *Port) accept(ctx context.Context, socket net.Listener, handshakes *sync.WaitGroup) {
+	stop := context.AfterFunc(ctx, func() { _ = socket.Close() })
+	defer stop()
+	defer socket.Close()
 	usual := p.cfg.Credentials.ServerConfig(ProtocolRaft, ProtocolUpgrade, ProtocolHTTP, ProtocolGossip)
 	all := p.cfg.Credentials.ServerConfig(ProtocolRaft, ProtocolUpgrade, ProtocolHTTP, ProtocolGossip, ProtocolForward, ProtocolCarry)
 	for {
 		p.turns.room()
 		time.Sleep(p.unauth.TimeUntilEvictable(silentTime))
-		conn, err := inner.Accept()
+		conn, err := socket.Accept()
 		if ctx.Err() != nil {
 			if conn != nil {
 				_ = conn.Close()
 			}
-			break
+			return
 		}
 		if err != nil {
 			// The process has most likely run out of file descriptors. Existing connections keep working.
@@ -173,16 +212,6 @@ func (p *Port) Run(ctx context.Context) error {
 		}
 		handshakes.Go(func() { p.handshake(ctx, conn, place, tlsConfig) })
 	}
-
-	for _, l := range p.listeners {
-		_ = l.Close()
-	}
-	p.rejectServer.close()
-	p.closeAll() // This call aborts pending handshakes.
-	handshakes.Wait()
-	p.closeAll() // closes connections whose handshake has just completed
-	refusing.Wait()
-	return nil
 }
 
 // handshake does the TLS handshake and passes the connection to its protocol's

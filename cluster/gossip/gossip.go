@@ -18,6 +18,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
+	"shoal/cluster"
 	"shoal/cluster/api"
 	"shoal/cluster/lib/hostnet"
 	"shoal/cluster/lib/notify"
@@ -194,6 +195,9 @@ func New(cfg Config) *Gossip {
 		log:  cfg.Logger.Named("gossip"),
 		keys: keyring{cluster: cfg.ClusterID},
 		open: func(ctx context.Context, port Port) (network, error) {
+			if cfg.Underlay {
+				return openPort(ctx, hostnet.OrWith(cfg.Network, cluster.BindBeforeAssigned), port)
+			}
 			return openPort(ctx, hostnet.Or(cfg.Network), port)
 		},
 		keyed:     make(chan struct{}),

@@ -66,6 +66,7 @@ func newPeers(
 		DataDir:     dataDir,
 		Credentials: plan.Credentials,
 		ListenAddr:  id.ListenAddr,
+		InsideAddr:  id.InsideListenAddr(),
 		Start:       plan.Start,
 		After:       id.Epoch,
 		Reach:       reach,

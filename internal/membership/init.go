@@ -30,13 +30,34 @@ func (l *nodeLoop) init(ctx context.Context, req api.InitRequest) (string, error
 		}
 		return "", errAlreadyIn
 	}
+	system, err := systemAddresses(l.machine.Network)
+	if err != nil {
+		return "", err
+	}
+	public, err := publicDataPath(req, system)
+	if err != nil {
+		return "", err
+	}
+	if public.IsValid() {
+		req.ChooseWireGuard(true)
+	}
+	return l.bootstrap(ctx, req, public)
+}
+
+// bootstrap creates a cluster that has a WireGuard network only if the request has one. public is the result of
+// publicDataPath, for error messages.
+func (l *nodeLoop) bootstrap(ctx context.Context, req api.InitRequest, public netip.Addr) (string, error) {
 	desc, err := l.engine.Describe(ctx)
 	if err != nil {
 		return "", err
 	}
-	id, err := l.initAddresses(ctx, req)
+	u, err := clusterapi.NewUnderlay(req.WireGuard)
 	if err != nil {
 		return "", err
+	}
+	id, err := l.firstAddresses(ctx, u, clusterapi.FirstUnderlayAddr(u), req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr)
+	if err != nil {
+		return "", explainDefaultWireGuard(err, public)
 	}
 	if err := portFree(l.machine.Network, id.ListenAddr); err != nil {
 		return "", err
@@ -58,7 +79,7 @@ func (l *nodeLoop) init(ctx context.Context, req api.InitRequest) (string, error
 		return "", err
 	}
 	if err := l.waitUntilReady(ctx, r, first); err != nil {
-		return "", errors.Join(err, l.stopAndClean())
+		return "", errors.Join(explainDefaultWireGuard(err, public), l.stopAndClean())
 	}
 	return id.NodeID, nil
 }

@@ -111,16 +111,19 @@ func (l *nodeLoop) forceNewCluster(ctx context.Context, req api.InitRequest) (st
 		return "", errdefs.ErrUnavailable.WithMessage("force-new-cluster: this node is not a manager, and has no cluster state " +
 			"to start from: run the command on a manager")
 	}
-	if err := checkSameUnderlay(cur.Parts().Record.Get().Underlay.Underlay, req.WireGuard); err != nil {
+	if err := checkSameUnderlay(cur.Parts().Record.Get().Underlay.Underlay, req); err != nil {
 		return "", err
 	}
 	moved := Identity{}
 	// Only the data path address changes. The listen and advertise addresses are kept.
 	if req.AdvertiseAddr == "" && req.DataPathAddr != "" {
 		id := cur.Parts().Record.Get()
-		req.ListenAddr, req.AdvertiseAddr = id.ListenAddr, id.AdvertiseAddr
+		req.ListenAddr = id.ListenAddr
+		if outer := id.outer().Outer; outer.IsValid() {
+			req.AdvertiseAddr = outer.String()
+		}
 	}
-	if req.AdvertiseAddr != "" {
+	if req.AdvertiseAddr != "" || req.DataPathAddr != "" {
 		system, err := systemAddresses(l.machine.Network)
 		if err != nil {
 			return "", err

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"shoal/cluster/api"
 )
 
 const (
@@ -98,7 +100,7 @@ func becomesPublic(id, next Identity) bool {
 	for i, host := range id.hosts() {
 		was, _ := netip.ParseAddr(host) // an empty host is neither private nor public
 		is, _ := netip.ParseAddr(hosts[i])
-		if was.IsPrivate() && is.IsGlobalUnicast() && !is.IsPrivate() {
+		if was.IsValid() && !api.Public(was) && api.Public(is) {
 			return true
 		}
 	}

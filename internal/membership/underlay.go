@@ -13,7 +13,6 @@ import (
 	"shoal/cluster/api"
 	"shoal/internal/nodenet"
 	"shoal/network/netkit"
-	"shoal/service/nodes/clusterapi"
 )
 
 // Underlay is the part of an Identity that describes a node in a WireGuard network. For such a node, the
@@ -24,6 +23,8 @@ type Underlay struct {
 	// true if a local interface had that address when the user specified it.
 	Outer      netip.AddrPort `json:",omitzero"`
 	OuterLocal bool           `json:",omitempty"`
+	// DataPath is the data path address that the user specified. It is one of the addresses that other nodes try.
+	DataPath netip.Addr `json:",omitzero"`
 	// Names are the addresses that the user specified when joining the cluster.
 	Names []string `json:",omitempty"`
 }
@@ -42,18 +43,22 @@ func (id Identity) Joined() nodenet.View {
 // before the node has an IP address inside that network.
 func underlayAddresses(u api.Underlay, listen, advertise, dataPath string, system []local) (id Identity, err error) {
 	host, port, err := resolve("listen address", listen, "0.0.0.0", defaultPort, system)
-	switch {
-	case err != nil:
+	if err != nil {
 		return id, err
-	case !host.IsUnspecified():
-		return id, invalid("--listen-addr %s: a node in a WireGuard network must listen on all its IP addresses, because it also "+
-			"has an address inside that network: use 0.0.0.0:%d", listen, port)
-	case dataPath != "":
-		return id, invalid("--data-path-addr %s: in a WireGuard network, nodes find their data paths automatically: omit this flag", dataPath)
-	case port == u.Port:
+	}
+	if port == u.Port {
 		return id, invalid("--listen-addr %s: UDP port %d is used by the WireGuard network: choose another port", listen, port)
 	}
 	id.ListenAddr, id.Underlay.Underlay = netip.AddrPortFrom(host, port).String(), u
+	if dataPath != "" {
+		if id.Underlay.DataPath, err = tunnelAddress(netip.Addr{}, dataPath, system); err != nil {
+			return id, err
+		}
+	}
+	if !host.IsUnspecified() {
+		advertise = cmp.Or(advertise, host.String())
+		id.On.Listen = interfaceWithAddr(host.String(), system)
+	}
 	if advertise == "" {
 		return id, nil
 	}
@@ -76,6 +81,15 @@ func (id Identity) inside(addr netip.Addr) Identity {
 	return id
 }
 
+// InsideListenAddr returns the node's address in the WireGuard network if the node needs a second socket for it, because
+// its listen address is a single IP address. Otherwise it returns "".
+func (id Identity) InsideListenAddr() string {
+	if !id.Underlay.On() || hostOf(id.ListenAddr) == "" {
+		return ""
+	}
+	return id.AdvertiseAddr
+}
+
 // Port returns the port that the node listens on.
 func (id Identity) Port() uint16 {
 	at, _ := netip.ParseAddrPort(id.ListenAddr) // The listen address was validated before it was set.
@@ -92,13 +106,21 @@ func (id Identity) Endpoints() ([]netip.AddrPort, error) {
 	return id.endpoints(system, defaultSource()), nil
 }
 
-// endpoints sorts the node's addresses by how likely another machine can reach them: the address that the
+// endpoints sorts the node's addresses by how likely another machine can reach them: the addresses that the
 // user specified, public IPv4 addresses, the source address of the default route, other IPv4 addresses, and
-// then IPv6 addresses.
+// then IPv6 addresses. A node that listens on a single IP address offers only the specified addresses.
 func (id Identity) endpoints(system []local, source netip.Addr) (all []netip.AddrPort) {
 	u := id.outer()
 	if u.Outer.IsValid() && (!u.OuterLocal || interfaceWithAddr(u.Outer.Addr().String(), system) != "") {
 		all = append(all, u.Outer)
+	}
+	if id.Underlay.On() && hostOf(id.ListenAddr) != "" {
+		listen, _ := netip.ParseAddrPort(id.ListenAddr) // The listen address was validated before it was set.
+		all = append(all, listen)
+		system = nil
+	}
+	if u.DataPath.IsValid() {
+		all = append(all, netip.AddrPortFrom(u.DataPath, id.Port()))
 	}
 	rank := func(a netip.Addr) (r int) {
 		for _, worse := range []bool{!a.Is4(), !api.Public(a), a != source} {
@@ -167,15 +189,6 @@ func checkPool(pool netip.Prefix, ranges []api.Range) error {
 	return nil
 }
 
-// initAddresses returns the addresses of a cluster's first node.
-func (l *nodeLoop) initAddresses(ctx context.Context, req api.InitRequest) (Identity, error) {
-	u, err := clusterapi.NewUnderlay(req.WireGuard)
-	if err != nil {
-		return Identity{}, err
-	}
-	return l.firstAddresses(ctx, u, clusterapi.FirstUnderlayAddr(u), req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr)
-}
-
 // firstAddresses returns the addresses of a manager that starts as the only node of its cluster. If the
 // cluster has a WireGuard network, the parameter inside is the manager's IP address in that network.
 func (l *nodeLoop) firstAddresses(ctx context.Context, u api.Underlay, inside netip.Addr, listen, advertise, dataPath string) (Identity, error) {
@@ -203,8 +216,10 @@ func (id Identity) readdress(listen, advertise, dataPath string, system []local)
 
 // checkSameUnderlay rejects a --force-new-cluster request whose WireGuard settings differ from those of the
 // existing cluster.
-func checkSameUnderlay(has api.Underlay, asked *api.Underlay) error {
-	if asked != nil && (!has.On() || cmp.Or(asked.Pool, has.Pool).Masked() != has.Pool || cmp.Or(asked.Port, has.Port) != has.Port) {
+func checkSameUnderlay(has api.Underlay, req api.InitRequest) error {
+	asked := req.WireGuard
+	differs := asked != nil && (!has.On() || cmp.Or(asked.Pool, has.Pool).Masked() != has.Pool || cmp.Or(asked.Port, has.Port) != has.Port)
+	if differs || has.On() && api.DeclinesWireGuard(req.Spec.Labels) {
 		return invalid("--force-new-cluster cannot change the network between the nodes: omit the --wireguard options")
 	}
 	return nil

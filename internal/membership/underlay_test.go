@@ -33,9 +33,12 @@ func TestUnderlayAddresses(t *testing.T) {
 		{listen: "0.0.0.0:7000", advertise: "198.51.100.1:443", later: locals("10.0.0.2"), want: "[198.51.100.1:443 10.0.0.2:7000]"},
 		{advertise: "eth1", later: system[1:3], want: "[10.0.0.2:2377 192.168.1.2:2377]"},
 		{advertise: "eth1", later: locals("10.0.0.3"), want: "[10.0.0.3:2377]"},
-		{listen: "10.0.0.2:2377", want: "--listen-addr 10.0.0.2:2377: a node in a WireGuard network must listen on all"},
+		{listen: "10.0.0.2:2377", want: "[10.0.0.2:2377]"},
+		{listen: "10.0.0.2:2377", advertise: "198.51.100.1", want: "[198.51.100.1:2377 10.0.0.2:2377]"},
 		{listen: "0.0.0.0:2378", want: "UDP port 2378 is used by the WireGuard network"},
-		{dataPath: "eth1", want: "--data-path-addr eth1"},
+		{dataPath: "eth1", want: "[10.0.0.2:2377 203.0.113.2:2377 "},
+		{advertise: "eth1", dataPath: "198.51.100.1", want: "[10.0.0.2:2377 198.51.100.1:2377 "},
+		{dataPath: "127.0.0.1", want: "--data-path-addr"},
 		{advertise: "198.19.0.9", want: "--advertise-addr 198.19.0.9"},
 		{advertise: "127.0.0.1", want: "--advertise-addr 127.0.0.1"},
 	} {
@@ -73,8 +76,15 @@ func TestInsideAddressStays(t *testing.T) {
 	if got := id.format(t.TempDir()); got <= dataFormat {
 		t.Errorf("format %d", got)
 	}
-	if checkSameUnderlay(testUnderlay, &api.Underlay{}) != nil || checkSameUnderlay(testUnderlay, &api.Underlay{Port: 1}) == nil || checkSameUnderlay(api.Underlay{}, &api.Underlay{}) == nil {
+	var on, off api.InitRequest
+	on.ChooseWireGuard(true)
+	off.ChooseWireGuard(false)
+	otherPort := api.InitRequest{WireGuard: &api.Underlay{Port: 1}}
+	if checkSameUnderlay(testUnderlay, on) != nil || checkSameUnderlay(testUnderlay, otherPort) == nil || checkSameUnderlay(api.Underlay{}, on) == nil {
 		t.Error("--force-new-cluster must accept --wireguard only for the network that there is")
+	}
+	if checkSameUnderlay(testUnderlay, off) == nil || checkSameUnderlay(api.Underlay{}, off) != nil {
+		t.Error("--force-new-cluster must accept --wireguard=false only without a WireGuard network")
 	}
 }
 

@@ -92,6 +92,13 @@ func TestInvalidInput(t *testing.T) {
 	if err := taken.Close(); err != nil {
 		t.Fatal(err)
 	}
+	// A public IP address turns WireGuard on, and a conflict never turns it off.
+	testbed.Must(t, h.Run(t.Context(), "ip", "addr", "add", "192.0.2.11/24", "dev", "eth0"))
+	refused(t, h.Shoal("swarm", "init", "--listen-addr", "192.0.2.11:2378"), "192.0.2.11 is a public IP address", "--wireguard=false")
+	contains(t, testbed.Must(t, h.Shoal("swarm", "init", "--listen-addr", "192.0.2.11")), "192.0.2.11:2377", "connected by WireGuard")
+	refused(t, h.Shoal("swarm", "update", "--wireguard=false"), "cannot be turned off")
+	testbed.Must(t, h.Shoal("swarm", "leave", "--force"))
+	testbed.Must(t, h.Run(t.Context(), "ip", "addr", "del", "192.0.2.11/24", "dev", "eth0"))
 	// on a node that is not in a swarm, this creates a new swarm, as in Docker
 	testbed.Must(t, h.Shoal("swarm", "init", "--force-new-cluster"))
 	for _, c := range []struct{ flags, says string }{
