@@ -19,6 +19,8 @@ type Workload struct {
 	PublicNodes []string
 	// HasPlainTraffic is true if a service uses a network without encryption.
 	HasPlainTraffic bool
+	// DeclinesWireGuard is true if an administrator has allowed unencrypted traffic between public IP addresses.
+	DeclinesWireGuard bool
 }
 
 // PublishedPort is a port that a service publishes. Published is 0 if each task gets a random port.
@@ -28,9 +30,6 @@ type PublishedPort struct {
 	// BypassedRoute is the rule of a route whose login or list of allowed addresses the port bypasses, or "".
 	BypassedRoute string
 }
-
-// vpnRange is the shared address space of RFC 6598, which VPNs such as Tailscale use.
-var vpnRange = netip.MustParsePrefix("100.64.0.0/10")
 
 // production checks the items of docs/guides/production.md. It never reports a failure, because a cluster works
 // without them, and scripts rely on the exit code. It does not ask for more nodes than the cluster has.
@@ -121,6 +120,10 @@ func (f *findings) publicTraffic(w Workload) {
 		f.ok(CheckProduction, "traffic", "traffic between nodes is encrypted, or uses private IP addresses")
 		return
 	}
+	if w.DeclinesWireGuard {
+		f.ok(CheckProduction, "traffic", "traffic between nodes is not encrypted, as --wireguard=false allows")
+		return
+	}
 	f.warn(CheckProduction, "traffic", "traffic between containers is not encrypted, and uses the public IP addresses of "+firstNames(w.PublicNodes),
 		`open port 2378/udp between the nodes, and run "shoal swarm update --wireguard"`)
 }
@@ -148,7 +151,7 @@ func (f *findings) openPorts(ports []PublishedPort) {
 }
 
 func mayBePublic(ip netip.Addr) bool {
-	return ip.IsUnspecified() || ip.IsGlobalUnicast() && !ip.IsPrivate() && !vpnRange.Contains(ip)
+	return ip.IsUnspecified() || api.Public(ip)
 }
 
 // firstNames lists a few names, and counts the others.

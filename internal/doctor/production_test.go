@@ -37,6 +37,9 @@ func TestProduction(t *testing.T) {
 			m.Workload = Workload{Services: 1, PublicNodes: []string{"n1"}, HasPlainTraffic: true}
 		}, "traffic"},
 		"encrypted networks": {func(m *Member) { m.Workload.PublicNodes = []string{"n1"} }, ""},
+		"WireGuard is declined": {func(m *Member) {
+			m.Workload = Workload{Services: 1, PublicNodes: []string{"n1"}, HasPlainTraffic: true, DeclinesWireGuard: true}
+		}, ""},
 		"private network":    {func(m *Member) { m.Workload.HasPlainTraffic = true }, ""},
 		"no receiver":        {func(m *Member) { m.Receivers = nil }, "alerts"},
 		"only a heartbeat":   {func(m *Member) { m.Receivers[0].Type = api.ReceiverHeartbeat }, "alerts"},

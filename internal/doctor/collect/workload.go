@@ -17,6 +17,9 @@ import (
 func workload(v *store.View) doctor.Workload {
 	w := doctor.Workload{Services: v.Services.Len(), PublicNodes: publicNodes(v)}
 	bypasses := routeapi.Bypasses(v)
+	if cl := v.Cluster(); cl != nil {
+		w.DeclinesWireGuard = api.DeclinesWireGuard(cl.Spec.Labels)
+	}
 	for s := range v.Services.All() {
 		w.HasPlainTraffic = w.HasPlainTraffic || hasPlainTraffic(v, s)
 		bound := api.HostIPsOf(s.Spec.Labels)

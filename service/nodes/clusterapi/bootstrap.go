@@ -1,6 +1,7 @@
 package clusterapi
 
 import (
+	"cmp"
 	"maps"
 	"net"
 	"net/netip"
@@ -90,7 +91,7 @@ func Bootstrap(f BootstrapConfig) (*InitialObjects, error) {
 	}
 	var place api.NodeUnderlay
 	if f.Underlay.On() {
-		if err := checkUnderlay(f.Underlay, pools, port); err != nil {
+		if err := cmp.Or(checkUnderlay(f.Underlay, pools, port), checkWireGuardLabel(f.Underlay, spec.Labels)); err != nil {
 			return nil, err
 		}
 		place = api.NodeUnderlay{Addr: FirstUnderlayAddr(f.Underlay), Endpoints: f.Underlay.UsableEndpoints(f.Endpoints)}
@@ -114,7 +115,8 @@ func Bootstrap(f BootstrapConfig) (*InitialObjects, error) {
 			AuditLog:        true,
 			Lock:            bootstrapLock(spec.EncryptionConfig.AutoLockManagers, f.UnlockKey),
 
-			OptionalIPv6Pool: pool6,
+			OptionalIPv6Pool:      pool6,
+			ProtectsPublicTraffic: true,
 		},
 		Ingress: ingressNetwork(f.IngressID, subnet, pool6),
 		Node: &api.Node{

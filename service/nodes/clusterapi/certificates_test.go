@@ -218,6 +218,9 @@ func TestDataPathOfAnother(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := controltest.New(t)
 			controltest.WithRoot(t, w.Control)
+			if err := setWireGuardLabel(w, "false"); err != nil { // The shared address is public.
+				t.Fatal(err)
+			}
 			member := &api.Node{Meta: api.Meta{ID: "second"}, Addr: "10.9.0.2:2377", DataPath: "192.0.2.2"}
 			member.Description.Hostname, member.Status.State = "h2", c.member
 			w.Put(member)

@@ -111,7 +111,7 @@ func Update(ctx context.Context, c *control.Control, version uint64, spec swarm.
 		if err := cmp.Or(checkAddresses(&tx.View, &cl.Spec, &spec), taken); err != nil {
 			return err
 		}
-		if err := cmp.Or(checkPrivateSource(&tx.View, &spec), checkAPIPort(&tx.View, &spec)); err != nil {
+		if err := cmp.Or(checkPrivateSource(&tx.View, &spec), checkAPIPort(&tx.View, &spec), checkWireGuardLabel(cl.Underlay, spec.Labels)); err != nil {
 			return err
 		}
 		if err := checkMaintenanceWindow(c, &cl.Spec, &spec); err != nil {

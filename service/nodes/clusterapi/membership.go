@@ -1,6 +1,7 @@
 package clusterapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -97,7 +98,7 @@ func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredent
 		// concurrently is not accepted.
 		tx.Check(cl)
 		if !cl.Underlay.On() {
-			err = checkTunnels(&tx.View, a)
+			err = cmp.Or(checkTunnels(&tx.View, a), checkPlainTraffic(&tx.View, a.addrs()))
 		} else if a.Underlay == nil {
 			out = offerUnderlay(cl)
 			return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -52,6 +53,8 @@ func StartMove(ctx context.Context, c *control.Control, asked api.Underlay) erro
 		}
 		cl = api.Clone(cl)
 		cl.Underlay, cl.LastNodeAddr = u, u.Pool.Addr()
+		cl.Spec.Labels = maps.Clone(cl.Spec.Labels) // The clone shares its labels with the stored cluster.
+		delete(cl.Spec.Labels, api.WireGuardLabel)
 		for _, n := range slices.Collect(tx.Nodes.All()) {
 			cl.LastNodeAddr = cl.LastNodeAddr.Next()
 			if !u.Pool.Contains(cl.LastNodeAddr.Next()) {
