@@ -126,7 +126,7 @@ func nodeOverview(c *control.Control, n *api.Node) api.NodeOverview {
 	verdict := health.OfStoredNode(n, c.ManagerStatus(n))
 	return api.NodeOverview{
 		ID:           n.ID,
-		Addr:         n.Status.Addr,
+		Addr:         n.MachineAddr(),
 		Manager:      n.Role == swarm.NodeRoleManager,
 		Availability: string(n.Spec.Availability),
 		Condition:    verdict.Condition,

@@ -66,7 +66,8 @@ func (c Constraint) Allows(n *api.Node) bool {
 	case "node.id":
 		equal = c.Value == has
 	case "node.ip":
-		equal = sameAddress(c.Value, has)
+		// In a WireGuard network, a node has an address inside that network, and the address of its machine.
+		equal = sameAddress(c.Value, has) || sameAddress(c.Value, n.MachineAddr())
 	case "node.platform.arch":
 		equal = strings.EqualFold(arch(c.Value), has)
 	default:

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -68,6 +69,18 @@ func TestUnmet(t *testing.T) {
 		}
 		if got := s.RefusalToReplace(q, &api.Task{NodeID: "a"}); got != c.ofA {
 			t.Errorf("%v on a: %q, want %q", all, got, c.ofA)
+		}
+	}
+}
+
+func TestNodeIPInWireGuardNetwork(t *testing.T) {
+	n := testNode("n1", gib, nil)
+	n.Status.Addr = "198.19.0.1"
+	n.Underlay.Endpoints = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.11:2377")}
+	for value, want := range map[string]bool{"198.19.0.1": true, "192.0.2.11": true, "192.0.2.0/24": true, "192.0.2.12": false} {
+		is, isNot := Constraint{Field: "node.ip", Value: value}, Constraint{Field: "node.ip", Value: value, Not: true}
+		if is.Allows(n) != want || isNot.Allows(n) == want {
+			t.Errorf("%s: == is %v, and != is %v", value, is.Allows(n), isNot.Allows(n))
 		}
 	}
 }
