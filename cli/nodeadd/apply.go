@@ -119,8 +119,8 @@ func (o *operation) firstAddress() string {
 func (o *operation) createCluster(ctx context.Context, h *host) (err error) {
 	var request api.InitRequest
 	request.ListenAddr, request.AdvertiseAddr = command.DefaultListenAddr, o.firstAddress()
-	if o.wireGuard {
-		request.WireGuard = &api.Underlay{}
+	if o.isWireGuardChosen {
+		request.ChooseWireGuard(o.wireGuard)
 	}
 	h.nodeID, err = client.PostDocker[string](ctx, h.api(), "/swarm/init", request)
 	if err != nil && request.AdvertiseAddr == "" {

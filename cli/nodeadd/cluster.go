@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -66,10 +67,20 @@ func (o *operation) findCluster(ctx context.Context) error {
 		return o.useCurrentCluster(ctx)
 	}
 	o.cluster.name = o.hosts[0].String()
-	if o.wireGuard {
+	if o.expectsWireGuard() {
 		o.cluster.swarm.WireGuard = &api.UnderlayInfo{}
 	}
 	return o.planLogin(o.hosts[0])
+}
+
+// expectsWireGuard reports whether a new cluster will have a WireGuard network, so that the plan checks and names the
+// right ports. Without the flag, the daemon of the first host decides.
+func (o *operation) expectsWireGuard() bool {
+	if o.isWireGuardChosen {
+		return o.wireGuard
+	}
+	address, err := netip.ParseAddr(o.firstAddress())
+	return err == nil && api.Public(address)
 }
 
 func (o *operation) useClusterOf(ctx context.Context, manager *host) error {

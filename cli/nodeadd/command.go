@@ -29,7 +29,8 @@ func Command(system SystemFiles) command.Spec {
 			flags.Bool("new-cluster", "", "Create a cluster even though this machine is logged in to another"),
 			flags.Text("release", "", "Directory, file or URL of the release to install").WithDefault("this client's own binary"),
 			flags.Bool("sudo-password-stdin", "", "Take the password for sudo from stdin"),
-			flags.Bool("wireguard", "", "Connect the nodes of a new cluster over WireGuard"),
+			flags.Bool("wireguard", "", "Connect the nodes of a new cluster over WireGuard, which is the default on a public IP address; "+
+				"false allows unencrypted traffic between public IP addresses"),
 			flags.Bool("yes", "y", "Do not ask for confirmation in a terminal"),
 		},
 		Examples: []command.Example{
@@ -47,6 +48,7 @@ type operation struct {
 	progress io.Writer
 
 	asManagers, newCluster, wireGuard bool
+	isWireGuardChosen                 bool // true if --wireguard was given, with either value
 	isDryRun                          bool
 	advertiseAddr, loginName          string
 	sudoPassword                      secret.Value
@@ -96,6 +98,7 @@ func newOperation(cli *command.CLI, in command.Input) (*operation, error) {
 		cli: cli, progress: &lockedWriter{to: cli.Out}, files: map[string][]byte{},
 		asManagers: in.Bool("manager"), newCluster: in.Bool("new-cluster"), wireGuard: in.Bool("wireguard"),
 		advertiseAddr: in.Text("advertise-addr"), loginName: in.Text("name"), isDryRun: in.Bool("dry-run"),
+		isWireGuardChosen: in.Changed("wireguard"),
 	}
 	for _, arg := range in.Args {
 		d, err := parseDestination(arg)

@@ -3,10 +3,8 @@ package nodeadd
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
 	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/release"
 )
@@ -75,11 +73,6 @@ func (o *operation) printWarnings() {
 	added := len(withAction(o.hosts, create)) + len(withAction(o.hosts, joinAsManager))
 	if added > 0 && countManagers(o.cluster.nodes)+added == 2 {
 		o.cli.Warnf("a cluster with two managers accepts no commands if either fails: use one or three")
-	}
-	address, err := netip.ParseAddr(o.firstAddress())
-	if o.cluster.manager == nil && !o.wireGuard && err == nil && api.Public(address) {
-		o.cli.Warnf("%s is a public address, and traffic between tasks is not encrypted: "+
-			"use --wireguard, or name a private interface with --advertise-addr", address)
 	}
 }
 

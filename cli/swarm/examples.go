@@ -38,7 +38,7 @@ var (
 	initExamples = []command.Example{
 		{Purpose: "Create a cluster with this host as its manager", Command: "shoal swarm init"},
 		{Purpose: "Choose the IP address that other nodes connect to", Command: "shoal swarm init --advertise-addr 192.0.2.11"},
-		{Purpose: "Let nodes behind NAT join", Command: "shoal swarm init --wireguard"},
+		{Purpose: "Use WireGuard on a private IP address, too, so that nodes behind NAT can join", Command: "shoal swarm init --wireguard"},
 	}
 	joinExamples = []command.Example{
 		{Purpose: `Join with the token from "shoal swarm join-token"`, Command: "shoal swarm join --token TOKEN 192.0.2.11:2377"},

@@ -171,7 +171,7 @@ func describeDNS(ctx context.Context, cli *command.CLI, p *format.Page) {
 		if addr.Is6() {
 			kind = "AAAA"
 		}
-		if addr.IsPrivate() {
+		if !api.Public(addr) {
 			note = ", or to the public address that leads to it"
 		}
 		p.Line("Point these DNS records to this server%s:", note)

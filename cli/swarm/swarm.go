@@ -133,6 +133,9 @@ func applyFlags(f flags.Set, s *swarm.Spec) {
 	if f.Changed("http-private-source") {
 		setLabel(s, api.PrivateSourceLabel, strconv.FormatBool(f.Bool("http-private-source")))
 	}
+	if declinesWireGuard(f) {
+		setLabel(s, api.WireGuardLabel, "false")
+	}
 	if f.Changed("node-down-after") {
 		setLabel(s, api.DownAfterLabel, f.Text("node-down-after"))
 	}
@@ -177,7 +180,7 @@ func runInit(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	fmt.Fprint(cli.Out, "To add a manager to this swarm, run 'shoal swarm join-token manager' and follow the instructions.\n")
-	if network != nil {
+	if network != nil || !request.ForceNewCluster {
 		if err := explainWireGuard(ctx, cli, id); err != nil {
 			return err
 		}

@@ -57,7 +57,11 @@ func updateFlags() flags.Set {
 }
 
 func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {
-	if in.AnyChanged(wireGuardFlags().Names()...) {
+	network, err := wireGuard(in.Set)
+	if err != nil {
+		return err
+	}
+	if network != nil {
 		return moveToWireGuard(ctx, cli, in.Set)
 	}
 	wasLocked := false

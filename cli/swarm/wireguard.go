@@ -17,7 +17,8 @@ import (
 
 func wireGuardFlags() flags.Set {
 	return flags.Set{
-		flags.Bool("wireguard", "", "Connect the nodes over WireGuard, so that nodes can be behind NAT"),
+		flags.Bool("wireguard", "", "Encrypt all traffic between nodes with WireGuard, which also lets nodes be behind NAT. This is the "+
+			"default of a new swarm on a public IP address; false allows unencrypted traffic between public IP addresses"),
 		flags.Var("wireguard-pool", "", "subnet", "Subnet for the IP addresses of the nodes in the WireGuard network", wireGuardPool).WithDefault("198.19.0.0/17"),
 		flags.Var("wireguard-port", "", "port", "UDP port of the WireGuard network", wireGuardPort).WithDefault("2378"),
 	}
@@ -52,8 +53,11 @@ func wireGuard(f flags.Set) (*api.Underlay, error) {
 	return nil, nil
 }
 
+// declinesWireGuard reports whether the flags have --wireguard=false.
+func declinesWireGuard(f flags.Set) bool { return f.Changed("wireguard") && !f.Bool("wireguard") }
+
 // initSwarm creates a cluster and returns the ID of this node. If network is not nil, the cluster gets that
-// WireGuard network.
+// WireGuard network. Otherwise the daemon decides.
 func initSwarm(ctx context.Context, cli *command.CLI, request swarm.InitRequest, network *api.Underlay) (id string, err error) {
 	docker, err := cli.API()
 	if err != nil {

@@ -36,12 +36,6 @@ func moveToWireGuard(ctx context.Context, cli *command.CLI, f flags.Set) error {
 			return fmt.Errorf("--wireguard cannot be combined with --%s: run a separate command for each", name)
 		}
 	}
-	if _, err := wireGuard(f); err != nil {
-		return err
-	}
-	if !f.Bool("wireguard") {
-		return errors.New("--wireguard=false: a WireGuard network cannot be turned off; a swarm uses WireGuard only if it was enabled explicitly")
-	}
 	// Flag defaults are not sent, because they could conflict with the network that an earlier call configured.
 	var asked api.Underlay
 	if f.Changed("wireguard-pool") {

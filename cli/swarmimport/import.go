@@ -35,6 +35,8 @@ func Command(checks Checks) command.Spec {
 			flags.Text("join", "", "With --apply: address of a manager of the new cluster (format: \"<ip>[:port]\")"),
 			flags.Text("join-token", "", "With --apply: manager join token of the new cluster"),
 			flags.Bool("skip-refused", "", "With --apply: skip the objects that cannot be moved to shoal"),
+			flags.Bool("wireguard", "", "With --apply: connect the nodes of the new cluster over WireGuard, which is the default if a node "+
+				"has a public IP address; false allows unencrypted traffic between public IP addresses"),
 		},
 		Examples: importExamples,
 	}

@@ -16,7 +16,9 @@ import (
 	"github.com/docker/docker/client"
 
 	"shoal/cli/command"
+	"shoal/cli/flags"
 	"shoal/cli/registry"
+	shoalclient "shoal/cluster/client"
 	"shoal/service/deploy"
 )
 
@@ -67,7 +69,7 @@ func pullImage(ctx context.Context, conn *client.Client, name, auth string) erro
 }
 
 // joinOrInitNew makes this node a member of the new cluster.
-func (s *importer) joinOrInitNew(ctx context.Context, conn *client.Client, j *journal) error {
+func (s *importer) joinOrInitNew(ctx context.Context, conn *client.Client, j *journal, f flags.Set) error {
 	if j.Join != "" {
 		if err := s.mayJoin(ctx, j); err != nil {
 			return err
@@ -79,9 +81,7 @@ func (s *importer) joinOrInitNew(ctx context.Context, conn *client.Client, j *jo
 		})
 	}
 	fmt.Fprintf(s.Out, "%s creates the new cluster\n", j.Node.Name)
-	request := j.Objects.Cluster
-	request.ListenAddr, request.AdvertiseAddr = command.DefaultListenAddr, j.Node.Addr
-	_, err := conn.SwarmInit(ctx, request)
+	_, err := shoalclient.PostDocker[string](ctx, s.Cluster(), "/swarm/init", initRequest(f, j))
 	return err
 }
 

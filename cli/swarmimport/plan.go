@@ -37,6 +37,10 @@ func newPlan(s State, checks Checks) Plan {
 	}
 	p.cluster()
 	p.nodes()
+	if hasPublicNode(p.Nodes) {
+		p.Notes = append(p.Notes, "a node has a public IP address, so WireGuard will encrypt the traffic between the nodes: "+
+			"open 2378/udp between them, because WireGuard is slower over TCP")
+	}
 	for _, n := range sorted(s.Networks, func(n network.Inspect) string { return n.Name }) {
 		p.network(n)
 	}

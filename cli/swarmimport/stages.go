@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"shoal/cli/command"
+	"shoal/cli/flags"
 	"shoal/cluster/lib/format"
 	"shoal/cluster/lib/secret"
 )
@@ -65,7 +66,7 @@ func (s *importer) moveNode(ctx context.Context, in command.Input, old *oldSwarm
 	if err := s.useJoinFlags(in, j); err != nil {
 		return err
 	}
-	if err := s.startInNew(ctx, conn, state, j, in.Bool("finish")); err != nil {
+	if err := s.startInNew(ctx, conn, state, j, in.Set); err != nil {
 		return withResumeHint(ctx, err, from)
 	}
 	if err := s.finishMove(ctx, conn, j, in); err != nil {
@@ -182,6 +183,9 @@ func (s *importer) prepareMove(ctx context.Context, in command.Input, old *oldSw
 			return nil, fmt.Errorf("nothing was changed: node %s: %s", n.Name, n.Notes[0])
 		}
 	}
+	if err := s.checkWireGuard(in.Set, plan.Nodes); err != nil {
+		return nil, err
+	}
 	switch {
 	case j.Join != "":
 		if err := s.mayJoin(ctx, j); err != nil {
@@ -277,12 +281,12 @@ func (s *importer) mayJoin(ctx context.Context, j *journal) error {
 }
 
 // startInNew joins this node to the new cluster, or creates that cluster, and starts the services there.
-func (s *importer) startInNew(ctx context.Context, conn *client.Client, state swarm.LocalNodeState, j *journal, finish bool) error {
+func (s *importer) startInNew(ctx context.Context, conn *client.Client, state swarm.LocalNodeState, j *journal, f flags.Set) error {
 	if state == swarm.LocalNodeStateInactive {
 		if j.Done && j.Join == "" {
 			return errors.New("this node has left the new cluster that it created: specify a manager of the new cluster with --join and --join-token")
 		}
-		if err := s.joinOrInitNew(ctx, conn, j); err != nil {
+		if err := s.joinOrInitNew(ctx, conn, j, f); err != nil {
 			return err
 		}
 	}
@@ -294,7 +298,7 @@ func (s *importer) startInNew(ctx context.Context, conn *client.Client, state sw
 			return err
 		}
 	}
-	return s.activateNode(ctx, conn, j, finish)
+	return s.activateNode(ctx, conn, j, f.Bool("finish"))
 }
 
 // managerFor returns the address of a manager that the next node can join. It does not choose this node if

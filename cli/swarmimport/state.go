@@ -36,6 +36,8 @@ type Checks struct {
 	Together func(cluster swarm.InitRequest, nodes []string, networks []network.CreateRequest, services []swarm.ServiceSpec) (map[string]error, error)
 	// Token asks a manager of the new cluster which role a join token is for.
 	Token func(ctx context.Context, addr, token string) (swarm.NodeRole, error)
+	// WireGuard returns an error if this machine cannot be in a WireGuard network.
+	WireGuard func() error
 }
 
 // These constants describe what happens to an object in the migration.

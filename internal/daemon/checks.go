@@ -20,4 +20,6 @@ type ObjectChecks struct {
 	Together func(cluster swarm.InitRequest, nodes []string, networks []enginenet.CreateRequest, services []swarm.ServiceSpec) (map[string]error, error)
 	// Token asks a manager of the new cluster which role a join token is for.
 	Token func(ctx context.Context, addr, token string) (swarm.NodeRole, error)
+	// WireGuard returns an error if this machine cannot be in a WireGuard network.
+	WireGuard func() error
 }

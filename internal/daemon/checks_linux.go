@@ -11,5 +11,6 @@ func Checks() ObjectChecks {
 	return ObjectChecks{
 		Service: serviceapi.CheckService, Network: serviceapi.CheckNetwork, Secret: serviceapi.CheckSecret, Config: serviceapi.CheckConfig,
 		Cluster: serviceapi.CheckCluster, Together: serviceapi.CheckTogether, Token: membership.Machine{}.TokenRole,
+		WireGuard: checkUnderlay,
 	}
 }
