@@ -44,8 +44,7 @@ func TaskPortsOf(spec *swarm.ServiceSpec) TaskPorts {
 		}
 	}
 	slices.SortFunc(out.Host, ComparePorts)
-	isSpecific := func(e HostIP) bool { return !e.Addr.IsUnspecified() }
-	if bound := HostIPsOf(spec.Labels); slices.ContainsFunc(bound, isSpecific) {
+	if bound := HostIPsOf(spec.Labels); bound.Restrict() {
 		for _, p := range out.Host {
 			out.HostIPs = append(out.HostIPs, bound.Of(string(p.Protocol), uint16(p.PublishedPort)))
 		}
@@ -169,6 +168,11 @@ func (h HostIPs) Of(protocol string, published uint16) []netip.Addr {
 	}
 	slices.SortFunc(own, netip.Addr.Compare)
 	return slices.Compact(own)
+}
+
+// Restrict reports whether an entry names a specific IP address, and not 0.0.0.0.
+func (h HostIPs) Restrict() bool {
+	return slices.ContainsFunc(h, func(e HostIP) bool { return !e.Addr.IsUnspecified() })
 }
 
 // Covers reports whether the user has chosen an IP address for a port. That includes 0.0.0.0, which says that the port is

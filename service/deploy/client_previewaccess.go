@@ -20,12 +20,11 @@ import (
 // and neither are the ports of a service that binds a port to a specific IP address.
 func (c *previewConverter) ports(s *swarm.ServiceSpec) {
 	hostIPs := api.HostIPsOf(s.Labels)
-	isBound := slices.ContainsFunc(hostIPs, func(e api.HostIP) bool { return !e.Addr.IsUnspecified() })
 	// The label cannot name a port without a number, so it says for all ports whether they are public on purpose.
 	isOnPurpose := len(hostIPs) > 0 && len(unboundDatabasePorts(s)) == 0
 	var kept []swarm.PortConfig
 	for _, p := range api.PortsOf(s) {
-		if p.PublishMode == swarm.PortConfigPublishModeHost || isBound {
+		if p.PublishMode == swarm.PortConfigPublishModeHost || hostIPs.Restrict() {
 			c.note("service %s does not publish port %d", s.Name, p.TargetPort)
 		} else if p.PublishedPort = 0; !slices.Contains(kept, p) {
 			kept = append(kept, p)

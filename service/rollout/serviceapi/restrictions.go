@@ -43,8 +43,7 @@ func withoutBypasses(earlier, present specs.Exposure) *swarm.EndpointSpec {
 
 // keepHostIPs adds the present host IPs of the earlier ports to an exposure that has none.
 func keepHostIPs(earlier, present specs.Exposure) {
-	isSpecific := func(e api.HostIP) bool { return !e.Addr.IsUnspecified() }
-	if slices.ContainsFunc(api.HostIPsOf(earlier.Labels), isSpecific) || earlier.Endpoint == nil {
+	if api.HostIPsOf(earlier.Labels).Restrict() || earlier.Endpoint == nil {
 		return
 	}
 	ports := earlier.Endpoint.Ports
