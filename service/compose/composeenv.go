@@ -35,7 +35,7 @@ func (p *Project) addComposeEnv(name string, s types.ServiceConfig, env map[stri
 			return p.checker.errorAt(fmt.Sprintf("services.%s.env_file[%d]", name, i), "%v", err)
 		}
 		maps.Copy(fromFiles, values)
-		maps.Copy(fromFiles, p.disk.inputs.mount(file.Path, bool(file.Required)))
+		maps.Copy(fromFiles, p.mountEnvFile(name, s, file))
 	}
 	for key, value := range fromFiles {
 		env[key] = &value

@@ -175,7 +175,7 @@ func (p *Project) addEnv(name string, s types.ServiceConfig, env map[string]*str
 		if err != nil {
 			return p.checker.errorAt(fmt.Sprintf("services.%s.env_file[%d]", name, i), "%v", err)
 		}
-		for key, value := range p.disk.inputs.mount(file.Path, bool(file.Required)) {
+		for key, value := range p.mountEnvFile(name, s, file) {
 			values[key] = &value
 		}
 		// Drop a variable that has no value, unless the environment of the command provides a value.

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/lib/secret/redact"
@@ -20,6 +22,8 @@ type ClusterInputs struct {
 	api.StackInputs
 	// Fetch returns values. It is asked only for those that the files need outside of secrets.
 	Fetch func(api.InputRequest) (api.InputValues, error)
+	// Services returns the specs of the stack's services in the cluster. It may be nil if there are none.
+	Services func() ([]swarm.ServiceSpec, error)
 	// Machine is the name of this machine. It tells the project's folder from the same path on other machines.
 	Machine string
 	// Defaults has values for the variables that neither the stack nor the caller sets. Only preview environments have them.
@@ -45,6 +49,7 @@ type inputs struct {
 	isConnected bool
 	unconnected *inputs // unconnected is the state before connect.
 	cluster     ClusterInputs
+	stack       string
 	dir         string
 	folder      string // folder identifies dir among the folders of all machines.
 	shell       map[string]string
@@ -69,7 +74,12 @@ type inputs struct {
 	inSecrets map[string]bool   // inSecrets names the variables that provide the content of secrets.
 	notes     []string
 	questions []api.Question
-	err       error // err is the first error of Fetch.
+	err       error // err is the first error of Fetch or Services.
+
+	// secretOnly names the variables that the Compose files use only as the content of secrets.
+	secretOnly map[string]bool
+	// deployed holds the environment of each service in the cluster, by its name. It is nil until it is needed.
+	deployed map[string][]string
 }
 
 // envText is the content of an env file.
@@ -100,6 +110,7 @@ func (s *inputs) connect(in Input) {
 		s.cluster = *cluster
 	}
 	s.dir, s.shell, s.masked, s.isRendering = in.Discovery.Dir, in.Env, in.Decrypted, in.isRendering
+	s.stack = in.Name
 	s.local, s.public = in.Discovery.env, []string{in.Name}
 	for _, file := range in.Discovery.sources {
 		s.public = append(s.public, string(file.content))
@@ -291,26 +302,15 @@ func (s *inputs) missingEnvText(path string, notFound error) (*envText, error) {
 	return nil, notFound
 }
 
-// mount notes that a service has an env file as its env_file. It returns the variables that the cluster adds to the file.
-func (s *inputs) mount(path string, isRequired bool) map[string]string {
+// mount notes that a service has an env file as its env_file. It reports whether the cluster adds variables to the file.
+func (s *inputs) mount(path string, isRequired bool) bool {
 	if s == nil || s.envTexts[path] == nil {
-		return nil
+		return false
 	}
 	s.envTexts[path].isMounted = true
 	s.envTexts[path].isRequired = s.envTexts[path].isRequired || isRequired
 	s.use(variablesOfEnvText(s.envTexts[path].text)...)
-	if !s.isDotEnv(path) {
-		return nil
-	}
-	s.usesAll = true
-	s.use(s.cluster.Variables...)
-	values := map[string]string{}
-	for name, v := range s.fetched {
-		if !v.FromGitFlag { // --env has never added a variable to a container.
-			values[name] = v.Value.Reveal()
-		}
-	}
-	return values
+	return s.isDotEnv(path)
 }
 
 // noteText records the content of a file that is not an env file, a secret or a config.

@@ -69,6 +69,7 @@ func (p *Project) read(in Input, vars substitution) (r *reader, err error) {
 		p.checker.noteLists(s)
 	}
 	r.useVariables()
+	p.disk.inputs.noteSecretOnly(r.uses.all)
 	p.checker.markJobFindings()
 	return r, r.entries.check(p.checker.bases)
 }

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"shoal/cluster/api"
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/lib/secret/redact"
@@ -96,6 +98,7 @@ func renderWith(ctx context.Context, dir string, job api.RenderJob, variables []
 		isUnwanted := func(v api.Variable) bool { return !slices.Contains(request.Variables, v.Name) }
 		return api.InputValues{Variables: slices.DeleteFunc(slices.Clone(variables), isUnwanted)}, nil
 	}
+	cluster.Services = func() ([]swarm.ServiceSpec, error) { return job.Services, nil }
 	in := Input{
 		Name: job.Stack, Dir: dir, Files: sources.Files, Profiles: sources.Profiles, Decrypted: masked,
 		Stdin:       strings.NewReader(sources.Texts["-"].Reveal()),

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
 	"shoal/cluster/lib/notify"
@@ -28,8 +29,15 @@ func (d Deployer) Inputs(ctx context.Context, stack string) (*compose.ClusterInp
 	fetch := func(request api.InputRequest) (api.InputValues, error) {
 		return d.Cluster.UseStackInputs(ctx, stack, request)
 	}
+	services := func() (specs []swarm.ServiceSpec, err error) {
+		found, err := d.Cluster.ServicesWithReasons(ctx, StackFilter(stack))
+		for _, s := range found {
+			specs = append(specs, s.Spec)
+		}
+		return specs, err
+	}
 	machine, _ := os.Hostname() // Without a host name, the path still tells most folders apart.
-	return &compose.ClusterInputs{StackInputs: inputs, Fetch: fetch, Machine: machine}, nil
+	return &compose.ClusterInputs{StackInputs: inputs, Fetch: fetch, Services: services, Machine: machine}, nil
 }
 
 // VariablePlan is what a change of variables would do.
