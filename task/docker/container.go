@@ -112,6 +112,9 @@ func (e *Executor) inspect(ctx context.Context, id string) (*task.Container, *co
 		return nil, nil, nil, &engineError{text: "container " + id + " is being removed", kind: errdefs.ErrNotFound}
 	}
 	out := observed(&in)
+	if in.State != nil && in.State.Health != nil {
+		out.HealthOutput = lastHealthOutput(in.State.Health.Log, e.files.outputFilter(ctx, out.TaskID))
+	}
 	if err := e.preStarts.observe(ctx, c, out); err != nil {
 		return nil, nil, nil, err
 	}

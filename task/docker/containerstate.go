@@ -35,7 +35,7 @@ func observed(in *container.InspectResponse) *task.Container {
 	}
 	if st.Health != nil {
 		c.HasHealthCheck = health(st.Health.Status) != task.NoHealth
-		c.Health, c.HealthOutput = health(st.Health.Status), lastHealthOutput(st.Health.Log)
+		c.Health = health(st.Health.Status)
 		if c.Health == task.Unhealthy && lastCheckFrozen(st.Health.Log) {
 			c.Health = task.Starting // the container's health is unknown until the next health check
 		}
@@ -86,15 +86,15 @@ func lastCheckFrozen(log []*container.HealthcheckResult) bool {
 }
 
 // lastHealthOutput returns the last output line of the last failed health check. Most programs state the
-// problem in their last line.
-func lastHealthOutput(log []*container.HealthcheckResult) (text string) {
+// problem in their last line. The filter gets the whole output, because a part of a secret is harder to recognize.
+func lastHealthOutput(log []*container.HealthcheckResult, filter outputFilter) (text string) {
 	for _, run := range slices.Backward(log) {
 		switch {
 		case run == nil || run.ExitCode == 0:
 		case checkHasRun(run):
-			return lastLine(run.Output)
+			return lastLine(filter(run.Output))
 		case text == "":
-			text = lastLine(run.Output)
+			text = lastLine(filter(run.Output))
 		}
 	}
 	return text

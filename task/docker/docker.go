@@ -128,8 +128,10 @@ func New(cfg Config) *Engine {
 	e.Volumes = &LocalVolumes{Mounts: mountcheck.New(mountcheck.Read), conn: conn, copies: copies}
 	e.Disk = newDiskMeter(conn, e.Volumes)
 	e.PlainWriters = &PlainWriters{conn: conn, volumes: e.Volumes, copies: copies, stateDir: cfg.StateDir, log: log}
+	probes := newProbes(cfg.ContainerNetwork)
 	e.Files = &TaskFiles{
 		conn:      conn,
+		state:     probes.sockets.nodeState,
 		dns:       cfg.DNS,
 		secrets:   newFileStore(cfg.FilesDir, onTmpfs),
 		resolvers: newFileStore(resolversDir(cfg.StateDir), onDisk),
@@ -150,8 +152,8 @@ func New(cfg Config) *Engine {
 		logs:      e.Logs,
 		writers:   e.PlainWriters,
 		copies:    copies,
-		preStarts: &preStarts{conn: conn, signals: signals},
-		probes:    newProbes(cfg.ContainerNetwork),
+		preStarts: &preStarts{conn: conn, signals: signals, files: e.Files},
+		probes:    probes,
 		signals:   signals,
 		ends:      newContainerExits(),
 	}

@@ -165,7 +165,7 @@ func TestComplaint(t *testing.T) {
 		"more than that": {[]*container.HealthcheckResult{run(1, long)}, long[:maxHealthOutputBytes] + "..."},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := lastHealthOutput(test.log); got != test.want {
+			if got := lastHealthOutput(test.log, strings.Clone); got != test.want {
 				t.Errorf("%q, want %q", got, test.want)
 			}
 		})

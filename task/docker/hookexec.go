@@ -44,7 +44,7 @@ func (cm *Commands) RunHook(ctx context.Context, a *api.Assignment, hook api.Lif
 	if text := string(output); strings.HasPrefix(text, notRun) && strings.Contains(text, "paused container") {
 		return &engineError{text: "the container is paused while its volume is copied", kind: errdefs.ErrUnavailable}
 	}
-	return errors.New(hookExit(code, output))
+	return errors.New(hookExit(code, output.filtered(cm.files.outputFilter(ctx, a.Task.ID))))
 }
 
 // mountedSecrets reads a task's secrets from the files that its container mounts. The node's state does not have them
@@ -64,6 +64,6 @@ func (tf *TaskFiles) mountedSecrets(ctx context.Context, taskID string) (secretR
 }
 
 // hookExit describes how a hook has failed.
-func hookExit(code int, output outputTail) string {
-	return fmt.Sprintf("exit code %d: %s", code, cmp.Or(lastLine(string(output)), "no output"))
+func hookExit(code int, output string) string {
+	return fmt.Sprintf("exit code %d: %s", code, cmp.Or(lastLine(output), "no output"))
 }

@@ -24,6 +24,7 @@ import (
 type preStarts struct {
 	conn        *Connection
 	signals     *signals
+	files       *TaskFiles
 	byContainer sync.Map // from the ID of a task's container to the names of the containers of its hooks
 }
 
@@ -108,7 +109,9 @@ func (p *preStarts) progressOf(ctx context.Context, c *client.Client, names []st
 		case hook.ExitCode != 0 && hook.OOMKilled:
 			return failed("OOM killed")
 		case hook.ExitCode != 0:
-			return failed(hookExit(hook.ExitCode, lastOutput(ctx, c, in.ID)))
+			output := lastOutput(ctx, c, in.ID)
+			filter := p.files.outputFilter(ctx, hookOwner(in.Config.Labels))
+			return failed(hookExit(hook.ExitCode, output.filtered(filter)))
 		case p.signals.to(in.ID):
 			return failed("its container was stopped before it had finished")
 		default:

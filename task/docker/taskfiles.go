@@ -16,6 +16,8 @@ type TaskFiles struct {
 	dns       []string   // see Config.DNS
 	secrets   *fileStore // secrets and configs, in memory
 	resolvers *fileStore // generated resolv.conf and hosts files, on disk
+	// state returns the node's state, or nil while it is unknown.
+	state func() *api.NodeState
 }
 
 // mount adds the task's secrets and configs to a container's mounts, and also a resolv.conf if the

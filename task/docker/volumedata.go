@@ -191,16 +191,18 @@ func (cm *Commands) Shell(ctx context.Context, taskID, line string) error {
 	if err != nil || code == 0 {
 		return err
 	}
-	return fmt.Errorf("exit code %d: %s", code, cmp.Or(oneLine(string(stderr)), oneLine(string(stdout)), "no output"))
+	filter := cm.files.outputFilter(ctx, taskID)
+	return fmt.Errorf("exit code %d: %s", code, cmp.Or(oneLine(stderr.filtered(filter)), oneLine(stdout.filtered(filter)), "no output"))
 }
 
-// outputTail is an io.Writer that keeps only the last 300 bytes written to it.
+const maxOutputTail = 300
+
+// outputTail is an io.Writer that keeps only the last maxOutputTail bytes written to it.
 type outputTail []byte
 
 func (w *outputTail) Write(p []byte) (int, error) {
-	const most = 300
-	all := append(*w, p[max(0, len(p)-most):]...)
-	*w = all[max(0, len(all)-most):]
+	all := append(*w, p[max(0, len(p)-maxOutputTail):]...)
+	*w = all[max(0, len(all)-maxOutputTail):]
 	return len(p), nil
 }
 

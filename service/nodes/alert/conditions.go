@@ -84,9 +84,8 @@ type condition struct {
 func conditions(f facts) (all []condition) {
 	for s := range f.view.Services.All() {
 		if !s.Settings().Stopped {
-			all = append(all, f.taskConditions(s)...)
-			all = append(all, updateConditions(s)...)
-			all = append(all, f.slowStartConditions(s)...)
+			failures := slices.Concat(f.taskConditions(s), updateConditions(s), f.slowStartConditions(s))
+			all = append(all, withoutValues(f.view, s, failures)...)
 			all = append(all, f.routeConditions(s)...)
 		}
 		if name := s.Spec.Name; s.Followed != nil && s.Followed.Problem != "" {
