@@ -19,6 +19,9 @@ func (s *server) containerList(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return s.engine.pass(w, r) // Docker Engine rejects the invalid filters with its own message.
 	}
+	if err := r.refuseHiddenLabels(f); err != nil {
+		return err
+	}
 	changed, err := s.filterNetworks(r.Context(), f)
 	if err != nil {
 		return err
@@ -71,7 +74,7 @@ func (s *server) listOthers(w http.ResponseWriter, r *request, f filters.Args) e
 			return err
 		}
 		if _, is := c.Labels[taskLabel]; !is && (limit <= 0 || len(rest) < limit) {
-			rest = append(rest, s.engine.showContainers(r.Context(), raw))
+			rest = append(rest, r.maskedByEngine(s.engine.showContainers(r.Context(), raw)))
 		}
 	}
 	return writeJSON(w, http.StatusOK, rest)

@@ -82,6 +82,7 @@ func (s *server) dispatch(w http.ResponseWriter, hr *http.Request) (err error) {
 	if callerOf(r.Context()).limited() {
 		defer s.whileAllowed(r, route)()
 		held.ctx = r.Context()
+		held.mask = r.masked
 	}
 	r.vars = vars
 	err = s.serve(held, r, route)

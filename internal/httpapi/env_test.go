@@ -308,6 +308,8 @@ func TestReaderGetsAPlanWithoutValues(t *testing.T) {
 	u.run("shop", "up --pull never", 0)
 	viewer := u.token("--role view viewer")
 	u.remove("shop/.env")
+	u.run("shop", viewer+"up --pull never --dry-run", 0, "this plan leaves out", "= service shop_web", "!stored-", "!first-")
+	u.write("shop/compose.yaml", "services: {web: {image: web, "+idle+", environment: ['HOST=${HOST}']}}")
 	u.run("shop", viewer+"up --pull never --dry-run", 1, "this plan leaves out", "shop_web", "MODE", "!stored-", "!first-")
 	u.run("shop", viewer+"stack plan --resolve-image never --compose -c compose.yaml shop", 1, "this plan leaves out", "shop_web", "!stored-")
 	u.run("shop", viewer+"up --pull never", 1, "may not update service", "!leaves out")

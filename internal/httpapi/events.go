@@ -56,14 +56,18 @@ func (r *request) eventQuery() (q eventQuery, err error) {
 }
 
 // reader holds the permissions that decide which events a caller may see. A nil Grant allows all events.
-type reader struct{ *access.Grant }
+type reader struct {
+	*access.Grant
+	hidesValues bool
+}
 
 // reader returns the caller's current permissions for reading events.
 func (r *request) reader() reader {
 	if r.own == nil {
 		return reader{}
 	}
-	return reader{r.own.Refreshed().Grant()}
+	now := r.own.Refreshed()
+	return reader{Grant: now.Grant(), hidesValues: !now.SeesAllValues()}
 }
 
 // seesEngine reports whether the caller may read the events of the local Docker Engine.
@@ -113,6 +117,9 @@ func stamp(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanos
 func (s *server) getEvents(w http.ResponseWriter, r *request) error {
 	q, err := r.eventQuery()
 	if err != nil {
+		return err
+	}
+	if err := r.refuseHiddenLabels(q.filters); err != nil && r.reader().seesEngine() {
 		return err
 	}
 	if w, err = r.stream(w, routeOnly); err != nil { // Permissions are checked separately for each event.

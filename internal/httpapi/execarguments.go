@@ -27,6 +27,9 @@ func (r reader) engineEvent(line []byte) []byte {
 	if r.seesExecArguments() {
 		return line
 	}
+	if r.hidesValues {
+		line = withoutLabelValues(line)
+	}
 	var event map[string]json.RawMessage
 	if json.Unmarshal(line, &event) != nil {
 		return nil
@@ -73,6 +76,12 @@ func (t *translation) hideExecArguments(path string) {
 	}
 	if isInstance {
 		t.edit = withoutInstanceArguments
+		return
+	}
+	if t.hidesValues() {
+		// The container's own command is hidden, too, and some options of ps print its environment.
+		t.edit = func(_ context.Context, answer []byte) []byte { return withoutProcessArguments(answer, "") }
+		t.URL.RawQuery = ""
 		return
 	}
 	t.edit = func(ctx context.Context, answer []byte) []byte {

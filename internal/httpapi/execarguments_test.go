@@ -42,8 +42,9 @@ func TestViewSeesNoExecArguments(t *testing.T) {
 			if text := string(body); !strings.Contains(text, "mysql") || strings.Contains(text, "hunter2") != sees {
 				t.Errorf("%s with the role %s: %s", target, role, text)
 			}
-			if path.Base(target) == "top" && strings.Count(string(body), "--own") != 2 {
-				t.Errorf("the role %s does not see the arguments of the container's own processes: %s", role, body)
+			own := map[string]int{"view": 0, "deploy": 2, "admin": 2}[role]
+			if path.Base(target) == "top" && strings.Count(string(body), "--own") != own {
+				t.Errorf("the role %s should see the arguments of %d of the container's own processes: %s", role, own, body)
 			}
 		}
 	}

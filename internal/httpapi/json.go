@@ -87,7 +87,11 @@ func (e errTooLarge) Error() string {
 	return fmt.Sprintf("request body too large: at most %d bytes", e.limit)
 }
 
+// writeJSON sends a response, without the values that the caller may not see.
 func writeJSON(w http.ResponseWriter, status int, v any) error {
+	if held, ok := w.(*restrictedWriter); ok && held.mask != nil {
+		v = held.mask(v)
+	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	enc := json.NewEncoder(w)

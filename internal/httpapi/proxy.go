@@ -62,6 +62,9 @@ func (e *engine) pass(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	t.hideExecArguments(path)
+	if err := t.hideValues(path); err != nil {
+		return err
+	}
 	if t.serve != nil {
 		return t.serve(w)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"shoal/cluster/api"
+	"shoal/cluster/lib/secret"
 )
 
 // hideSecretVariables keeps the values of variables from secrets out of the engine's answer, unless the caller has the
@@ -26,7 +27,7 @@ func (t *translation) hideSecretVariables(path string) error {
 			if edit != nil {
 				answer = edit(ctx, answer)
 			}
-			return withSecretReferences(answer)
+			return withoutHealthOutput(withSecretReferences(answer))
 		}
 	case matchPath("/containers/*/top", path) && t.URL.RawQuery != "":
 		return t.refuseProcessOptions(strings.TrimSuffix(path, "/top"))
@@ -48,6 +49,30 @@ func (t *translation) refuseProcessOptions(containerPath string) error {
 	}
 	return errdefs.ErrPermissionDenied.WithMessage(
 		"the container has secrets in its environment, so options for ps require the admin role: leave out the options")
+}
+
+// withoutHealthOutput removes the output of health checks from the description of a task's container, because it may
+// contain secrets. The task's error has the last line, which the node has redacted.
+func withoutHealthOutput(answer []byte) []byte {
+	var container, state, health map[string]json.RawMessage
+	var log []map[string]json.RawMessage
+	hasOutput := bytes.Contains(answer, []byte(taskLabel)) &&
+		json.Unmarshal(answer, &container) == nil &&
+		json.Unmarshal(container["State"], &state) == nil &&
+		json.Unmarshal(state["Health"], &health) == nil &&
+		json.Unmarshal(health["Log"], &log) == nil
+	if !hasOutput {
+		return answer
+	}
+	for _, run := range log {
+		if run != nil {
+			run["Output"] = raw(secret.Placeholder)
+		}
+	}
+	health["Log"] = raw(log)
+	state["Health"] = raw(health)
+	container["State"] = raw(state)
+	return raw(container)
 }
 
 // withSecretReferences replaces the values from secrets in the description of a container with their references.

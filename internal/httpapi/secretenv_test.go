@@ -8,6 +8,7 @@ import (
 
 	"shoal/cluster/access"
 	"shoal/cluster/api"
+	"shoal/service/rules/masking"
 )
 
 func TestSecretVariablesAreHidden(t *testing.T) {
@@ -24,10 +25,12 @@ func TestSecretVariablesAreHidden(t *testing.T) {
 	w.handler = w.on(w.node, engine.host)
 	viewer := w.token(api.TokenRequest{Name: "viewer", Role: "view"})
 	admin := w.token(api.TokenRequest{Name: "admin", Role: access.Admin})
-	const hidden = `["A=secret://a","B=b"]`
+	deployer := w.token(api.TokenRequest{Name: "deployer", Role: access.Deploy})
+	const hidden = `["A=secret://a","B=` + masking.Mask + `"]`
 	for _, tt := range []struct{ token, path, want string }{
 		{"", "/containers/db/json", "A=hunter2"},
 		{admin, "/containers/db/json", "A=hunter2"},
+		{deployer, "/containers/db/json", `["A=secret://a","B=b"]`},
 		{viewer, "/containers/db/json", hidden},
 		{viewer, "/v1.30/containers/db/json?size=1", hidden},
 		{viewer, "/containers/linked/db/json", hidden},

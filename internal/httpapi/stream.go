@@ -162,6 +162,8 @@ type restrictedWriter struct {
 	w     http.ResponseWriter
 	ctx   context.Context // the request's context; nil if the caller's permissions cannot be revoked
 	begun bool
+	// mask hides the values in a JSON response that the caller may not see. It is nil for a caller without limits.
+	mask func(response any) any
 }
 
 func (h *restrictedWriter) Header() http.Header    { return h.w.Header() }

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
@@ -87,8 +88,12 @@ func StackIndex(v *store.View, stack string) uint64 {
 			lines = append(lines, fmt.Sprintln(append([]any{o.Kind(), o.GetMeta().ID}, more...)...))
 		}
 	}
+	key := ""
+	if cluster := v.Cluster(); cluster != nil {
+		key = cluster.JoinTokens.Manager
+	}
 	for s := range v.Services.All() {
-		note(s.Spec.Labels, s, planVersion(s))
+		note(s.Spec.Labels, s, planVersion(s, key))
 	}
 	for _, t := range []*store.Table[*api.File]{&v.Secrets, &v.Configs} {
 		for f := range t.All() {
@@ -111,8 +116,9 @@ func StackIndex(v *store.View, stack string) uint64 {
 }
 
 // planVersion returns a value that changes whenever a service changes in a way that affects a deployment
-// plan. Scaling by the autoscaler does not change the value, and neither does a run of a scheduled job.
-func planVersion(s *api.Service) any {
+// plan. Scaling by the autoscaler does not change the value, and neither does a run of a scheduled job. key is a
+// secret, without which a reader could use the index to test guesses of the values in the spec.
+func planVersion(s *api.Service, key string) any {
 	scaled := s.Spec.Labels[api.AutoscaleLabel] != ""
 	if !scaled && s.Schedule == nil {
 		return s.Version
@@ -125,5 +131,5 @@ func planVersion(s *api.Service) any {
 	if err != nil {
 		return s.Version
 	}
-	return string(raw)
+	return sha256.Sum256(append([]byte(key), raw...))
 }

@@ -17,6 +17,7 @@ import (
 	"shoal/cluster/lib/secret"
 	"shoal/service/compose"
 	"shoal/service/health"
+	"shoal/service/rules/masking"
 )
 
 // Plan returns what Deploy would do with a stack. It changes neither the cluster nor stack.
@@ -144,6 +145,7 @@ func (d *deployment) newPlanner(ctx context.Context) (*planner, error) {
 	}
 	services, err := d.cluster.ServicesWithReasons(ctx, StackFilter(d.stack.Name))
 	for _, s := range services {
+		s.Spec = p.withoutMasks(s.Spec)
 		p.had[s.Spec.Name] = s.Service
 		p.result.existing = append(p.result.existing, s.Spec.Name)
 		p.result.present = append(p.result.present, s.Spec)
@@ -284,7 +286,7 @@ func (p *planner) planConfigs() {
 		case i < 0:
 			op.Verb = VerbCreate
 			p.result.add(op, Create)
-		case !bytes.Equal(p.configs[i].Spec.Data, o.Data):
+		case !bytes.Equal(p.configs[i].Spec.Data, o.Data) && !masking.IsMask(p.configs[i].Spec.Data):
 			ahead.Data = []byte(newVersionMark)
 			p.result.add(op, Replace, "content changed")
 		case templateDriver(p.configs[i].Spec) != templateDriver(o):

@@ -7,9 +7,12 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/lib/secret/redact"
+	"shoal/service/compose"
+	"shoal/service/rules/masking"
 )
 
 // hideDeployedValues redacts from the differences of a plan the values that the running services have got from env files
@@ -32,6 +35,23 @@ func (d *deployment) hideDeployedValues(ctx context.Context, plan *Plan) error {
 	secrets.Add(private.Values...)
 	editDifferences(plan, func(_, values string) string { return secrets.Text(values) })
 	return nil
+}
+
+// maskedPlanNote is the note in the plan of a role that may not deploy.
+const maskedPlanNote = "your role may not see the deployed values of environments, commands, labels and configs, " +
+	"so this plan does not show whether they change"
+
+// withoutMasks returns the spec of a running service as a plan compares it. A role that may not deploy gets masks, which
+// would otherwise all count as changes.
+func (p *planner) withoutMasks(running swarm.ServiceSpec) swarm.ServiceSpec {
+	i := slices.IndexFunc(p.stack.Services, func(s compose.Service) bool { return s.Spec.Name == running.Name })
+	if i < 0 || !masking.IsInSpec(&running) {
+		return running
+	}
+	if !slices.Contains(p.result.Notes, maskedPlanNote) {
+		p.result.Notes = append(p.result.Notes, maskedPlanNote)
+	}
+	return masking.AssumeUnchanged(running, p.stack.Services[i].Spec)
 }
 
 // hideOldEnvironment hides all values of environment variables that a plan changes or removes.

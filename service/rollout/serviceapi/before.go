@@ -226,7 +226,8 @@ func beforeWarnings(old, next *api.Service) []string {
 	if next == nil || next.Hold == nil || old != nil && old.Hold != nil && old.Hold.Task == next.Hold.Task {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s runs before any task gets this spec: %s", api.BeforeLabel, next.Spec.Labels[api.BeforeLabel])}
+	// The note does not quote the command, because readers see it in the log of a deployment.
+	return []string{"the command in " + api.BeforeLabel + " runs before any task gets this spec"}
 }
 
 // emptyVolumeWarnings returns a warning for each volume whose data the pre-deploy command does not see. A migration of a

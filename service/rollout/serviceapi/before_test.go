@@ -201,8 +201,12 @@ func TestPreviewTellsOfBefore(t *testing.T) {
 		"label": {api.PreviewRequest{ID: s.ID, Spec: controltest.Spec("web", migrates, withLabels("a", "b"))}, false},
 	} {
 		got, err := serviceapi.Preview(t.Context(), w.Control, []api.PreviewRequest{tt.wish})
-		if err != nil || got[0].Refused != "" || strings.Contains(strings.Join(got[0].Warnings, "\n"), "./manage.py migrate") != tt.runs {
-			t.Errorf("%s: %+v, %v", name, got, err)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		warnings := strings.Join(got[0].Warnings, "\n")
+		if got[0].Refused != "" || strings.Contains(warnings, api.BeforeLabel+" runs") != tt.runs || strings.Contains(warnings, "manage.py") {
+			t.Errorf("%s: %+v", name, got)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"shoal/cluster/api"
 	"shoal/service/control"
+	"shoal/service/rules/masking"
 )
 
 // maxData holds Swarm's size limits, in bytes, for the data of a secret and of a config.
@@ -56,6 +57,8 @@ func ValidateFile(kind api.Kind, spec *swarm.ConfigSpec) error {
 		)
 	case len(spec.Data) == 0 || len(spec.Data) >= most:
 		return control.Invalid("%s data must be larger than 0 and less than %d bytes: %s has %d", kind, most, spec.Name, len(spec.Data))
+	case masking.IsMask(spec.Data):
+		return control.Invalid("%s %s was not stored: %s", kind, spec.Name, masking.Refusal)
 	}
 	if err := ValidateFileLabels(spec.Labels); err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 	"shoal/service/networks/routeapi"
 	"shoal/service/orchestrator"
 	"shoal/service/policy/admission"
+	"shoal/service/rules/masking"
 	"shoal/service/rules/rolledback"
 	"shoal/service/rules/specs"
 	"shoal/service/volumes/volumeapi"
@@ -253,6 +254,9 @@ func resultingSpec(c *control.Control, v *store.View, old *api.Service, ch *chan
 // specFromRequest returns the spec that a client sent, with defaults.
 func specFromRequest(c *control.Control, v *store.View, old *api.Service, ch *change) (swarm.ServiceSpec, error) {
 	spec := ch.Spec
+	if !c.SeesValuesOf(spec.Labels) && masking.IsInSpec(&spec) { // In a reader's dry run, the role is the cause, not the mask.
+		return spec, c.MayNot("update service %s", spec.Name)
+	}
 	if old != nil {
 		spec = changedNetworks(old, spec)
 		if !wasRead(&spec) {

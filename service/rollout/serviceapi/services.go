@@ -121,7 +121,7 @@ func ListWithReasons(c *control.Control, f filters.Args, status bool) ([]api.Ser
 	services := []api.ServiceWithReason{}
 	for s := range v.Services.All() {
 		if !control.AnyPrefix(f, "name", s.Spec.Name) || !control.AnyPrefix(f, "id", s.ID) ||
-			!control.AllLabels(f, "label", routeapi.WithoutMark(v, s, s.Spec).Labels) ||
+			!c.MatchesServiceLabels(f, routeapi.WithoutMark(v, s, s.Spec).Labels) ||
 			!control.AnyValue(f, "mode", func(m string) bool { return slices.Contains(modeNames(s.Spec.Mode), m) }) ||
 			!control.AnyValue(f, "runtime", func(r string) bool { return r == string(swarm.RuntimeContainer) }) {
 			continue

@@ -51,7 +51,7 @@ func listTasks[T any](c *control.Control, f filters.Args, convert func(*store.Vi
 
 	tasks := []T{}
 	add := func(t *api.Task) {
-		if !isRemovedOnDownNode(v, t) && (len(nodes) == 0 || nodes[nodeOf(t)]) && taskFits(v, t, f) {
+		if !isRemovedOnDownNode(v, t) && (len(nodes) == 0 || nodes[nodeOf(t)]) && taskFits(c, v, t, f) {
 			tasks = append(tasks, convert(v, t))
 		}
 	}
@@ -76,12 +76,12 @@ func isRemovedOnDownNode(v *store.View, t *api.Task) bool {
 	return t.DesiredState == swarm.TaskStateRemove && ok && n.Status.State == swarm.NodeStateDown
 }
 
-func taskFits(v *store.View, t *api.Task, f filters.Args) bool {
+func taskFits(c *control.Control, v *store.View, t *api.Task, f filters.Args) bool {
 	return control.AnyPrefix(f, "id", t.ID) &&
 		control.AnyPrefix(f, "name", control.TaskName(v, t)) &&
 		control.AnyValue(f, "desired-state", func(s string) bool { return strings.EqualFold(s, string(desiredState(t))) }) &&
 		control.AnyValue(f, "runtime", func(r string) bool { return r == "" || r == string(swarm.RuntimeContainer) }) &&
-		control.AllLabels(f, "label", control.TaskLabels(v, t)) &&
+		c.MatchesServiceLabels(f, control.TaskLabels(v, t)) &&
 		(len(f.Get("_up-to-date")) == 0 || upToDate(v, t))
 }
 

@@ -19,6 +19,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/networks/routeapi"
 	"shoal/service/orchestrator"
+	"shoal/service/rules/masking"
 	"shoal/service/rules/specs"
 )
 
@@ -38,6 +39,7 @@ var hostname = lazyregexp.New(`^[A-Za-z0-9](?:[-._]*[A-Za-z0-9]+)*\.?$`)
 // and are never silently ignored.
 func validateSpec(s *swarm.ServiceSpec) error {
 	for _, check := range []func(*swarm.ServiceSpec) error{
+		validateUnmasked,
 		validateHooks,
 		validateName, validateAutoscale, validateSettings, routeapi.Validate, validateMode, validateExclusive, validateBefore, validateFollow, validateSize,
 		func(s *swarm.ServiceSpec) error { return validateTask(&s.TaskTemplate) },
@@ -52,6 +54,14 @@ func validateSpec(s *swarm.ServiceSpec) error {
 		if err := check(s); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// validateUnmasked refuses a spec that a read-only role has read, because its masks would replace the real values.
+func validateUnmasked(s *swarm.ServiceSpec) error {
+	if masking.IsInSpec(s) {
+		return control.Invalid("the spec of service %s was not stored: %s", s.Name, masking.Refusal)
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"shoal/cluster/lib/secret"
 	"shoal/cluster/store"
 	"shoal/service/control"
+	"shoal/service/rules/masking"
 )
 
 // generatedBytes is the entropy of a generated value. Its hexadecimal form needs no quotes in URLs, shells or SQL, and is
@@ -122,6 +123,8 @@ func changed(variables []api.Variable, change api.VariableChange, author api.Aut
 		switch text := value.Reveal(); {
 		case !utf8.ValidString(text) || strings.ContainsRune(text, 0):
 			return nil, control.Invalid("the value of variable %s is not text: put binary data into a secret", name)
+		case strings.Contains(text, masking.Mask):
+			return nil, control.Invalid("variable %s was not stored: %s", name, masking.Refusal)
 		case slices.Contains(change.Remove, name) && !exists:
 			return nil, errdefs.ErrNotFound.WithMessage("variable " + name + ` not found: "shoal env ls" lists the variables`)
 		case slices.Contains(change.Remove, name):
