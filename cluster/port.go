@@ -125,8 +125,8 @@ func (p *Port) OfferUnderlay() { p.underlay.Store(true) }
 // Ready returns a channel that is closed once the port is listening.
 func (p *Port) Ready() <-chan struct{} { return p.ready }
 
-// Addr returns the address on which the port listens, or nil if the port is not listening yet. Of two addresses, it
-// returns the address in the WireGuard network, because other nodes use that address.
+// Addr returns the address on which the port listens, or nil if the port is not listening yet. If the port has two
+// addresses, Addr returns the address in the WireGuard network, because other nodes use that address.
 func (p *Port) Addr() net.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -92,29 +92,39 @@ func PublishedTCPTargets(spec *swarm.ServiceSpec) (ports []uint16) {
 }
 
 // IngressScrapePorts returns the ports of a service that other stacks may scrape over the ingress network. It leaves out
-// the ports that the service's owner has restricted: those that are published on specific IP addresses, and those of
-// routes that may have a login or a list of allowed addresses. exposed returns Task.Exposed of the service's tasks.
+// the ports that the service's owner has restricted: those that are published only on specific IP addresses, and those that
+// only a route with a login or a list of allowed addresses serves. exposed returns Task.Exposed of the service's tasks.
 func IngressScrapePorts(spec *swarm.ServiceSpec, exposed func() []uint16) []uint16 {
 	scrape, _ := ScrapeOf(spec)
 	ports := scrape.Ports(spec)
 	if len(ports) == 0 {
 		return nil
 	}
-	var restricted []uint16
+	var public, restricted []uint16
 	hostIPs := HostIPsOf(spec.Labels)
 	for _, p := range PortsOf(spec) {
-		if len(hostIPs.Of(string(p.Protocol), uint16(p.PublishedPort))) > 0 {
+		switch {
+		case p.Protocol != swarm.PortConfigProtocolTCP:
+		case len(hostIPs.Of(string(p.Protocol), uint16(p.PublishedPort))) > 0:
 			restricted = append(restricted, uint16(p.TargetPort))
+		default:
+			public = append(public, uint16(p.TargetPort))
 		}
 	}
 	if mayGuardRoutes(spec.Labels) {
-		routed := HTTPPorts(spec.Labels)
-		if len(routed) == 0 {
-			routed = exposed()
-		}
-		restricted = append(restricted, routed...)
+		restricted = slices.Concat(restricted, HTTPPorts(spec.Labels), portsOfEntries(spec.Labels[HTTPLabel]), exposed())
 	}
-	return slices.DeleteFunc(ports, func(port uint16) bool { return slices.Contains(restricted, port) })
+	return slices.DeleteFunc(ports, func(port uint16) bool { return slices.Contains(restricted, port) && !slices.Contains(public, port) })
+}
+
+// portsOfEntries returns the ports in a value of HTTPLabel, such as "admin.example.com to port 9000".
+func portsOfEntries(label string) (ports []uint16) {
+	for word := range strings.FieldsSeq(strings.ReplaceAll(label, ",", " ")) {
+		if port, err := strconv.ParseUint(word, 10, 16); err == nil {
+			ports = append(ports, uint16(port))
+		}
+	}
+	return ports
 }
 
 // mayGuardRoutes reports whether labels may restrict access to a service's routes. Every Traefik middleware counts,

@@ -22,6 +22,8 @@ func TestIngressScrapePorts(t *testing.T) {
 		"prometheus-job=a shoal.host-ip=127.0.0.1:8080": {9090},
 		"prometheus-job=a shoal.host-ip=0.0.0.0":        {8080, 9090},
 		"metrics.port=80 shoal.http=traefik traefik.http.routers.a.middlewares=sso": nil,
+		"metrics.port=8080 shoal.http.port=8080" + login:                            {8080},
+		"metrics.port=82 shoal.http.auth=ann:x shoal.http=a.test~to~port~82,b.test": nil,
 	} {
 		spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: map[string]string{}}, EndpointSpec: &swarm.EndpointSpec{}}
 		for _, port := range []uint32{8080, 9090} {
@@ -29,7 +31,7 @@ func TestIngressScrapePorts(t *testing.T) {
 		}
 		for label := range strings.FieldsSeq(labels) {
 			name, value, _ := strings.Cut(label, "=")
-			spec.Labels[name] = value
+			spec.Labels[name] = strings.ReplaceAll(value, "~", " ")
 		}
 		if got := IngressScrapePorts(&spec, func() []uint16 { return []uint16{80} }); !slices.Equal(got, want) {
 			t.Errorf("%s: ports %v, want %v", labels, got, want)

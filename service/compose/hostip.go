@@ -52,6 +52,8 @@ func (c converter) hostIPs(path string, s types.ServiceConfig) (label string, wr
 	switch {
 	case wrong != nil || len(ports) == 0:
 		return "", wrong
+	case same && common[0].IsUnspecified() && len(entries) >= len(ports):
+		// An entry without a port would also cover the ports that a user adds later.
 	case same && common[0].IsValid():
 		return common[0].String(), nil
 	case chosen != "":

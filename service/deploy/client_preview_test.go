@@ -111,7 +111,8 @@ func TestPreviewGetsOnlyAllowedNetworks(t *testing.T) {
 services:
   web: {image: web, networks: [default, proxy, databases]}
   worker: {image: web, networks: [databases]}
-networks: {proxy: {external: true}, databases: {external: true}}
+  legacy: {image: web, networks: [bridge]}
+networks: {bridge: {external: true}, proxy: {external: true}, databases: {external: true}}
 `)
 	c.restrict(api.StackPreview{Allowed: []string{"network:proxy"}})
 	got := map[string][]string{}
@@ -123,6 +124,7 @@ networks: {proxy: {external: true}, databases: {external: true}}
 	}
 	equal(t, "networks", got, map[string][]string{
 		"web":    {"-databases", "-proxy", "default", "proxy"},
+		"legacy": {"-bridge-outbound"},
 		"worker": {"-databases", "-databases-outbound"},
 	})
 	equal(t, "networks that must exist", c.stack.External, []string{"proxy"})

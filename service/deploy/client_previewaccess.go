@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/lb/route"
 	"shoal/service/compose"
 )
 
@@ -21,7 +22,8 @@ import (
 func (c *previewConverter) ports(s *swarm.ServiceSpec) {
 	hostIPs := api.HostIPsOf(s.Labels)
 	// The label cannot name a port without a number, so it says for all ports whether they are public on purpose.
-	isOnPurpose := len(hostIPs) > 0 && len(unboundDatabasePorts(s)) == 0
+	mayBypassLogin := len(route.Guards(s.Labels)) > 0 && len(route.UnboundTCPPorts(s)) > 0
+	isOnPurpose := len(hostIPs) > 0 && len(unboundDatabasePorts(s)) == 0 && !mayBypassLogin
 	var kept []swarm.PortConfig
 	for _, p := range api.PortsOf(s) {
 		if p.PublishMode == swarm.PortConfigPublishModeHost || hostIPs.Restrict() {
@@ -51,7 +53,7 @@ func removePorts(s *swarm.ServiceSpec) {
 
 const chosenPorts = "the cluster chooses the preview's published ports: see 'shoal stack services %s'"
 
-// restrict takes from the preview environment what the cluster's record of it does not allow.
+// restrict removes the published ports and external networks that the preview environment is not allowed to have.
 func (c *previewConverter) restrict(preview api.StackPreview) {
 	switch {
 	case !preview.MayPublish():
@@ -84,7 +86,7 @@ func (c *previewConverter) dropPorts(note string) {
 }
 
 // dropNetwork detaches the services from an external network. They still reach each other on its twin, which is internal. A
-// service that then has no way to the internet gets a network for that.
+// service that then has no route to the internet gets a network for that.
 func (c *previewConverter) dropNetwork(external string) {
 	c.stack.External = slices.DeleteFunc(c.stack.External, func(name string) bool { return name == external })
 	isExternal := func(a swarm.NetworkAttachmentConfig) bool { return a.Target == external }
@@ -122,6 +124,9 @@ func (d *submission) plannedPreview(ctx context.Context) api.StackPreview {
 
 // allowPreview records what the next deployments of a preview environment without data may have.
 func (d *deployment) allowPreview(ctx context.Context, preview api.StackPreview, allowed []api.Allowance) error {
+	if !slices.Contains(allowed, api.AllowPorts) && !slices.Contains(allowed, api.AllowOutbound) {
+		return fmt.Errorf("preview %s has no copy of real data, so only its ports and its external networks (outbound) are restricted", preview.Stack)
+	}
 	name := strings.TrimPrefix(preview.Stack, api.PreviewStack(preview.Of, ""))
 	made, err := d.cluster.BeginStackPreview(ctx, api.StackPreviewRequest{Of: preview.Of, Name: name, Allow: allowed})
 	switch {

@@ -32,7 +32,7 @@ type previewConverter struct {
 	notes   []string // notes about the conversion to a preview environment, which are shown to the user
 	hosts   []string
 	volumes []string // the names of the preview environment's own volumes
-	// external has the user-defined networks of the Compose files that do not belong to the preview environment.
+	// external has the networks of the Compose files that do not belong to the preview environment.
 	external []string
 	wrong    []error
 }
@@ -196,6 +196,8 @@ func (c *previewConverter) networks(s *swarm.ServiceSpec) {
 		case a.Target == network.NetworkHost:
 			c.refuse(s, "on the host network, a preview would use the ports of the original stack: "+
 				"change the network in an override Compose file for previews")
+		case a.Target == network.NetworkBridge:
+			c.external = append(c.external, a.Target)
 		case container.NetworkMode(a.Target).IsUserDefined():
 			c.external = append(c.external, a.Target)
 			// The twin is internal, so that it gives no more connectivity than the external network does.

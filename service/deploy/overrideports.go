@@ -1,7 +1,9 @@
 package deploy
 
 import (
+	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,7 +40,10 @@ func (p *planner) askAboutOverridePorts() {
 // isOpen reports whether a service already publishes a port on the same IP addresses.
 func (p *planner) isOpen(spec swarm.ServiceSpec, port swarm.PortConfig) bool {
 	had := p.had[spec.Name].Spec
-	return publishes(had, port) && had.Labels[api.HostIPLabel] == spec.Labels[api.HostIPLabel]
+	addresses := func(s swarm.ServiceSpec) []netip.Addr {
+		return api.HostIPsOf(s.Labels).Of(string(cmp.Or(port.Protocol, swarm.PortConfigProtocolTCP)), uint16(port.PublishedPort))
+	}
+	return publishes(had, port) && slices.Equal(addresses(had), addresses(spec))
 }
 
 func publishes(spec swarm.ServiceSpec, port swarm.PortConfig) bool {

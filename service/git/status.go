@@ -86,9 +86,9 @@ var (
 
 // statusBody is the request that sets a status. Only GitLab has Ref and Pipeline.
 type statusBody struct {
-	State       string `json:"state"`
 	Context     string `json:"context"`
 	Description string `json:"description"`
+	State       string `json:"state"`
 	Link        string `json:"target_url,omitempty"`
 	Ref         string `json:"ref,omitempty"`
 	Pipeline    int64  `json:"pipeline_id,omitempty"`

@@ -15,6 +15,8 @@ import (
 func validateHostIPs(s *swarm.ServiceSpec) error {
 	label := s.Labels[api.HostIPLabel]
 	all, err := api.ParseHostIPs(label)
+	// An entry for all addresses restricts nothing, so it must not keep a user from removing its port.
+	all = slices.DeleteFunc(all, func(e api.HostIP) bool { return e.Addr.IsUnspecified() })
 	if err != nil || len(all) == 0 {
 		return nil // validateSettings reports parse errors.
 	}

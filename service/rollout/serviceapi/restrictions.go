@@ -31,11 +31,11 @@ func withoutBypasses(earlier, present specs.Exposure) *swarm.EndpointSpec {
 		return nil
 	}
 	spec := &swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: earlier.Labels}, EndpointSpec: earlier.Endpoint}
-	routed := api.HTTPPorts(earlier.Labels)
+	routed := route.OwnPorts(earlier.Labels, "earlier") // Without a result, or with port 0, any port may be routed.
 	open := route.UnboundTCPPorts(&swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: present.Labels}, EndpointSpec: present.Endpoint})
 	unbound := route.UnboundTCPPorts(spec)
 	kept := slices.DeleteFunc(slices.Clone(earlier.Endpoint.Ports), func(p swarm.PortConfig) bool {
-		isRouted := len(routed) == 0 || slices.Contains(routed, uint16(p.TargetPort))
+		isRouted := len(routed) == 0 || routed[0] == 0 || slices.Contains(routed, uint16(p.TargetPort))
 		return isRouted && slices.Contains(unbound, p) && !slices.Contains(open, p)
 	})
 	return &swarm.EndpointSpec{Mode: earlier.Endpoint.Mode, Ports: kept}

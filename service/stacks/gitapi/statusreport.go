@@ -122,22 +122,25 @@ func (f *follower) retryStatuses(ctx context.Context, g *api.GitStack) {
 	f.sendQueued(ctx, g)
 }
 
-// sendQueued sends the queued statuses, the newest first, until one fails.
+// sendQueued sends the queued statuses, the newest first. A status that the server rejects must not block the others, and
+// all share one timeout, so that a silent server does not delay the next deployment for long.
 func (f *follower) sendQueued(ctx context.Context, g *api.GitStack) {
 	to, err := statusTargetOf(f.Control, g)
 	if err != nil {
 		return // The poll reports this error.
 	}
+	sending, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
 	for _, status := range slices.Backward(slices.Clone(f.statuses.unsent)) {
+		var err error
 		// After a change of the repository, the token belongs to another server.
 		if status.url == to.url {
-			err = f.sendStatus(ctx, to, status.Status)
+			err = f.sendStatus(sending, to, status.Status)
 		}
 		f.storeUnreported(ctx, status.Commit, err)
-		if err != nil {
-			return
+		if err == nil {
+			f.statuses.remove(status.Commit)
 		}
-		f.statuses.remove(status.Commit)
 	}
 }
 
