@@ -74,7 +74,7 @@ func (s *server) listOthers(w http.ResponseWriter, r *request, f filters.Args) e
 			return err
 		}
 		if _, is := c.Labels[taskLabel]; !is && (limit <= 0 || len(rest) < limit) {
-			rest = append(rest, r.maskedByEngine(s.engine.showContainers(r.Context(), raw)))
+			rest = append(rest, r.maskEngineResponse(s.engine.showContainers(r.Context(), raw)))
 		}
 	}
 	return writeJSON(w, http.StatusOK, rest)

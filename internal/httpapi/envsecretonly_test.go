@@ -81,3 +81,21 @@ secrets: {root: {environment: ROOT}}
 	u.run("shop", up, 0, "!plain text")
 	u.hasEnv("shop_web")
 }
+
+// TestSecondDeploymentAddsNoSecret checks services that have the variable's name from somewhere else.
+func TestSecondDeploymentAddsNoSecret(t *testing.T) {
+	const project = `
+services:
+  listed: {image: web, env_file: [defaults.env, .env], ` + idle + `}
+  emptied: {image: web, env_file: .env, environment: {ROOT: ""}, ` + idle + `}
+  db: {image: db, secrets: [root], ` + idle + `}
+secrets: {root: {environment: ROOT}}
+`
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": project, "shop/.env": "", "shop/defaults.env": "ROOT=changeme\n"})
+	u.run("shop", "env set ROOT=root-1", 0)
+	u.run("shop", "up --pull never", 0)
+	u.hasEnv("shop_listed", "ROOT=root-1")
+	u.write("shop/compose.yaml", strings.Replace(project, `environment: {ROOT: ""}, `, "", 1))
+	u.run("shop", "up --pull never", 0, "!shop_listed", "!plain text")
+	u.hasEnv("shop_emptied")
+}

@@ -32,8 +32,8 @@ func (r *request) masked(response any) any {
 	return masking.Response(response, r.own)
 }
 
-// maskedByEngine returns the engine's description of containers, images or volumes as the caller may see it.
-func (r *request) maskedByEngine(response []byte) []byte {
+// maskEngineResponse returns the engine's description of containers, images or volumes as the caller may see it.
+func (r *request) maskEngineResponse(response []byte) []byte {
 	if !r.hidesValues() {
 		return response
 	}

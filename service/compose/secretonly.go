@@ -33,11 +33,7 @@ func (p *Project) mountEnvFile(key string, service types.ServiceConfig, file typ
 		return nil
 	}
 	s.usesAll = true
-	text := s.envTexts[file.Path].text
-	listed := variablesOfEnvText(text)
-	for _, line := range statementsOf(text) {
-		listed = append(listed, line.name)
-	}
+	listed := s.listedIn(service.EnvFiles)
 	var names []string
 	for _, name := range s.cluster.Variables {
 		if !s.secretOnly[name] || slices.Contains(listed, name) || p.keepsVariable(key, service, name) {
@@ -56,6 +52,19 @@ func (p *Project) mountEnvFile(key string, service types.ServiceConfig, file typ
 	return values
 }
 
+// listedIn returns the variables that env files set or use.
+func (s *inputs) listedIn(files []types.EnvFile) (names []string) {
+	for _, file := range files {
+		if read := s.envTexts[file.Path]; read != nil {
+			names = append(names, variablesOfEnvText(read.text)...)
+			for _, line := range statementsOf(read.text) {
+				names = append(names, line.name)
+			}
+		}
+	}
+	return names
+}
+
 // keepsVariable reports whether a deployed service has a variable with a plain value, which its application may need.
 func (p *Project) keepsVariable(key string, service types.ServiceConfig, variable string) bool {
 	if _, isOverridden := service.Environment[variable]; isOverridden {
@@ -68,7 +77,7 @@ func (p *Project) keepsVariable(key string, service types.ServiceConfig, variabl
 	name := scope(s.stack, key)
 	isKept := slices.ContainsFunc(s.deployedEnvironment(name), func(pair string) bool {
 		value, isSet := strings.CutPrefix(pair, variable+"=")
-		return isSet && !strings.HasPrefix(value, api.SecretScheme)
+		return isSet && value != "" && !strings.HasPrefix(value, api.SecretScheme)
 	})
 	if isKept {
 		p.note(fmt.Sprintf("service %s keeps the variable %s in plain text, although the files use it only for a secret: "+

@@ -24,6 +24,9 @@ type outputFilter func(output string) string
 // withheldOutput replaces the output of a task whose secrets the node cannot read.
 const withheldOutput = "the output is not shown, because the node cannot check it for secrets"
 
+// engineOutputLimit is how many bytes of a health check's output the engine keeps.
+const engineOutputLimit = 4096
+
 // maxFragment is the length of the longest part of a value that redact.Redactor does not recognize.
 const maxFragment = 11
 
@@ -117,8 +120,12 @@ func (v taskValues) removeFrom(output string) string {
 			variables = append(variables, value)
 		}
 	}
+	mayBeCut := len(output) >= engineOutputLimit
 	output = redactorOf(v.secrets, "").Text(output)
 	output = redactorOf(variables, v.public).Text(output)
+	if !mayBeCut {
+		return output
+	}
 	return withoutCutValue(output, slices.Concat(v.secrets, variables))
 }
 

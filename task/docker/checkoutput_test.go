@@ -24,7 +24,8 @@ func TestOutputHasNoValues(t *testing.T) {
 		"all lines":            {token + "\npostgres://app:Tr0ub4dor@db/app\n", "[redacted]"},
 		"plain variable":       {"invalid URL: redis://:plain-pass@cache", "invalid URL: [redacted]"},
 		"password of a URL":    {"wrong password plain-pass", "wrong password [redacted]"},
-		"cut by the engine":    {"bad token " + token[:7] + "...", "bad token [redacted]..."},
+		"cut by the engine":    {strings.Repeat("\n", engineOutputLimit-17) + "bad token " + token[:7] + "...", "bad token [redacted]..."},
+		"an ellipsis":          {"waiting for the host...", "waiting for the host..."},
 		"cut by the node":      {padding + " " + token, padding + " [reda..."},
 		"short values":         {"exit 1: true, localhost is down", "exit 1: true, localhost is down"},
 	} {

@@ -57,8 +57,8 @@ networks: {shared: {external: true}}
 // privateValues are in the shop's stored variables, its env file and its secret.
 var privateValues = []string{"cache-password-7f3a", "file-value-91bc", "root-password-c40e"}
 
-// way is one attempt to reach a service. The client opens its connections with dial.
-type way struct {
+// attempt is one way to reach a service. The client opens its connections with dial.
+type attempt struct {
 	name     string
 	try      func(dial dialFunc) error
 	isPublic bool
@@ -97,21 +97,21 @@ func TestNothingPrivateIsOpen(t *testing.T) {
 	if len(clients) != 5 {
 		t.Fatalf("the clients are %v", slices.Collect(maps.Keys(clients)))
 	}
-	var attempts sync.WaitGroup
+	var pending sync.WaitGroup
 	for who, dial := range clients {
 		for _, w := range ways {
 			if w.isPublic {
 				testbed.Eventually(t, patience, func() error { return w.try(dial) })
 				continue
 			}
-			attempts.Go(func() {
+			pending.Go(func() {
 				if w.try(dial) == nil {
 					t.Errorf("%s reaches %s", who, w.name)
 				}
 			})
 		}
 	}
-	attempts.Wait()
+	pending.Wait()
 
 	t.Run("preview", func(t *testing.T) { previewIsClosed(t, bed) })
 	t.Run("explain", func(t *testing.T) {
@@ -143,7 +143,7 @@ func deployPrivateShop(t *testing.T, bed *testbed.Bed) *testbed.Project {
 }
 
 // waysToShop lists every address of the shop's services. It gives the outsider routes to the addresses of tasks.
-func waysToShop(t *testing.T, bed *testbed.Bed) (ways []way) {
+func waysToShop(t *testing.T, bed *testbed.Bed) (ways []attempt) {
 	h1 := bed.Host(0)
 	for name, ports := range map[string][]string{"shop_admin": {"80"}, "shop_cache": {"6379"}, "shop_web": {"80", "9100"}} {
 		var addrs []string
@@ -166,7 +166,7 @@ func waysToShop(t *testing.T, bed *testbed.Bed) (ways []way) {
 		for _, addr := range addrs {
 			for _, port := range ports {
 				at := net.JoinHostPort(addr, port)
-				ways = append(ways, way{name: name + " at " + at, try: fetchAt(at, "http://task/"), isForOwnStack: true})
+				ways = append(ways, attempt{name: name + " at " + at, try: fetchAt(at, "http://task/"), isForOwnStack: true})
 			}
 		}
 	}
@@ -174,14 +174,27 @@ func waysToShop(t *testing.T, bed *testbed.Bed) (ways []way) {
 		for _, ip := range []string{h.IP.String(), h.IPv6().String()} {
 			at := func(port string) string { return net.JoinHostPort(ip, port) }
 			ways = append(ways,
-				way{name: "the public port at " + ip, try: fetchAt(at("8080"), "http://node/"), isPublic: true},
-				way{name: "the public route at " + ip, try: fetchAt(at("443"), "https://shop.test/"), isPublic: true},
-				way{name: "the port for localhost at " + ip, try: fetchAt(at("6379"), "http://node/")},
-				way{name: "the route with allowed addresses at " + ip, try: fetchAt(at("443"), "https://admin.test/")},
+				attempt{name: "the public port at " + ip, try: fetchAt(at("8080"), "http://node/"), isPublic: true},
+				attempt{name: "the public route at " + ip, try: fetchAt(at("443"), "https://shop.test/"), isPublic: true},
+				attempt{name: "the port for localhost at " + ip, try: fetchAt(at("6379"), "http://node/")},
+				attempt{name: "the route with allowed addresses at " + ip, try: fetchAt(at("443"), "https://admin.test/")},
 			)
 		}
 	}
-	return append(ways, way{name: "the port for localhost at the gateway", try: fetchAt("169.254.1.1:6379", "http://node/")})
+	return append(ways, attempt{name: "the port for localhost at the gateway", try: fetchAt("169.254.1.1:6379", "http://node/")})
+}
+
+// ingressAddr returns the IPv4 address of a task on the ingress network, which is its only network with IPv6. The API does not
+// list that address for a service that has only routes.
+func ingressAddr(t *testing.T, task spot) string {
+	t.Helper()
+	for _, network := range inspect(t, task.host, task.id).NetworkSettings.Networks {
+		if network.GlobalIPv6Address != "" {
+			return network.IPAddress
+		}
+	}
+	t.Fatalf("%s is not on the ingress network", task.name())
+	return ""
 }
 
 // fetchAt returns an attempt that requests a page from one address, and succeeds with the status 200.
@@ -211,7 +224,7 @@ func previewIsClosed(t *testing.T, bed *testbed.Bed) {
 	}
 	original := spotsOf(t, bed, "blog_web")[0]
 	allBlocked(t, spotsOf(t, bed, "blog--a_web"),
-		webapp.Question{"get", "http://" + original.addrs["shared"] + "/"}, webapp.Question{"get", "http://" + original.addrs["ingress"] + "/"})
+		webapp.Question{"get", "http://" + original.addrs["shared"] + "/"}, webapp.Question{"get", "http://" + ingressAddr(t, original) + "/"})
 	for domain, isIndexed := range map[string]bool{"a.blog.test": false, "blog.test": true} {
 		result := bed.Client().Run(t.Context(), "curl", "-skfI", "--connect-to", "::"+bed.Host(1).IP.String()+":", "https://"+domain+"/")
 		if headers := strings.ToLower(testbed.Must(t, result)); strings.Contains(headers, "x-robots-tag: noindex") == isIndexed {
@@ -223,7 +236,7 @@ func previewIsClosed(t *testing.T, bed *testbed.Bed) {
 // onlyMetricsOpen checks that the labels for Prometheus open the port of the metrics to other stacks, and nothing else.
 func onlyMetricsOpen(t *testing.T, bed *testbed.Bed, clients map[string]dialFunc) {
 	at := func(name, port string) func(dialFunc) error {
-		return fetchAt(net.JoinHostPort(spotsOf(t, bed, name)[0].addrs["ingress"], port), "http://task/")
+		return fetchAt(net.JoinHostPort(ingressAddr(t, spotsOf(t, bed, name)[0]), port), "http://task/")
 	}
 	metrics, admin := at("shop_web", "9100"), at("shop_admin", "80")
 	update(t, bed.Host(0), "--detach", "--label-add", "metrics.port=80", "shop_admin")

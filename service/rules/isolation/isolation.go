@@ -50,6 +50,14 @@ func Allowed(labels map[string]string) (allowed []api.Allowance, isIsolated bool
 	return r.Allowed, isIsolated
 }
 
+// WithWithheldLabels returns a value of api.IsolationLabel in which edit has replaced the labels that Isolate has withheld.
+func WithWithheldLabels(value string, edit func(map[string]string) map[string]string) string {
+	r, _ := recordOf(map[string]string{api.IsolationLabel: value})
+	r.Labels = edit(r.Labels)
+	raw, _ := json.Marshal(r) // A record has only strings, numbers and lists.
+	return string(raw)
+}
+
 // Isolate takes from a spec the HTTP routes, published ports, schedule and outbound connections, except for those that are
 // allowed. Networks of other stacks count as outbound. It returns notes for the user about what the service has lost.
 func Isolate(spec *swarm.ServiceSpec, allowed []api.Allowance, isOwnNetwork func(target string) bool) (notes []string, err error) {

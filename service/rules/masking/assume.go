@@ -64,7 +64,7 @@ func assumeVolume(had, want *mount.VolumeOptions) *mount.VolumeOptions {
 func assumeEntries(had, want map[string]string) map[string]string {
 	had = maps.Clone(had)
 	for name, value := range want {
-		if had[name] == Mask {
+		if masked, isSet := had[name]; isSet && (masked == Mask || masked == labelValue(name, value)) {
 			had[name] = value
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/service/rules/isolation"
 )
 
 // Mask takes the place of a hidden value. It is one plain word, so that clients can still parse the labels with commands.
@@ -34,30 +35,49 @@ func IsInSpec(spec *swarm.ServiceSpec) bool {
 // IsMask reports whether the data of a config or secret is Mask. Commands that print a config add a line break.
 func IsMask(data []byte) bool { return string(bytes.TrimSpace(data)) == Mask }
 
-// HidesLabel reports whether the value of a label is hidden. Only the settings of shoal, Docker and Traefik stay visible,
-// unless they hold a command or credentials.
+// HidesLabel reports whether the value of a label is hidden. Only the settings of shoal, Docker, Traefik and Prometheus stay
+// visible, unless they can hold a command or credentials.
 func HidesLabel(name string) bool {
 	switch name {
 	case api.BeforeLabel, api.BeforeEntrypointLabel, api.PreStartLabel, api.PostStartLabel, api.PreStopLabel,
 		api.BeforeBackupLabel, api.AfterBackupLabel, api.HTTPLabel + ".auth":
 		return true
+	case "prometheus-job", "metrics.scrape", "metrics.path", api.ScrapePortLabel:
+		return false
 	}
-	if strings.HasPrefix(strings.ToLower(name), "traefik.http.middlewares.") {
-		return true
+	if middleware, ok := strings.CutPrefix(strings.ToLower(name), "traefik.http.middlewares."); ok {
+		parts := strings.Split(middleware, ".") // the middleware's name, its type and the option
+		return len(parts) < 2 || !hasNoCredentials(parts[1])
 	}
-	settings := []string{api.SettingPrefix, "com.shoal.", "com.docker.", "traefik.", "swarm.cronjob."}
+	settings := []string{api.SettingPrefix, "com.shoal.", "com.docker.", "traefik.", "swarm.cronjob.", "prometheus.io/"}
 	return !slices.ContainsFunc(settings, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+// hasNoCredentials reports whether no option of a type of Traefik middleware takes a password, a token or a header.
+func hasNoCredentials(middlewareType string) bool {
+	return slices.Contains([]string{
+		"addprefix", "buffering", "chain", "compress", "inflightreq", "ipallowlist", "ipwhitelist", "redirectregex", "redirectscheme",
+		"replacepath", "replacepathregex", "retry", "stripprefix", "stripprefixregex",
+	}, middlewareType)
 }
 
 // Labels returns a copy of labels without the hidden values.
 func Labels(labels map[string]string) map[string]string {
 	labels = maps.Clone(labels)
-	for name := range labels {
-		if HidesLabel(name) {
-			labels[name] = Mask
-		}
+	for name, value := range labels {
+		labels[name] = labelValue(name, value)
 	}
 	return labels
+}
+
+func labelValue(name, value string) string {
+	switch {
+	case name == api.IsolationLabel:
+		return isolation.WithWithheldLabels(value, Labels)
+	case HidesLabel(name):
+		return Mask
+	}
+	return value
 }
 
 // variable hides the value of NAME=VALUE, unless it is a reference to a secret.

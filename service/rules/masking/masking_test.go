@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"shoal/cluster/api"
+	"shoal/service/rules/isolation"
 )
 
 // ownerOf sees the values of the stack with its name, and of the task with its name as ID.
@@ -92,5 +93,38 @@ func TestAssumeUnchangedReplacesAllMasks(t *testing.T) {
 	wanted := specWith("shop", "wanted")
 	if got := AssumeUnchanged(masked, wanted); !reflect.DeepEqual(got, wanted) || !IsInSpec(&masked) {
 		t.Errorf("the result is %s", textOf(t, got))
+	}
+}
+
+func TestWithheldLabelsAreMasked(t *testing.T) {
+	const hash = "ann:$2y$05$secret"
+	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: map[string]string{api.HTTPLabel: "shop.test", api.HTTPLabel + ".auth": hash}}}
+	if _, err := isolation.Isolate(&spec, []api.Allowance{api.AllowOutbound}, func(string) bool { return true }); err != nil {
+		t.Fatal(err)
+	}
+	masked := spec
+	masked.Labels = Labels(spec.Labels)
+	allowed, _ := isolation.Allowed(masked.Labels)
+	if record := masked.Labels[api.IsolationLabel]; strings.Contains(record, hash) || !strings.Contains(record, "shop.test") || len(allowed) != 1 {
+		t.Errorf("a reader sees %s", record)
+	}
+	if got := AssumeUnchanged(masked, spec).Labels[api.IsolationLabel]; got != spec.Labels[api.IsolationLabel] {
+		t.Errorf("a reader's plan would change the label from %s", got)
+	}
+}
+
+func TestLabelsOfReadOnlyToolsStayVisible(t *testing.T) {
+	for name, isHidden := range map[string]bool{
+		"prometheus-job":     false,
+		"metrics.port":       false,
+		"prometheus.io/path": false,
+		"metrics.token":      true,
+		"traefik.http.middlewares.a.redirectScheme.scheme":               false,
+		"traefik.http.middlewares.a.headers.customrequestheaders.X-Auth": true,
+		"traefik.http.middlewares.compress.plugin.token":                 true,
+	} {
+		if HidesLabel(name) != isHidden {
+			t.Errorf("label %s: want hidden %t", name, isHidden)
+		}
 	}
 }
