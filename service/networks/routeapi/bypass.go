@@ -24,26 +24,24 @@ type Bypass struct {
 
 // Bypasses returns the bypasses of a cluster's services, in the order of the routes.
 func Bypasses(v *store.View) []Bypass {
-	return bypassesOf(slices.Collect(v.Services.All()), route.Compile)
+	return bypassesOf(slices.Collect(v.Services.All()))
 }
 
 // CheckBypasses refuses a change with which a bypass begins. The port may belong to another service, because Traefik labels
 // can protect the routes of other services. old is nil for a new service.
-func CheckBypasses(c *control.Control, v *store.View, s, old *api.Service) error {
+func CheckBypasses(v *store.View, s, old *api.Service) error {
 	if !concernsRoutes(s) || old != nil && hasSameExposure(s, old) {
 		return nil
 	}
-	others := slices.DeleteFunc(slices.Collect(v.Services.All()), func(o *api.Service) bool { return o.ID == s.ID })
-	c.Routing.Lock()
-	defer c.Routing.Unlock()
-	after := bypassesOf(append(slices.Clip(others), s), c.Routes.Compile)
+	others := slices.DeleteFunc(relatedServices(v, s), func(o *api.Service) bool { return o.ID == s.ID })
+	after := bypassesOf(append(slices.Clip(others), s))
 	if len(after) == 0 {
 		return nil
 	}
 	if old != nil {
 		others = append(others, old)
 	}
-	before := bypassesOf(others, c.Routes.Compile)
+	before := bypassesOf(others)
 	for _, b := range after {
 		if !slices.ContainsFunc(before, b.isSamePort) {
 			return control.Invalid("%s", b.refusal())
@@ -52,8 +50,29 @@ func CheckBypasses(c *control.Control, v *store.View, s, old *api.Service) error
 	return nil
 }
 
+// relatedServices returns the services whose labels or ports can make a bypass together with those of s, so that the check
+// does not have to compile all routes of a large cluster. The result may include the stored version of s.
+func relatedServices(v *store.View, s *api.Service) []*api.Service {
+	name := cmp.Or(s.Spec.Labels[api.CanaryOfLabel], s.Spec.Name)
+	related := slices.Collect(v.Services.By(store.ByCanary, name))
+	stable, exists := v.Services.One(store.ByName, name)
+	if exists {
+		related = append(related, stable)
+	}
+	if !marked(s) && !marked(stable) {
+		return related // Only Traefik labels refer to other services.
+	}
+	hasPorts := func(o *api.Service) bool { return concernsRoutes(o) && len(api.PortsOf(&o.Spec)) > 0 }
+	for other := range v.Services.All() {
+		if hasPorts(s) || hasPorts(other) {
+			return slices.Collect(v.Services.All())
+		}
+	}
+	return nil
+}
+
 func concernsRoutes(s *api.Service) bool {
-	return api.HTTPLabels(s.Spec.Labels) != nil || s.Spec.Labels[api.CanaryOfLabel] != ""
+	return s.Spec.Labels[api.HTTPLabel] != "" || s.Spec.Labels[api.CanaryOfLabel] != ""
 }
 
 func hasSameExposure(s, old *api.Service) bool {
@@ -63,7 +82,7 @@ func hasSameExposure(s, old *api.Service) bool {
 }
 
 // bypassesOf compiles the routes only if some service could have a bypass, because that is slow in a large cluster.
-func bypassesOf(services []*api.Service, compile func([]route.Service) (*route.Table, []route.Problem)) (all []Bypass) {
+func bypassesOf(services []*api.Service) (all []Bypass) {
 	var routed []route.Service
 	hasGuard := false
 	names := map[string]string{}              // the names of the services with routes, by ID
@@ -81,7 +100,7 @@ func bypassesOf(services []*api.Service, compile func([]route.Service) (*route.T
 	if !hasGuard || len(publishers) == 0 {
 		return nil
 	}
-	table, _ := compile(routed)
+	table, _ := route.Compile(routed)
 	for _, guarded := range table.Guarded() {
 		for _, s := range publishers[names[guarded.Service]] {
 			for _, port := range guarded.Bypasses(&s.Spec) {

@@ -14,14 +14,14 @@ import (
 
 // checkExposure refuses a change that opens something private by accident. What is open already stays open, and a
 // rollback or a restore may bring it back. The spec must refer to its networks by ID.
-func (ch *change) checkExposure(c *control.Control, v *store.View, s, old *api.Service) error {
+func (ch *change) checkExposure(v *store.View, s, old *api.Service) error {
 	if ch.Rollback || ch.restored != nil {
 		return nil
 	}
 	if err := checkPreviewAccess(v, s, old); err != nil {
 		return err
 	}
-	return routeapi.CheckBypasses(c, v, s, old)
+	return routeapi.CheckBypasses(v, s, old)
 }
 
 // checkPreviewAccess refuses new published ports and external networks that the owner of the original stack has not allowed

@@ -348,7 +348,7 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	if err := fillEndpoint(&tx.View, s, old, ch.answers.ports); err != nil {
 		return err
 	}
-	if err := ch.checkExposure(c, &tx.View, s, old); err != nil {
+	if err := ch.checkExposure(&tx.View, s, old); err != nil {
 		return err
 	}
 	if err := routeapi.CheckPages(&tx.View, s); err != nil {

@@ -91,6 +91,8 @@ func TestPreviewsFollowQuota(t *testing.T) {
 	_, err = serviceapi.SetQuota(t.Context(), w.WithToken(api.TokenRequest{Role: "quotas"}), limits)
 	w.must(err)
 
+	_, err = releaseapi.BeginPreview(t.Context(), w.Control, api.StackPreviewRequest{Of: "shop", Name: "a", Allow: []api.Allowance{api.AllowPorts}})
+	w.must(err)
 	published := controltest.Spec("shop--a_web", controltest.InStack("shop--a"), controltest.Publish(controltest.Ingress(80, 9000)))
 	_, err = serviceapi.Create(t.Context(), w.LimitedTo("shop"), published, "")
 	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "9000")
