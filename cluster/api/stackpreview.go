@@ -60,15 +60,18 @@ func (p *StackPreview) permits(name, value string) bool {
 }
 
 // HowToAllowPorts tells a user how the preview environment gets published ports.
-func (p *StackPreview) HowToAllowPorts() string { return p.howToAllow(AllowPorts, PreviewPorts) }
+func (p *StackPreview) HowToAllowPorts() string {
+	return p.howToAllow("published ports", AllowPorts, PreviewPorts)
+}
 
 // HowToAllowNetwork tells a user how the preview environment gets an external network.
 func (p *StackPreview) HowToAllowNetwork(network string) string {
-	return p.howToAllow(AllowOutbound, PreviewNetworks+":"+network)
+	return p.howToAllow("external networks", AllowOutbound, PreviewNetworks+":"+network)
 }
 
-func (p *StackPreview) howToAllow(forThis Allowance, forBranches string) string {
-	return fmt.Sprintf("the owner of stack %s can allow that with --allow %s, or for branches with --preview-allow %s", p.Of, forThis, forBranches)
+func (p *StackPreview) howToAllow(what string, forThis Allowance, forBranches string) string {
+	return fmt.Sprintf("the owner of stack %s can allow %s with --allow %s, or for branches with --preview-allow %s",
+		p.Of, what, forThis, forBranches)
 }
 
 // Kind implements Object.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -140,6 +141,12 @@ func TestPreviewGetsPortsAndNetworksFromItsOwner(t *testing.T) {
 	u.run("shop", "stack allow shop--a outbound", 0, "with its next deployment")
 	u.run("shop", up+"a", 0, "!already exists")
 	has("a", true, true)
+
+	// The owner's consent does not cover a database that the files do not make public on purpose.
+	u.write("shop/compose.yaml", strings.Replace(file, "'0.0.0.0:5432:5432'", "'5432:5432'", 1))
+	u.run("shop", up+"a", 0, "does not publish port 5432: the port of a database must name")
+	has("a", false, true)
+	u.write("shop/compose.yaml", file)
 
 	// What the previews of branches may have applies to all previews of the stack, for as long as the owner allows it.
 	fromGit := &api.GitStack{Meta: api.Meta{ID: api.NewID()}, GitSpec: api.GitSpec{Stack: "shop", PreviewAllow: []string{"ports", "network:shared"}}}

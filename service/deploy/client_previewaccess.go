@@ -17,17 +17,17 @@ import (
 // This file decides which published ports and external networks a preview environment gets. The leader refuses those that
 // the owner of the original stack has not allowed; see serviceapi/exposure.go.
 
-// ports lets the cluster choose the published port numbers of a preview's service. Ports in host mode are not published,
-// and neither are the ports of a service that binds a port to a specific IP address.
+// ports lets the cluster choose the published port numbers of a preview's service, and leaves out the ports that are not
+// meant for everyone.
 func (c *previewConverter) ports(s *swarm.ServiceSpec) {
 	hostIPs := api.HostIPsOf(s.Labels)
 	// The label cannot name a port without a number, so it says for all ports whether they are public on purpose.
 	mayBypassLogin := len(route.Guards(s.Labels)) > 0 && len(route.UnboundTCPPorts(s)) > 0
-	isOnPurpose := len(hostIPs) > 0 && len(unboundDatabasePorts(s)) == 0 && !mayBypassLogin
+	isOnPurpose := len(hostIPs) > 0 && !mayBypassLogin
 	var kept []swarm.PortConfig
 	for _, p := range api.PortsOf(s) {
-		if p.PublishMode == swarm.PortConfigPublishModeHost || hostIPs.Restrict() {
-			c.note("service %s does not publish port %d", s.Name, p.TargetPort)
+		if why := c.whyUnpublished(s, p); why != "" {
+			c.note("service %s does not publish port %d: %s", s.Name, p.TargetPort, why)
 		} else if p.PublishedPort = 0; !slices.Contains(kept, p) {
 			kept = append(kept, p)
 		}
@@ -42,6 +42,19 @@ func (c *previewConverter) ports(s *swarm.ServiceSpec) {
 	if isOnPurpose {
 		s.Labels[api.HostIPLabel] = netip.IPv4Unspecified().String()
 	}
+}
+
+// whyUnpublished returns why a preview never publishes a port, or "".
+func (c *previewConverter) whyUnpublished(s *swarm.ServiceSpec, p swarm.PortConfig) string {
+	switch {
+	case p.PublishMode == swarm.PortConfigPublishModeHost:
+		return "the port is in host mode"
+	case api.HostIPsOf(s.Labels).Restrict():
+		return "the service binds a port to a specific IP address"
+	case c.stack.Semantics == compose.ComposeSemantics && slices.Contains(unboundDatabasePorts(s), p):
+		return "the port of a database must name the IP address 0.0.0.0"
+	}
+	return ""
 }
 
 func removePorts(s *swarm.ServiceSpec) {

@@ -82,13 +82,18 @@ func connectionOnIngress(v *store.View, from, to *api.Service) api.ConnectionOn 
 	if isSameStack || api.IdentityOf(&from.Spec).Same(api.IdentityOf(&to.Spec)) {
 		return out
 	}
-	const otherStack = "a task accepts only the reverse proxy, published ports and its own stack there"
-	if v.Stack(stack).IsPreview() {
-		return refuse(otherStack)
+	const shareNetwork = ": attach both services to one network"
+	scrape, _ := api.ScrapeOf(&to.Spec)
+	if scrape.AskedBy == "" || v.Stack(stack).IsPreview() {
+		return refuse("a task accepts only the reverse proxy, published ports and its own stack there" + shareNetwork)
+	}
+	open := v.IngressScrapePorts(to)
+	if len(open) == 0 {
+		return refuse("other stacks cannot scrape a port that is bound to an IP address, or whose route restricts access" + shareNetwork)
 	}
 	var scraped []string
 	published := api.PublishedTCPTargets(&to.Spec) // The label for allowed clients does not close these ports.
-	for _, number := range v.IngressScrapePorts(to) {
+	for _, number := range open {
 		port := fmt.Sprintf("%d/tcp", number)
 		isAllowed := out.Allowed && (len(out.Ports) == 0 || slices.Contains(out.Ports, port))
 		if isAllowed || slices.Contains(published, number) {
@@ -96,9 +101,8 @@ func connectionOnIngress(v *store.View, from, to *api.Service) api.ConnectionOn 
 		}
 	}
 	if len(scraped) == 0 {
-		return refuse(otherStack)
+		return refuse(fmt.Sprintf("label %s does not allow %s to use the port of the metrics", api.AllowFromLabel, from.Spec.Name))
 	}
-	scrape, _ := api.ScrapeOf(&to.Spec)
 	why := fmt.Sprintf("label %s lets other stacks scrape the metrics", scrape.AskedBy)
 	return api.ConnectionOn{Network: ingress.Spec.Name, Allowed: true, Ports: scraped, Why: why}
 }

@@ -11,6 +11,7 @@ import (
 	"shoal/service/control"
 	"shoal/service/policy/admission"
 	"shoal/service/rollout/serviceapi"
+	"shoal/service/stacks/releaseapi"
 )
 
 func TestPoliciesCoverPreviews(t *testing.T) {
