@@ -96,6 +96,7 @@ secrets: {root: {environment: ROOT}}
 	u.run("shop", "up --pull never", 0)
 	u.hasEnv("shop_listed", "ROOT=root-1")
 	u.write("shop/compose.yaml", strings.Replace(project, `environment: {ROOT: ""}, `, "", 1))
-	u.run("shop", "up --pull never", 0, "!shop_listed", "!plain text")
+	u.run("shop", "up --pull never", 0, "!plain text")
+	u.hasEnv("shop_listed", "ROOT=root-1")
 	u.hasEnv("shop_emptied")
 }

@@ -278,6 +278,10 @@ func testEngine(t *testing.T) {
 		}},
 	}
 	state.Networks["net1"].Spec.Ingress = true
+	state.Tasks = assignmentsAt([]api.Attachment{
+		{NetworkID: "net1", Addr: netip.MustParsePrefix("10.7.0.7/24")},
+		{NetworkID: "net1", Addr: netip.MustParsePrefix("10.7.0.8/24")},
+	})
 	if err := mesh.Set(ctx, state); err != nil {
 		t.Fatal(err)
 	}

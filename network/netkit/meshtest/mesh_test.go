@@ -215,6 +215,16 @@ func inOneStack(service string) swarm.ServiceSpec {
 	return swarm.ServiceSpec{Annotations: swarm.Annotations{Name: service, Labels: map[string]string{api.StackLabel: oneStack}}}
 }
 
+// assignmentsAt returns a task of oneStack for each address.
+func assignmentsAt(addresses []api.Attachment) map[string]*api.Assignment {
+	tasks := map[string]*api.Assignment{}
+	for _, at := range addresses {
+		id := at.Addr.String()
+		tasks[id] = &api.Assignment{Task: &api.Task{Networks: []api.Attachment{at}}, Revision: &api.Revision{Spec: inOneStack(id)}}
+	}
+	return tasks
+}
+
 // task is a container with an IP address on one network.
 type task struct {
 	*nettest.NS
@@ -357,12 +367,8 @@ func (h *host) set() {
 	h.t.Helper()
 	state := *h.state // Copy the state, because a state must not be modified after it has been set.
 	state.Endpoints, state.Networks = maps.Clone(state.Endpoints), maps.Clone(state.Networks)
-	state.Tasks = map[string]*api.Assignment{}
+	state.Tasks = assignmentsAt(h.onIngress)
 	maps.Copy(state.Tasks, h.state.Tasks)
-	for _, at := range h.onIngress {
-		id := at.Addr.String()
-		state.Tasks[id] = &api.Assignment{Task: &api.Task{Networks: []api.Attachment{at}}, Revision: &api.Revision{Spec: inOneStack(id)}}
-	}
 	if err := h.mesh.Set(context.Background(), &state); err != nil {
 		h.t.Fatal(err)
 	}
