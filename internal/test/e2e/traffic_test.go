@@ -179,12 +179,15 @@ func virtualAddress(t *testing.T, h, outside *testbed.Host) {
 		t.Fatalf("virtual addresses: %v", vips)
 	}
 	vip := netip.MustParsePrefix(vips[0].Addr).Addr().String()
-	other := anyTask(t, h, "other")
-	if _, err := inside(h, other.id, "get", "http://"+vip+":80/"); err != nil {
+	task := anyTask(t, h, "web")
+	if _, err := inside(h, task.id, "get", "http://"+vip+":80/"); err != nil {
 		t.Errorf("from a task to %s:80: %v", vip, err)
 	}
+	if _, err := inside(h, anyTask(t, h, "other").id, "get", "http://"+vip+":80/"); err == nil {
+		t.Errorf("another service reaches %s:80 on the ingress network", vip)
+	}
 	for _, port := range []string{"7777", "8080", "2377"} {
-		r := h.Exec(t.Context(), nil, other.id, "webapp", "get", "http://"+vip+":"+port+"/")
+		r := h.Exec(t.Context(), nil, task.id, "webapp", "get", "http://"+vip+":"+port+"/")
 		if r.Code == 0 || !strings.Contains(r.Stderr, "refused") {
 			t.Errorf("from a task, %s:%s is not refused: %s%s", vip, port, r.Stdout, r.Stderr)
 		}
@@ -193,7 +196,6 @@ func virtualAddress(t *testing.T, h, outside *testbed.Host) {
 		}
 	}
 	// The node must also not forward packets from other hosts into its cluster networks.
-	task := anyTask(t, h, "web")
 	testbed.Must(t, outside.Run(t.Context(), "ip", "route", "add", "10.56.0.0/24", "via", h.IP.String()))
 	for _, addr := range []string{vip + ":80", vip + ":7777", task.addr + ":80"} {
 		if err := reach(outside, addr); err == nil {
