@@ -21,6 +21,9 @@ type Ruleset struct {
 	// Again is an optional function that recomputes the nftables sets of this ruleset. If it is set, a Table
 	// does not keep the set elements in memory between calls.
 	Again func() []Set
+	// RemovesAtOnce is true if only packets of addresses that are no longer in use can miss a removed element. A change then
+	// saves the wait for the packets that the kernel is still processing, which takes about 20 ms.
+	RemovesAtOnce bool
 }
 
 // Set is a named nftables set, or a map if Data is set. For verdict maps, Data is nftables.TypeVerdict. The
@@ -213,7 +216,7 @@ func (c *change) steps(want *Ruleset) []*change {
 			last.elems[s.Name] = later
 		}
 	}
-	last.isCleanup = !middle.empty()
+	last.isCleanup = !middle.empty() && !want.RemovesAtOnce
 	return slices.DeleteFunc([]*change{first, middle, last}, (*change).empty)
 }
 

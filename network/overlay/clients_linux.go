@@ -67,6 +67,8 @@ func clientsRuleset(f netkit.Family, r Restricted, ended map[pair]bool) *netkit.
 	ingressSets, ingressChains := ingressRules(f, r.Ingress)
 	return &netkit.Ruleset{
 		Table: clientsName,
+		// Every replaced task of a stack changes this table, and the routing mesh waits for that.
+		RemovesAtOnce: true,
 		Sets: slices.Concat(ingressSets, []netkit.Set{
 			{Name: setSubnets, Key: f.AddrType(), Interval: true, Elements: netkit.Subnets(r.Subnets)},
 			{Name: setRestricted, Key: f.AddrType(), Elements: restricted},
