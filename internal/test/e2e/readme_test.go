@@ -22,7 +22,7 @@ func TestPackageReadme(t *testing.T) {
 	for _, command := range readmeCommands(t) {
 		reader.follow(t, command)
 	}
-	contains(t, reader.must(t, "shoal node ls --paths"), "h1", "h2", "h3")
+	contains(t, reader.must(t, "shoal node ls"), "h1", "h2", "h3")
 	reader.laptop.sh(t, "test ! -e /run/shoal.sock")
 
 	if err := reader.bed.Host(0).LinkDown(); err != nil {
