@@ -23,6 +23,8 @@ type PreviewRequest struct {
 	// Remove is true if the service would be removed. Later requests in the same dry run can then use its
 	// ports and resources.
 	Remove bool `json:",omitempty"`
+	// Restores is true if Spec is that of an earlier release, whose ports and networks a rollback may bring back.
+	Restores bool `json:",omitempty"`
 	// New lists objects that would be created before this service and the services after it. The objects have
 	// no IDs yet, so specs refer to them by name. Secrets and configs need no data in a dry run.
 	New *NewObjects `json:",omitempty"`

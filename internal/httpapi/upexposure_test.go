@@ -92,6 +92,10 @@ func TestPortDoesNotBypassRoute(t *testing.T) {
 	deploy("", allowList, 0)
 	u.run("shop", "service rollback --detach shop_admin", 0)
 	u.run("shop", "service ls", 0, "8081")
+	deploy(`"8081:80"`, allowList+", team: b", 0)
+	deploy("", allowList, 0)
+	u.run("shop", "stack rollback shop", 0)
+	u.run("shop", "service ls", 0, "8081")
 }
 
 // TestMiddlewareOfAnotherServiceBeginsBypass checks that the order in which services are created does not matter.
@@ -160,4 +164,6 @@ func TestPreviewGetsPortsAndNetworksFromItsOwner(t *testing.T) {
 	u.run("shop", "service update --detach --label-add team=a shop--b_db", 0)
 	u.run("shop", up+"b", 0)
 	has("b", false, false)
+	u.run("shop", "stack rollback shop--b", 0)
+	has("b", true, true)
 }

@@ -108,6 +108,9 @@ func (d *deployment) planRollback(ctx context.Context, target api.Rollback) (*Pl
 		plan.add(Operation{Verb: VerbRestore, Object: Object{f.Kind, f.Name, f.ID}, version: f.Version}, Replace)
 	}
 	restored, err := p.planReleasedServices(ctx, target.Services)
+	for i := range restored {
+		restored[i].request.Restores = true
+	}
 	if err == nil {
 		checks, err = p.planTakeovers(ctx, existing, append(checks, restored...))
 	}

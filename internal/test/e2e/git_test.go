@@ -96,7 +96,8 @@ func gitWithToken(t *testing.T, bed *testbed.Bed) {
 	}
 	bad := repo.Commit("Read the manager", "deploy/compose.yml", shopFile(testbed.WebV2, ", configs: [c]")+", configs: {c: {file: link}}}")
 	contains(t, push.call("?wait"), "409 ", "refused: compose.yml:1", "no such file")
-	shown(t, func() testbed.Result { return testbed.Result{Stdout: repo.Statuses()} }, first+" shoal/shop success", bad+" shoal/shop failure refused; see 'shoal stack status shop'")
+	statuses := func() testbed.Result { return testbed.Result{Stdout: repo.Statuses()} }
+	shown(t, statuses, first+" shoal/shop success", bad+" shoal/shop failure refused; see 'shoal stack status shop'")
 	repo.Commit("Mount the node", "deploy/compose.yml", shopFile(testbed.WebV2, `, volumes: ["/:/host"]`)+"}")
 	contains(t, push.call("?wait"), "409 ", "token ci (role deploy in stack shop) may not")
 	untouched(t, m, "shop_web", before)

@@ -15,7 +15,7 @@ import (
 // checkExposure refuses a change that opens something private by accident. What is open already stays open, and a
 // rollback or a restore may bring it back. The spec must refer to its networks by ID.
 func (ch *change) checkExposure(v *store.View, s, old *api.Service) error {
-	if ch.Rollback || ch.restored != nil {
+	if ch.Rollback || ch.restored != nil || ch.plansRestore {
 		return nil
 	}
 	if err := checkPreviewAccess(v, s, old); err != nil {

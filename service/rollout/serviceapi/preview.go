@@ -34,6 +34,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		}
 		changes[i] = newService(w.Spec, w.RegistryAuth.Reveal())
 		changes[i].ref, changes[i].remove, changes[i].anyVersion, changes[i].ahead = w.ID, w.Remove, true, w.New
+		changes[i].plansRestore = w.Restores
 	}
 	r := dryRunChanges(ctx, c, changes)
 	notes := deploymentNotes(ctx, c, r)
