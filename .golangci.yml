@@ -13,9 +13,6 @@ linters:
     presets: [std-error-handling] # Close, Flush, Print and os.Remove
 formatters:
   enable: [gofumpt]
-  settings:
-    gofumpt:
-      module-path: shoal # Without a dot in the name, the packages would be taken for the standard library.
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

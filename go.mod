@@ -1,4 +1,4 @@
-module shoal
+module github.com/shoal-cluster/shoal
 
 go 1.26.0
 

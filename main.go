@@ -11,14 +11,14 @@ import (
 	"syscall"
 	"time"
 
-	"shoal/cli"
-	"shoal/cli/nodeadd"
-	"shoal/cli/swarmimport"
-	"shoal/cluster/lib/build"
-	"shoal/cluster/lib/release"
-	"shoal/internal/daemon"
-	"shoal/internal/footprint"
-	_ "shoal/internal/startup" // makes the other packages initialize faster
+	"github.com/shoal-cluster/shoal/cli"
+	"github.com/shoal-cluster/shoal/cli/nodeadd"
+	"github.com/shoal-cluster/shoal/cli/swarmimport"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/daemon"
+	"github.com/shoal-cluster/shoal/internal/footprint"
+	_ "github.com/shoal-cluster/shoal/internal/startup" // makes the other packages initialize faster
 )
 
 // The linker sets the version, commit and build time; see the Makefile.

@@ -13,15 +13,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/nodeadd"
-	"shoal/cli/swarmimport"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/build"
-	"shoal/cluster/lib/release"
-	"shoal/cluster/lib/visible"
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/nodeadd"
+	"github.com/shoal-cluster/shoal/cli/swarmimport"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 // App is the shoal command-line application. Its fields hold the build information and the functions that the

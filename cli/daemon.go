@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
 )
 
 // DaemonConfig holds the settings of "shoal daemon", with defaults applied. A field may be empty only if its

@@ -14,9 +14,9 @@ import (
 
 	"filippo.io/age"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/mockleader"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/mockleader"
 )
 
 const encryptedStackHost = "unix://api.sock"

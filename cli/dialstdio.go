@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"net"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/multiplex"
-	"shoal/cli/swarmimport"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/multiplex"
+	"github.com/shoal-cluster/shoal/cli/swarmimport"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 func (s *invocation) systemCommands() []command.Spec {

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/command"
 )
 
 // TestDockerPath checks that the Docker Engine's socket is moved only if systemd can restart the shoal

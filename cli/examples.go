@@ -1,6 +1,6 @@
 package cli
 
-import "shoal/cli/command"
+import "github.com/shoal-cluster/shoal/cli/command"
 
 // These examples appear in the help and the man pages.
 var (

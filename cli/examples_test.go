@@ -12,9 +12,9 @@ import (
 	"github.com/mattn/go-shellwords"
 	"github.com/urfave/cli/v2"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // eachSpec visits the runnable commands that are not hidden.

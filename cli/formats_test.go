@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 // TestFormats pins the fields that --format templates can use.

@@ -5,8 +5,8 @@ import (
 	"io"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 func writeExamples(w io.Writer, examples []command.Example, width int) {

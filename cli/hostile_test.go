@@ -19,10 +19,10 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/visible"
-	"shoal/internal/doctor"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // hostile is a malicious string. It contains terminal escape sequences and a newline that starts a fake table row.

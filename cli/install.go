@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // installCommand returns "shoal system install", which install.sh and "shoal node add" run.

@@ -13,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cli/login"
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/internal/idprovider"
-	"shoal/internal/test/idp"
+	"github.com/shoal-cluster/shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/idprovider"
+	"github.com/shoal-cluster/shoal/internal/test/idp"
 )
 
 // manager is a mock manager that responds to every request over TLS and records the token of the last request.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
 )
 
 func (s *invocation) manCommand() command.Spec {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
 )
 
 func TestManual(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	swarmcli "shoal/cli/swarm"
-	"shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cli/command"
+	swarmcli "github.com/shoal-cluster/shoal/cli/swarm"
+	"github.com/shoal-cluster/shoal/cluster/client"
 )
 
 // chooseDaemon says which daemons a command may use. Most commands are about the cluster, and need no entry here.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"shoal/cli/flags"
-	"shoal/cluster/lib/format"
-	"shoal/internal/test/generated"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/internal/test/generated"
 )
 
 var update = flag.Bool("update", false, "write docs/reference/commands.md")

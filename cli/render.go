@@ -6,10 +6,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/visible"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // renderStack converts the stored sources of a stack with new variables, in the sandbox that git commits are deployed in.

@@ -21,8 +21,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"shoal/cluster/lib/build"
-	"shoal/internal/test/mockleader"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/internal/test/mockleader"
 )
 
 // The scripts in testdata/*.txt run the real CLI as a separate process against a mock daemon, which reads its

@@ -13,9 +13,9 @@ import (
 	"github.com/docker/docker/api"
 	"github.com/docker/docker/api/types"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // versions is the output of "shoal version". It uses Docker's field names, so that the same templates work.

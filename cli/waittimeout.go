@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
 )
 
 var (

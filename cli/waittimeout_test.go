@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 func TestWaitTimeout(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 )
 
 // Admit decides whether to accept a connection from a peer. It rejects removed nodes, and for raft it also

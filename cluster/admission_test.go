@@ -3,9 +3,9 @@ package cluster
 import (
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 func TestWorkerThatJoinedAfterTheSnapshot(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // BenchmarkWrites creates small objects in the store of a single manager whose raft log is on disk. It

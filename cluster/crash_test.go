@@ -15,7 +15,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 const crashEnv = "SHOAL_TEST_CRASH_DIR"

@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
 )
 
 // Dial connects to the expected node and completes the TLS handshake.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // TestDiskFullStopsTheNode checks the behavior of raft on a full disk. The writer gets an error, the node

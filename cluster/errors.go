@@ -5,7 +5,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // NotLeaderError is returned for an operation that only the leader can perform. Nothing was changed, so the

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/ca"
-	"shoal/internal/test/race"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/internal/test/race"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // floodKB bounds the memory that a flood of unauthenticated connections may take.

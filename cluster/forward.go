@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 )
 
 // ProtocolForward lets a client reach a manager through another node. The client sends a line with the

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/internal/test/race"
+	"github.com/shoal-cluster/shoal/internal/test/race"
 )
 
 // bubble runs a test with several Raft members in simulated time, because elections depend on timely

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 )
 
 func TestWrongClocksAreNamed(t *testing.T) {

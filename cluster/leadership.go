@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 // leadership holds the last leadership state that raft reported for this node. Every change is signaled, so

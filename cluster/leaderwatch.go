@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // Prober is a raft transport that can detect whether another manager has failed. With a transport that is not

@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/link"
-	"shoal/internal/test/sim"
+	"github.com/shoal-cluster/shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/internal/test/sim"
 )
 
 // simGroup is a set of Raft members on a simulated network on which the members can probe each other.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/link"
 )
 
 // These are the limits for connections that have not presented a certificate: the number of connections in

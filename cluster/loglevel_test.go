@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap/zapcore"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 func TestChangeOfLeadersIsNotLoggedAsError(t *testing.T) {

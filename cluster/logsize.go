@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
 )
 
 // Raft decides when to take a snapshot by counting log entries. But large changes produce large entries:

@@ -9,10 +9,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/boltlog"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/seal"
-	"shoal/cluster/wal"
+	"github.com/shoal-cluster/shoal/cluster/boltlog"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/wal"
 )
 
 // oldLogFile is the file name of the raft log in data format 1.

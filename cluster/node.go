@@ -10,11 +10,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/hostnet"
-	"shoal/cluster/seal"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // TLSDir and RaftDir return the subdirectories of a data directory that hold the TLS files and the raft state.

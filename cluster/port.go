@@ -15,11 +15,11 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/connlimit"
-	"shoal/cluster/lib/hostnet"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/spool"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/spool"
 )
 
 // These protocols share the TCP port between nodes and are selected by ALPN.

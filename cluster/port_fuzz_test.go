@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 )
 
 // FuzzPort sends the cluster port what an unauthenticated peer could send: plain bytes, or bytes inside TLS

@@ -17,8 +17,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // authority is a certificate authority (CA) that issues node credentials for tests.

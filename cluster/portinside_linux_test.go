@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 )
 
 func TestPortListensInside(t *testing.T) {

@@ -13,11 +13,11 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/semaphore"
 
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/link"
-	"shoal/cluster/seal"
-	"shoal/cluster/store"
-	"shoal/cluster/wal"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/wal"
 )
 
 const (

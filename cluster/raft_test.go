@@ -17,8 +17,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/seal"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // ledger is a Raft state machine for tests that records every applied entry.

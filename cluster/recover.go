@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"shoal/cluster/wal"
+	"github.com/shoal-cluster/shoal/cluster/wal"
 )
 
 // A manager that has permanently lost the other managers continues as the only manager, with all log entries

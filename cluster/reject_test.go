@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 )
 
 // TestNothingIsTakenFromHTTP2 checks that data received on a closed HTTP/2 connection is left for the HTTP/2

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/seal"
-	"shoal/cluster/wal"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/wal"
 )
 
 // restoredGap is added to the raft index of a restored state, to skip the indexes that the lost managers may

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/link"
 )
 
 // roundTrips holds the round-trip time that the kernel measured on the last raft stream to or from each

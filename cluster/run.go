@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"shoal/cluster/wal"
+	"github.com/shoal-cluster/shoal/cluster/wal"
 )
 
 // Run opens the raft state on disk and runs raft until ctx is canceled or the log can no longer be written.

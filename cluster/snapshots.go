@@ -18,8 +18,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 // snapshotStore stores each raft snapshot in one file with this layout (sizes in bytes):

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 // TestDrainLeavesNobodyBehind checks that stopping waits for calls in flight, but only for a limited time,

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
 )
 
 // streams tracks the raft streams that other managers have opened to this manager.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 )
 
 // TestStreamsAndProbes checks what a follower observes of its leader while the leader runs and after it has stopped.

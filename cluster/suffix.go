@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/wal"
+	"github.com/shoal-cluster/shoal/cluster/wal"
 )
 
 // raftLog is the log store as the raft library sees it. It works around two bugs in the library.

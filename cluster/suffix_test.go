@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/wal"
+	"github.com/shoal-cluster/shoal/cluster/wal"
 )
 
 // TestInstalledSnapshotKeepsWhatFollows covers raft dropping the log after it installs a snapshot. Entries

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/poll"
-	"shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/link"
 )
 
 // Links returns what is known about the network path to another node. It must be fast.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/link"
 )
 
 func TestPlanTimeouts(t *testing.T) {

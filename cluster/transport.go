@@ -13,7 +13,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/link"
 )
 
 // Dial connects to a node for one protocol.

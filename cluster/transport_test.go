@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/ca"
-	"shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/link"
 )
 
 // answerLate acts as a node that answers the first request after a stall, and answers no pings during the stall.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/link"
 )
 
 // lateAnswers is a raft transport whose responses can be delayed, as TCP delays them during a network partition.

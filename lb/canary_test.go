@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestForeignCanary checks that a canary cannot take clients from another stack's service by naming that

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Clients returns the sorted IDs of the services that clients have connected to, or tried to connect to,

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestClients(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Standalone containers publish ports only on their own node. The managers do not know about these ports. The

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A published TCP port that has lost its last task holds new connections while a replacement is on its way. The data

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // holdingPlane is a data plane that follows whether TCP port 8080 holds connections.

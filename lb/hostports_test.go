@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // ownTask adds a serving task that publishes a port in host mode to the local node.

@@ -3,7 +3,7 @@ package lb
 import (
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestHTTPRecovery checks that the reverse proxy expects replacements for tasks on muted nodes even before

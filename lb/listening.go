@@ -3,7 +3,7 @@ package lb
 import (
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A task may be running before it listens, and some tasks never listen on all of their ports. Only tasks that

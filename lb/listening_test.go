@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestListening checks that connections go to the tasks that are listening on the port, if there are any.

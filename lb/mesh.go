@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Mesh is the routing mesh of one node. It owns the load balancer tables, the node state that they were

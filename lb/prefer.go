@@ -3,7 +3,7 @@ package lb
 import (
 	"net/netip"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // entry describes the node through which clients connect, and holds the IDs of the nodes whose tasks must not

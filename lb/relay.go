@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // CompileRelay returns the load balancer table for a node that cannot use the cluster's networks and

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // served holds the routing mesh state of a node for one IP version, IPv4 or IPv6.

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // SharedNetwork describes a client (in the subnet From) whose traffic is forwarded to a task's IP address

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // An update keeps an old task beside its replacement until the new version has proved itself. Clients get the new version

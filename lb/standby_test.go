@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The filter of a virtual IP accepts every task, so only the rule for standbys leaves one out.

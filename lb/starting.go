@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // startedTasks returns the IP addresses, on one network, of the service's tasks that run but are not ready yet.

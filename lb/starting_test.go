@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestStartingTasksGetClientsOnlyWhileNoneIsReady(t *testing.T) {

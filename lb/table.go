@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Table describes everything that the routing mesh serves on one node. Equal node states compile to equal tables.

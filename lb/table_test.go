@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 var update = flag.Bool("update", false, "write the golden files")

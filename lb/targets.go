@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The kernel cannot translate between IPv4 and IPv6. If no task of a published port is reachable over IPv6,

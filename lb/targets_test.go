@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // dualState returns the state of node n1, whose ingress network has IPv6. The service "web" has one task on

@@ -3,7 +3,7 @@ package lb
 import (
 	"net/netip"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // version is an IP version. It selects the addresses that go into the table for that IP version. The zero

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 func TestAwaited(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task/lease"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task/lease"
 )
 
 // The container of a fenced task (api.NeedsLease) runs only while this node holds the task's lease. Package lease renews

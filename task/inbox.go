@@ -3,8 +3,8 @@ package task
 import (
 	"sync"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // inbox collects messages for the worker's event loop. Senders never block, and the loop takes all messages

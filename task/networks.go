@@ -3,7 +3,7 @@ package task
 import (
 	"time"
 
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 // networks tracks when the engine's networks must be synced with the networks in the desired state. A single

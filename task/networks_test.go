@@ -9,9 +9,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/task"
-	"shoal/task/fake"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/fake"
 )
 
 // networked returns a state in which task a is on a network.

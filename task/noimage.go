@@ -1,6 +1,6 @@
 package task
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // NoImageError is the error of a task whose image the node cannot get.
 type NoImageError struct {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 // A node that has no connection to a manager keeps its tasks running on its own. A container that exits is

@@ -5,7 +5,7 @@ import (
 	"path"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A task that must be the only writer of its data (api.TaskVolume.OneWriter) is not started while the

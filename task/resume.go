@@ -6,7 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // After a reboot, the node restarts the containers of tasks that stay assigned to a node while it is down

@@ -11,9 +11,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/task"
-	"shoal/task/fake"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/fake"
 )
 
 // rebooted runs tasks a and b, simulates a reboot that stops their containers, and starts a new worker. Only

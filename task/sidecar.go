@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/task/lease"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/lease"
 )
 
 // The node orders the starts and stops within a group of sidecars (see api.SidecarOfLabel), so the order also holds

@@ -7,9 +7,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/task"
-	"shoal/task/fake"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/fake"
 )
 
 // groupState returns a state in which "proxy" and "app" share the network of "vpn". Each task starts after the previous one.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // healthyWithin returns situation.healthyWithin for a task of a revision. Docker Compose never stops an unhealthy

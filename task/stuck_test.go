@@ -8,10 +8,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/task"
-	"shoal/task/fake"
-	"shoal/task/mountcheck"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/fake"
+	"github.com/shoal-cluster/shoal/task/mountcheck"
 )
 
 // stuckEngine never finishes creating the container of the task "stuck".

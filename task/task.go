@@ -11,7 +11,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Executor controls one container engine. Its methods may be called concurrently, but not for the same task.

@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/reconcile"
-	"shoal/task/breaker"
-	"shoal/task/lease"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/task/breaker"
+	"github.com/shoal-cluster/shoal/task/lease"
 )
 
 // redialMin and redialMax bound the delay between attempts to reconnect to the container engine. The delays

@@ -17,10 +17,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/goleak"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/task"
-	"shoal/task/fake"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/fake"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -3,7 +3,7 @@ package access
 import (
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestAuditWho(t *testing.T) {

@@ -15,11 +15,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/login"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // ClientCertCommand returns the "shoal client-cert" command.

@@ -3,7 +3,7 @@ package access
 import (
 	"testing"
 
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 // TestFormats compares the fields that --format templates can use with a golden file, to detect accidental changes.

@@ -17,16 +17,16 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/login"
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/idprovider"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/idprovider"
 )
 
 // LoginCommand returns the "shoal login" command.

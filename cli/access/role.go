@@ -10,12 +10,12 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/format"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // RoleCommands returns the subcommands of "shoal role".

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/client"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 const (

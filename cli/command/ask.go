@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/bounded"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // YesFlag returns --yes, which every command that calls Asker needs.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/flags"
 )
 
 func TestQuestionsNeedATerminalAndNoYes(t *testing.T) {

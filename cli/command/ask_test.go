@@ -7,9 +7,9 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 func TestAsk(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cli/login"
-	"shoal/cluster/lib/build"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // TestNewLog simulates three daemon starts and checks that the log files of the last two are kept.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"strings"
 
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/userfile"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // BackupTargetFlags returns the flags with the credentials and connection settings for a backup target.

@@ -18,13 +18,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"shoal/cli/flags"
-	"shoal/cli/login"
-	"shoal/cluster/access"
-	"shoal/cluster/lib/build"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/internal/idprovider"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/internal/idprovider"
 )
 
 // CLI holds the state that all commands share: I/O streams, global flags and the connection to the daemon.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/term"
 
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // Color is a text style, written as the parameters of an ANSI escape sequence.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"shoal/cli/flags"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // Spec describes a runnable command, as opposed to a command that only groups subcommands.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cli/login"
 )
 
 // SeveralContexts returns the saved logins that --context or SHOAL_CONTEXT lists, or all saved logins for

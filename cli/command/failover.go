@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cli/login"
 )
 
 const (

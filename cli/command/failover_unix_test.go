@@ -13,8 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cli/login"
-	"shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
 )
 
 // fakeSSH is a host of release 0.5.0, and logs its name. The host "lost" fails, "foreign" belongs to another cluster, and

@@ -10,8 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/login"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // An idle daemon is a daemon on this machine that is in no cluster, such as the daemon that a package starts on a laptop.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cli/login"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // fakeDaemon returns the socket of a daemon that answers pings.

@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/login"
-	"shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cluster/client"
 )
 
 // learnTimeout limits how long the requests for the list of managers delay a command that has finished.

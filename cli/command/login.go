@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cli/login"
 )
 
 // chosenLogin returns the saved login that --context or SHOAL_CONTEXT names. If none is named and this

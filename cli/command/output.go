@@ -9,11 +9,11 @@ import (
 	"net/url"
 	"strings"
 
-	"shoal/cli/flags"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/bounded"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // Each calls do for each name, and prints the names for which the call succeeded.

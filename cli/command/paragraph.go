@@ -3,9 +3,9 @@ package command
 import (
 	"strings"
 
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // unbreakable matches a word and the spaces before it. Text in double quotes is one word, so that a command can be copied.

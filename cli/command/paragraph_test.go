@@ -3,7 +3,7 @@ package command
 import (
 	"testing"
 
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 func TestAddParagraph(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 
 	"golang.org/x/term"
 
-	"shoal/cli/flags"
-	"shoal/cluster/lib/bounded"
-	"shoal/cluster/lib/secret"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // passphraseVariable is the environment variable in which scripts can pass the backup passphrase.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cli/flags"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // TestPassphraseFile checks that a passphrase file is read correctly in the encodings and line endings that

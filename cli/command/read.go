@@ -7,8 +7,8 @@ import (
 	"os"
 	"strings"
 
-	"shoal/cluster/lib/bounded"
-	"shoal/cluster/lib/userfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // Env returns an environment variable, or the default if it is empty.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"shoal/cli/flags"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // ResultFormatFlag returns --format for a command that calls WithResult.

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cli/multiplex"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/multiplex"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // sshArgs returns the arguments of ssh for an address such as ssh://root@manager:22/run/shoal.sock.

@@ -11,9 +11,9 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"shoal/cli/login"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
 )
 
 // These errors say why a daemon that answers cannot serve a login.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"shoal/cli/multiplex"
+	"github.com/shoal-cluster/shoal/cli/multiplex"
 )
 
 // sshPool has the SSH connections of a command, one for each host. So the user authenticates only once, and rate limits on

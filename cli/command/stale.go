@@ -7,8 +7,8 @@ import (
 
 	dockerclient "github.com/docker/docker/client"
 
-	"shoal/cluster/client"
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // AllowStale lets a manager without a quorum answer this command from its own state, unless the user has turned

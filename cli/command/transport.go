@@ -9,7 +9,7 @@ import (
 
 	dockerclient "github.com/docker/docker/client"
 
-	"shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/client"
 )
 
 // transport sends arbitrary HTTP requests to the daemon over any type of connection, with the credentials of

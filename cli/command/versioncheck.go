@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // aboutDaemon matches the paths that work with every release, so that a user can find out what a node runs.

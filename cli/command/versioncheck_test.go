@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/client"
 )
 
 func TestVersionCheck(t *testing.T) {

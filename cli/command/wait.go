@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"shoal/cli/flags"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // All commands that wait for something use the same timing as the wait for a service to converge: the polling

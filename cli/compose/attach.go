@@ -10,9 +10,9 @@ import (
 	"sync"
 	"syscall"
 
-	"shoal/cli/command"
-	"shoal/cli/stack"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/stack"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // attachment is a run of "up" without --detach. It shows the logs and the exits of containers while the deployment runs,

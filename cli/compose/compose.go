@@ -11,10 +11,10 @@ import (
 	"os"
 	"slices"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/stack"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/stack"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // Flags returns the options that come before the subcommand.

@@ -12,12 +12,12 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"shoal/cli/command"
-	"shoal/cli/compose/schema"
-	"shoal/cli/flags"
-	"shoal/cli/stack"
-	"shoal/cluster/lib/format"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/compose/schema"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/stack"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 func configCommand() command.Spec {

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cli/stack"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/stack"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // warnOfEditedFiles names the edited files that restarted services do not get. With Docker Compose, a restart reads them.

@@ -13,11 +13,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	timetypes "github.com/docker/docker/api/types/time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/stack"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/stack"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // This file has the commands that wait for changes of containers. The engines of other nodes do not send their events to

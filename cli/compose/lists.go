@@ -13,11 +13,11 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/pkg/stringid"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/stack"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/stack"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // This file has the lists whose JSON is one array.

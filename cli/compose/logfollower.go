@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // logFollower prints the new lines of services that appear one after another. It ignores errors, because the command that

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/visible"
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // logPrinter prints the lines of containers as Compose does. It is safe for concurrent use.

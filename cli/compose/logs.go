@@ -8,11 +8,11 @@ import (
 	"io"
 	"strconv"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/service"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/service"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 func logsCommand() command.Spec {

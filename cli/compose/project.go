@@ -8,13 +8,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cli/stack"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/nearest"
-	"shoal/service/compose"
-	"shoal/service/deploy"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/stack"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // project joins the Compose files of a project with its services in the cluster.

@@ -16,11 +16,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/pkg/stringid"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/service"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/service"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 func psCommand() command.Spec {

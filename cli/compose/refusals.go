@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
 )
 
 // This file has the commands and flags of Compose that make no sense on a cluster, with the reasons.

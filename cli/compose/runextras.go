@@ -17,10 +17,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
 
-	"shoal/cli/stack"
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/compose/projectdir"
+	"github.com/shoal-cluster/shoal/cli/stack"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose/projectdir"
 )
 
 // This file converts --publish and --volume of "compose run".

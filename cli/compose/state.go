@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/service"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/service"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 func stateCommands() []command.Spec {

@@ -9,12 +9,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/stack"
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/stack"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // deployFlags returns the flags of all commands that deploy services. They include every flag of "shoal up".

@@ -1,6 +1,6 @@
 package file
 
-import "shoal/cli/command"
+import "github.com/shoal-cluster/shoal/cli/command"
 
 // examples maps the subcommands of "shoal secret" and "shoal config" to their examples.
 var examples = map[string][]command.Example{

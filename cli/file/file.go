@@ -16,13 +16,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/spec"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/spec"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // Secrets and configs use the same API requests. The functions below decode configs as swarm.Secret, which

@@ -8,7 +8,7 @@ import (
 	"flag"
 	"fmt"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // Flag is one flag of one command. It implements cli.Flag.

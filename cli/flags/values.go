@@ -11,8 +11,8 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // These errors replace the errors of Go's parsers, which mention Go function names that mean nothing to users.

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // The directory of each login is also a Docker CLI configuration directory with one context:

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
 )
 
 // idleFile exists if this machine was in no cluster when the login was made, and has the time of the login.

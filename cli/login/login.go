@@ -12,9 +12,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/idprovider"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/idprovider"
 )
 
 // Login is the data that "shoal login" stores for the shoal CLI. It is kept in a directory that is also a

@@ -11,7 +11,7 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access"
 )
 
 // PinnedClient returns an HTTP client that verifies the cluster by the pin (hash) of its root certificate.

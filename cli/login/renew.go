@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/idprovider"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/idprovider"
 )
 
 // renewBefore is how long before its expiry an ID token is renewed, so that the token stays valid for a whole

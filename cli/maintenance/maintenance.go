@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // runFlags returns the flags that upgrades and reboots have in common.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // stagingManager answers each upload with the next status.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 )
 
 func TestUpgradeNeedsTheOldestClusterVersion(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"strings"
 
-	"shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
 )
 
 // ErrUnsupported means that the server has not accepted the offer. The connection leads to the daemon, and remains usable.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func maintenanceCommand() command.Spec {

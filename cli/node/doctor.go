@@ -8,12 +8,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/format"
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 // DoctorCommand returns the "shoal doctor" command.

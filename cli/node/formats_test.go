@@ -5,9 +5,9 @@ import (
 
 	"github.com/docker/docker/api/types/system"
 
-	"shoal/cli/top"
-	"shoal/internal/test/golden"
-	"shoal/internal/usageview"
+	"github.com/shoal-cluster/shoal/cli/top"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/internal/usageview"
 )
 
 // TestFormats pins the fields that --format templates can use.

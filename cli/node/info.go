@@ -11,12 +11,12 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/go-units"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // engineInfo is the response to GET /info: the Docker engine's information, plus shoal's swarm state and

@@ -11,14 +11,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/api/types/system"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/maintenance"
-	"shoal/cli/service"
-	"shoal/cli/spec"
-	"shoal/cli/volume"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/maintenance"
+	"github.com/shoal-cluster/shoal/cli/service"
+	"github.com/shoal-cluster/shoal/cli/spec"
+	"github.com/shoal-cluster/shoal/cli/volume"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // Commands returns the subcommands of "shoal node".

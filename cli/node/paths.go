@@ -11,12 +11,12 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/visible"
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 // paths is the managers' report on the network paths between nodes, with the nodes sorted by name and indexed

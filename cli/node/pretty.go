@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // printNode prints the output of node inspect --pretty.

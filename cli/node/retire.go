@@ -10,12 +10,12 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cli/volume"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/visible"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/volume"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // removalTimeout limits the wait for a node to be demoted, to leave and to be removed.

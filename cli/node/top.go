@@ -13,15 +13,15 @@ import (
 	dockerclient "github.com/docker/docker/client"
 	"github.com/moby/term"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/top"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/visible"
-	"shoal/internal/usageview"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/top"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/internal/usageview"
 )
 
 const (

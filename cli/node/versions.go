@@ -5,8 +5,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // withVersions adds the version of shoal to each node. Versions stay empty if their request fails: "node ls" must also

@@ -10,11 +10,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	swarmcli "shoal/cli/swarm"
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cli/command"
+	swarmcli "github.com/shoal-cluster/shoal/cli/swarm"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // apply carries out the plan. A failed upgrade stops everything, but a new host that fails does not stop the others.

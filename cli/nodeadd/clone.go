@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/cluster/lib/bounded"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // findClone returns the clone that a client was built in, or "" if that clone is gone or has another version by now.

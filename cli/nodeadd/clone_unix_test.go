@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"shoal/cluster/lib/release"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // fakeGo writes the target platform into the file that "go build ... -o FILE ." would create.

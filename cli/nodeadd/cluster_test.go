@@ -6,8 +6,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 )
 
 func TestCheckNoMaintenance(t *testing.T) {

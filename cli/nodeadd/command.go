@@ -10,9 +10,9 @@ import (
 	"net/netip"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // Command returns the "shoal node add" command.

@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/term"
 
-	"shoal/cli/command"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // connectAll opens a root shell on each host, and collects its facts.

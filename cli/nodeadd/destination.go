@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/command"
 )
 
 // destination is a host as ssh knows it. An empty user or port comes from the configuration of ssh.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/notify"
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/client"
 )
 
 // host is one argument of the command.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/login"
 )
 
 // plannedLogin is a login through SSH that the command will save.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/release"
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 // bareHost is the output of inspectScript on a new server. Later lines replace earlier ones.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"shoal/cli/maintenance"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cli/maintenance"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // prepare checks the hosts, the cluster and the release, and makes the plan. It begins no change.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // printPlan lists the hosts in the order in which they will be changed.

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestPublicAddrOf(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 const (

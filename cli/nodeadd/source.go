@@ -12,8 +12,8 @@ import (
 	"runtime"
 	"strings"
 
-	"shoal/cluster/lib/bounded"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // SystemFiles are the files of the folder packaging that a client installs together with its own binary.

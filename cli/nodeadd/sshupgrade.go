@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 // upgradeOverSSH installs the release on nodes without the leader's help: one node at a time, and until the first

@@ -10,12 +10,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/maintenance"
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/release"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cli/maintenance"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // upgradeAll has the cluster upgrade the nodes, as "shoal swarm upgrade" does. The nodes that it cannot upgrade come

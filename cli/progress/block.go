@@ -10,9 +10,9 @@ import (
 
 	"github.com/moby/term"
 
-	"shoal/cli/command"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // Stage says how far the work of a Row has come.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/moby/term"
 
-	"shoal/cli/command"
-	"shoal/cluster/lib/visible"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // Display shows the progress of a service, one progress snapshot (frame) at a time. On a terminal, Display

@@ -7,8 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/visible"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // Drain shows the progress of draining a node. It prints a block of lines whenever the progress changes.

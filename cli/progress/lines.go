@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cluster/lib/visible"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // Screen formats a snapshot of a service's progress (a frame) as lines for a terminal. The lines never exceed

@@ -11,8 +11,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/lib/visible"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	memory "github.com/google/go-containerregistry/pkg/registry"
 
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // serve starts a mock registry with the given handler, and returns a reference that points to that registry.

@@ -15,8 +15,8 @@ import (
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/registry"
 
-	"shoal/cli/command"
-	"shoal/cli/login"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/login"
 )
 
 // dockerHub is the key of Docker Hub's credentials in Docker's config.json.

@@ -19,8 +19,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
-	"shoal/cluster/lib/registryauth"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/lib/registryauth"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // Client talks to registries directly rather than through a daemon. It uses the credentials that "docker

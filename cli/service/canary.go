@@ -11,12 +11,12 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cli/registry"
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/rollout/manage"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/registry"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // A canary is a separate service that runs the new version of a service with a few tasks. The canary receives

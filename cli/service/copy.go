@@ -11,13 +11,13 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/filecopy"
-	"shoal/cluster/lib/visible"
-	"shoal/cluster/tunnel"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/filecopy"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cluster/tunnel"
 )
 
 // CopyCommand returns the "shoal cp" command.

@@ -10,13 +10,13 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/registry"
-	"shoal/cli/spec"
-	"shoal/service/deploy"
-	"shoal/service/rollout/manage"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/registry"
+	"github.com/shoal-cluster/shoal/cli/spec"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 func runCreate(ctx context.Context, cli *command.CLI, api command.API, in command.Input) error {

@@ -11,12 +11,12 @@ import (
 
 	"github.com/moby/term"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/spec"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/spec"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // exitUnknown means that the command's exit code is unknown. Docker, too, uses 125 for its own failures.

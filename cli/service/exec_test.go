@@ -12,9 +12,9 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
 )
 
 // TestExecEndsWhileItWaitsForTheNode checks that the exec command exits when it is interrupted before the

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestAutoscaleStep checks the description of the autoscaler's last scaling step, including the case where a

@@ -6,8 +6,8 @@ import (
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // withoutDigest returns an image reference as users write it, with the tag but without the pinned digest.

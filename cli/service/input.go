@@ -4,7 +4,7 @@ import (
 	"io"
 	"os"
 
-	"shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/command"
 )
 
 // warnOfUnreadInput warns if a file or a pipe had input for a command that got none. It reads nothing, because the

@@ -18,13 +18,13 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 	"github.com/docker/docker/pkg/stringid"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/suggest"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/parse"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/suggest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 func logsFlags() flags.Set {

@@ -13,10 +13,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/visible"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // printService prints the output of service inspect --pretty. scaling is nil if the service is not scaled automatically.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // Signal sends a signal to the main process of a task.

@@ -11,11 +11,11 @@ import (
 
 	"github.com/moby/term"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/spec"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/spec"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // RunCommand returns the "shoal run" command.

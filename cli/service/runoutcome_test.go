@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestRunOutcome checks that the result of the requested job run is reported, even if later runs started

@@ -12,13 +12,13 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/parse"
-	"shoal/cluster/lib/visible"
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // LogsCommand returns "shoal logs".

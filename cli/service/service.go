@@ -13,14 +13,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/pkg/stringid"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/spec"
-	"shoal/cli/suggest"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
-	"shoal/service/health"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/spec"
+	"github.com/shoal-cluster/shoal/cli/suggest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // Commands returns the subcommands of "shoal service".

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"shoal/cli/command"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 func startStopCommands() []command.Spec {

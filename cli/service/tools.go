@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/tunnel"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/tunnel"
 )
 
 // waitNoticeDelay is how long a tool waits for a task before it tells the user.

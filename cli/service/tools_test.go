@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestParsePortPair(t *testing.T) {

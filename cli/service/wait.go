@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"io"
 
-	"shoal/cli/command"
-	"shoal/cli/progress"
-	"shoal/service/health"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/progress"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // wait shows a service's progress until the service has converged or the user interrupts the command.

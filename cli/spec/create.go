@@ -12,9 +12,9 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
 )
 
 // Create builds a service spec from the flags and arguments (image, command and command arguments) of

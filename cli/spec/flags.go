@@ -5,7 +5,7 @@ package spec
 import (
 	"github.com/docker/go-units"
 
-	"shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/flags"
 )
 
 // CreateFlags returns the flags of service create.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/service/rollout/manage"
-	"shoal/service/rules/autoscale"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/service/rules/autoscale"
 )
 
 const httpPortLabel = api.HTTPLabel + ".port"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // ParseMount parses --mount: type=volume,source=data,target=/data,readonly.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/flags"
 )
 
 // NetworkFlags returns the flags of network create.

@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/flags"
 )
 
 // parseArgs parses a command line like the application does, up to the arguments.

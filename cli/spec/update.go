@@ -12,9 +12,9 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // Update applies the flags of "service update" to a service's spec, in place. It does not handle secrets,

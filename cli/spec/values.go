@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/lib/bounded"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // ParseHost parses --host: name:address, or name=address, which is easier to read with IPv6 addresses.

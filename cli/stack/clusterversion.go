@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // requireVersion refuses a flag that the managers of an older cluster would ignore or misread.

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/compose/encrypted"
-	"shoal/service/deploy"
-	"shoal/service/gitcontext"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose/encrypted"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
 
 // defaultComposeFiles lists the default names of Compose files, in search order.

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/deploy"
-	"shoal/service/gitcontext"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
 
 // PlanCommit is the dry run of DeployCommit, and needs the same sandbox. The plan has the commit's variables even if

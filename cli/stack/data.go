@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/service/rules/isolation"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/isolation"
 )
 
 // This file has the flags for restore points and for copies of a stack's data, and "stack allow".

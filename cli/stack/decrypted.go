@@ -8,9 +8,9 @@ import (
 
 	"github.com/moby/term"
 
-	"shoal/cli/command"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // The output of a deployment from git is stored, and is sent to commit statuses, alerts and webhooks. The

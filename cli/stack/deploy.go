@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/registry"
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/registry"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 func deployFlags() flags.Set {

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/volume"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/volume"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // showRollback is the dry run of "stack rollback". With data, the plan has a question that names the volumes.

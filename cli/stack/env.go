@@ -10,11 +10,11 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // EnvCommands returns the subcommands of "shoal env".

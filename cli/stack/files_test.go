@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func TestCheckoutUsesItsOwnKeysAndNoEnvironment(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/cli/command"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // withFolderStack makes the argument STACK optional for the commands that can take it from the project in the folder.

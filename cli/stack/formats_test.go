@@ -3,8 +3,8 @@ package stack
 import (
 	"testing"
 
-	"shoal/internal/test/golden"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // TestFormats pins the fields that --format templates can use.

@@ -11,12 +11,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/service/deploy"
-	"shoal/service/git"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/git"
 )
 
 func gitFlags() flags.Set {

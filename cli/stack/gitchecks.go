@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // checkWaiter follows a commit that waits for its checks.

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"shoal/cli/command"
-	"shoal/cluster/lib/secret"
-	"shoal/service/compose/encrypted"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/compose/encrypted"
 )
 
 // keysFor returns the keys that decrypt encrypted files, or nil if the files must stay encrypted.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // explainWithheld names the variables of the original stack that a preview environment uses and does not have: in the

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/deploy"
-	"shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 )
 
 // outcome is what --format prints for a deployment or a rollback.

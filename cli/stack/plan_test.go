@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // TestPlanHint checks that a deployment plan shows the command that applies the plan, unless the cluster

@@ -15,9 +15,9 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // Prepared holds what "compose pull" and "compose build" have left for the next "up", by the full names of services.

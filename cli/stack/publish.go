@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/registry"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/registry"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 func publishFlags() flags.Set {

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"shoal/cli/command"
-	"shoal/cli/suggest"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/suggest"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {

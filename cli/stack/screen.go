@@ -10,13 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/progress"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/progress"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 func progressFlag() *flags.Flag {

@@ -7,12 +7,12 @@ import (
 	"os/exec"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/lib/bounded"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/visible"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 const allowSecretCommands = "allow-secret-commands"

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cli/progress"
-	"shoal/cluster/api"
-	"shoal/service/deploy"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cli/progress"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // serviceRows turns the events of a deployment into one row for each service. It does no I/O.

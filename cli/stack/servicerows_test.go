@@ -6,9 +6,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/api"
-	"shoal/service/deploy"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 func TestRowsOfAFailedDeployment(t *testing.T) {

@@ -13,13 +13,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/service"
-	"shoal/cli/suggest"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/service"
+	"github.com/shoal-cluster/shoal/cli/suggest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // Commands returns the subcommands of "shoal stack".

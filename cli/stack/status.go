@@ -8,12 +8,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cli/command"
-	"shoal/cli/suggest"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/format"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/suggest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // stackStatus is the object behind "stack status --format".

@@ -9,10 +9,10 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 )
 
 // timelineTable is the history of a stack for a terminal. It has one row for each command, so a failed deployment shares its

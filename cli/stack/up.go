@@ -11,11 +11,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // UpCommand returns the "shoal up" command.

@@ -9,10 +9,10 @@ import (
 
 	dockerregistry "github.com/docker/docker/api/types/registry"
 
-	"shoal/cli/command"
-	"shoal/cli/registry"
-	"shoal/cluster/api"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/registry"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // registryTimeout limits how long "shoal up" waits for a registry to say whether an image needs credentials.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"slices"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/compose"
-	"shoal/service/deploy"
-	"shoal/service/rules/standing"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/rules/standing"
 )
 
 // warnOfFiles prints the warnings about a project's files, and adds them to what its deployment records. stack is nil if the

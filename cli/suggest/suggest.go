@@ -10,9 +10,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
 )
 
 // listTimeout limits how long a suggestion may delay the message.

@@ -10,7 +10,7 @@ import (
 
 	"filippo.io/age"
 
-	"shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/backup"
 )
 
 // contentOf is a mock cluster state that writes a fixed string as its content.

@@ -8,9 +8,9 @@ import (
 
 	"filippo.io/age"
 
-	"shoal/cli/command"
-	"shoal/cluster/backup"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // The client encrypts and decrypts backups, so that the daemon never sees the passphrase.

@@ -12,12 +12,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/progress"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/parse"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/progress"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // rotationPoll is how often progress is polled while the root CA is rotated, as in Docker.

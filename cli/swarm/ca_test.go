@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"shoal/cli/command"
-	"shoal/cli/progress"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/progress"
 )
 
 // restartingDaemon is unreachable until a time, and then has completed the rotation.

@@ -8,11 +8,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/client"
-	"shoal/cluster/lib/bounded"
-	"shoal/cluster/lib/userfile"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 func lockCommands() []command.Spec {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/flags"
 )
 
 func logDriverFlags() flags.Set {

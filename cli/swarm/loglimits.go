@@ -3,8 +3,8 @@ package swarm
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/flags"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func logLimitFlags() flags.Set {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 func reconnectCommand() command.Spec {

@@ -14,10 +14,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/maintenance"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/maintenance"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Commands returns the subcommands of "shoal swarm".

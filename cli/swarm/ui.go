@@ -1,10 +1,10 @@
 package swarm
 
 import (
-	"shoal/cli/command"
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // consoleLabel is the swarm label that stores the value of the --ui flag.

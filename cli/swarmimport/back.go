@@ -13,7 +13,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/command"
 )
 
 // returnNode returns this node to the old Docker Swarm cluster, from any stage of its migration to shoal.

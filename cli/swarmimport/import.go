@@ -8,9 +8,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // importer migrates a node from a Docker Swarm cluster to a shoal cluster.

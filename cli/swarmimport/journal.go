@@ -11,9 +11,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // journal holds the migration state that a node must remember while it is in neither cluster, and that it

@@ -15,11 +15,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cli/registry"
-	shoalclient "shoal/cluster/client"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/registry"
+	shoalclient "github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // fetchImages pulls the service images that this node does not have, before any migration step depends on them.

@@ -11,8 +11,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"shoal/cli/command"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // Each function in this file brings the old Docker Swarm cluster closer to a desired state, and does nothing

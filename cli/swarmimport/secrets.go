@@ -19,9 +19,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/cli/command"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // Docker Swarm gives the data of secrets only to tasks. To read the secrets, a short-lived service on this

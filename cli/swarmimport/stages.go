@@ -12,10 +12,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // moveNode migrates this node to shoal. The migration has three stages, which can be told apart by the node's

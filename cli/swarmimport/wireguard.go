@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // hasPublicNode reports whether one of the nodes has a public IP address.

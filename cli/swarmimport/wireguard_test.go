@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestWireGuardOfNewCluster(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/visible"
-	"shoal/internal/usageview"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/internal/usageview"
 )
 
 // Keys maps the keys that the user can press in the live display to the sort orders that they select.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/pkg/stringid"
 
-	"shoal/cluster/lib/format"
-	"shoal/internal/usageview"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/internal/usageview"
 )
 
 // Table returns rows for --format, with the names and units of "docker stats".

@@ -6,9 +6,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/visible"
-	"shoal/internal/usageview"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/internal/usageview"
 )
 
 // observation returns usage metrics for two tasks of a service. One of the tasks is on a node that does not respond.

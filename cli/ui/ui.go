@@ -23,8 +23,8 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
 )
 
 // Command returns the "shoal ui" command.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestSplitRestoreArgs(t *testing.T) {

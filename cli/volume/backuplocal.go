@@ -10,14 +10,14 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cli/flags"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/secret"
-	"shoal/task/volume/backup"
-	"shoal/task/volume/target"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/flags"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // The commands in this file read a backup target directly from this machine. They need no daemon, and write

@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/task/volume/backup"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 // TestPassphraseThatIsNotUTF8 opens a repository with the passphrase of a terminal that uses Latin-1.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // awaitBackup shows the progress of a volume backup until it has ended, and fills in its result. An

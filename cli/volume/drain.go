@@ -8,10 +8,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // BeforeDrain handles the volumes whose home node is about to be drained. The services that mount these

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cli/command"
 )
 
 // RemovalWarning returns what a user should know after removing a node that is the home of volumes. It returns "" if

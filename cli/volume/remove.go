@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // stopWait is how long "volume rm" waits for the containers of a just-removed service to stop.

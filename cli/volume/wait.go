@@ -9,12 +9,12 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/notify"
-	"shoal/service/health"
-	"shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
 )
 
 const (

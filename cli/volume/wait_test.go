@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cli/command"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestOutcomeOfAGroupBackup(t *testing.T) {

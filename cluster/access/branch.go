@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // ForBranch returns the permissions of a git branch in its preview environment: those of the role deploy, and the privileges

@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/mholt/acmez/v3"
 
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Answer is a TLS certificate and key that the leader sends to a node's reverse proxy.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/miekg/dns"
 
-	"shoal/cluster/acme/dns01"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/bind"
+	"github.com/shoal-cluster/shoal/cluster/acme/dns01"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/bind"
 )
 
 const (

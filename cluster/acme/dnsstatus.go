@@ -10,8 +10,8 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"shoal/cluster/acme/dns01"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/acme/dns01"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // DNSProblems returns, by certificate name, what the orders with DNS challenges wait for or why they fail. It reads only

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // maxDNSWorkers limits how many providers have an order in progress.

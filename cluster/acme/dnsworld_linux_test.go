@@ -16,13 +16,13 @@ import (
 
 	"github.com/miekg/dns"
 
-	"shoal/cluster/acme/dns01"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/hostnet"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/store"
-	"shoal/internal/test/bind"
+	"github.com/shoal-cluster/shoal/cluster/acme/dns01"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/bind"
 )
 
 // The servers of a dnsWorld. No packet goes to these addresses: the world maps them to ports on loopback.

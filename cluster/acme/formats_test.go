@@ -3,8 +3,8 @@ package acme
 import (
 	"testing"
 
-	"shoal/cluster/acme/dns01"
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/cluster/acme/dns01"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 func TestFormats(t *testing.T) {

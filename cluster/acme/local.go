@@ -16,7 +16,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 const (

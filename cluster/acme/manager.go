@@ -12,9 +12,9 @@ import (
 	"github.com/caddyserver/certmagic"
 	"go.uber.org/zap"
 
-	"shoal/cluster/acme/dns01"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/acme/dns01"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Wanted says where the certificate for a name should come from. The zero value means the ACME CA if it can

@@ -26,8 +26,8 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/cluster/store"
-	"shoal/internal/test/pebble"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/pebble"
 )
 
 // world is a test environment with an ACME server that validates domains against a reverse proxy like the one

@@ -13,7 +13,7 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // retryPauses are the delays after the first, second and later failures of a certificate order. The last

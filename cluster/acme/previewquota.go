@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/net/publicsuffix"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Let's Encrypt limits the new certificates of a registered domain with a token bucket, which holds 50 and gains one

@@ -9,7 +9,7 @@ import (
 	"github.com/caddyserver/certmagic"
 	"go.uber.org/zap"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // TestPreviewsLeaveTheReserve lets previews order as fast as they may, and follows the CA's token bucket.

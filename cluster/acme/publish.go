@@ -8,7 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // maxChangesSize limits the bytes of one api.CertificateChanges, so that it fits into a response between nodes.

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // catchUp applies the publisher's changes to a node's certificates, and returns how many it has received.

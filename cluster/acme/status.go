@@ -11,7 +11,7 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Source says who issued a certificate.

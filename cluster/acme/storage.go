@@ -11,8 +11,8 @@ import (
 	"github.com/caddyserver/certmagic"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Prefix starts the name of every secret that this package stores. The names of users' secrets cannot contain

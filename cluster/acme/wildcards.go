@@ -8,8 +8,8 @@ import (
 
 	"github.com/caddyserver/certmagic"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 func isWildcard(name string) bool { return strings.HasPrefix(name, "*.") }

@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // Receiver is a destination to which the cluster sends alerts, such as a chat channel or an email address.

@@ -3,7 +3,7 @@ package api
 import (
 	"strings"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // BackupTarget is a destination for backups, together with its credentials. It is a directory, an SSH host or

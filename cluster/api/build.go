@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // BuildRegistry is the registry host in the names of images that are built in the cluster. No real registry

@@ -1,6 +1,6 @@
 package api
 
-import "shoal/cluster/lib/parse"
+import "github.com/shoal-cluster/shoal/cluster/lib/parse"
 
 const (
 	// BuildNodeLabel makes a node build the images of all services, even if it runs no tasks.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // MaxDeploymentRequest is the maximum size of a DeploymentRequest in bytes. It is larger than MaxBody, because the

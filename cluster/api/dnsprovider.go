@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // DNSMethod is a way to publish the TXT record of a DNS challenge.

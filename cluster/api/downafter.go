@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // DownAfterLabel is the cluster label that sets how long a node may be unresponsive before it is marked DOWN.

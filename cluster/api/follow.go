@@ -10,7 +10,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // These labels configure automatic image updates, which update a service when its registry has a newer image.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // A full backup has the cluster's state, its built images and all its data. See service/backups/DESIGN.md.

@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // GitStack is a stack that is deployed from a git repository (GitOps). The leader deploys each new commit

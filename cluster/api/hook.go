@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // Hook is a webhook. Calling its URL makes the cluster check for updates immediately: for a new commit if the

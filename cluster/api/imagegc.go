@@ -7,7 +7,7 @@ import (
 
 	"github.com/distribution/reference"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // ImageGCLabel is the cluster label that sets the disk usage percentage at which a node starts removing

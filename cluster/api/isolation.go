@@ -1,6 +1,6 @@
 package api
 
-import "shoal/cluster/lib/parse"
+import "github.com/shoal-cluster/shoal/cluster/lib/parse"
 
 const (
 	// OutboundLabel with the value false keeps the tasks of a service from opening connections to anything but the tasks on

@@ -1,6 +1,6 @@
 package api
 
-import "shoal/cluster/lib/parse"
+import "github.com/shoal-cluster/shoal/cluster/lib/parse"
 
 // Labels of settings that other packages refer to.
 const (

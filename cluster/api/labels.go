@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // Device is a device of the node that a container may use.

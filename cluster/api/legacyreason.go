@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // The files legacy*.go are the only code that interprets shoal's messages. They derive a Reason from a text that came

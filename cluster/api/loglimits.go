@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // These cluster labels limit the log store of each node. The flags of "swarm update" have the same names.

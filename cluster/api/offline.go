@@ -1,6 +1,6 @@
 package api
 
-import "shoal/cluster/lib/parse"
+import "github.com/shoal-cluster/shoal/cluster/lib/parse"
 
 // OfflineSecretsLabel is the cluster label that lets workers save the secrets of their tasks and the private keys of
 // routes on their disks, for a reboot without a quorum.

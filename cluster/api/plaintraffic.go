@@ -3,7 +3,7 @@ package api
 import (
 	"maps"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // WireGuardLabel is the cluster label that allows unencrypted traffic between public IP addresses. Its only valid value

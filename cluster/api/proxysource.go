@@ -3,7 +3,7 @@ package api
 import (
 	"net/netip"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // PrivateSourceLabel is the cluster label that says whether the built-in reverse proxy connects to tasks from

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/generated"
+	"github.com/shoal-cluster/shoal/internal/test/generated"
 )
 
 const reasonCodesFile = "reasoncodes.go"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // KindRestorePoint is the kind of RestorePoint. Package service/stacks/pointapi reads and writes it.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/nearest"
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // SettingPrefix is the prefix of service labels that hold shoal settings for which Swarm has no field. Labels

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/generated"
+	"github.com/shoal-cluster/shoal/internal/test/generated"
 )
 
 var update = flag.Bool("update", false, "write the tables in docs/reference/labels.md and codes.md")

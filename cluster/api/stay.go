@@ -3,7 +3,7 @@ package api
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // NodeLeft is the status message of a node that has left the cluster.

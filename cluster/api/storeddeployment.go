@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // The kinds in which managers store deployments. Package service/records/deployments reads and writes them.

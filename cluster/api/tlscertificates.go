@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // TLSCertificate is the certificate chain and private key for a domain of the built-in reverse proxy.

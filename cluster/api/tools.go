@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // This file has the types of the task tools: shoal port-forward, shoal cp and shoal debug.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 const (

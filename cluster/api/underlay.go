@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // These node labels are enabled with the value "true".

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // The kinds in which managers store the inputs of deployments. Package service/stacks/variableapi reads and writes them.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // BackupPlan describes where and how a volume is backed up. It contains secrets, which the API never returns.

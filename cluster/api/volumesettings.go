@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/nearest"
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // These volume labels configure how shoal manages a volume.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Compression reduces an audit log entry to about a fifth of its size. Most of the remaining size is the

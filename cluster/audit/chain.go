@@ -11,7 +11,7 @@ import (
 	"errors"
 	"fmt"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // chain is a position in the audit log's hash chain, directly after the entry with this number and hash. The

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // Collector runs on every node and gathers audit events that do not change the cluster's state: denied

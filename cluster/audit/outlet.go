@@ -10,8 +10,8 @@ import (
 	"os"
 	"time"
 
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 )
 
 // file is an audit log destination that is a file on the leader's disk. The file is reopened for each write,

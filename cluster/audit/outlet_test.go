@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 func TestEndpointErrorsHaveNoTextOfTheReceiver(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestUnsentEntriesOutliveRun(t *testing.T) {

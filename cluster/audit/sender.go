@@ -6,10 +6,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/reconcile"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Sender forwards the audit log to an external receiver. Entries are sent in order, and each is sent at least

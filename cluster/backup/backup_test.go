@@ -10,10 +10,10 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 
-	"shoal/cluster/api"
-	"shoal/cluster/backup"
-	"shoal/cluster/store"
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 func TestFormats(t *testing.T) {

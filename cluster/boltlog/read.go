@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 const (

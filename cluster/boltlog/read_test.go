@@ -19,7 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 	bolt "go.etcd.io/bbolt"
 
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 var who = seal.NewKey(seal.Owner{ClusterID: "cluster1", NodeID: "node1"})

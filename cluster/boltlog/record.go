@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 const formatVersion = 2

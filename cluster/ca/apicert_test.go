@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // TestClientCertificates checks that client certificates are accepted only by the API, and that the API does

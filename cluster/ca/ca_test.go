@@ -17,8 +17,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 func newRoot(t testing.TB, cluster string) *Root {

@@ -10,9 +10,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 // The files in a node's tls directory.

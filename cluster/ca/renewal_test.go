@@ -18,7 +18,7 @@ import (
 	"github.com/containerd/errdefs"
 	"pgregory.net/rapid"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 var worker = Identity{NodeID: "w1", Role: RoleWorker, ClusterID: "c1"}

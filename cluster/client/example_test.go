@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"log"
 
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 func Example() {

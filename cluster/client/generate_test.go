@@ -11,14 +11,14 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 var update = flag.Bool("update", false, "write methods.go")
 
 // TestMethodsAreCurrent generates the client's methods from the declarations, and compares them with methods.go.
 func TestMethodsAreCurrent(t *testing.T) {
-	g := generator{imports: map[string]bool{"context": true, "io": true, "net/http": true, "shoal/cluster/endpoint": true}}
+	g := generator{imports: map[string]bool{"context": true, "io": true, "net/http": true, "github.com/shoal-cluster/shoal/cluster/endpoint": true}}
 	for _, spec := range endpoint.All() {
 		g.method(spec)
 	}
@@ -93,7 +93,7 @@ func (g *generator) method(s *endpoint.Spec) {
 func (g *generator) source() ([]byte, error) {
 	var standard, others string
 	for _, path := range slices.Sorted(maps.Keys(g.imports)) {
-		if strings.Contains(path, ".") || strings.HasPrefix(path, "shoal/") {
+		if strings.Contains(path, ".") {
 			others += fmt.Sprintf("%q\n", path)
 		} else {
 			standard += fmt.Sprintf("%q\n", path)

@@ -10,9 +10,9 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
-	"shoal/cluster/api"
-	"shoal/cluster/backup"
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // Tokens lists the API tokens and client certificates.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The methods in this file call the Docker Engine API, and also request the reason for each status of a

@@ -3,7 +3,7 @@ package client
 import (
 	"net/http"
 
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // AllowStale returns a transport whose requests a manager without a quorum may answer from its own copy of the

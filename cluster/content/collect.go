@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // partialAge is how long a file that is still being written may stay unchanged before it counts as the remains of a crash.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/seal"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 func eachEncoding(t *testing.T, test func(t *testing.T, s *Store)) {

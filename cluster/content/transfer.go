@@ -9,8 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
 )
 
 // ReadCall asks a manager for blobs. The response is what Store.Send writes.

@@ -7,7 +7,7 @@ import (
 	"hash"
 	"io"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // verifier reads a blob, and checks its size and digest before it returns the last bytes. So a caller that stops reading

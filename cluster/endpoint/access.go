@@ -3,8 +3,8 @@ package endpoint
 import (
 	"net/http"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The endpoints for tokens, roles, logins and the audit log.

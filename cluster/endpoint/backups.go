@@ -3,7 +3,7 @@ package endpoint
 import (
 	"net/http"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The endpoints for full backups.

@@ -6,10 +6,10 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/backup"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // The endpoints for the cluster and its nodes.

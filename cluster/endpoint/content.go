@@ -3,8 +3,8 @@ package endpoint
 import (
 	"net/http"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // These endpoints put the parts of project files into the managers' content store. A secret then refers to the parts

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access"
 )
 
 // Endpoint declares an HTTP API endpoint together with its Go types. Params is a struct whose fields have the

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access"
 )
 
 // Forecasts is the endpoint that answers what would happen if a server died.

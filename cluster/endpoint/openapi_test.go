@@ -157,7 +157,7 @@ func (s schemas) of(t reflect.Type) object {
 		return object{"type": "integer", "description": "nanoseconds"}
 	case t == reflect.TypeFor[filters.Args]():
 		return object{"type": "string", "description": "filters as a JSON object, as in the Docker Engine API"}
-	case t.PkgPath() == "shoal/cluster/lib/secret":
+	case t.PkgPath() == "github.com/shoal-cluster/shoal/cluster/lib/secret":
 		return object{"type": []string{"string", "null"}, "format": "password"}
 	case t.Implements(reflect.TypeFor[json.Marshaler]()):
 		return object{} // The type writes its own JSON.

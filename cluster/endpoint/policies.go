@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The endpoints for quotas and admission policies.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/test/generated"
+	"github.com/shoal-cluster/shoal/internal/test/generated"
 )
 
 // TestReference generates the list of endpoints from the declarations, and compares it with the page.

@@ -3,7 +3,7 @@ package endpoint
 import (
 	"net/http"
 
-	"shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access"
 )
 
 // ToolParams are the parameters of the task tools.

@@ -3,9 +3,9 @@ package endpoint
 import (
 	"net/http"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // The endpoints for the variables of stacks, and for what a deployment needs to know about earlier deployments.

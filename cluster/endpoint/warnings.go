@@ -3,7 +3,7 @@ package endpoint
 import (
 	"net/http"
 
-	"shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access"
 )
 
 // StandingWarnings is the endpoint for the warnings that "shoal up" prints only once.

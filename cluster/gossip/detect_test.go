@@ -12,7 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
 )
 
 // distribution logs the median, the percentiles and the maximum of the measured durations. DESIGN.md quotes

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 
-	"shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/link"
 )
 
 // memberlist uses the same ping timeout for all nodes, and that timeout is tuned for a LAN. For nodes with a

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 // released is a gossip packet that was recorded from the code at release 0.1.0.

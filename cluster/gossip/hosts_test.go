@@ -23,11 +23,11 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/repeat"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 var trials = flag.Int("trials", 3, "how often a real host dies, and half the seconds it starves")

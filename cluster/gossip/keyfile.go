@@ -10,9 +10,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 // KeyFile stores the gossip keys on disk. With the saved keys, nodes that all restart with new IP addresses

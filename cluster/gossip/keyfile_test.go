@@ -6,8 +6,8 @@ import (
 	"os"
 	"testing"
 
-	"shoal/cluster"
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 func TestKeyFile(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // Muter stops new connections to the tasks on nodes that this node cannot reach. Such nodes are called muted.

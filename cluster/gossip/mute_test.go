@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestMuter checks that an unreachable node gets no new connections. After the node comes back, it gets

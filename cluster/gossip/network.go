@@ -10,9 +10,9 @@ import (
 	"sync"
 	"syscall"
 
-	"shoal/cluster"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
 )
 
 // Port is the part of cluster.Port that gossip needs.

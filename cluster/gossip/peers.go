@@ -10,8 +10,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
 )
 
 // peer holds the gossip state of another node. It is guarded by Gossip.mu.

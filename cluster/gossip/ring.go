@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
 )
 
 // In the WireGuard network a probe takes 2.5 s, so ten pings per second gain little, and they often cross

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 
-	"shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
 )
 
 // inWireGuard runs a test on a cluster in the WireGuard network. Only the first inRing nodes know the ring; the

@@ -5,9 +5,9 @@ import (
 	"crypto/rand"
 	"time"
 
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 const (

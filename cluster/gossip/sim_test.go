@@ -17,7 +17,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/test/race"
+	"github.com/shoal-cluster/shoal/internal/test/race"
 )
 
 // bubble runs a test in simulated time.

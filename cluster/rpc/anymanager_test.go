@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster"
 )
 
 // connectedTo returns an AnyManager that is connected to a test server with the given handler.

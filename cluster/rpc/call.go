@@ -9,8 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/rpc/routes"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/rpc/routes"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 // Call declares a request that one node sends to another, with a request of type In and a response of type Out. The server

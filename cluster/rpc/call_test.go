@@ -10,7 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // wire serves one endpoint without a network, and remembers the last request as other releases would see it.

@@ -7,7 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster"
 )
 
 // nowhere is a fake host address lookup that never finds an address.

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"sync"
 
-	"shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster"
 )
 
 // PathAPI is where a manager serves API requests that other managers forward.

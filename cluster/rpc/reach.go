@@ -3,9 +3,9 @@ package rpc
 import (
 	"net/netip"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Reach returns a function that replaces a node's address with the node's address in the other IP version, if

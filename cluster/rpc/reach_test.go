@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestReach checks that an IPv6-only worker can reach a manager that advertises an IPv4 address, even before

@@ -7,11 +7,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/session"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // managerRules implements the access Rules on a manager.

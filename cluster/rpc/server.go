@@ -13,11 +13,11 @@ import (
 	"github.com/containerd/errdefs/pkg/errhttp"
 	"go.uber.org/zap"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/rpc/routes"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/rpc/routes"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 const (

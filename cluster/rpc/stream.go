@@ -11,8 +11,8 @@ import (
 
 	"github.com/containerd/errdefs/pkg/errhttp"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Open posts a request to a specific node and returns the response body, whose length is not limited. The

@@ -12,8 +12,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // formatVersion is the version of the data key file format. Increase it when the previous release could not

@@ -11,7 +11,7 @@ import (
 
 	"github.com/containerd/errdefs/pkg/errhttp"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // inlineTimeout is the timeout for a method whose output is sent inside the session stream. The caller on the

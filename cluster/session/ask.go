@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/link"
 )
 
 // A question is a method call that the leader sends to all nodes at once, and that the nodes answer inside

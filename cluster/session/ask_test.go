@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestAsk sends a query to two nodes at once. One node answers in its session stream. The other node behaves

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // assembly rebuilds a node's desired state from the frames that the leader sends.

@@ -3,7 +3,7 @@ package session
 import (
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestStatesShareEndpoints checks that consecutive node states share the objects of unchanged endpoints. The

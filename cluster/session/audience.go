@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unique"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // reader describes a recipient of the journal of state changes: either one node, or all nodes that share a

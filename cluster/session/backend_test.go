@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Nodes keep connections away from a new task that does not listen yet, so they must learn about it.

@@ -3,7 +3,7 @@ package session
 import (
 	"cmp"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // AnnounceCertificates tells all nodes the version of the routes' certificates. Nodes fetch the certificates that they

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
 )
 
 // claimEvery is how often the leader checks whether its leadership claim has changed. The claim changes

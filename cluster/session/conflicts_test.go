@@ -15,8 +15,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // says sends a node's Hello message with the given tunnel addresses and keys, and waits until the leader has

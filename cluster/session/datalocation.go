@@ -3,8 +3,8 @@ package session
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // dataLocation tells a node whether it may start a task again after a reboot without a quorum. It reads the mounts as

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/cluster/lib/leanjson"
-	"shoal/cluster/spool"
+	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
+	"github.com/shoal-cluster/shoal/cluster/spool"
 )
 
 // Data that a node has not read yet stays in the leader's memory: the calls queued for the node, and the

@@ -22,9 +22,9 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
-	"shoal/cluster/api"
-	"shoal/cluster/spool"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/spool"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // taken is an http.ResponseWriter that can be hijacked to get an unbuffered connection.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // DetectionTime returns how long the leader would take to declare a node DOWN after the loss of its host.

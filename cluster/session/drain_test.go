@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap/zaptest"
 	"pgregory.net/rapid"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // join adds a node whose client applies states with the given function.

@@ -3,8 +3,8 @@ package session
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // When another machine takes over a node's identity, the previous machine may only be disconnected, and may

@@ -7,8 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // TestFilesOfANode checks that a node receives the secrets of the tasks that it must run, and no other secrets.

@@ -19,9 +19,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/leanjson"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // maxFrame is the maximum size of a frame in bytes. The largest possible object is one raft entry (512 KiB).

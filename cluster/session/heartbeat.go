@@ -11,10 +11,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/link"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // heartbeatMonitor is the only component that decides which nodes are READY and which are DOWN. Heartbeats

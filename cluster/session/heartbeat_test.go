@@ -19,10 +19,10 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/link"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 func TestJudge(t *testing.T) {

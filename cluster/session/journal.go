@@ -7,9 +7,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/tidwall/btree"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/parse"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // State that several nodes need (peers, remote tasks and endpoints) is computed and encoded once for all

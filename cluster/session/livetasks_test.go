@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 func TestTrafficWithoutEngine(t *testing.T) {

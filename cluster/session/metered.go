@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // A node with the label api.MeteredLabel is on a metered connection. It sends one heartbeat per minute, and

@@ -15,8 +15,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/cluster/api"
-	"shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/link"
 )
 
 var meteredBeats = timing{period: defaultHeartbeat, longer: meteredInterval, metered: true}

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"sync"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 var errTooOld = errors.New("this node cannot connect: " + api.TooOld)

@@ -3,8 +3,8 @@ package session
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // ownPart is a compact form of the node-specific state (see ownState) that a session keeps in memory. A

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"reflect"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // ownChange describes what may have changed in the node-specific state (see ownState): either all of the

@@ -1,6 +1,6 @@
 package session
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // HeldPorts sends the leader the list of ports on this node that are used by something other than the routing
 // mesh. The latest list is sent again at the start of each session.

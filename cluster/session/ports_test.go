@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestHeldPorts checks that the leader uses a node's last reported port list to tell whether a port may be in

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"net/netip"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // recordProxySource stores, once, whether the reverse proxy connects from a private IP address by default. Applications

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestReadySince checks that each return of a node changes ReadySince, and that nothing else does.

@@ -3,7 +3,7 @@ package session
 import (
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 const removedAdvice = `this node was removed from the swarm, either by "node rm" or because of its label shoal.remove-after: run "shoal swarm leave" here, then join again with a token`

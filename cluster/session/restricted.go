@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // A node whose tasks accept only certain clients must know the service of every task on those tasks'

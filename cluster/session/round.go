@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // round is one immutable entry in the journal of state changes. Each session holds a pointer to the last

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/spool"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/spool"
 )
 
 // begin opens a node's session without an HTTP handler, and returns a channel with the data that the node

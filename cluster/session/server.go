@@ -19,10 +19,10 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/link"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // MaxMissedPeriods is the number of heartbeat periods for which a node may be silent before it is declared

@@ -24,11 +24,11 @@ import (
 	"go.uber.org/zap/zaptest"
 	"pgregory.net/rapid"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/link"
-	"shoal/cluster/store"
-	"shoal/internal/test/race"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/race"
 )
 
 // drawState returns a random node state built from a small set of objects, so that two random states have

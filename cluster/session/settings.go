@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // setting says how one single-valued field of api.NodeState travels from the leader to a node.

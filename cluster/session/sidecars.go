@@ -3,8 +3,8 @@ package session
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // drainsWithOwner reports whether a sidecar's task that must stop may still get new connections through the IP addresses

@@ -1,8 +1,8 @@
 package session
 
 import (
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // addSite adds to an endpoint what the built-in reverse proxy needs besides the service's labels and tasks.

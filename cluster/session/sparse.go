@@ -3,7 +3,7 @@ package session
 import (
 	"time"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Some sessions gain nothing from ten heartbeats per period, and have sparse heartbeats. The leader sends its own

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestOnlyNodeHasSparseHeartbeats checks that the leader's own session follows the size of the cluster.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/link"
-	"shoal/cluster/spool"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster/spool"
 )
 
 // protocol is the value that nodes send in the HTTP Upgrade header. After the upgrade, the raw connection

@@ -5,7 +5,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // In a large cluster, a node does not know every task behind the published ports of a large service, because

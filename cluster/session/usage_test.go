@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestUsage sends resource usage reports through a session. The leader keeps the latest report for each task,

@@ -1,6 +1,6 @@
 package session
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // writer builds the state updates that a session sends: first the complete state, then incremental changes.
 // Only one sender goroutine uses a writer at a time.

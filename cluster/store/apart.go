@@ -3,7 +3,7 @@ package store
 import (
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // ByApart indexes services by api.ApartKey.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/leanjson"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
 )
 
 // decodeTxn decodes a raft log entry. The standard JSON decoder would read each object three times, so the

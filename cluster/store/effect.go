@@ -6,7 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 type effectKey struct{}

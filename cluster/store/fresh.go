@@ -3,7 +3,7 @@ package store
 import (
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // maxFresh is how many new objects a transaction may buffer before it inserts them into the B-trees of a

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestFresh checks that a transaction reads its own writes, whether new objects are stored in the index trees

@@ -3,7 +3,7 @@ package store
 import (
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // ByOwner indexes sidecar services by the name of their owner.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestKeys(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // kinds describes how each kind of object is stored. Snapshots have the kinds in this order, so a new kind goes last.

@@ -1,6 +1,6 @@
 package store
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // ByLeasedVolume indexes the tasks that hold a lease by the names of their volumes with a home node.
 const ByLeasedVolume = "leased-volume"

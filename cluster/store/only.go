@@ -1,6 +1,6 @@
 package store
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // Only returns a view that hides, in every table, the objects for which the function see returns false. Only
 // Table.Len and the keys of indexes still include the hidden objects. Filtering has no cost until the view is

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestOnlyFiltersEveryTable(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A manager drops the fields that its release does not know when it writes a snapshot. After its upgrade, its copy of an

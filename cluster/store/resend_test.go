@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func snapshotOf(t *testing.T, s *Store) string {

@@ -1,6 +1,6 @@
 package store
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // IsBeingRestored reports whether a service comes from the restore of a stack that has not ended yet.
 func (v *View) IsBeingRestored(s *api.Service) bool {

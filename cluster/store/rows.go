@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/tidwall/btree"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/leanjson"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
 )
 
 // rows is an untyped table, for code that knows the kind of object only at run time.

@@ -1,6 +1,6 @@
 package store
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // IngressScrapePorts returns api.IngressScrapePorts of a service, with the ports that the images of its tasks expose.
 func (v *View) IngressScrapePorts(s *api.Service) []uint16 {

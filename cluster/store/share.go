@@ -4,7 +4,7 @@ import (
 	"slices"
 	"unique"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // share saves memory by making a decoded task reuse the strings of the objects that it refers to. Otherwise

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"sync"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/leanjson"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
 )
 
 // A snapshot is a stream of JSON values: a header, every object, and an end marker with the number of

@@ -3,7 +3,7 @@ package store
 import (
 	"reflect"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // specVersions maps each service and node whose last change left its spec alone to the first version that had this

@@ -14,7 +14,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // MaxTxn is the maximum size of an encoded transaction, in bytes. Raft can copy an entry of this size to

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Index is a secondary index of a table: Keys returns the keys of an object. A

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestTend checks that the callback is called immediately, after each change, and after the duration that its

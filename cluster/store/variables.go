@@ -1,6 +1,6 @@
 package store
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // VariablesOf returns the variables of a stack, sorted by name. The caller must not modify the result.
 func (v *View) VariablesOf(stack string) []api.Variable {

@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"io"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // Endpoint is the API endpoint of a tool.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"sync"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 const (

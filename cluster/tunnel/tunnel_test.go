@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func connected(t *testing.T) (client, node *Stream) {

@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // TestDiskFull fills a real filesystem until the log file cannot grow any more.

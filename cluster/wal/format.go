@@ -13,7 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 // The log file begins with a header, padded with zeros. The numbers are sizes in bytes:

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 func TestFormats(t *testing.T) {

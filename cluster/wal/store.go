@@ -18,8 +18,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 // DamagedError means that a raft log file is corrupted. Its message tells the user how to recover.

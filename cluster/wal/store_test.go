@@ -18,8 +18,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
-	"shoal/cluster/seal"
-	"shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
 )
 
 var who = seal.NewKey(seal.Owner{ClusterID: "cluster1", NodeID: "node1"})

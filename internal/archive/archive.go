@@ -13,10 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/backups"
-	"shoal/task/volume/backup"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/backups"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 const (

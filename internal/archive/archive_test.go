@@ -11,11 +11,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/simulation/outside"
-	"shoal/service/backups"
-	"shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/outside"
+	"github.com/shoal-cluster/shoal/service/backups"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
 )
 
 func must(t *testing.T, err error) {

@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 
-	"shoal/task/volume/backup"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 func (a *archive) VerifyImage(ctx context.Context, snapshot string, limit uint64) error {

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // policyChecksEvery is long, because a check can ask registries and scanners about every image.

@@ -14,8 +14,8 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // An action is the change to the cluster that a button in the web console makes. It runs the same code as the

@@ -14,8 +14,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // actionAPI has a service web with a canary, and a worker n1. It records the requests that change something.

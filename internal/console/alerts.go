@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // alertsEvery is how often an open page has the leader check the whole cluster.

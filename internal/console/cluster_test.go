@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/console"
+	"github.com/shoal-cluster/shoal/internal/console"
 )
 
 // fakeAPI returns a canned response for each request path, and records the requests that it receives.

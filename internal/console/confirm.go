@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 const (

@@ -25,7 +25,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
 )
 
 //go:embed assets

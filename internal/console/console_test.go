@@ -16,9 +16,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/internal/console"
-	"shoal/internal/test/growth"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/console"
+	"github.com/shoal-cluster/shoal/internal/test/growth"
 )
 
 // cluster is a fake cluster API that answers the web console's requests.

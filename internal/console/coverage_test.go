@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // notInConsole lists the API operations that the console does not offer, by reason.

@@ -15,8 +15,8 @@ import (
 	"time"
 	"unicode/utf16"
 
-	"shoal/cluster/lib/notify"
-	"shoal/internal/test/mockleader"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/test/mockleader"
 
 	"go.uber.org/zap"
 )

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // deploymentRow is a deployment that the leader runs or has run.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // The diagram of a stack has three columns: addresses, services and volumes. Lines run only in the gaps between the

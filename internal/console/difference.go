@@ -3,7 +3,7 @@ package console
 import (
 	"strings"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // difference is a change to a service: the field's name in a stack file, the old value and the new value.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/cluster/acme/dns01"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/acme/dns01"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func dnsProviderArea() area {

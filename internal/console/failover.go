@@ -3,7 +3,7 @@ package console
 import (
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // failoverOffer describes a volume whose home node is down, and the volume replicas that can replace it.

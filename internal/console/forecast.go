@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // forecastLasts is how long an open page shows the same forecast if the health of its stack does not change.

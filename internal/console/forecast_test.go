@@ -3,7 +3,7 @@ package console
 import (
 	"testing"
 
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 func TestStackShowsItsForecast(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/service/deploy"
-	"shoal/service/git"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/git"
 )
 
 // gitDraft is the form that deploys a stack from git, together with its plan.

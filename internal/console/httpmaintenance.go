@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func httpMaintenanceArea() area {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // needsAdmin is the permission of actions that only the admin role may use. No other role's rules can contain it.

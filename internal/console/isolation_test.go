@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/test/mockleader"
+	"github.com/shoal-cluster/shoal/internal/test/mockleader"
 
 	"go.uber.org/zap"
 )

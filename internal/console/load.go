@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/internal/usageview"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/internal/usageview"
 )
 
 // load holds the resource usage of all nodes and of the tasks on one node. It is kept between renderings of a

@@ -10,7 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // logQuery describes which logs and which lines the user wants to see. It is parsed from the page's URL.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"html/template"
 	"net/url"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func maintenanceArea() area {

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestSlowActionReportsItsError(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 func (s *console) networkArea() area {

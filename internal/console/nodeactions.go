@@ -3,7 +3,7 @@ package console
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // nodeActions returns the buttons of a node's page.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/health"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // operation is one execution of an action that a user started in the web console. It runs with that user's

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // thousandServices returns a cluster with an hour of metrics, in which every tenth service fails.

@@ -18,8 +18,8 @@ import (
 	dockerclient "github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/cluster/client"
-	"shoal/cluster/lib/inprocess"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/inprocess"
 )
 
 // page defines a page of the web console.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // ask answers a question of the deployment with the checkboxes of the plan that the user has submitted.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 func rebalanceActions() map[string]action {

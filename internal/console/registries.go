@@ -3,9 +3,9 @@ package console
 import (
 	"context"
 
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/secret"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 func registryArea() area {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // rights lists the actions that the user may perform on at least some objects. Pages use it to hide actions

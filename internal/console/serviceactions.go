@@ -1,6 +1,6 @@
 package console
 
-import "shoal/service/rollout/manage"
+import "github.com/shoal-cluster/shoal/service/rollout/manage"
 
 // serviceActions returns the buttons of a service's page.
 func serviceActions() map[string]action {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // plotRange is a time range that users can choose for plots.

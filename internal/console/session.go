@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/idprovider"
+	"github.com/shoal-cluster/shoal/internal/idprovider"
 )
 
 // The browser stores its own credential, either a cluster token or an OpenID Connect ID token, in cookies.

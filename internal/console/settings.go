@@ -12,9 +12,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/deploy"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // settingsArea returns the page on which users change a service, and an action for each of its forms.

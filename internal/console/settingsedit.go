@@ -13,9 +13,9 @@ import (
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/parse"
-	"shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // specEdit applies a form to the spec of a service. It returns the equivalent flags of "service update".

@@ -12,7 +12,7 @@ import (
 	"github.com/coder/websocket"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // echo returns a fake shell handler that echoes its input until the input is "exit".

@@ -15,8 +15,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/oauth2"
 
-	grants "shoal/cluster/access"
-	"shoal/internal/idprovider"
+	grants "github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/internal/idprovider"
 )
 
 // returnPath is the path to which identity providers redirect the browser after a login. Administrators

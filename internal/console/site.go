@@ -13,11 +13,11 @@ import (
 
 	"go.uber.org/zap"
 
-	grants "shoal/cluster/access"
-	"shoal/cluster/lib/build"
-	"shoal/cluster/lib/connlimit"
-	"shoal/cluster/lib/inprocess"
-	"shoal/internal/idprovider"
+	grants "github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
+	"github.com/shoal-cluster/shoal/cluster/lib/inprocess"
+	"github.com/shoal-cluster/shoal/internal/idprovider"
 )
 
 // SiteConfig holds the dependencies for serving the web console on a domain of the cluster.

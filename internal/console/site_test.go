@@ -20,10 +20,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/access"
-	"shoal/cluster/access/idtoken"
-	"shoal/internal/console"
-	"shoal/internal/test/idp"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access/idtoken"
+	"github.com/shoal-cluster/shoal/internal/console"
+	"github.com/shoal-cluster/shoal/internal/test/idp"
 )
 
 const host = "ops.example.com"

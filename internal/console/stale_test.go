@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 func TestStaleBanner(t *testing.T) {

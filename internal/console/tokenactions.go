@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 func tokenActions() map[string]action {

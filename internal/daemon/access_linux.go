@@ -13,10 +13,10 @@ import (
 	timetypes "github.com/docker/docker/api/types/time"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/parse"
-	"shoal/lb/router"
-	"shoal/task/remote"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/lb/router"
+	"github.com/shoal-cluster/shoal/task/remote"
 )
 
 // endedFormat is the format of the time at which a request finished. It has a fixed width, so that timestamps

@@ -10,8 +10,8 @@ import (
 
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/cluster/api"
-	"shoal/lb/router"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/lb/router"
 )
 
 // TestAccessLog reads the reverse proxy's access log file in all output formats. The timestamp that counts

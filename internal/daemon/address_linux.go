@@ -6,9 +6,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/internal/doctor"
-	"shoal/network/floating"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/network/floating"
 )
 
 // addressFeatures returns the capability flag that tells the managers that this node can hold floating IPs

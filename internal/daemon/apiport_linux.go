@@ -12,10 +12,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/hostnet"
-	"shoal/cluster/store"
-	"shoal/internal/httpapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/httpapi"
 )
 
 // apiPortRetry is the pause between attempts to open a port that is in use.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/rpc"
-	"shoal/service/control/auditapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/service/control/auditapi"
 )
 
 // auditSendTimeout is the timeout for one attempt to send audit log entries.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"path/filepath"
 
-	"shoal/cluster/api"
-	"shoal/service/buildcontext"
-	"shoal/service/gitcontext"
-	"shoal/service/images/buildapi"
-	"shoal/task/builder"
-	"shoal/task/usage"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/buildcontext"
+	"github.com/shoal-cluster/shoal/service/gitcontext"
+	"github.com/shoal-cluster/shoal/service/images/buildapi"
+	"github.com/shoal-cluster/shoal/task/builder"
+	"github.com/shoal-cluster/shoal/task/usage"
 )
 
 // newBuilder returns the component that runs this node's builds and removes their data.

@@ -3,8 +3,8 @@ package daemon
 import (
 	"context"
 
-	"shoal/cluster/api"
-	"shoal/lb/router"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/lb/router"
 )
 
 // canaryMetrics returns a function that counts the HTTP requests that this node routed to a service's canary.

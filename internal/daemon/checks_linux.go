@@ -1,8 +1,8 @@
 package daemon
 
 import (
-	"shoal/internal/membership"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // Checks returns the validation functions that a client needs to plan the import of another cluster before

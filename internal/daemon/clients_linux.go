@@ -5,11 +5,11 @@ import (
 	"net/netip"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/poll"
-	"shoal/cluster/session"
-	"shoal/lb"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 const (

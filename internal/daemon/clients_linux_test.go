@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 // counted is a fake load balancer data plane that returns fixed connection counts.

@@ -15,14 +15,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/poll"
-	"shoal/cluster/rpc"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 // A data directory that appears on a different machine was either moved or copied. Before such a node starts,

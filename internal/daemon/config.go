@@ -3,7 +3,7 @@
 // node_linux.go handles the API requests for this machine.
 package daemon
 
-import "shoal/cluster/lib/build"
+import "github.com/shoal-cluster/shoal/cluster/lib/build"
 
 // Config contains the daemon's command-line settings, with defaults already applied. Only fields marked as
 // optional may be empty. All other settings come from "swarm init" and "swarm join".

@@ -11,12 +11,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/build"
-	"shoal/cluster/rpc"
-	"shoal/internal/console"
-	"shoal/internal/httpapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/internal/console"
+	"github.com/shoal-cluster/shoal/internal/httpapi"
 )
 
 // consoleMount is the URL path prefix at which managers serve the web console requests that other nodes

@@ -3,9 +3,9 @@ package daemon
 import (
 	"context"
 
-	"shoal/cluster/api"
-	"shoal/network/plugin"
-	"shoal/task/docker"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/plugin"
+	"github.com/shoal-cluster/shoal/task/docker"
 )
 
 // containerPorts implements plugin.Ports. The Docker executor finds free ports, and the routing mesh forwards

@@ -10,14 +10,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/content"
-	"shoal/cluster/rpc"
-	"shoal/internal/membership"
-	"shoal/service/policy/admission"
-	"shoal/service/stacks/contentapi"
-	"shoal/task/images"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/content"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/service/policy/admission"
+	"github.com/shoal-cluster/shoal/service/stacks/contentapi"
+	"github.com/shoal-cluster/shoal/task/images"
 )
 
 // contentDir returns the directory of one of the node's content stores.

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"io"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/release"
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 // ServeWireGuard returns an error, because a node requires Linux.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/internal/datalayout"
+	"github.com/shoal-cluster/shoal/internal/datalayout"
 )
 
 // withFilesToKeep extends an error about damaged state. Such errors tell the user to move the data directory away, but

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/wal"
+	"github.com/shoal-cluster/shoal/cluster/wal"
 )
 
 func TestDamagedStateNamesTheFilesToKeep(t *testing.T) {

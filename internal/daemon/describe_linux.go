@@ -9,19 +9,19 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/hostnet"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/session"
-	"shoal/internal/membership"
-	"shoal/internal/nodenet"
-	"shoal/network/floating"
-	"shoal/network/inuse"
-	"shoal/network/netkit"
-	"shoal/task"
-	"shoal/task/docker"
-	"shoal/task/lease"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/internal/nodenet"
+	"github.com/shoal-cluster/shoal/network/floating"
+	"github.com/shoal-cluster/shoal/network/inuse"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/docker"
+	"github.com/shoal-cluster/shoal/task/lease"
 )
 
 // liveTasksInterval is how often the processes of tasks are checked while the engine does not answer.

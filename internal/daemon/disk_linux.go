@@ -6,9 +6,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/task/reclaim"
-	"shoal/task/usage"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/reclaim"
+	"github.com/shoal-cluster/shoal/task/usage"
 )
 
 // newReclaimer returns the component that frees disk space. The build cache follows the images, because it keeps the

@@ -15,15 +15,15 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/rpc"
-	"shoal/internal/doctor/collect"
-	"shoal/internal/membership"
-	"shoal/task/images"
-	"shoal/task/stay"
-	"shoal/task/volume"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/internal/doctor/collect"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/task/images"
+	"github.com/shoal-cluster/shoal/task/stay"
+	"github.com/shoal-cluster/shoal/task/volume"
 )
 
 // TestWhoMayCallAWorker sends requests for all worker and manager endpoints to a worker node, with every kind

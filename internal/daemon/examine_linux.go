@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"shoal/internal/doctor"
-	"shoal/internal/doctor/collect"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/doctor/collect"
 )
 
 // Examine runs the "shoal doctor" checks on this host when the shoal daemon is not running.

@@ -3,7 +3,7 @@ package daemon
 import (
 	"context"
 
-	"shoal/task/lease"
+	"github.com/shoal-cluster/shoal/task/lease"
 )
 
 // WatchLeases runs the watchdog process that stops exclusive tasks whose lease has expired; see lease.Watch.

@@ -20,11 +20,11 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/internal/httpapi"
-	"shoal/service/git"
-	"shoal/service/stacks/gitapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/httpapi"
+	"github.com/shoal-cluster/shoal/service/git"
+	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
 )
 
 // Git commits are fetched and deployed in separate processes; see service/stacks/gitapi/DESIGN.md. Each process

@@ -8,7 +8,7 @@ import (
 	"runtime/metrics"
 	"time"
 
-	"shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
 )
 
 // By default, Go lets the heap double before it collects garbage. That is a good trade-off for a small heap,

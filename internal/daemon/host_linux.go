@@ -8,11 +8,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/client"
-	"shoal/cluster/lib/release"
-	"shoal/internal/membership"
-	hostagent "shoal/task/host"
-	"shoal/task/remote"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	hostagent "github.com/shoal-cluster/shoal/task/host"
+	"github.com/shoal-cluster/shoal/task/remote"
 )
 
 // newHostAgent returns the component that upgrades this daemon and reboots the real host.

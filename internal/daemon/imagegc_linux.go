@@ -3,10 +3,10 @@ package daemon
 import (
 	"context"
 
-	"shoal/cluster/api"
-	"shoal/cluster/rpc"
-	"shoal/service/policy/admission"
-	"shoal/task/imagegc"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/service/policy/admission"
+	"github.com/shoal-cluster/shoal/task/imagegc"
 )
 
 // newImageGC returns the garbage collector that removes unused images from this node. ask is nil if the node

@@ -11,15 +11,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/gossip"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/membership"
-	"shoal/lb/certstore"
-	"shoal/network/overlay"
-	"shoal/task/images"
-	"shoal/task/stay"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/gossip"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/lb/certstore"
+	"github.com/shoal-cluster/shoal/network/overlay"
+	"github.com/shoal-cluster/shoal/task/images"
+	"github.com/shoal-cluster/shoal/task/stay"
 )
 
 // stateApplier passes the desired state from the managers to this node's components, in the right order.

@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"shoal/cluster/rpc"
-	"shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/internal/membership"
 )
 
 // TestManagersAreSavedAfterAFailure checks that a node saves a new manager's address with a later state, if the

@@ -3,8 +3,8 @@ package daemon
 import (
 	"testing"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // A system container that starts after another one has stopped must not look like the same running machine.

@@ -8,11 +8,11 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/lib/notify"
-	"shoal/lb"
-	"shoal/lb/nft"
-	"shoal/lb/proxy"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/nft"
+	"github.com/shoal-cluster/shoal/lb/proxy"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // The data planes for published ports.

@@ -13,13 +13,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/internal/metrics"
-	"shoal/lb/router"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/volumes/volumeapi"
-	"shoal/task/docker"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/metrics"
+	"github.com/shoal-cluster/shoal/lb/router"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/task/docker"
 )
 
 const (

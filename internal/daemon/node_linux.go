@@ -13,13 +13,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/internal/doctor"
-	"shoal/internal/doctor/collect"
-	"shoal/internal/httpapi"
-	"shoal/internal/membership"
-	"shoal/lb"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/doctor/collect"
+	"github.com/shoal-cluster/shoal/internal/httpapi"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // node handles the API requests that concern this machine. Init, Join, Leave and Unlock come from the

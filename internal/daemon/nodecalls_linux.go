@@ -4,15 +4,15 @@ import (
 	"net/http"
 	"slices"
 
-	"shoal/cluster/rpc"
-	"shoal/internal/doctor/collect"
-	"shoal/internal/httpapi"
-	"shoal/internal/membership"
-	"shoal/internal/nodenet"
-	"shoal/service/nodes/clusterapi"
-	"shoal/task/images"
-	"shoal/task/stay"
-	"shoal/task/volume"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/internal/doctor/collect"
+	"github.com/shoal-cluster/shoal/internal/httpapi"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/internal/nodenet"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/task/images"
+	"github.com/shoal-cluster/shoal/task/stay"
+	"github.com/shoal-cluster/shoal/task/volume"
 )
 
 // endpoints returns all HTTP endpoints that a manager serves to other nodes. The parameter common lists the

@@ -6,14 +6,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/gossip"
-	"shoal/cluster/rpc"
-	"shoal/cluster/store"
-	"shoal/internal/membership"
-	"shoal/internal/metrics"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/gossip"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/internal/metrics"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // peers contains this node's knowledge of the other nodes, and its connections to them.

@@ -3,8 +3,8 @@ package daemon
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // listenerOn describes the process on this host that listens on a port, or returns "" if there is none. If

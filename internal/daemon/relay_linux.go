@@ -11,11 +11,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errhttp"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/rpc"
-	"shoal/internal/httpapi"
-	"shoal/task/remote"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/internal/httpapi"
+	"github.com/shoal-cluster/shoal/task/remote"
 )
 
 // TaskLogs reads a task's output from the node that runs it.

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/service/control"
-	"shoal/service/stacks/gitapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
 )
 
 // maxRenderers limits the processes that convert stored Compose files at the same time.

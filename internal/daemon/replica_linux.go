@@ -1,9 +1,9 @@
 package daemon
 
 import (
-	"shoal/cluster"
-	"shoal/cluster/session"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // replica returns the cluster API operations on the newest state that this manager has.

@@ -13,8 +13,8 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/lb/router"
-	"shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/lb/router"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
 )
 
 // ServeRouter runs the built-in reverse proxy in a separate process; see router.Serve. The daemon starts that

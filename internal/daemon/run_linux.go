@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/ca"
-	"shoal/internal/doctor/collect"
-	"shoal/internal/membership"
-	"shoal/task/stay"
-	"shoal/task/volume"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/internal/doctor/collect"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/task/stay"
+	"github.com/shoal-cluster/shoal/task/volume"
 )
 
 // member is a node in a cluster. It implements membership.Member.

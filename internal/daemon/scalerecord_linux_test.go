@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 )
 
 // The "record" scenario measures the minimum cost of a change that must reach all nodes: the leader encrypts

@@ -23,16 +23,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap/zapcore"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/gossip"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/seal"
-	"shoal/cluster/store"
-	"shoal/internal/test/race"
-	"shoal/internal/test/repeat"
-	"shoal/internal/test/sim"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/gossip"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/race"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/sim"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // Environment variables for the simulation tests. simSeedEnv selects a single seed, and simRunsEnv sets how

@@ -13,7 +13,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/test/sim"
+	"github.com/shoal-cluster/shoal/internal/test/sim"
 )
 
 // simLabel is the service label that holds the value that clients write.

@@ -11,11 +11,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/repeat"
-	"shoal/internal/test/sim"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/sim"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // TestExclusive runs an exclusive service while managers and nodes are partitioned, paused and killed, their

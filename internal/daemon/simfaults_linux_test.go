@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster"
 )
 
 // simFault is a fault that a simulation can inject, with its relative frequency. do injects the fault and

@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/task"
-	"shoal/task/lease"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/lease"
 )
 
 // exclusiveFaults lists the manager faults plus the faults of the node that runs an exclusive task.

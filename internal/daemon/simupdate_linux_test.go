@@ -15,10 +15,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/repeat"
-	"shoal/internal/test/sim"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/sim"
 )
 
 // updateFaults lists the manager faults, except for clock skew, plus the faults of nodes that run tasks.

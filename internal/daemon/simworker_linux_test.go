@@ -17,13 +17,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
-	"shoal/cluster/store"
-	"shoal/internal/test/sim"
-	"shoal/task"
-	"shoal/task/docker"
-	"shoal/task/fake"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/sim"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/docker"
+	"github.com/shoal-cluster/shoal/task/fake"
 )
 
 // simWorker is a simulated worker node. It uses the real task worker and session code with a simulated

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/internal/sockets"
-	"shoal/network/plugin"
+	"github.com/shoal-cluster/shoal/internal/sockets"
+	"github.com/shoal-cluster/shoal/network/plugin"
 )
 
 // HoldSockets runs the helper process that keeps the API sockets open while the daemon is not running; see

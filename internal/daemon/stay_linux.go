@@ -7,14 +7,14 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster"
-	"shoal/cluster/acme"
-	"shoal/cluster/api"
-	"shoal/cluster/rpc"
-	"shoal/cluster/seal"
-	"shoal/lb/certstore"
-	"shoal/service/networks/routeapi"
-	"shoal/task/stay"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/acme"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/lb/certstore"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/task/stay"
 )
 
 // newStayKeeper returns the component that saves the node's desired state on disk. Its files are in

@@ -4,8 +4,8 @@ import (
 	"context"
 	"io"
 
-	"shoal/cluster/api"
-	"shoal/task/remote"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/remote"
 )
 
 // OpenTool implements httpapi.Tools.

@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/rpc"
-	"shoal/task/docker"
-	"shoal/task/images"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/task/docker"
+	"github.com/shoal-cluster/shoal/task/images"
 )
 
 // imageSourcesCall is the RPC with which a node asks the leader which nodes have an image.

@@ -12,16 +12,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/internal/membership"
-	"shoal/internal/metrics"
-	"shoal/internal/nodenet"
-	"shoal/network/netkit"
-	"shoal/network/underlay"
-	"shoal/network/wireguard"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/internal/metrics"
+	"github.com/shoal-cluster/shoal/internal/nodenet"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/underlay"
+	"github.com/shoal-cluster/shoal/network/wireguard"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // checkUnderlay returns an error if this machine cannot be part of a WireGuard network between nodes.

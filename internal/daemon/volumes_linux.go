@@ -12,13 +12,13 @@ import (
 	sd "github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/rpc"
-	"shoal/service/stacks/pointapi"
-	"shoal/service/volumes"
-	"shoal/service/volumes/volumeapi"
-	"shoal/task/docker"
-	"shoal/task/volume"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/service/stacks/pointapi"
+	"github.com/shoal-cluster/shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/task/docker"
+	"github.com/shoal-cluster/shoal/task/volume"
 )
 
 // resumeTimeout is how long the start of a container waits for a leader, before the worker tries again.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 func readSource(t *testing.T, path string) string {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // addresses reports the cluster networks whose subnets overlap with IP ranges that this host already uses.

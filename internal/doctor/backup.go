@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // backup warns if the last cluster backup is older than the configured backup interval.

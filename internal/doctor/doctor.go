@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // Finding, the result of one doctor check, and Level, the severity of a finding, are aliases of the types in

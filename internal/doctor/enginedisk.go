@@ -5,7 +5,7 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // EngineDisk describes the disk that holds the container engine's images, containers and volumes.

@@ -3,7 +3,7 @@ package doctor
 import (
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Facts holds the observations of a node and its peers that the doctor checks evaluate.

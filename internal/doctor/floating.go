@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // floating reports which node holds each of the cluster's floating IPs.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // CheckFailover is the doctor check that says what the loss of a server would do to each stack. It never fails.

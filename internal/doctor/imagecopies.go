@@ -1,6 +1,6 @@
 package doctor
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // CheckImages is the doctor check for images that exist only on nodes and not in any registry.
 const CheckImages = "images"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // LostAddress is a node's IP address that its host no longer has, and that the node has not replaced with a

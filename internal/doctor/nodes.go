@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // maxNodes limits how many nodes are listed individually.

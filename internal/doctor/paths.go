@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Underlay holds the facts about this node's connection to the WireGuard network between nodes.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // anywhere returns the diagnostic facts of a healthy manager behind NAT that has direct connections to the

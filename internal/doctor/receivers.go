@@ -3,7 +3,7 @@ package doctor
 import (
 	"fmt"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // receivers warns about alert receivers that do not accept messages, because such a failure would otherwise

@@ -3,7 +3,7 @@ package doctor
 import (
 	"fmt"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func (f *findings) createContainer(create api.Attempt) {

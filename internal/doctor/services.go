@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/rules/standing"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/rules/standing"
 )
 
 // CheckServices is the doctor check for services that are down, and for the standing warnings of Compose projects. It never

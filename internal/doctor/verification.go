@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // verifications shows when the restore of each stack from a target has last been proved, and warns about failures.

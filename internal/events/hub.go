@@ -9,7 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/events"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Kept is how many past events are stored for requests with a start time and for slow clients. It bounds

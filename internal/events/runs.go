@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // runAttributes adds event attributes for the scheduled runs of a service that started, finished, were

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 
-	"shoal/cluster/lib/notify"
-	"shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
 )
 
 // Standalone containers can join the cluster's attachable networks. Docker Engine has each of these networks

@@ -13,11 +13,11 @@ import (
 	"github.com/containerd/errdefs"
 	timetypes "github.com/docker/docker/api/types/time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/audit"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/badinput"
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/audit"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/badinput"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // Journal receives audit log entries for actions that do not change the cluster state: refused requests,

@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestDeed(t *testing.T) {

@@ -8,13 +8,13 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/backup"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/store"
-	"shoal/internal/archive"
-	"shoal/service/backups"
-	"shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/archive"
+	"github.com/shoal-cluster/shoal/service/backups"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // saveBackup sends a backup of the cluster state. The cluster can keep changing meanwhile, because the backup

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/images/buildapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/images/buildapi"
 )
 
 // buildImage starts an image build on a node, and copies stream frames between the client and the node until

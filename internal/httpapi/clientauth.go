@@ -12,8 +12,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/access"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // clusterAuth authenticates API clients on the network with the cluster's root

@@ -3,11 +3,11 @@ package httpapi
 import (
 	"net/http"
 
-	"shoal/cluster/endpoint"
-	"shoal/cluster/rpc/routes"
-	"shoal/service/control/feature"
-	"shoal/service/nodes/maintenance"
-	"shoal/service/stacks/contentapi"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/rpc/routes"
+	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/nodes/maintenance"
+	"github.com/shoal-cluster/shoal/service/stacks/contentapi"
 )
 
 // table returns the routes of all API endpoints that shoal handles. For shoal's own endpoints, the required

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/endpoint"
-	"shoal/internal/daemon/features"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/internal/daemon/features"
 )
 
 func TestEachDeclarationHasOneHandler(t *testing.T) {

@@ -15,13 +15,13 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/seal"
-	"shoal/cluster/store"
-	"shoal/service/secrets"
-	"shoal/service/stacks/contentapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/secrets"
+	"github.com/shoal-cluster/shoal/service/stacks/contentapi"
 )
 
 // onlyManager is the contentapi.Peers of a cluster with one manager.

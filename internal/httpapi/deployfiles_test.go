@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/store"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // filesProject is a Compose project with project files and a data directory. It is deployed with a token that is

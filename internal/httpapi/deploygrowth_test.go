@@ -13,10 +13,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/client"
-	"shoal/internal/test/growth"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/internal/test/growth"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // largeStack is a deployed stack with many services. Its images are in no registry.

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/client"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 func TestUnusableLabelMustNotRemoveARoute(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 
 	"pgregory.net/rapid"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // TestApplyDoesWhatThePlanSays deploys random versions of a stack one after the other, and rolls some back. The writes

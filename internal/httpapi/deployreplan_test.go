@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/cluster/client"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // changingAtDryRun returns a shop whose client's first dry run of services waits until change has returned.

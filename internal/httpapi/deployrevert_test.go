@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/cluster/store"
-	"shoal/service/deploy"
-	"shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
 
 	"github.com/docker/docker/api/types/swarm"
 )

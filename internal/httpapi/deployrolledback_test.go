@@ -9,10 +9,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/client"
-	"shoal/cluster/lib/registryauth"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/registryauth"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // movingTag is a cluster whose engine resolves every tag to the image that was pushed last. Images are numbered.

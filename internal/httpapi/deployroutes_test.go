@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	shoalcli "shoal/cli"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/deploy"
+	shoalcli "github.com/shoal-cluster/shoal/cli"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // TestDeploymentWithWrongRoutePort checks the exit code and the release of a deployment whose tasks run, but refuse the

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/cluster/access"
-	"shoal/service/records/deployments"
-	"shoal/service/stacks/deployapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/service/stacks/deployapi"
 )
 
 // deploymentRunner is the leader's job that runs the submitted deployments.

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 func TestUnattendedDeploymentKeepsServicesStopped(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/client"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 func TestOverriddenVolumeLabelIsAWarning(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	shoalcli "shoal/cli"
+	shoalcli "github.com/shoal-cluster/shoal/cli"
 )
 
 // newStuckProject returns the user of a project whose second deployment waits for a job that never ends, and then changes web.

@@ -18,8 +18,8 @@ import (
 
 	"go.uber.org/zap"
 
-	shoalcli "shoal/cli"
-	"shoal/cluster/endpoint"
+	shoalcli "github.com/shoal-cluster/shoal/cli"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 var updateWrites = flag.Bool("update-writes", false, "record the requests of deployments in testdata/deploywrites.txt")

@@ -8,14 +8,14 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster"
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/parse"
-	"shoal/cluster/rpc/routes"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/rpc/routes"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // route is one API endpoint.

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestDistributionIsGuarded(t *testing.T) {

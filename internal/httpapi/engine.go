@@ -19,8 +19,8 @@ import (
 	"github.com/docker/docker/api/types"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/task/breaker"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/breaker"
 )
 
 const (

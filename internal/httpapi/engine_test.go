@@ -16,7 +16,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/daemon/features"
+	"github.com/shoal-cluster/shoal/internal/daemon/features"
 )
 
 // fakeEngine is a fake Docker engine that reports a given API version.

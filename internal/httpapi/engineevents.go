@@ -14,8 +14,8 @@ import (
 	dockerevents "github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/cluster/lib/notify"
-	"shoal/internal/events"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/events"
 )
 
 const (

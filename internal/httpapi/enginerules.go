@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/access"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // enginePermission returns the permission that a caller needs to send a request to the local Docker Engine. Only

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // These tests check that no deployment replaces a value silently.

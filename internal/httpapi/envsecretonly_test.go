@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 const secretOnlyProject = `

@@ -9,8 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // TestErrorResponse checks that the additional fields are strings, because some clients decode the body into a map of

@@ -18,8 +18,8 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"go.uber.org/zap"
 
-	"shoal/cluster/access"
-	"shoal/internal/events"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/internal/events"
 )
 
 const (

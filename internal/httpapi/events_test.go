@@ -15,7 +15,7 @@ import (
 
 	dockerevents "github.com/docker/docker/api/types/events"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // listen opens an event stream and returns a channel that receives its lines.

@@ -12,11 +12,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/control"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // Execs runs commands in tasks on any node.

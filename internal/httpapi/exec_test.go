@@ -13,7 +13,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // echoExec is a fake node whose exec commands echo their input in uppercase, and exit with code 3 when the

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access"
 )
 
 // The arguments of an exec command may contain passwords. The engine shows them in events, in exec instances, and in the

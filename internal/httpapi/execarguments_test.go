@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestViewSeesNoExecArguments(t *testing.T) {

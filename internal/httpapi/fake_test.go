@@ -21,15 +21,15 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/cluster/api"
-	"shoal/cluster/backup"
-	"shoal/cluster/lib/build"
-	"shoal/cluster/store"
-	"shoal/internal/daemon/features"
-	"shoal/internal/doctor"
-	"shoal/internal/events"
-	"shoal/service/control"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/daemon/features"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/events"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 var testBuild = build.Info{Version: "test", Commit: "0123456", Time: "2026-01-02T03:04:05Z"}

@@ -3,11 +3,11 @@ package httpapi
 import (
 	"testing"
 
-	"shoal/cluster/access"
-	"shoal/cluster/endpoint"
-	"shoal/internal/daemon/features"
-	"shoal/internal/test/golden"
-	"shoal/service/secrets"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/internal/daemon/features"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/service/secrets"
 )
 
 // TestFormats checks the format of shoal's extensions to the Docker API, because clients and other managers

@@ -10,11 +10,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/store"
-	"shoal/internal/daemon/features"
-	"shoal/internal/events"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/daemon/features"
+	"github.com/shoal-cluster/shoal/internal/events"
 )
 
 // fuzzServer returns a manager's API server that does not listen on any socket and does not recover from panics.

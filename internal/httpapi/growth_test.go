@@ -15,11 +15,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/growth"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/growth"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // large returns a cluster with n services in stacks of ten, each with two tasks, a network, a secret, a config, an

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 func TestCallOfAHookWhoseTokenWasRemoved(t *testing.T) {

@@ -16,16 +16,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster"
-	"shoal/cluster/access/idtoken"
-	"shoal/cluster/api"
-	"shoal/cluster/backup"
-	"shoal/cluster/lib/build"
-	"shoal/internal/doctor"
-	"shoal/internal/events"
-	"shoal/service/control"
-	"shoal/service/control/feature"
-	"shoal/task/breaker"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/access/idtoken"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/events"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/task/breaker"
 )
 
 // Node is this machine's membership in a cluster.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/badinput"
-	"shoal/cluster/lib/leanjson"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/badinput"
+	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
 )
 
 // maxBody is the size limit for the body of API requests about the cluster. The limit does not apply to

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/rollout/serviceapi"
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // message is a piece of a task's log output: one line, or a part of a long line.

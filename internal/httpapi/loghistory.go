@@ -12,9 +12,9 @@ import (
 
 	timetypes "github.com/docker/docker/api/types/time"
 
-	"shoal/cluster/api"
-	"shoal/service/rollout/serviceapi"
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // logRequest is a request for logs, with all names resolved.

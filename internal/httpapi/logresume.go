@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/reconcile"
-	"shoal/cluster/store"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // Following a log survives a leader change, and a restart of the node's daemon or Docker Engine. The log is

@@ -15,12 +15,12 @@ import (
 	"github.com/containerd/errdefs"
 	timetypes "github.com/docker/docker/api/types/time"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/parse"
-	"shoal/service/rollout/serviceapi"
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 const mediaRaw = "application/vnd.docker.raw-stream"

@@ -17,9 +17,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // byTask returns a fake log source that serves the log entries in a map keyed by task ID.

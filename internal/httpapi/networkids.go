@@ -9,7 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // Containers are connected to a local Docker engine network that backs the cluster network and has its own

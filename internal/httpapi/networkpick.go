@@ -7,7 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // candidate is a cluster network or local engine network that a client's network reference may match.

@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cluster/endpoint"
-	"shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
 )
 
 // networkPrune removes unused cluster networks and unused local networks. It keeps the engine networks that

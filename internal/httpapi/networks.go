@@ -16,10 +16,10 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/control/feature"
-	"shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
 )
 
 // Clients see a single list of networks that contains both the cluster's networks and the networks that exist

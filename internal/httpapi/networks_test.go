@@ -13,7 +13,7 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestOwnNetworks checks that network requests reach the Docker engine unchanged when the node is not in a

@@ -7,10 +7,10 @@ import (
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/parse"
-	"shoal/service/nodes/clusterapi"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // wantsReasons reports whether the API client asks for a machine-readable reason next to the status of each

@@ -5,7 +5,7 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // Some endpoints of Docker's API only call one cluster operation and respond with its result. The following

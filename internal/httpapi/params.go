@@ -5,9 +5,9 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/parse"
-	"shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // flag parses a boolean query parameter as Docker does.

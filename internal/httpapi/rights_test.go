@@ -18,16 +18,16 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 	"go.uber.org/zap"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/store"
-	"shoal/internal/daemon/features"
-	"shoal/internal/events"
-	"shoal/service/control"
-	"shoal/service/nodes/clusterapi"
-	"shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/daemon/features"
+	"github.com/shoal-cluster/shoal/internal/events"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
 )
 
 // world is a test cluster with two stacks, shop and blog. Each stack has a service, a secret, a config, a

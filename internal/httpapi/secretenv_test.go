@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/service/rules/masking"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/masking"
 )
 
 func TestSecretVariablesAreHidden(t *testing.T) {

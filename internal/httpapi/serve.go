@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/connlimit"
+	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/control/feature"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // This file has the endpoints for features that Docker's API does not have. They are under /shoal/, which

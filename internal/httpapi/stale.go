@@ -8,10 +8,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // A manager answers from its own, possibly old copy of the cluster state if three conditions hold: the endpoint

@@ -11,8 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/access"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // A response can last as long as its client wants, for example a followed log, a command in a task, or a

@@ -17,11 +17,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/idp"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/idp"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // serve starts an API server that treats every client as a local user of the machine, and returns the server's URL.

@@ -20,11 +20,11 @@ import (
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/control"
-	"shoal/service/control/feature"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // distributionTime is the timeout for digest lookups in registries. Clients look up an image's digest before

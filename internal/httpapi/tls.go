@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access"
 )
 
 // The network API accepts only clients with a certificate from the cluster, or clients with a token if the

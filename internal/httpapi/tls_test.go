@@ -21,7 +21,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access"
 )
 
 // fakeGuard is a fake client authenticator that accepts only clients with the configured name.

@@ -14,9 +14,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/connlimit"
-	"shoal/cluster/lib/notify"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // tlsListener accepts connections from clients with a valid certificate, and closes a connection when its

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // forwardAuditInterval is how long further connections of a caller to the same port of a task get no audit log entry.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access"
 )
 
 // seen is a request as the engine received it.

@@ -14,9 +14,9 @@ import (
 
 	memoryregistry "github.com/google/go-containerregistry/pkg/registry"
 
-	shoalcli "shoal/cli"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	shoalcli "github.com/shoal-cluster/shoal/cli"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // projectUser runs the command line against the real handlers, in folders below root. The services of these tests have

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // choiceAdvice lists messages that offer values for a field. The file has a %s for the value, which is "other" at first.

@@ -13,8 +13,8 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	memoryregistry "github.com/google/go-containerregistry/pkg/registry"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 const deployOfSwarm = "stack deploy --detach --resolve-image never"

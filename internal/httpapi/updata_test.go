@@ -3,8 +3,8 @@ package httpapi
 import (
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 func mountingProject(mount string) string {

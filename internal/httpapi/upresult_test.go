@@ -12,9 +12,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	shoalcli "shoal/cli"
-	"shoal/cluster/api"
-	"shoal/service/deploy"
+	shoalcli "github.com/shoal-cluster/shoal/cli"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 func TestResultAsJSON(t *testing.T) {

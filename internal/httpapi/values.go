@@ -11,7 +11,7 @@ import (
 	dockerevents "github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/service/rules/masking"
+	"github.com/shoal-cluster/shoal/service/rules/masking"
 )
 
 // A caller who may not deploy a stack does not see the values in its environments, commands and configs. Responses about

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"net/http"
 
-	"shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access"
 )
 
 // AsNetworkClients wraps h so that every request is treated as coming from an unauthenticated network client at

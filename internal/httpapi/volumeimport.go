@@ -6,10 +6,10 @@ import (
 	"io"
 	"net/http"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/control"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // importVolume relays the content of a new volume to a node, and stores the volume's record when the node has it all.

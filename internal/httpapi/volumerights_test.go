@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // The move and cancel commands also need permission to update the services of the volume's stack. That

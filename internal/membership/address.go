@@ -15,9 +15,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/hostnet"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // defaultPort is the default port for all traffic between nodes, except the overlay network tunnels.

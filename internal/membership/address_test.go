@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 func TestAddresses(t *testing.T) {

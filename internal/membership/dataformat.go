@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // formatRetry is the delay before a failed change of the data format is retried.

@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"shoal/cluster"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // Upgrades and install.sh rely on the format that a release declares.

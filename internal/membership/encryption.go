@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // publicDataPath returns the data path address that the first node of a new cluster would have without WireGuard, if

@@ -13,11 +13,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/hostnet"
-	"shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
 )
 
 // FollowedEpoch decides which managers this node accepts: the managers of the highest cluster epoch that the

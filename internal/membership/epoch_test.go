@@ -16,10 +16,10 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
 )
 
 // newManager returns the identity and credentials of the manager of a new cluster.

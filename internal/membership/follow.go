@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/hostnet"
-	"shoal/cluster/lib/notify"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // Identity is the node state that is stored in node.json. If that file exists, the node is in a cluster. The

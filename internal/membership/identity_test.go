@@ -10,7 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster"
 )
 
 func TestIdentityFile(t *testing.T) {

@@ -11,15 +11,15 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/gossip"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/seal"
-	"shoal/cluster/store"
-	"shoal/internal/nodenet"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/gossip"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/nodenet"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // init creates a cluster with this node as its first manager.

@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Move asks a node to switch to its address in the WireGuard network, after such a network has been added to

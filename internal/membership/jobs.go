@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 // jobFailed logs and counts the failure of a leader's job.

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 // TestFailedJobRestartsAlone checks that when one of the leader's background jobs fails, only that job is

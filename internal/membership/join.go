@@ -12,14 +12,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/hostnet"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/rpc"
-	"shoal/internal/nodenet"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/internal/nodenet"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // join adds this machine to an existing cluster.

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"sync"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/seal"
 )
 
 // KeyStore holds a manager's data encryption key and the file in which the key is stored.

@@ -12,12 +12,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/rpc"
-	"shoal/internal/datalayout"
-	"shoal/internal/nodenet"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/internal/datalayout"
+	"github.com/shoal-cluster/shoal/internal/nodenet"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 func (l *nodeLoop) leave(ctx context.Context, force bool) error {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 func TestLeaving(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/hostnet"
-	"shoal/cluster/rpc"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Restoring a backup is meant for a cluster whose managers are lost. If the old managers are still running,

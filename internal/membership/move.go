@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
 )
 
 // interfaces holds the names of the network interfaces that have a node's IP addresses. A name is "" if the

@@ -10,7 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
 )
 
 func TestWhyNoRoute(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // replayedState is the state of a manager's whole raft log, for the time without a quorum.

@@ -12,9 +12,9 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // sessionPoll is how often Reconnect checks whether the node has a session with the leader.

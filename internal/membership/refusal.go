@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 const refusalFile = "refused.json"

@@ -16,15 +16,15 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/backup"
-	"shoal/cluster/gossip"
-	"shoal/cluster/seal"
-	"shoal/cluster/store"
-	"shoal/internal/nodenet"
-	"shoal/internal/test/datadir"
-	"shoal/service/stacks/contentapi"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/gossip"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/nodenet"
+	"github.com/shoal-cluster/shoal/internal/test/datadir"
+	"github.com/shoal-cluster/shoal/service/stacks/contentapi"
 )
 
 // recordings lists the required contents of each directory in testdata/releases, so that tests notice if

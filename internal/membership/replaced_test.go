@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestNodesThatAreDown covers the check in which a manager, before acting as leader, asks the nodes which

@@ -16,17 +16,17 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/backup"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/seal"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/nodes/clusterapi"
-	"shoal/service/stacks/contentapi"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/service/stacks/contentapi"
 )
 
 // Restore makes this node replace the manager that saved a backup. The node takes over that manager's node

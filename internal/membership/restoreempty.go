@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"net/netip"
 
-	"shoal/cluster/backup"
-	"shoal/cluster/store"
-	"shoal/service/backups"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/backups"
 )
 
 // leaveEmptyCluster makes way for a restore on a node that is alone in an empty cluster, and returns the addresses for

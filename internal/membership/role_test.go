@@ -5,7 +5,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // stoppedMember is a member of which only the parts are used.

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
 )
 
 // Addrs returns the node's advertise address and data path address.

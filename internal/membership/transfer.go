@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 const (

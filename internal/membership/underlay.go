@@ -10,9 +10,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/internal/nodenet"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/nodenet"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // Underlay is the part of an Identity that describes a node in a WireGuard network. For such a node, the

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 )
 
 var testUnderlay = api.Underlay{Pool: netip.MustParsePrefix("198.19.0.0/17"), Port: 2378}

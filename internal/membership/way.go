@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"syscall"
 
-	"shoal/cluster"
-	"shoal/cluster/ca"
-	"shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
 )
 
 // joinRoute describes how a machine with a join token reaches a manager: directly or through another node.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // distinctTargets returns one target for each URL, because a repeated series fails the whole scrape. Two S3 servers can

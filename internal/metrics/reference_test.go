@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/generated"
+	"github.com/shoal-cluster/shoal/internal/test/generated"
 )
 
 var update = goflag.Bool("update", false, "write docs/reference/metrics.md")

@@ -1,7 +1,7 @@
 package metrics
 
 import (
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // tasks sends the metrics of this node's tasks, with one series for each slot. While an update runs a new

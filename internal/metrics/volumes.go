@@ -3,8 +3,8 @@ package metrics
 import (
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 func (s sink) volume(v api.VolumeStatus, targets []*api.FullBackupTarget) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func someVolumes() []api.VolumeStatus {

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // normalize removes the influence of the clock and the umask from a tree.

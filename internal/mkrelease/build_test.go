@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"testing"
 
-	"shoal/cluster/lib/release"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // fakeTools builds a release in an instant.

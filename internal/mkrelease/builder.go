@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // builder writes the files of one release.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"text/template"
 
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 const formulaFile = "shoal.rb"

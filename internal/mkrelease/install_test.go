@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // laptop runs install.sh with a prefix of its own. TestPackageInstaller (internal/test/e2e) installs nodes.

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 func main() {

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // checkReplaceable returns an error if a directory has anything but the files of a release, such as a signing key.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // sbom is a software bill of materials in the format CycloneDX 1.5.

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // timeWithoutCommit is the time of all files if the source has no commit.

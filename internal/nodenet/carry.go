@@ -12,11 +12,11 @@ import (
 	"go.uber.org/zap"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/reconcile"
-	"shoal/cluster/link"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/link"
 )
 
 // The protocol cluster.ProtocolCarry tunnels WireGuard packets over TLS where UDP is blocked. Each end first

@@ -3,8 +3,8 @@ package nodenet
 import (
 	"testing"
 
-	"shoal/internal/test/golden"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 func TestFormats(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster"
-	"shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 )
 
 // These constants limit a stream that is forwarded to a manager. The node's port also counts the stream

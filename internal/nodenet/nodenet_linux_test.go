@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster"
-	"shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 )
 
 func TestDeviceIsUpFromDisk(t *testing.T) {

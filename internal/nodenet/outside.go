@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // OutsideConfig configures an Outside, which manages a node's TLS connections outside the WireGuard network.

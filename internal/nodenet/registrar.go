@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // Registrar runs on a manager and handles the requests in which nodes register their WireGuard keys (RegisterCall).

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // SetState updates the WireGuard peers from a node state that a leader of the given epoch sent.

@@ -8,10 +8,10 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/network/underlay"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/network/underlay"
 )
 
 // Position identifies how recent a cluster state is. After a restore from a backup, the epoch increases and

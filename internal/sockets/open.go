@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/lib/helper"
+	"github.com/shoal-cluster/shoal/cluster/lib/helper"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // View selects whether the rows show services, tasks or nodes.

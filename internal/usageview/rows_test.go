@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // observation returns usage metrics for two tasks of a service. One of the tasks is on a node that does not respond.

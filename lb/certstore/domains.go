@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // Domains returns the names of the certificates for the routes to some services.

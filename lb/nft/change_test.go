@@ -18,10 +18,10 @@ import (
 	"go.uber.org/zap/zaptest"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/repeat"
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestPacketsDuringChanges constantly changes the number of a service's backends while datagrams arrive as

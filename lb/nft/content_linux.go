@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/nftables/expr"
 
-	"shoal/lb"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // content holds what services contribute to the nftables table: the elements of each set, keyed by set name,

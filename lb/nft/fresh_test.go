@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
-	"shoal/lb"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // TestEntriesOfBeforeASubnet covers packets that were masqueraded because their destination was in no cluster

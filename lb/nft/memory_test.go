@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/test/testenv"
-	"shoal/lb"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // BenchmarkMemory measures the daemon's memory use for 10,000 services with three backends each, with IPv4

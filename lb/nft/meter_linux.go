@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/lb"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // Meter counts the traffic on the published ports that the kernel serves. It uses a separate nftables table,

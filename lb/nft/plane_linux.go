@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/lb"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // verifyEvery is how often the whole nftables table is read back and verified when no firewall change event occurs.

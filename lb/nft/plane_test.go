@@ -21,12 +21,12 @@ import (
 	"go.uber.org/zap/zaptest"
 	"pgregory.net/rapid"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/repeat"
-	"shoal/internal/test/testenv"
-	"shoal/lb"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 func TestMain(m *testing.M) { nettest.Main(m) }

@@ -3,8 +3,8 @@ package nft
 import (
 	"net/netip"
 
-	"shoal/lb"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // SampleRuleset returns the routing mesh's nftables table for a fictitious node that uses every kind of rule.

@@ -5,9 +5,9 @@ package nft
 import (
 	"testing"
 
-	"shoal/lb"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestKernel418 checks that the ruleset uses no feature that kernels before 5.6 do not have.

@@ -13,8 +13,8 @@ import (
 	"github.com/google/nftables/expr"
 	"go.uber.org/zap"
 
-	"shoal/lb"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // An unused service may be scaled to zero tasks. The kernel then holds the first packet of a new connection

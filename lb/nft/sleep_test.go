@@ -12,10 +12,10 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/repeat"
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // asleep returns a mesh that holds back packets, and a state with a service that is scaled to zero and

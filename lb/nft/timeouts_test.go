@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // TestHostsTimeouts checks that mesh connections use the host's conntrack timeouts, except after a reset,

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 // dialTimeout limits one attempt to connect to a task, after which another task is tried. The last remaining

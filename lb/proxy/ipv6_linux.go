@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/lib/notify"
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 // handoverTime is how long a socket stays open after the kernel has taken over its port. Closing it at once would reset

@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/cluster/api"
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 // kernelStep is a fake kernel data plane. It calls a function whenever the rules would change.

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
-	"shoal/cluster/lib/notify"
-	"shoal/lb"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // retryEvery is how often to retry opening a port that another process is using.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestSleepingService checks that clients of a service that is scaled to zero wait for its first task, except

@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 const (

@@ -3,7 +3,7 @@ package proxy
 import (
 	"sync/atomic"
 
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 // traffic holds the traffic counters of a published port. It outlives the port's listener, which is closed

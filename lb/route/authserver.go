@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Names looks up services by the DNS names that containers use to reach each other.

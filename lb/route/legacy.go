@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
 )
 
 // foreignLabels reports problems for Traefik labels that do not configure HTTP routes, or that use the syntax

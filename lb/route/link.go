@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
 )
 
 // maxChain limits how many middlewares a router may have, and how deeply middleware chains may be nested.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // matcher returns the function that tests a request against a rule. The rule must have been built by

@@ -8,8 +8,8 @@ import (
 	"regexp/syntax"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
 )
 
 // matcherNames returns the names of the rule matchers of Traefik 2 and 3.

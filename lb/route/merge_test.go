@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestMerge checks that services of one stack that define the same router and Traefik service share its

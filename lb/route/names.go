@@ -4,7 +4,7 @@ import (
 	"maps"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // This file determines which services a name in routing labels can refer to. A name that a service's labels

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // in returns a service of a stack, as deployed by an administrator.

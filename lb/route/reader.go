@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/nearest"
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // reader parses the settings in a section of labels, and collects the problems that it finds.

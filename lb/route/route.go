@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Service is a service whose labels may define HTTP routes.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
 )
 
 // router is a Traefik router that was parsed from labels. It may refer to Traefik services and middlewares

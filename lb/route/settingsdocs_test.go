@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/generated"
+	"github.com/shoal-cluster/shoal/internal/test/generated"
 )
 
 var update = flag.Bool("update", false, "write the table in docs/reference/reverse-proxy.md")

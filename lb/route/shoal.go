@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // readShoal returns the routes that a service's shoal.http labels define.

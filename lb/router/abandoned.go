@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
 )
 
 const (

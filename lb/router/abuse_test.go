@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // exchangeRaw sends raw bytes to a server, and returns the first response's status code and all received data.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // buffers is a pool of buffers for copying HTTP bodies.

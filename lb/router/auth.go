@@ -15,7 +15,7 @@ import (
 	"github.com/GehirnInc/crypt/apr1_crypt"
 	"golang.org/x/crypto/bcrypt"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // basicAuth returns a middleware that requires HTTP basic authentication as one of the route's users.

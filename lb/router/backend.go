@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 const (

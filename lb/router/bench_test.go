@@ -11,8 +11,8 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/lb"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // BenchmarkUpdate measures the cost of one change among 5,000 services, both in the daemon, which detects the

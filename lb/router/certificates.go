@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // authority is a certificate authority (CA) for tests.

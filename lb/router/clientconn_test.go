@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // TestResponsesAsHTTPServer compares responses with those of http.Server.

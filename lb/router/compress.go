@@ -12,7 +12,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // defaultMinBytes is the smallest response size that is worth compressing.

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"net/http/httputil"
 
-	"shoal/cluster/lib/connlimit"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // The web console has its own domain. The daemon serves all requests for that domain, regardless of the

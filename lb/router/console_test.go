@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // TestConsole checks that requests for the web console's domain go to the daemon, even if a service has a

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 // update is the message in which the daemon sends the router process the changes since the previous update.

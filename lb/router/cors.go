@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // cors returns a middleware that sets the CORS headers of a route and responds to all preflight requests.

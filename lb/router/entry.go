@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // Entry is a request in the access log.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 func TestConditionsWorkWithCompression(t *testing.T) {

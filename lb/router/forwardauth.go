@@ -20,7 +20,7 @@ import (
 	"syscall"
 	"time"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // authTime is how long an authentication server may take to start its response.

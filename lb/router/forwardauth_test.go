@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/lb"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // gate is an authentication server for tests that accepts a single user.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 const (

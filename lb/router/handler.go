@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/connlimit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
 )
 
 // handler serves the HTTP requests of clients.

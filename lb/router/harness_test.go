@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/lb"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // fixed is a static routing table, keyed by host name, for tests of what happens after a route has been matched.

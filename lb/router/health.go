@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // maxRedirects limits the number of redirects that a health check follows.

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/connlimit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
 )
 
 // healthPath answers the health checks of load balancers in front of the nodes. It depends neither on the daemon nor on

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 func TestHealthPath(t *testing.T) {

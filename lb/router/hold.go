@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 // When no task can take a request, the request is held (waits) as long as a task can be expected: the service

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // maxLimited is the maximum number of clients that one rate limiter tracks.

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/lb"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // TestMergedServices covers shoal services whose Traefik labels name the same router and the same Traefik

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/lb"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // TestPreviewsAreNotIndexed checks the responses of tasks and of the proxy itself, and that no label removes the header.

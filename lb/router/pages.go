@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // This file writes the proxy's own error responses. Anyone can provoke them, so they name no service, task or product. The

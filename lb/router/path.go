@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // findRoute returns the route that matches a request, or nil if no route matches.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // TestPathAsSent checks that encoded slashes and empty path segments reach the task unchanged, unless the

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // The middlewares in this file change the request path. Like routing rules, they match against the unescaped

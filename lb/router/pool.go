@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/lb"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // pool is the set of backend tasks that serve the requests of a route.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/lib/poll"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // retryPorts is the interval between attempts to listen on a port that another process is using.

@@ -23,9 +23,9 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/lb"
-	"shoal/lb/route"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // processArg is the argument that makes the test binary run as the reverse proxy process.

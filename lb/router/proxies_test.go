@@ -13,7 +13,7 @@ import (
 	"github.com/pires/go-proxyproto"
 	"github.com/pires/go-proxyproto/tlvparse"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // TestTrustedProxies checks that only trusted proxies can set the client's IP address through forwarding

@@ -11,8 +11,8 @@ import (
 	"net/url"
 	"time"
 
-	"shoal/cluster/lib/connlimit"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // The proxy process sends requests to the daemon over daemon.sock, using HTTP and JSON.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The proxy counts the responses of the last minute for each route and each task. The leader asks for these

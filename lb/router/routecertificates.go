@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // SetCertificates gives the certificates of all routes to the proxy process, and to each process that follows it.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // step is a middleware. It either modifies the request, or sends a response itself and returns true.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/lb"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 func withSteps(t *testing.T, h http.HandlerFunc, m ...route.Middleware) *edge {

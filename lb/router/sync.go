@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/lib/helper"
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/cluster/lib/helper"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 // sync brings the proxy process in line with the desired configuration. The caller must hold mu.

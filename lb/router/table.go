@@ -10,8 +10,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"shoal/lb"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // routes is the part of route.Table that the reverse proxy uses.

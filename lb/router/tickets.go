@@ -9,8 +9,8 @@ import (
 	"os"
 	"time"
 
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // A returning TLS client presents a session ticket, which saves both sides the signature operation and half

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/lb"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // TestUpdateUnderLoad checks that a task that an update has removed receives no request that starts after the

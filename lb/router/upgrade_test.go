@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // TestTunnelIsAnOpenRequest checks that a WebSocket works after the handler has returned, that draining, load balancing

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/lb"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // site is one version of a web application: its page names its script. It counts the requests for other URLs.

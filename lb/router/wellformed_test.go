@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/lb"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // broken is a path prefix from a label that contains a line break. brokenPath is a request path that matches

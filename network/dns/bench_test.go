@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // BenchmarkCompile compiles the DNS zone of a node with containers on ten networks, in a cluster with 20,000

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Names maps lower-case DNS names to their IP addresses. A name keeps its entry even while it has no addresses.

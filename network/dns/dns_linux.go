@@ -15,9 +15,9 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestIPv6 sends AAAA queries on a network where some tasks have no IPv6 address, from clients with and

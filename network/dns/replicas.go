@@ -3,7 +3,7 @@ package dns
 import (
 	"net/netip"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // replica is a task that may answer for the name of its slot.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // limited returns the state of twoStacks after a user who is restricted to stack z has deployed that stack

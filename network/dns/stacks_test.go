@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // twoStacks returns a node state with two stacks, a and z, deployed from the same file. Each stack has the

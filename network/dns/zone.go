@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Zone holds all DNS records that a node serves, and the containers that may query them.

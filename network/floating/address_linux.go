@@ -10,8 +10,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // gateway is the IPv4 default gateway of an interface. The leader uses it to distinguish sites that have the

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 var families = map[string]netip.Prefix{"IPv4": netip.MustParsePrefix("192.0.2.10/24"), "IPv6": netip.MustParsePrefix("2001:db8::10/64")}

@@ -18,9 +18,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // daemonEnv is the environment variable that makes the test binary run as a minimal daemon with only a

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Probe sends more requests and waits longer than a node that is acquiring a floating IP, because no client

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // TestRouted checks that a host with a floating IP command accepts floating IPs outside its own subnets, and

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/nftables"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // Read returns the host's iptables or ip6tables rules. If the iptables-save or ip6tables-save command is not

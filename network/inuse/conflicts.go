@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // conflicts returns the overlaps between a node's cluster networks and IP ranges that its host uses for other

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // maxRanges is the maximum number of IP ranges that a node reports to the managers. A limit is needed because

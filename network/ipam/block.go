@@ -10,7 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // maxHostBits limits the bitmap of one subnet to 2 MiB. Of a larger subnet, such as an IPv6

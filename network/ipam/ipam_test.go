@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"pgregory.net/rapid"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func subnet(prefix, rng, gateway string) api.Subnet {

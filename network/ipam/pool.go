@@ -11,7 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Pool manages the IP addresses of one network, which may have several subnets.

@@ -13,9 +13,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // track adds a conntrack entry for a connection whose destination was rewritten (DNAT).

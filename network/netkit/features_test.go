@@ -5,7 +5,7 @@ package netkit
 import (
 	"testing"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // TestFeatures checks that no kernel feature is reported as missing on a kernel that passes the other network tests.

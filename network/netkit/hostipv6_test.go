@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestForwardIPv6 checks that after enabling IPv6 forwarding, a host still accepts router advertisements

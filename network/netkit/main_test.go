@@ -5,7 +5,7 @@ package netkit_test
 import (
 	"testing"
 
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 func TestMain(m *testing.M) { nettest.Main(m) }

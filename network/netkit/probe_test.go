@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestProbes sends probes to a UDP port that has no socket, which is how a tunnel's port appears, and to a

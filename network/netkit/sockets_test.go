@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // TestSocketsOfOldKernels checks that the fallback for old kernels, which reads the kernel's lists of all

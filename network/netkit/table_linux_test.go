@@ -7,7 +7,7 @@ import (
 	"github.com/google/nftables"
 	"go.uber.org/zap"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 func TestVerifyReadsOnlyAfterChanges(t *testing.T) {

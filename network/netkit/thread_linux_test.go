@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // TestNamespaceStays checks that the network namespace of the process does not change. Some goroutines start

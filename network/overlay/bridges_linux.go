@@ -9,8 +9,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // bridgeName matches the interface names that container engines give to the bridges of their local networks.

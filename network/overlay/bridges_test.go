@@ -11,8 +11,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestBridges checks that the Docker engine's bridges are recognized by their standard names, and that

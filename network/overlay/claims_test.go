@@ -7,13 +7,13 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
 
 	"github.com/vishvananda/netlink"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestSubnetsAreSeen checks that the Docker engine can see the cluster's subnets. The engine looks for used

@@ -5,7 +5,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // An attacker in a container should not be able to reach the shoal daemons at all. Certificates and encrypted

@@ -9,8 +9,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"shoal/network/netkit"
-	"shoal/network/wireguard"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/wireguard"
 )
 
 // encryptedID is the VXLAN ID (VNI) of the encrypted tunnel.

@@ -18,11 +18,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
-	"shoal/network/wireguard"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/wireguard"
 )
 
 // closedState returns a node state with an encrypted network "a" and an unencrypted network "b". Every peer

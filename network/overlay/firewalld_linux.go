@@ -9,7 +9,7 @@ import (
 
 	"github.com/godbus/dbus/v5"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // firewalld, the firewall of Red Hat and SUSE systems, rejects packets from interfaces that are not in a zone

@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 func TestIptablesRunsOnlyAfterChanges(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // This file decides the position of shoal's rules in the iptables FORWARD chain. The DOCKER-USER chain

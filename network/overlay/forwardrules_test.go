@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestForwardRules runs the planned commands with the real iptables, and checks the rules after each command.

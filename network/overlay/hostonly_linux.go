@@ -9,7 +9,7 @@ import (
 	"github.com/google/nftables/expr"
 	"go.uber.org/zap"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // Containers need IPv6 forwarding on the host. But a host that did not forward IPv6 before must not become a

@@ -14,9 +14,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestHostOnly checks that a host on which shoal enabled IPv6 forwarding forwards only the traffic of

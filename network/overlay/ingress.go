@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Ingress says to which addresses on the ingress network the tasks of this node may connect. The client's node decides

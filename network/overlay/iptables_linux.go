@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // The container engine makes the FORWARD chain drop unknown traffic. It creates the DOCKER-USER chain for the

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // ipv6Network returns a copy of a network that has the IPv6 subnets and growth ranges instead of the IPv4 ones.

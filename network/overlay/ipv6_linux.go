@@ -7,7 +7,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // ipv6Overlay is the IPv6 part of the overlay. If no network has IPv6, none of its configuration exists in the kernel.

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap/zaptest"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // withPeerAt returns the state of a node whose only peer was at 192.0.2.2, and now has the given IP address.

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // confinedAddresses returns the sorted IPv4 and IPv6 addresses of this node's tasks that may not open outbound connections.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/nftables"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // setConfined has the addresses of the tasks that may not open outbound connections.

@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // If a node cannot set up its firewall or tunnel, it reports the problem to the managers, which then assign

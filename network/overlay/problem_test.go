@@ -14,9 +14,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestProblem checks that a node whose tunnel cannot start logs the problem once, and recovers automatically.

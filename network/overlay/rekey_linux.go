@@ -6,10 +6,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/poll"
-	"shoal/network/wireguard"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/network/wireguard"
 )
 
 // stepEvery is how often a node checks whether the next step of the WireGuard key rotation is due.

@@ -6,8 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/network/wireguard"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/wireguard"
 )
 
 func TestChangeOfKeys(t *testing.T) {

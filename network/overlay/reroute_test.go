@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestReroute changes tasks on other nodes, one at a time and many at once, including while a tunnel device

@@ -13,9 +13,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // routing simulates the kernel's ordered list of policy routing rules.

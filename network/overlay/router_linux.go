@@ -8,8 +8,8 @@ import (
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // routerChains returns the chain that makes this node's reverse proxy appear to tasks with an address from

@@ -9,8 +9,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"shoal/network/netkit"
-	"shoal/network/wireguard"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/wireguard"
 )
 
 // These are the metrics of shoal's routes. The route to a local container has the best (lowest) metric.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/nftables"
 
-	"shoal/network/netkit"
-	"shoal/network/wireguard"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/wireguard"
 )
 
 // tableName is the name of the overlay's nftables table, for both IPv4 and IPv6.

@@ -3,7 +3,7 @@ package overlay
 import (
 	"net/netip"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // SampleRulesets returns the overlay's nftables tables for a fictitious node that uses every kind of rule, in

@@ -1,7 +1,7 @@
 package overlay
 
 import (
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // sourceCheckChains returns the nftables objects that validate the source address of packets from other nodes: a map

@@ -5,8 +5,8 @@ package overlay
 import (
 	"testing"
 
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestKernel418 checks that the rulesets use no nftables set features that kernels before 5.6 do not support.

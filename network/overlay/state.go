@@ -12,9 +12,9 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit"
-	"shoal/network/wireguard"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/wireguard"
 )
 
 // State is the desired kernel configuration for the cluster's networks.

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // tables holds the overlay's nftables tables for one IP version.

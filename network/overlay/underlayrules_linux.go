@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // OpenUnderlay configures the host's own firewall to let other nodes reach the node's port and the tunnel

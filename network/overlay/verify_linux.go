@@ -6,8 +6,8 @@ import (
 	"os"
 	"time"
 
-	"shoal/cluster/lib/poll"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // A VXLAN device with a forwarding database can send over only one IP version. A node with IPv4 therefore has

@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // mixed returns the state of a node that has both an IPv4 and an IPv6 address.

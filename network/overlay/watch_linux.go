@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/lib/notify"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // debounce is the delay that batches the many changes that a network manager makes in quick succession.

@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // These are the names of the host side of the test interfaces. Only the client interface may send to other nodes.

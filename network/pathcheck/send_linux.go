@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"time"
 
-	"shoal/cluster/lib/notify"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // resendEvery is the interval at which UDP probes are sent until a probe arrives.

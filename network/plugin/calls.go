@@ -3,7 +3,7 @@ package plugin
 import (
 	"net/netip"
 
-	"shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
 )
 
 // Calls to the leader for the addresses of standalone containers.

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // These are option keys in the engine's requests. Options from `network create -o` are nested under genericOptions.

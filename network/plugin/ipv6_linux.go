@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"sync"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A container's IPv6 address on a network ends in its IPv4 address on that network (see api.Network). The

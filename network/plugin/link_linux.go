@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 const (

@@ -13,9 +13,9 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // first is a fake address provider that puts the default route on the network whose ID is the string value.

@@ -15,9 +15,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit"
 	"golang.org/x/sync/errgroup"
-	"shoal/cluster/api"
-	"shoal/network/netkit"
 )
 
 const (

@@ -18,9 +18,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 func TestMain(m *testing.M) { nettest.Main(m) }

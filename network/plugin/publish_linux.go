@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // publishRequest is the engine's request to publish a container's ports.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // absentCA is the path of a CA certificate file that never exists. The plugin spec file refers to this path

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // An engine retries each call to a missing driver for 15 seconds, and makes four calls for each network of a container

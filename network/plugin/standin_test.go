@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // send writes a call to the driver's socket, and returns a function that reads the status and the body of the response.

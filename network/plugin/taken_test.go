@@ -12,8 +12,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // generous is a fake address provider that grants every requested IP address.

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/conn"
 
-	"shoal/cluster/lib/notify"
-	"shoal/network/underlay/paths"
-	"shoal/network/wireguard"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/network/underlay/paths"
+	"github.com/shoal-cluster/shoal/network/wireguard"
 )
 
 // bind implements the socket interface of wireguard-go. From WireGuard's point of view, each peer's endpoint

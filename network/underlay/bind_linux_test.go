@@ -9,8 +9,8 @@ import (
 
 	"golang.zx2c4.com/wireguard/conn"
 
-	"shoal/cluster/lib/notify"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 func TestBothIPVersionsInTurn(t *testing.T) {

@@ -9,7 +9,7 @@ package underlay
 import (
 	"net/netip"
 
-	"shoal/network/underlay/paths"
+	"github.com/shoal-cluster/shoal/network/underlay/paths"
 )
 
 // MTU is the MTU of the WireGuard device: the largest packet size minus the relay header and WireGuard's

@@ -6,8 +6,8 @@ import (
 	"io"
 	"net/netip"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // The daemon opens one connection to the WireGuard process per request, and both sides send lines of JSON.

@@ -15,9 +15,9 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/helper"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/helper"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // answerTime is the timeout for the WireGuard process to start, and for each of its responses.

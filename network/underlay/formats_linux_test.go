@@ -3,7 +3,7 @@ package underlay
 import (
 	"testing"
 
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 // TestFormats checks that the request and response formats do not change, because a daemon must be able to

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestNoTemporaryEndpoints checks that temporary IPv6 privacy addresses are not advertised to other nodes.

@@ -21,11 +21,11 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/device"
 
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/poll"
-	"shoal/network/netkit"
-	"shoal/network/underlay/paths"
-	"shoal/network/wireguard"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/underlay/paths"
+	"github.com/shoal-cluster/shoal/network/wireguard"
 )
 
 // server is the process that runs the WireGuard device.

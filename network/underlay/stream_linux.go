@@ -11,7 +11,7 @@ import (
 
 	"golang.zx2c4.com/wireguard/conn"
 
-	"shoal/network/underlay/paths"
+	"github.com/shoal-cluster/shoal/network/underlay/paths"
 )
 
 // streamQueue is the maximum number of packets, or batches of packets, that are queued for a stream. Further

@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testbed"
-	"shoal/network/underlay/paths"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/network/underlay/paths"
 )
 
 const (

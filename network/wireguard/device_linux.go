@@ -16,8 +16,8 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/cluster/lib/helper"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/lib/helper"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // Device is this node's WireGuard device.

@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // NodeKeys creates a node's Keyring on first use, starting with the key of an existing WireGuard device. A

@@ -17,8 +17,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.zx2c4.com/wireguard/device"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 const deviceMTU = 1420

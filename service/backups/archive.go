@@ -11,11 +11,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/backup"
-	"shoal/cluster/lib/backuprules"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // Archive holds the full backups at one target; see package internal/archive. Errors of a full target have the reason

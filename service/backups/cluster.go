@@ -11,12 +11,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/backup"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/volumes"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // Machine is a server that is in no cluster, or alone in an empty one.

@@ -3,7 +3,7 @@ package backups
 import (
 	"testing"
 
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 // TestFormats pins the format in which a target stores the description of a backup.

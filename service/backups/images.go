@@ -9,11 +9,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/service/control"
-	"shoal/service/images/imagecopies"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/images/imagecopies"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // saveImages adds the images that no registry has to a backup. An image that the archive has already needs no node.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/volumes"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // inventory says what a backup does with each kind of data that a cluster has.

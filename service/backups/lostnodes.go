@@ -9,12 +9,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/rules/scheduler"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // replaceLostNodes removes the nodes that do not return to a restored cluster, and marks their data as awaited. It can

@@ -3,8 +3,8 @@ package backups
 import (
 	"slices"
 
-	"shoal/cluster/store"
-	"shoal/service/images/imagecopies"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/images/imagecopies"
 )
 
 // The saved state has the records of previews, but a backup has neither their data nor their images.

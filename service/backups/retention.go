@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/backuprules"
-	"shoal/cluster/lib/shrink"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
+	"github.com/shoal-cluster/shoal/cluster/lib/shrink"
 )
 
 // selection is what a retention does to the backups of an archive.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
 )
 
 // listArchive has only the descriptions of backups, and room for a number of them.

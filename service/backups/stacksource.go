@@ -10,17 +10,17 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/deploy"
-	"shoal/service/records/releases"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/rules/specs"
-	"shoal/service/stacks/contentapi"
-	"shoal/service/stacks/deployapi"
-	"shoal/service/stacks/variableapi"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/service/stacks/contentapi"
+	"github.com/shoal-cluster/shoal/service/stacks/deployapi"
+	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // Sources returns the function with which the deployment of a restore reads its backup. self is the ID of this node.

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"io"
 
-	"shoal/cluster/api"
-	"shoal/cluster/backup"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // State writes a cluster's state, and then its project files.

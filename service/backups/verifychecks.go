@@ -10,13 +10,13 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/service/control"
-	"shoal/service/images/imagecopies"
-	"shoal/service/policy/facts"
-	"shoal/service/records/releases"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/images/imagecopies"
+	"github.com/shoal-cluster/shoal/service/policy/facts"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // checkRoom returns a problem for each resource that the copy of a verification would take from running services.

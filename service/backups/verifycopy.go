@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/records/releases"
-	"shoal/service/rules/autoscale"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/rules/autoscale"
 )
 
 // makeVerificationCopy is like makeCopy, for a copy that starts while no user is watching. Such a copy has only objects of its

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/stacks/releaseapi"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // removeTimeout is how long a verification waits for the removal of a copy, for example for a node that is down.

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/backuprules"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // Verify starts the verification of the newest backup at a target, or stops the target's verifications. A repeated request

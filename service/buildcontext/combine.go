@@ -9,7 +9,7 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Combine hashes the contexts of a build, and returns all their files. The first part is the main context. Contexts that

@@ -24,10 +24,10 @@ import (
 	"github.com/tonistiigi/fsutil"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/bounded"
-	"shoal/cluster/lib/format"
-	"shoal/service/compose/projectdir"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/compose/projectdir"
 )
 
 // Context is a build context: the files of a directory, except those that its .dockerignore file excludes.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func folder(t *testing.T, files map[string]string) string {

@@ -3,7 +3,7 @@ package buildcontext
 import (
 	"bytes"
 
-	"shoal/cluster/lib/userfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // Text converts a Dockerfile or a .dockerignore file from UTF-16 to UTF-8, and refuses a binary file by its name. Other

@@ -9,7 +9,7 @@ import (
 
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 
-	"shoal/service/git/placeholder"
+	"github.com/shoal-cluster/shoal/service/git/placeholder"
 )
 
 // CheckFetched returns an error if a Dockerfile would copy or mount a submodule or Git LFS file of the context that could

@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/service/buildcontext"
-	"shoal/service/git/placeholder"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/buildcontext"
+	"github.com/shoal-cluster/shoal/service/git/placeholder"
 )
 
 func TestCheckFetched(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"os"
 	"sync"
 
-	"shoal/cluster/lib/bounded"
-	"shoal/service/compose/encrypted"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/service/compose/encrypted"
 )
 
 // A stack file that a remote user sends must not be able to access files on this machine, because the process

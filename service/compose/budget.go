@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
 )
 
 const (

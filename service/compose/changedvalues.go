@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // assignment says how a deployment has set a variable. path is empty unless an env file has set it.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cluster/lib/secret"
-	"shoal/service/compose/encrypted"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/compose/encrypted"
 )
 
 // Files are decrypted only on request (Input.Keys), because a stack may deliberately pass an encrypted file

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/lib/secret"
-	"shoal/service/compose/encrypted"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/compose/encrypted"
 )
 
 func TestEncryptedFiles(t *testing.T) {

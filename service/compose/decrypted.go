@@ -11,9 +11,9 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/template"
 
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 )
 
 // decrypted passes the values that are decrypted while a stack is loaded to the redactor in Input.Decrypted,

@@ -14,7 +14,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
 )
 
 // rollout converts the update_config or rollback_config of a service's deploy section.

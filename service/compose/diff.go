@@ -11,8 +11,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // Difference describes a change to one field of a service spec. Old or New is "" if the field is not set on

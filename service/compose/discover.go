@@ -13,8 +13,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/loader"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // These are the variables that configure Docker Compose itself. They come from the environment or from env files.

@@ -19,7 +19,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // TestSameAsDocker uses the Docker CLI to deploy stack files to a mock manager, and compares the requests of

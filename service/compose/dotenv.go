@@ -9,7 +9,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 
-	"shoal/service/compose/encrypted"
+	"github.com/shoal-cluster/shoal/service/compose/encrypted"
 )
 
 // This file reads env files in the syntax of Docker Compose, and warns where a file may not mean what its author thinks.

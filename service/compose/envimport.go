@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/service/compose/encrypted"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose/encrypted"
 )
 
 // ImportEnvFile returns the variables of an env file that a stack can store, and warnings. It refuses a file whose values

@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/compose/projectdir"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose/projectdir"
 )
 
 // Upload is the archive of a project path, which the stack's secrets refer to by the digests of its parts.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // rewriteFixedAddresses expresses ipv4_address by api.FixedAddressOption. It refuses an ipv6_address that a service

@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // To renew an anonymous volume, a deployment gives it another name, by inserting a generation before the slot:

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestGPUs checks that GPU requests in a stack file are converted to the equivalent GPU label on the service.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/growth"
+	"github.com/shoal-cluster/shoal/internal/test/growth"
 )
 
 // loading returns a benchmark step that loads a generated stack file of size n and converts it to a stack.

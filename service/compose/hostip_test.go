@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestHostIP checks that a port with a host IP address is published only on that IP address, not on all interfaces.

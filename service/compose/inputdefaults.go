@@ -3,7 +3,7 @@ package compose
 import (
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // DefaultVariable is a value that the cluster offers, with the questions that its use raises.

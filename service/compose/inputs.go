@@ -10,9 +10,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 )
 
 // ClusterInputs is what a cluster adds to the files of a project: the variables of the stack, and the env files and

@@ -8,8 +8,8 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/compose/projectdir"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose/projectdir"
 )
 
 // decideKinds makes each path stay what it is in the cluster, and asks about local content that would be left out.

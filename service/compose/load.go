@@ -22,9 +22,9 @@ import (
 	"github.com/sirupsen/logrus"
 	"go.yaml.in/yaml/v4"
 
-	"shoal/cluster/lib/bounded"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/service/compose/encrypted"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/service/compose/encrypted"
 )
 
 // Input holds the files, variables and options that a stack is loaded from.

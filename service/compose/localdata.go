@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/compose/projectdir"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose/projectdir"
 )
 
 // Under Docker Compose, a container sees everything in a mounted directory. Neither names nor git tell whether the content

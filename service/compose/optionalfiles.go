@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A missing env file usually means another checkout, so the cluster provides its values. But users turn an optional

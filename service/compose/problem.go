@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // Problem is an error or a warning about a stack. Pos is zero if it is not about a line of a file.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
 )
 
 // Selection chooses the part of a project that is deployed, as the arguments of docker compose up do.

@@ -6,7 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"shoal/service/compose/yamlcount"
+	"github.com/shoal-cluster/shoal/service/compose/yamlcount"
 )
 
 // maxExpanded limits the size in bytes of a Compose file, and of a whole stack, after everything in it is expanded.

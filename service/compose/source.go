@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"shoal/service/compose/yamlcount"
+	"github.com/shoal-cluster/shoal/service/compose/yamlcount"
 )
 
 const (

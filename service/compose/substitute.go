@@ -6,7 +6,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/template"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // substitution substitutes variables the way docker stack deploy does: a default value after ":-" or "-" is

@@ -8,7 +8,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/schema"
 
-	manual "shoal/internal/test/generated"
+	manual "github.com/shoal-cluster/shoal/internal/test/generated"
 )
 
 const docs = "../../docs/reference/compose.md"

@@ -1,6 +1,6 @@
 package compose
 
-import "shoal/cluster/lib/userfile"
+import "github.com/shoal-cluster/shoal/cluster/lib/userfile"
 
 // Text converts the content of a text file to UTF-8, according to its byte-order mark. A file without a
 // byte-order mark must be UTF-8, because other encodings could only be guessed.

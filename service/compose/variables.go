@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
 )
 
 // Variable is an interpolation variable that a stack file uses.

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
 )
 
 // inCluster returns the services and networks of a stack file in the form in which a cluster stores them.

@@ -3,7 +3,7 @@ package compose
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func deployment(s swarm.ServiceSpec) map[string]any {

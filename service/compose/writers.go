@@ -3,8 +3,8 @@ package compose
 import (
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/writers"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
 // checkWriters refuses replicas of a service with container_name that write to one volume, as Docker Compose does. It also

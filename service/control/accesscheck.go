@@ -3,9 +3,9 @@ package control
 import (
 	"fmt"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // A response can take a long time, for example when a client follows a log. During that time the caller's

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cluster/acme"
-	"shoal/cluster/api"
-	"shoal/cluster/audit"
-	"shoal/cluster/store"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/acme"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/audit"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // audit records the changes of a transaction in the audit log, within that same transaction. Every change

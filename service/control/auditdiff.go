@@ -13,9 +13,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/quota"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/quota"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // The audit log is read by people who may not be allowed to see the cluster's secrets, and it is forwarded to

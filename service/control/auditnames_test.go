@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/audit"
-	"shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/audit"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
 )
 
 func TestAuditEntriesOfNodesGetNames(t *testing.T) {

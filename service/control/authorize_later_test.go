@@ -9,12 +9,12 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/controltest"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/secrets"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/secrets"
 )
 
 // TestVolumeOfStackToCome covers a volume name that could belong to stack shop_b, for which a token exists

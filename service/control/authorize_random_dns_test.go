@@ -5,14 +5,14 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/acme"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/networks/routeapi"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/secrets"
+	"github.com/shoal-cluster/shoal/cluster/acme"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/secrets"
 )
 
 const (

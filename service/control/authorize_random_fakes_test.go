@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // loopback is an address that only the stack-limited caller in TestNoWayAround specifies. No real connection

@@ -10,17 +10,17 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/images/buildapi"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/rules/specs"
-	"shoal/service/stacks/gitapi"
-	"shoal/service/stacks/hookapi"
-	"shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/images/buildapi"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
+	"github.com/shoal-cluster/shoal/service/stacks/hookapi"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // This file has the steps of TestNoWayAround that act on whole stacks. The steps do what the CLI would do.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/audit"
-	"shoal/cluster/store"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/audit"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // check returns an error if a transaction lets what a limited caller's code writes to project files reach a task with

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // grantOfBranch returns the permissions of a git branch. They follow the current settings of the original stack, and

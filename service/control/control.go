@@ -16,13 +16,13 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/audit"
-	"shoal/cluster/lib/badinput"
-	"shoal/cluster/store"
-	"shoal/lb/route"
-	"shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/audit"
+	"github.com/shoal-cluster/shoal/cluster/lib/badinput"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/lb/route"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
 )
 
 // PortChecker asks the nodes which of their ports are in use by processes that the cluster does not manage.

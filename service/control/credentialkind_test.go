@@ -3,7 +3,7 @@ package control
 import (
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestGrantNamesTheKindOfCredential(t *testing.T) {

@@ -3,11 +3,11 @@ package control
 import (
 	"context"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/records/deployments"
-	"shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // Deployment identifies the deployment, rollback or removal of a stack that a request belongs to; see

@@ -1,8 +1,8 @@
 package control
 
 import (
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // These variables export unexported names to the external test package.

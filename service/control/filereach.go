@@ -3,9 +3,9 @@ package control
 import (
 	"slices"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Project files are often scripts or configuration. So code that can write to them can use the privileges of every task

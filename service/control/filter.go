@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // CheckFilters rejects unknown filters.

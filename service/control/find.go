@@ -5,8 +5,8 @@ import (
 	"iter"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Find looks up an object as Docker does: by ID, then by exact name, then by a prefix

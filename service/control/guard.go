@@ -1,9 +1,9 @@
 package control
 
 import (
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // guard makes the final check of a caller's transaction once its changes are known, and writes the audit log.

@@ -3,8 +3,8 @@ package control
 import (
 	"sync"
 
-	"shoal/cluster/access"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Webhook names are unique in the cluster, and the default name of a stack's webhook is the stack's name. As

@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Hosts sends the requests for upgrades and reboots to nodes.

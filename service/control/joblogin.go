@@ -3,9 +3,9 @@ package control
 import (
 	"net/mail"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Webhooks and git-deployed stacks keep the permissions of the login that created them, even after its ID

@@ -3,7 +3,7 @@ package control_test
 import (
 	"testing"
 
-	"shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
 )
 
 func TestWhichLoginsMayBeOutlived(t *testing.T) {

@@ -3,7 +3,7 @@ package control
 import (
 	"testing"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 func TestEveryKindHasRules(t *testing.T) {

@@ -3,7 +3,7 @@ package control
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // ManagerStatus returns whether a manager is the leader and whether it is reachable. It returns nil for a worker.

@@ -5,9 +5,9 @@ import (
 	"regexp"
 	"strings"
 
-	"shoal/cluster/acme"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/acme"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // FileName matches the secret and config names that Swarm allows. These names contain no @, so NAME@2 can

@@ -1,10 +1,10 @@
 package control
 
 import (
-	"shoal/cluster/api"
-	"shoal/cluster/audit"
-	"shoal/cluster/store"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/audit"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // MayReach returns an error unless the caller may give new containers access to everything that a service's

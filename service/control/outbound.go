@@ -6,12 +6,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
-	"shoal/cluster/store"
-	"shoal/service/orchestrator"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // This file decides which outgoing connections are subject to the address restrictions of package outbound.

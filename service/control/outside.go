@@ -6,10 +6,10 @@ import (
 	"net/netip"
 	"time"
 
-	"shoal/cluster/acme"
-	"shoal/cluster/acme/dns01"
-	"shoal/cluster/api"
-	"shoal/service/rules/cosign"
+	"github.com/shoal-cluster/shoal/cluster/acme"
+	"github.com/shoal-cluster/shoal/cluster/acme/dns01"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/cosign"
 )
 
 // CanaryReader asks the nodes for the metrics of a service's canary.

@@ -3,7 +3,7 @@ package control
 import (
 	"context"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // PortProber asks nodes whether running tasks accept TCP connections now.

@@ -9,15 +9,15 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/audit"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/networks/networkapi"
-	"shoal/service/nodes/clusterapi"
-	"shoal/service/policy/admission"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/audit"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/service/policy/admission"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // TestLimitsToStacks checks that a token limited to one stack cannot bypass that limit.

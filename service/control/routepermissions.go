@@ -4,11 +4,11 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/lb/route"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/lb/route"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // routePermissions checks that the caller is allowed to cause the effects that a service change has on all

@@ -8,13 +8,13 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/access"
-	"shoal/cluster/acme"
-	"shoal/cluster/api"
-	"shoal/cluster/audit"
-	"shoal/cluster/lib/parse"
-	"shoal/cluster/store"
-	"shoal/service/rules/cron"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/acme"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/audit"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/rules/cron"
 )
 
 // These cluster labels store cluster settings.

@@ -3,7 +3,7 @@ package control
 import (
 	"context"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TrafficReader asks nodes about the state and the recent responses of their reverse proxies.

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/secrets"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/secrets"
 )
 
 // undeclared is an object kind for which no visibility rule is declared.

@@ -9,9 +9,9 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/rules/isolation"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/rules/isolation"
 )
 
 // Allow gives the services of an isolated copy of a stack some of what the isolation has withheld. It does not wait for

@@ -12,12 +12,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/imagerefs"
-	"shoal/cluster/lib/secret"
-	"shoal/service/buildcontext"
-	"shoal/service/compose"
-	"shoal/service/gitcontext"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/imagerefs"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/buildcontext"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
 
 // BuildOptions controls how images are built for services that have a build section in the Compose file. The

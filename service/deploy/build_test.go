@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // A stack that is deployed from the web console or from an OCI artifact has no local files to build from, but

@@ -10,10 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/cluster/lib/secret"
-	"shoal/service/compose"
-	"shoal/service/git"
-	"shoal/service/gitcontext"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/git"
+	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
 
 // checkout holds the files of a commit.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/service/buildcontext"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/service/buildcontext"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // buildLeader is a mock leader. It responds to each build request with an image whose ID is the name of the

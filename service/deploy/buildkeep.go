@@ -3,8 +3,8 @@ package deploy
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // BuildOutdated means that a service keeps its image because of BuildOptions.Keep, although its files have changed.

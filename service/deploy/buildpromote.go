@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 // promote gives services the images that the stack in BuildOptions.From has built for its services of the same names.

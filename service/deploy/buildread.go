@@ -13,10 +13,10 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/imagerefs"
-	"shoal/service/buildcontext"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/imagerefs"
+	"github.com/shoal-cluster/shoal/service/buildcontext"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // largeContext is the size above which a build context most likely includes files by mistake.

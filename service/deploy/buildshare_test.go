@@ -17,10 +17,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/service/compose"
-	"shoal/service/gitcontext"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
 
 // buildProject is a Compose project together with a mock leader, on which each build gives a new image.

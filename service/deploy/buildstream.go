@@ -13,10 +13,10 @@ import (
 	"github.com/docker/docker/api/types/registry"
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/lib/format"
-	"shoal/service/buildcontext"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/buildcontext"
 )
 
 const (

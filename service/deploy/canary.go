@@ -1,8 +1,8 @@
 package deploy
 
 import (
-	"shoal/cluster/api"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // orderCanaries puts each canary after its stable service. The cluster stores the spec that the stable service has when

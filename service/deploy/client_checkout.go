@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // statusTimeout limits the time for "git status", so that a very large checkout does not delay a deployment.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 func TestCheckoutOf(t *testing.T) {

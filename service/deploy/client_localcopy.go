@@ -13,10 +13,10 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/tunnel"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/tunnel"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // Copying is the progress of copying a local directory into its new volume.

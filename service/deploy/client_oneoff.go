@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // SaveBeforeCommand makes a restore point before a one-off command runs a new image, which may migrate the data of a Compose

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
 )
 
 // OriginOf returns the origin of a stack that is deployed from a folder of this machine. The path must be absolute.

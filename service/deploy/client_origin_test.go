@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestRepositoryName(t *testing.T) {

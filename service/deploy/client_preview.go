@@ -10,9 +10,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // Preview names a preview environment: a temporary copy of a stack, with its own hosts, ports and volumes.

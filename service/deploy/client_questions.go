@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // ErrDeclined is the error with which Deployer.Ask cancels a change.

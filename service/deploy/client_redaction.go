@@ -5,9 +5,9 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 )
 
 // MaxRedaction limits the RedactionSize of a deployment, because the leader indexes each value in many encodings.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // awaitRestore waits while the stack is being restored from a backup, because a plan depends on the restored services.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/rules/standing"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/rules/standing"
 )
 
 // A standing warning is about the state of a project, and not about one change. The cluster records with the sources of a

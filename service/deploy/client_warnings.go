@@ -3,7 +3,7 @@ package deploy
 import (
 	"slices"
 
-	"shoal/service/rules/standing"
+	"github.com/shoal-cluster/shoal/service/rules/standing"
 )
 
 // Warnings returns the cluster's warnings about a change. A dry run and a deployment both print this list.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // keepDataGroup leaves the api.DataGroupLabel of a service that gets no new tasks as it is, unless the label makes the

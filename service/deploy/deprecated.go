@@ -5,7 +5,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/client"
 )
 
 // CheckSecretVariables returns nil.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 func TestCauseIsReportedOnce(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"log"
 	"time"
 
-	"shoal/cluster/client"
-	"shoal/service/compose"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // This example shows the plan for a Compose file, and then applies it.

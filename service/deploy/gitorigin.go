@@ -3,7 +3,7 @@ package deploy
 import (
 	"path"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // GitOrigin returns the origin that a checkout has for a stack that deploys from git.

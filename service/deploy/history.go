@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // recordWithin is the timeout for recording a deployment in the release history. It applies once before and

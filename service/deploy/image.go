@@ -10,10 +10,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/imagerefs"
-	"shoal/cluster/lib/registryauth"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/imagerefs"
+	"github.com/shoal-cluster/shoal/cluster/lib/registryauth"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // ResolveMode says when a deployment asks the registry for the digest and the platforms of an image.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 func TestFailedLookupWarnsAboutTheImageThatItKeeps(t *testing.T) {

@@ -3,9 +3,9 @@ package deploy
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/rules/isolation"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/rules/isolation"
 )
 
 // anticipateIsolation changes the specs for an isolated copy as the leader would. Otherwise each plan would differ from the

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The restore of a stack is a rollback with data whose release and snapshots come from a full backup.

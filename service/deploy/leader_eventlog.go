@@ -10,10 +10,10 @@ import (
 	"github.com/containerd/errdefs/pkg/errhttp"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/service/deploy/decide"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // The leader turns the events and the error of a deployment into entries of its log, and clients turn them back.

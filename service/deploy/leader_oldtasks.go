@@ -7,8 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/notify"
-	"shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 )
 
 // maxStopWait limits how long a deployment waits for old tasks to exit. They have got their stop signal by then, and a long

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/deploy/decide"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 func TestSkippedServicesKeepTheResultOfTheirDependency(t *testing.T) {

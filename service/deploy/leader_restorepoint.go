@@ -11,11 +11,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
-	"shoal/service/compose"
-	"shoal/service/deploy/decide"
-	"shoal/service/rules/writers"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
 // mayChangeData reports whether a plan runs a migration or brings another image to the data. Any job may be a migration, and

@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 )
 
 // A new leader continues a deployment by planning it again, which leaves only the remaining steps. Two things tell it what

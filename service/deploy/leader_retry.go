@@ -8,9 +8,9 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/deploy/decide"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 var errChangedSinceFailure = errors.New("the service was changed after its failure")

@@ -10,11 +10,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/service/compose"
-	"shoal/service/deploy/decide"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // Job is a stored deployment, as the leader passes it to Run.

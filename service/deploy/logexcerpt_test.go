@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 func diagnoseLog(t *testing.T, log string) []string {

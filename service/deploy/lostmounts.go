@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // checkLostMounts refuses a deployment with Swarm's semantics that would take data or project files from a service that

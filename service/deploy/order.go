@@ -8,12 +8,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/deploy/decide"
-	"shoal/service/rules/quota"
-	"shoal/service/rules/scheduler"
-	"shoal/service/rules/writers"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/rules/quota"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
 // order returns the stack's services in the order in which to deploy them. A service that releases a

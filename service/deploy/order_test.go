@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // TestMissingFiles checks that the error for a missing secret or config includes the command that creates the

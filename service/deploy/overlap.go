@@ -9,10 +9,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/lib/notify"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // Of two overlapping deployments of a stack, the one that began later wins; see api.DeploymentHeader.

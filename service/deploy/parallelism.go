@@ -3,7 +3,7 @@ package deploy
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // setDefaultParallelism lets the replicas of a service without an update_config start together, as in Docker Compose. That

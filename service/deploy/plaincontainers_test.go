@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // withComposeContainer returns a leader whose engine has a container of a project's service db.

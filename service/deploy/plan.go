@@ -8,11 +8,11 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/service/compose"
-	"shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 )
 
 // Plan is what deploying a stack would do. Index identifies the cluster's state that it is based on.

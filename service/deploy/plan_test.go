@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 )
 
 func TestFileDifferencesAreRedacted(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 )
 
 // planData adds the restore point to the plan of a rollback, with the question whether its writes may be undone.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 func (p *planner) findNetwork(name string) (network.Summary, bool) {

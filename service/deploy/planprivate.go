@@ -9,10 +9,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/service/compose"
-	"shoal/service/rules/masking"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/rules/masking"
 )
 
 // hideDeployedValues redacts from the differences of a plan the values that the running services have got from env files

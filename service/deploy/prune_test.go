@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/service/compose"
-	"shoal/service/deploy/decide"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // A deployment that loses its daemon does not know how a migration ends, so it must not say that the migration has failed.

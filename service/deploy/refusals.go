@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // refuseService makes the plan fail for a reason that the leader's dry run does not know.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/health"
-	"shoal/service/rules/rolledback"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/rules/rolledback"
 )
 
 // rolledBackAction is what a deployment does if a service would get an image that it was rolled back from.

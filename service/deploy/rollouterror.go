@@ -10,10 +10,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 )
 
 // RolloutError is the error of a deployment whose services have not converged.

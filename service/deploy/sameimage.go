@@ -6,9 +6,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // IsSameImage reports whether all nodes run the same image for two digests of a tag. The digest of a multi-platform image

@@ -3,8 +3,8 @@ package deploy
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // orderSidecars puts each owner before its sidecars, also if only labels connect them.

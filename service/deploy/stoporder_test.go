@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The worker never exits, and the database needs 30 s.

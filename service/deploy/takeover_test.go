@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 func TestFindTakeover(t *testing.T) {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/deploy/decide"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // A part of a project may supersede a deployment if it has all services that this deployment has not finished, because nothing

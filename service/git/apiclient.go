@@ -10,7 +10,7 @@ import (
 	"net/url"
 	"path"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 const maxResponseSize = 16 << 20

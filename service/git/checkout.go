@@ -11,7 +11,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/filemode"
 
-	"shoal/service/git/placeholder"
+	"github.com/shoal-cluster/shoal/service/git/placeholder"
 )
 
 // checkOut writes the files of a commit into a new world-readable directory, and returns the commit's subject

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/retryafter"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/retryafter"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 )
 
 const maxCheckPages = 30

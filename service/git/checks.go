@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // checkResult is a check run or a commit status, with the fields of all supported servers.

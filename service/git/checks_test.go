@@ -12,9 +12,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/service/git"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/git"
 )
 
 // pagedList serves one item on each page, in the JSON object that format describes.

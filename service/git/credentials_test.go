@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"shoal/cluster/lib/userfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // asPowerShellWrites encodes ASCII text as UTF-16 with a byte-order mark and Windows line endings.

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/net/proxy"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
 )
 
 // guardedScheme is a fake proxy URL scheme that selects the dialer with outbound connection restrictions.

@@ -17,8 +17,8 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/filemode"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/api"
-	"shoal/service/git/placeholder"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/git/placeholder"
 )
 
 const (

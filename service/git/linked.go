@@ -13,9 +13,9 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/filemode"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/service/git/placeholder"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/git/placeholder"
 )
 
 // A commit only refers to its submodules and Git LFS files. checkOut writes a dangling symlink for each of them, and

@@ -18,11 +18,11 @@ import (
 
 	"github.com/go-git/go-git/v5/plumbing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/gitserver"
-	"shoal/service/git/placeholder"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/gitserver"
+	"github.com/shoal-cluster/shoal/service/git/placeholder"
 )
 
 // pin commits a submodule without cloning it.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // IsPlainHTTP reports whether requests to a URL are unencrypted. The case of a scheme has no meaning.

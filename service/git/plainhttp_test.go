@@ -3,7 +3,7 @@ package git
 import (
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestPlainHTTPWarning(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/gitserver"
-	"shoal/service/git"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/gitserver"
+	"github.com/shoal-cluster/shoal/service/git"
 )
 
 func serve(t *testing.T, handler http.Handler) string {

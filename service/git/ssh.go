@@ -12,9 +12,9 @@ import (
 	gitssh "github.com/go-git/go-git/v5/plumbing/transport/ssh"
 	"golang.org/x/crypto/ssh"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
-	"shoal/cluster/lib/userfile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // hostKeyTypes lists the SSH host key types, which are tried in turn because a fingerprint does not say which

@@ -13,9 +13,9 @@ import (
 
 	"github.com/go-git/go-git/v5/plumbing/transport"
 
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 )
 
 // Status is a commit status, which a git hosting service shows next to a commit.

@@ -14,9 +14,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/service/git"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/git"
 )
 
 // Request names a commit of a repository.

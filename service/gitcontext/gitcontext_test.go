@@ -11,8 +11,8 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/gitserver"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/gitserver"
 )
 
 func hasOnlyVersion(t *testing.T, dir, want string) {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // BackupComplete describes a full backup, or the last one at a target, that has no problem.

@@ -11,7 +11,7 @@ package health
 import (
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Verdict is the condition of an object, and why it has that condition.

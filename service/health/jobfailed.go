@@ -3,7 +3,7 @@ package health
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // JobFailed reports whether a service is a job without a schedule that has a failed task and does no work. Its other

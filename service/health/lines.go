@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // Changes returns lines for what changed since the previous frame, for outputs that cannot be repainted.

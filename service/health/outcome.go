@@ -1,6 +1,6 @@
 package health
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // Outcome returns the rollout that says how the rollout with an ID has ended, if newer rollouts have followed it since.
 // That is the rollout itself, its rollback, or the rollout that has superseded it. Outcome returns nil if the service's

@@ -3,7 +3,7 @@ package health
 import (
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // ProblemOf says why a service does not run as it was deployed. It reports false if the service does, which includes a

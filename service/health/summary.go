@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Summary is the health of a service as a list shows it.

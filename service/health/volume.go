@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // OfVolume returns the condition of a volume, including its replicas and backups.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/autoscale"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/autoscale"
 )
 
 // When a service with a pre-deploy command (api.BeforeLabel) is updated, the update's transaction stores the

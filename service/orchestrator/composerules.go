@@ -5,8 +5,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // This file has the rules for the updates of services with api.ComposeLabel, apart from those for their ports.

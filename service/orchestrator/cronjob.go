@@ -3,8 +3,8 @@ package orchestrator
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // modeOf returns the effective mode of a service. A service with a schedule runs as a job, even if its spec

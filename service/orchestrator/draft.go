@@ -3,7 +3,7 @@ package orchestrator
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // draft is a plan while it is being computed. It has the changes that all parts of the planner need, such as creating a task.

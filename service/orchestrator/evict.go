@@ -5,8 +5,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
 // movePlanner moves tasks off nodes that are down, drained or no longer suitable, and resumes tasks whose node is back.

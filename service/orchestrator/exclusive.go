@@ -7,8 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
 // The planner gives the lease (see fencing.go) of an exclusive service to one task at a time. That lease belongs to the

@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // A fenced task (api.NeedsLease) runs only while it holds a lease (Task.Leased). The lease ends when the task's node

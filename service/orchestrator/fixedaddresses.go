@@ -3,7 +3,7 @@ package orchestrator
 import (
 	"net/netip"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A service may ask for its virtual IP on a network (api.FixedAddressOption). While something else has that address, the

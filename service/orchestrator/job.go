@@ -3,7 +3,7 @@ package orchestrator
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // iteration returns the number of the job run that is being planned. This is the latest run, unless planRuns

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/autoscale"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/autoscale"
 )
 
 // KeepAwake starts a task of a service that is scaled to zero. The service counts as in use until release is called. This

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/autoscale"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/autoscale"
 )
 
 func TestToolsCountAsUse(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/network/ipam"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/network/ipam"
 )
 
 // leases tracks which IP addresses are in use. A task holds its addresses until it has exited or is deleted.

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestLeasesComeAndGo creates and removes ten thousand services with tasks on two networks, as well as

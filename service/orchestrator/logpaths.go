@@ -5,7 +5,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A host path with logs keeps no task on its home node. Tasks only prefer that node, so that an update continues the same

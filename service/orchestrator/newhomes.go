@@ -3,8 +3,8 @@ package orchestrator
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // A service requests a home node for a volume a moment before package volumes stores that volume. In that moment, the

@@ -1,8 +1,8 @@
 package orchestrator
 
 import (
-	"shoal/cluster/api"
-	"shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
 // planner calls the parts of a plan in their order. Each part has one job, and can use only the parts that it has as fields.

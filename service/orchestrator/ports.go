@@ -8,9 +8,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/badinput"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/badinput"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // autoPorts returns the range from which published ports are assigned automatically, unless the quota of the

@@ -8,9 +8,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/rules/quota"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/rules/quota"
 )
 
 // A preview environment inherits the quota of the stack that it was created from. In addition, all previews

@@ -6,10 +6,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/rules/quota"
-	"shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/rules/quota"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
 // StackOf returns the stack that a service belongs to, based on the service's labels. A canary belongs to the

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // rangesInUse returns the IP ranges that nodes use for purposes other than cluster networks. Each range is

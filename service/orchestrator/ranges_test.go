@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 	"pgregory.net/rapid"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 func containers(prefix string) []api.Range {

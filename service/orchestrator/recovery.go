@@ -3,8 +3,8 @@ package orchestrator
 import (
 	"context"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // AfterRecovery gives a new ID to each task that has no node yet. It runs after a cluster restore or a forced new

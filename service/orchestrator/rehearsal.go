@@ -6,8 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Rehearsal runs the orchestrator's rounds on a fork of the store, at times that its caller chooses. It plans only the

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // This file has every change of a service's rollouts. A write to the service adds a rollout in its own transaction, so

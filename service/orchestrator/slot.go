@@ -3,8 +3,8 @@ package orchestrator
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
 // slotKey identifies a slot by its number or, in a global service, by its node.

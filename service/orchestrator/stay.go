@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
 // A task with the label api.StayLabel probably keeps running while its node is DOWN, so the task keeps its

@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 	"pgregory.net/rapid"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // pools sets the cluster's address pools, divided into subnets of five usable IP addresses. The ingress

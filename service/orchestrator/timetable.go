@@ -7,9 +7,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/cron"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/cron"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // defaultRunDeadline is how late a scheduled job run may still start. It is long enough for a leader change

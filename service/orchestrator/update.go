@@ -8,9 +8,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/health"
-	"shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
 // These are the defaults of a rolling update, as in Swarm. A missing UpdateConfig means a parallelism of 1.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"maps"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // failingHook returns the name of a lifecycle hook that does not meet a condition, or "". A hook is checked as its

@@ -7,7 +7,7 @@ import (
 
 	"github.com/distribution/reference"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // ImageName returns the name of an image including its registry, but without tag and digest. It returns "" if

@@ -5,7 +5,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // RefusesMount returns the condition of an enforced policy that the subject's service meets without any mounts, but not

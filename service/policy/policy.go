@@ -15,8 +15,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/policy/report"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/policy/report"
 )
 
 // RuleRequire is the name of the policy rule that checks the service spec. All other rules check the image.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"net/url"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/service/policy/report"
-	"shoal/service/rules/cosign"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/service/policy/report"
+	"github.com/shoal-cluster/shoal/service/rules/cosign"
 )
 
 // These constants limit the size of a policy, because all policies are read for each new image.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // The compiler for policy conditions uses Go's type names in its errors. This file rewords those errors in

@@ -5,10 +5,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/control"
-	"shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // Feature returns the feature for versions of secrets and configs.

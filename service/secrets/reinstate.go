@@ -3,9 +3,9 @@ package secrets
 import (
 	"context"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // Reinstate makes an old version of a secret or config the current version again. Like a deployment, it

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Only the volume for which a backup was requested has the operation. The other members of its group stay free for

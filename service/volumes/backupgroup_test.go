@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // backUp simulates a backup job whose own volume exists.

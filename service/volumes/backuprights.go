@@ -7,8 +7,8 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/policy"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/policy"
 )
 
 // WhyNoBackup returns the reason why a host path must not be backed up, or "". A backup reads the path as a read-only

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/backuprules"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
 )
 
 // setBackups stores the records of all backup targets of a volume. The first target with a schedule, or else

@@ -5,7 +5,7 @@ import (
 	"path"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // An engine ignores the options of a mount if the volume exists already. So the engine's volume, and not the Compose file,

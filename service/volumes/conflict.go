@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // identified returns the volumes and complete volume replicas for which nodes have reported a data identity,

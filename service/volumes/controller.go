@@ -9,11 +9,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // Controller manages the cluster's volumes while this manager is the leader. It stores the planned changes to

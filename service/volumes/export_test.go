@@ -3,8 +3,8 @@ package volumes
 import (
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // PlanOnce computes one plan for the volumes and discards it.

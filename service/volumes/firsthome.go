@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Data that services use together needs one home node. The first member of such a group to get a home decides for all

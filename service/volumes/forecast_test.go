@@ -8,10 +8,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/nodes/forecast"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/nodes/forecast"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // comesTrue requires a forecast whose text or advice has some phrases. It then loses the node, and compares the outage.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // changeHome gives a volume a new home node, and records the current one as a former home node. until is the

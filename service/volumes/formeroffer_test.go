@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // withoutReplicaOnSecondHome fails the volumes data and log over from n1 to n2, which cannot replicate them.

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A host path belongs to its node's administrator. Only a restore writes in or beside it, so it has no generations, no

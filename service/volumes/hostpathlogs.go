@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Services do not follow a host path with logs. The path's record follows the services instead, so that lists and backups

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // The same path on two nodes is two directories, and a project may want that: a primary and a standby database with

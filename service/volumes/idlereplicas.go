@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // BelongsToIdleReplica reports whether a volume is unused only because the replica that writes it is stopped, or was removed

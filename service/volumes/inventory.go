@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The leader compares its volume records with the inventories that the nodes report. An inventory may be

@@ -10,8 +10,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // This file simulates the volume jobs of package task/volume, using the test's model of volume data.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 const lagFeature = "replication-lags="

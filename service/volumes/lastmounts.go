@@ -4,8 +4,8 @@ import (
 	"path"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // recordMounts stores where services write the volume. After the stack was removed, that tells which new volume would

@@ -3,7 +3,7 @@ package volumes
 import (
 	"fmt"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // When its engine or its host stops in order, a home node sends the last writes to the volume replicas in a last round.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // held returns the data in the named volume on a node.

@@ -3,7 +3,7 @@ package volumes
 import (
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A service can only fail over if the replicas of all its volumes come from the same transfer. Such volumes

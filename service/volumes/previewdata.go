@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // IsPreviewData reports whether a volume belongs to a preview environment, whose data is in no backup. An external

@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Rehearsal runs the plans for the volumes of a lost node on a fork of the store. It contacts no node. The other nodes are

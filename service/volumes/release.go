@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // confirm asks the home node whether the volume has data. This is needed because a task may exit before it is

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // download makes the future home node restore the backups of a group into separate locations, one after another. The

@@ -9,8 +9,8 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 // A node gets the data of a group only if its disk has room. The leader measures the data and the disks when it has to

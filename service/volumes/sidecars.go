@@ -3,7 +3,7 @@ package volumes
 import (
 	"cmp"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // linkSidecars makes the volumes of a main service's task and of its sidecars move together, as if one task mounted them

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // snapshotJob is the backup job of a batch, and its result.

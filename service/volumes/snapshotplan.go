@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // This file decides which data a snapshot reads in one pause, and in which order.

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // addLabels records the labels that a service gives the volume. If several services give the same label, the first one's

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // tidyAgain is the delay before a retry after a node failed to clean up volume data, for example because a

@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/cluster/api"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // Many writable mounts are never written, such as a configuration file without ":ro". Services lose nothing if they leave

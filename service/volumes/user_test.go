@@ -10,14 +10,14 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/store"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/rules/specs"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // This file has the helpers that simulate user actions on the test cluster and check what users see.

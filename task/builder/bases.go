@@ -7,7 +7,7 @@ import (
 	"path"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // This file provides the images that a Dockerfile uses and that are in no registry.

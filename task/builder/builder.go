@@ -14,9 +14,9 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task/builder/dockerfile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task/builder/dockerfile"
 )
 
 // maxConcurrentBuilds limits how many builds a node runs at the same time, because builds compete with the node's tasks.

@@ -19,8 +19,8 @@ import (
 	"github.com/tonistiigi/fsutil"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/service/buildcontext"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/buildcontext"
 )
 
 // rig is a test fixture with a build node whose fake engine reads the whole build context, and a client's

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func (r *rig) BuildCache(context.Context) ([]CacheRecord, error) { return slices.Clone(r.records), nil }

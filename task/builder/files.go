@@ -19,8 +19,8 @@ import (
 	"github.com/tonistiigi/fsutil"
 	"github.com/tonistiigi/fsutil/types"
 
-	"shoal/cluster/api"
-	"shoal/cluster/content"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/content"
 )
 
 // timesName is the name of the file in a build context's cache directory that stores the content hash and

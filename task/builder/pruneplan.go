@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // CacheRecord is an entry of the engine's build cache: a layer, a cache mount or a copy of a build context.

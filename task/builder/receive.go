@@ -18,8 +18,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/tonistiigi/fsutil"
 
-	"shoal/cluster/api"
-	"shoal/cluster/content"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/content"
 )
 
 const (

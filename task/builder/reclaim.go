@@ -5,7 +5,7 @@ import (
 	"os"
 	"slices"
 
-	"shoal/task/reclaim"
+	"github.com/shoal-cluster/shoal/task/reclaim"
 )
 
 // pruneSteps is the number of parts in which the build cache is removed, so that the most recent records can stay.

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
 )
 
 // Relay downloads the URLs of a build's ADD instructions on behalf of the engine. The engine must not

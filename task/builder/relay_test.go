@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func TestRelay(t *testing.T) {

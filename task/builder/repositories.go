@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/task/builder/dockerfile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/builder/dockerfile"
 )
 
 // Git gets the files of git commits.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/service/buildcontext"
-	"shoal/task/builder/dockerfile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/buildcontext"
+	"github.com/shoal-cluster/shoal/task/builder/dockerfile"
 )
 
 func TestRepositoryBecomesAnImage(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // claimTag returns an error if a build would overwrite an image tag that belongs to another build. If the

@@ -20,11 +20,11 @@ import (
 	"github.com/tonistiigi/fsutil"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/task/builder"
-	"shoal/task/builder/buildkit"
-	"shoal/task/builder/steplimit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/builder"
+	"github.com/shoal-cluster/shoal/task/builder/buildkit"
+	"github.com/shoal-cluster/shoal/task/builder/steplimit"
 )
 
 // Builds builds images, and manages the build cache.

@@ -7,8 +7,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/client"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/imagerefs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/imagerefs"
 )
 
 // nameBases gives the base images of a build the names by which its Dockerfile refers to them. A name is missing if an

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/task/builder"
+	"github.com/shoal-cluster/shoal/task/builder"
 )
 
 // BuildCache implements builder.Engine.

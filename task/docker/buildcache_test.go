@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testbed"
-	"shoal/task/builder"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/task/builder"
 )
 
 // testBuildCache checks that a real engine removes exactly the cache records that it is given, and keeps the image.

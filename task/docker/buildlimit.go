@@ -12,10 +12,10 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
-	"shoal/task/builder"
-	"shoal/task/builder/dockerfile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/task/builder"
+	"github.com/shoal-cluster/shoal/task/builder/dockerfile"
 )
 
 // buildLimited builds an image for a caller with limited permissions. The Dockerfile is checked and rewritten

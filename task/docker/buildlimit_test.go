@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/task/builder"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/builder"
 )
 
 // TestBaseImagesAreGuarded uses a base image with a forbidden ONBUILD instruction, so that every build fails

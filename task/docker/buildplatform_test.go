@@ -10,9 +10,9 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
-	"shoal/task/builder"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/task/builder"
 )
 
 // TestBaseImageOfAnotherPlatform tests pulling base images for other platforms on an amd64 node. The base

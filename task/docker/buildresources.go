@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/task/builder/steplimit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/builder/steplimit"
 )
 
 // thisHost is where builds run.

@@ -15,8 +15,8 @@ import (
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // A companion is a plain container that has run at the same time as a task that wrote the same data, such as a backup

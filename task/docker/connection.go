@@ -15,9 +15,9 @@ import (
 	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task/breaker"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task/breaker"
 )
 
 // dialTimeout bounds how long an engine may take to answer the first request.

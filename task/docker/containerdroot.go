@@ -9,7 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/system"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // DataDirs returns the engine's data directory, followed by containerd's directory if that has the images.

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
 
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // observed converts the engine's inspect response to a task.Container.

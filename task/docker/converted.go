@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/client"
 
-	"shoal/cluster/api"
-	"shoal/task/images"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/images"
 )
 
 // An image from the other kind of image store has a local ID that differs from its ID in the cluster. This file translates

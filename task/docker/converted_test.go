@@ -10,7 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/image"
 
-	"shoal/task/images"
+	"github.com/shoal-cluster/shoal/task/images"
 )
 
 // A node reports a converted image by the cluster's ID, also after a restart, and if it stands for several builds.

@@ -15,8 +15,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/filecopy"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/filecopy"
 )
 
 // CopyFrom writes a file or directory of the task as an archive. filecopy.SourceName gives the name of the top entry.

@@ -16,7 +16,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestDiskSummary(t *testing.T) {

@@ -9,11 +9,11 @@ import (
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task/breaker"
-	"shoal/task/mountcheck"
-	"shoal/task/projectfiles"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task/breaker"
+	"github.com/shoal-cluster/shoal/task/mountcheck"
+	"github.com/shoal-cluster/shoal/task/projectfiles"
 )
 
 const defaultFilesDir = "/run/shoal/files"

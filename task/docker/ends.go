@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/events"
 
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // containerExits records how containers exited, based on the engine's events. Since Docker 24, an engine that is

@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/events"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // TestEndWhileEngineStops tests an engine that is shutting down. Such an engine refuses requests, but its

@@ -26,9 +26,9 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 	"go.uber.org/goleak"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testbed"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

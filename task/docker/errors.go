@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/client"
 
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/task/breaker"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/task/breaker"
 )
 
 // engineError is an error from the Docker engine, with a message for users and an error category.

@@ -18,8 +18,8 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // Exec is an additional command that runs in a task's container, as with docker exec.

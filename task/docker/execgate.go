@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // runc refuses to start a command in a frozen container, and continuous replication freezes containers every few seconds.

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/client"
 
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // explainExit finds out whether a signal has ended a container that exited with 0 before the current stream of events

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // TestFilesOfGuardedEngines checks that, on an engine with userns-remap, a task's secret and config files are

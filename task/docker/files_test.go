@@ -10,9 +10,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // withFiles returns a state with one task that uses one templated secret and one

@@ -3,7 +3,7 @@ package docker
 import (
 	"testing"
 
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 // TestFormats guards the container labels against accidental changes. Containers outlive the daemon that

@@ -10,7 +10,7 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // dialInside connects to a TCP port from inside the network namespace of a container's process.

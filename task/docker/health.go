@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/task"
-	"shoal/task/mountcheck"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/mountcheck"
 )
 
 // Engine 20.10 reads a volume's directory whenever it describes the volume, and all engines do so to measure it. The

@@ -18,11 +18,11 @@ import (
 	"github.com/docker/go-connections/nat"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
-	"shoal/cluster/lib/registryauth"
-	"shoal/cluster/lib/secret"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/cluster/lib/registryauth"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // registryTimeout is how long a registry has to answer if there is a local image to

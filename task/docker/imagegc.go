@@ -13,8 +13,8 @@ import (
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/task/imagegc"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/imagegc"
 )
 
 var _ imagegc.Engine = (*Images)(nil)

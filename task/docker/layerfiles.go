@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/task/images"
+	"github.com/shoal-cluster/shoal/task/images"
 )
 
 // `docker save` writes a whole image to disk and reads it again, even if only one small layer is needed. To

@@ -9,8 +9,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/api"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 func TestReadyLabels(t *testing.T) {

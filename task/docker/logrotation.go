@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // jsonFile is the engine's default log driver, and the only built-in driver whose files grow without a limit.

@@ -15,8 +15,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/task/logstore"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/logstore"
 )
 
 // Logs chooses the log settings of containers, and reads their logs.

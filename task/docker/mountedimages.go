@@ -3,8 +3,8 @@ package docker
 import (
 	"context"
 
-	"shoal/cluster/api"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // WithMountedImages wraps an executor so that it also pulls the images that a container uses as mounts.

@@ -3,7 +3,7 @@ package docker
 import (
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // setNamespaces applies the service settings that select a container's Linux namespaces. The managers have already

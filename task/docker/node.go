@@ -20,7 +20,7 @@ import (
 	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // nanoCPUs is the number of NanoCPUs, Docker's unit of CPU resources, in one core.

@@ -12,8 +12,8 @@ import (
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/imagerefs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/imagerefs"
 )
 
 // identityAPI is the first Docker API version in which an engine with the containerd image store reports

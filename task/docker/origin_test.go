@@ -15,9 +15,9 @@ import (
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/image"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testbed"
-	"shoal/task/builder"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/task/builder"
 )
 
 // TestOriginOfBase checks that a local image does not count as pulled after a build has used it, but does

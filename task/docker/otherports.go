@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // nameOtherPorts adds to the error about a container's closed ports on which ports the container does listen. The task

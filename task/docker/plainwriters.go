@@ -12,9 +12,9 @@ import (
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/task"
-	"shoal/task/mountcheck"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/mountcheck"
 )
 
 // Docker Compose puts these labels on its containers.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 func TestClosedPortDoesNotDelayTheStartOfSidecars(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // ProbePorts checks whether this node's tasks accept TCP connections on the given ports. containers maps task IDs to

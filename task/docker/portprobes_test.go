@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 func TestProbeSockets(t *testing.T) {

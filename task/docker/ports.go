@@ -15,9 +15,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-connections/nat"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // A port in host mode is published by the Docker Engine if the task is on the engine's bridge network, and by

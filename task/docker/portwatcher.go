@@ -12,9 +12,9 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // The probe in listening.go covers only containers without a health check, and only the ports that they were created

@@ -9,8 +9,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // publish makes the task one of a Compose project, whose service has an endpoint without routes.

@@ -21,7 +21,7 @@ import (
 	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Docker Engine checks bind mount sources, the runtime name, volume drivers, and the log driver and its

@@ -14,7 +14,7 @@ import (
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // TestProbes checks that a container counts as starting until its health check passes, and that the worker is

@@ -17,10 +17,10 @@ import (
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/content"
-	"shoal/task"
-	"shoal/task/projectfiles"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/content"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/projectfiles"
 )
 
 // projectMounts connects the store of project files to the containers that mount these files.

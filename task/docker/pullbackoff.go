@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 // If an image cannot be pulled, every task that needs the image fails and is replaced. To avoid one registry

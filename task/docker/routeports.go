@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // routesOf returns the endpoint whose routes a task serves. It returns nil if there is none, or if the

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // How long a task may take to open the ports of its routes depends on the evidence that it has finished

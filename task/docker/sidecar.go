@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // labelOwnerAddresses lists the IP addresses of the network namespace that a sidecar has joined, separated by spaces.

@@ -3,7 +3,7 @@ package docker
 import (
 	"net/netip"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 func (kernelNetwork) Listeners(pid int, protocol string) ([]netip.AddrPort, error) {

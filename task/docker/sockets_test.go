@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 func socketsAt(text string) (all []netip.AddrPort) {

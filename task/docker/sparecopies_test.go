@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/image"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // engineWithNames returns an Engine whose fake engine has images under the given names and supports tagging images.

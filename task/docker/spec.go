@@ -18,7 +18,7 @@ import (
 	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/go-connections/nat"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The com.docker.swarm labels are those that Docker Swarm puts on containers and that other tools look for. A

@@ -16,8 +16,8 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/api"
-	"shoal/task/images"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/images"
 )
 
 var _ images.Engine = (*Images)(nil)

@@ -16,9 +16,9 @@ import (
 	"github.com/docker/docker/api/types/volume"
 	"github.com/docker/docker/client"
 
-	"shoal/cluster/api"
-	"shoal/task"
-	"shoal/task/mountcheck"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/mountcheck"
 )
 
 // LocalVolumes manages the engine's volumes, and keeps requests away from file systems that hang.

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
 )
 
 const (

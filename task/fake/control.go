@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // The methods in this file let tests control and query the fake engine. They identify tasks by ID.

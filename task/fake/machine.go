@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/lib/notify"
-	"shoal/task"
-	"shoal/task/lease"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/lease"
 )
 
 // Machine is the fake host of an Engine, for tests of exclusive tasks. It implements lease.Machine, with a

@@ -8,8 +8,8 @@ import (
 	"runtime"
 	"sync"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // Config describes the daemon.

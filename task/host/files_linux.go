@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/content"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/content"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // workDir holds the files through which the old daemon, the installer and the new daemon communicate. They have

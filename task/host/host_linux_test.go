@@ -15,8 +15,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // These tests replace the runner, so they start no program.

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // jobRunner carries out a node's part of the cluster's upgrade. It runs the old binary, which is known to work on this host.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
 // hasNewKernel reports whether Debian has installed a newer kernel than the running one since the host booted. Debian creates

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // lockTimeout is how long an installation waits for another package manager, such as unattended-upgrades.

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // machine is a host with systemd, on which an unpacked archive is installed.

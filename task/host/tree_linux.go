@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // These paths are relative to the directory usr of an archive.

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // The installer's unit is enabled while it exists, so that an upgrade continues after a power cut.

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // builtGrace is how long an image built by the cluster is kept even though nothing refers to it. The

@@ -12,9 +12,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/poll"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // disk is a fake engine whose disk has a capacity of 100 units.

@@ -1,6 +1,6 @@
 package imagegc
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // Keep protects the image with the given name from removal until release is called. It is for images that neither a
 // container nor a revision refers to, such as the base image of a running build. Keep waits for a removal in progress.

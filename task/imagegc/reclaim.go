@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/task/reclaim"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/reclaim"
 )
 
 // Reclaimable returns the unused images as a source of disk space. dirs returns the directories of the engine's data.

@@ -13,8 +13,8 @@ import (
 	"github.com/distribution/reference"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // saveUses is the interval at which the last-used times of images are written to disk.

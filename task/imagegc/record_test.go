@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 func TestFormats(t *testing.T) {

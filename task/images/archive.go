@@ -12,7 +12,7 @@ import (
 
 	"github.com/distribution/reference"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The archive that is passed to `docker load` contains only the blobs that the engine does not have yet. This

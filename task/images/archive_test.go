@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestManifestArchive checks that an engine with the containerd image store gets an OCI layout in which the

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/content"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/content"
 )
 
 // A backup has an image in the form of the content store. So a restored image is loaded, converted and verified like any

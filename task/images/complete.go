@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // checkComplete returns an error unless blobs have everything that the manifest of an image lists for its platform. An

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // original is an image as containerd's store has it: an index with an attestation, a manifest and compressed layers.

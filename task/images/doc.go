@@ -8,8 +8,8 @@ import (
 	"context"
 	"io"
 
-	"shoal/cluster/api"
-	"shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
 )
 
 // Engine is the part of the node's Docker engine that this package needs. Blobs, SaveImage, NameFor and LoadImage take

@@ -19,7 +19,7 @@ import (
 	"github.com/containerd/errdefs/pkg/errhttp"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // fakeImage is an image with one string per layer.

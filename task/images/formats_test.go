@@ -3,7 +3,7 @@ package images
 import (
 	"testing"
 
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 // TestFormats pins the formats of the messages that nodes exchange.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"shoal/task/reclaim"
+	"github.com/shoal-cluster/shoal/task/reclaim"
 )
 
 // Reclaimable returns the stored images that the engine has, too, as a source of disk space.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // manifest is the registry manifest of the image next, and pinned is that image's name with a digest.

@@ -3,7 +3,7 @@ package images
 import (
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestSpareCopy checks that a spare copy of an image is only tagged with the service's image name when a task

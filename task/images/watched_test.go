@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // stuck is a response body that stalls after its first part.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // withFarSource returns the Fetcher of the last node, for which n0 is in another zone. asked is called before

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // Host implements Machine for the host that this process runs on. Each exclusive task has two files: its

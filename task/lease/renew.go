@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // renewal holds the terms of a lease and the time of its next renewal.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/lib/helper"
+	"github.com/shoal-cluster/shoal/cluster/lib/helper"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // BenchmarkSearch compares the processor time for searching 1 GB of lines with that of "zstd -dc | grep".

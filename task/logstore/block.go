@@ -10,7 +10,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // A segment file is a sequence of blocks. A block has the lines of one task:

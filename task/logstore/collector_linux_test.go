@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/lib/notify"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // slowEngine has an exited container whose log is so large that finding a time in it takes longer than a turn.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // removeTimeout is how long the removal of a container waits for its log to be stored.

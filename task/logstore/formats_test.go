@@ -3,8 +3,8 @@ package logstore
 import (
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 func TestFormats(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // lineParser parses the lines of the json-file log driver:

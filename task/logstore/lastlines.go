@@ -13,8 +13,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // lastLinesTimeout is how long a slow engine may delay a batch of reports.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 func (r *rig) Logs(context.Context, string, api.LogOptions) (io.ReadCloser, bool, error) {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // aliveInterval is how often a search writes something, so that the manager can tell it from a node that hangs.

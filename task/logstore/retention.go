@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 const (

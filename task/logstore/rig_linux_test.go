@@ -16,9 +16,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/task"
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // rig is a Collector with a fake engine. A container is named SERVICE.SLOT, which is also its ID and its task's ID.

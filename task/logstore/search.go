@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // search is one query in progress.

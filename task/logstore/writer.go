@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 // flushDelay is how long lines from the engine's API may stay in memory. After a crash, they are read again.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // timeout is how long a read may take before its path counts as hung. The path recovers as soon as the read returns.

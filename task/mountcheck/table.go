@@ -4,7 +4,7 @@ import (
 	"os"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // MountPoints returns the lines of the kernel's mount table by mount point. Reading the table touches no file system.

@@ -8,9 +8,9 @@ import (
 	"io"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/content"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/content"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 const (

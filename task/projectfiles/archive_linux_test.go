@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/content"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/content"
 )
 
 // downloaded returns an archive that the node has got from a manager, in two blobs.

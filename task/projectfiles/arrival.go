@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // During a move, failover or restore, a container is created before its volume has arrived. The engine needs a mount

@@ -7,9 +7,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/content"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/content"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // Executor downloads the project files of a task before its container is created. It delegates all other operations to

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // These are the names in the directory of a folder.

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"sync"
 
-	"shoal/cluster/api"
-	"shoal/cluster/content"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/content"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // Store manages the copies in one directory. It is safe for concurrent use.

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 func check(t *testing.T, err error) {

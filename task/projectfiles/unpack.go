@@ -13,8 +13,8 @@ import (
 	"path"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/untar"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/untar"
 )
 
 // ErrInvalid means that an archive is damaged, exceeds a limit, or has an entry that is not allowed.

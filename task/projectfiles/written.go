@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
 )
 
 const (

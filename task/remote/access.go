@@ -4,8 +4,8 @@ import (
 	"context"
 	"io"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 // AccessLog writes the HTTP requests that a node's reverse proxy routed to a service, in the format of a

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 var (

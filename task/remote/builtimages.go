@@ -5,8 +5,8 @@ import (
 	"errors"
 	"io"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 // builtImage is one platform's image of a build.

@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 // diskCall asks a node for the disk usage of its Docker engine. fileSystemCall asks only how full the file

@@ -12,8 +12,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/acme/dns01"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/acme/dns01"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 // dnsChallengeCall makes a node answer DNS queries for a record while the call is open, so the record ends with the

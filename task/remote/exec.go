@@ -8,9 +8,9 @@ import (
 	"io"
 	"sync"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
-	"shoal/task/docker"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/task/docker"
 )
 
 type execArgs struct {

@@ -16,10 +16,10 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
-	"shoal/service/control"
-	"shoal/task/docker"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/task/docker"
 )
 
 func tcp(ports ...uint16) api.HeldPorts {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"io"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 // imagePullCall tells a node to pull an image from its registry, although no task on that node needs it yet.

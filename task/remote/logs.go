@@ -4,9 +4,9 @@ import (
 	"context"
 	"io"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
-	"shoal/task/logstream"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/task/logstream"
 )
 
 var storedLogsCall = session.Output[api.LogQuery]{Name: "stored-logs"}

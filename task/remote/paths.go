@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 // pathsCall asks a node for the status of its connections to other nodes through the WireGuard network.

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 var probePortsCall = session.Question[probePortsArgs, map[string]api.RouteProbe]{Name: "probe-ports"}

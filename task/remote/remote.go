@@ -19,11 +19,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/acme/dns01"
-	"shoal/cluster/api"
-	"shoal/cluster/session"
-	"shoal/cluster/store"
-	"shoal/task/docker"
+	"github.com/shoal-cluster/shoal/cluster/acme/dns01"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/task/docker"
 )
 
 // The methods that the leader calls on a node.

@@ -3,8 +3,8 @@ package remote
 import (
 	"context"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 var routeTrafficCall = session.Question[api.RouteQuestion, []api.RouteTraffic]{Name: "route-traffic"}

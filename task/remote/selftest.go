@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
 )
 
 var selfTestCall = session.Question[session.None, api.SelfTest]{Name: "self-test"}

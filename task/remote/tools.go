@@ -13,10 +13,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
-	"shoal/cluster/tunnel"
-	"shoal/task/docker"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/tunnel"
+	"github.com/shoal-cluster/shoal/task/docker"
 )
 
 var toolCall = session.Duplex[api.ToolRequest]{Name: "tool"}

@@ -10,10 +10,10 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/poll"
-	"shoal/cluster/session"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"io"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/tunnel"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/tunnel"
 )
 
 // importStallTimeout ends an import whose client sends nothing, because the import holds the lock of its volume.

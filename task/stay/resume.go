@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/reconcile"
-	"shoal/lb/certstore"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/lb/certstore"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/lb/certstore"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/lb/certstore"
 )
 
 // selectRecord returns what a node saves to disk, or nil if it needs nothing. A record has no registry credentials and no

@@ -11,8 +11,8 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 const password = "the-password-of-the-till"

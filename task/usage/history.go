@@ -6,7 +6,7 @@ import (
 	"time"
 	"unique"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // maxSteps limits the number of time steps in a usage history query.

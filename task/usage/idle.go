@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // idle records when each task last had a client connection. It covers only tasks that may be stopped when

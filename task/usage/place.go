@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // place holds the cgroup and /proc paths from which a container's metrics are read.

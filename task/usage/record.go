@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Record takes measurements for the usage history until ctx is canceled. It reads fewer metrics than Sample

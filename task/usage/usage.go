@@ -25,9 +25,9 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // sampleCacheTTL is how long a sample is cached, so that requests that arrive at about the same time share one sample.

@@ -14,10 +14,10 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/singleflight"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task"
-	"shoal/task/reclaim"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/reclaim"
 )
 
 // Engine is the container engine that stores the volumes. An error of kind errdefs.ErrUnavailable means that

@@ -15,9 +15,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/task/volume/backup"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // groupCapture stores snapshots of several volumes from one pause. In all its methods, the first member is the volume

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/task"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // backupGroup has the volumes "data" and "log", and their repositories.

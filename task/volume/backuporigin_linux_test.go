@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func backUpTo(t *testing.T, a *Agent, dir string, confirm bool) (api.JobResult, error) {

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
 )
 
 // backupSource is the place from which a backup reads a volume or a host path.

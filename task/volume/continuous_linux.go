@@ -11,11 +11,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task"
-	"shoal/task/volume/mirror"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 const (

@@ -13,9 +13,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"shoal/cluster/api"
-	"shoal/task"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // newContinuousPair returns a pair with the volumes "a" and "b" in dir, and a function that runs a job of at least one round.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
 )
 
 // convertToReplica turns a volume that has moved to another node into a replica of the volume on its new home node.

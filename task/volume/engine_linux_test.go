@@ -12,10 +12,10 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/task"
-	"shoal/task/volume/mirror"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 var must = treetest.Must

@@ -12,10 +12,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
-	"shoal/task"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // containers is a fake executor that creates volumes as an engine does, and whose containers exit immediately.

@@ -3,8 +3,8 @@ package volume
 import (
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 // Continuous replication must not protect less than periodic replication. So while its rounds do not fit into a short

@@ -3,8 +3,8 @@ package volume
 import (
 	"testing"
 
-	"shoal/cluster/lib/shrink"
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/cluster/lib/shrink"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 func TestFormats(t *testing.T) {

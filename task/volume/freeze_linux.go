@@ -15,8 +15,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/lib/notify"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // Containers are frozen directly through their cgroups instead of being paused by the Docker engine. The

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 const (

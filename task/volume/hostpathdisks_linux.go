@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/task/mountcheck"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/task/mountcheck"
 )
 
 // PathDisks remembers the mount point of each host path that is not on the root file system. That tells a missing disk from

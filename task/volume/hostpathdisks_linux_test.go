@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestHostPathOnMissingDisk(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // identify stores the identity of a volume's data in the volume's record. The result contains the identity

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"shoal/cluster/api"
-	"shoal/task/images"
-	"shoal/task/volume/backup"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/images"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 // Images reads and writes the images of this node for full backups.

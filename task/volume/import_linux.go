@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/filecopy"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/filecopy"
 )
 
 // importDir holds the content of a new volume, next to its data directory, until all of the content has arrived.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/filecopy"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/filecopy"
 )
 
 func TestImportIsAllOrNothing(t *testing.T) {

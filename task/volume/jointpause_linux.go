@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // In a joint pause, the backups of several nodes pause their containers at the same time. The leader coordinates them:

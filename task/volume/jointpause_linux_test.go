@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestGroupsOfOnePauseStaySeparate(t *testing.T) {

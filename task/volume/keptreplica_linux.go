@@ -8,10 +8,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/shrink"
-	"shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/shrink"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
 )
 
 // After a volume was restored or has shrunk, its replica may have the only copy of the earlier data. The receiver clones

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"shoal/task/volume/tree"
-	"shoal/task/volume/writes"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/writes"
 )
 
 // WhyReplicationLags says for which volumes in dir the kernel or the file system slows continuous replication down, and what

@@ -11,13 +11,13 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/lib/reconcile"
-	"shoal/task"
-	"shoal/task/lease"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/lease"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 const (

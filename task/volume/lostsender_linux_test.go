@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
 )
 
 // losingListener accepts connections to a host that can be lost. From then on, a write blocks as it does on a full socket.

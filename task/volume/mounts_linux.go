@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // withMountOptions returns the assignment with mount options that suit the state of its volumes. The engine

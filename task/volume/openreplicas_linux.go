@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
 )
 
 // replicaExpiry is how long a replica stays open without a round. The replica of an idle volume does not expire.

@@ -3,8 +3,8 @@ package volume
 import (
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // TestPassphraseOfAnOlderClient uses one passphrase file, which ends with a space, with clients of two releases.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // maxPause is the longest time that containers stay paused, even if not all changes have been read. The

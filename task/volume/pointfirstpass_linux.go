@@ -9,9 +9,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/task/volume/backup"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // firstPassLifetime is how long the result of a first pass waits for a deployment, whose build may have failed.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A rollback with data saves the data that it replaces. Its services are stopped, and the restore only renames that data.

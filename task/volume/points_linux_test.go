@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
-	"shoal/task/reclaim"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/reclaim"
 )
 
 // pointNode has the volumes "data" and "log", which belong to one group.

@@ -13,10 +13,10 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/poll"
-	"shoal/task/reclaim"
-	"shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
+	"github.com/shoal-cluster/shoal/task/reclaim"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
 )
 
 // Restore points give way before a disk fills. Each node decides that itself, so that it works without a leader, too.

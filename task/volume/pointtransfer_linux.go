@@ -12,9 +12,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/rpc"
-	"shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
 )
 
 // PointStream is the endpoint at which a node receives one volume of a restore point from a drained node. The request is

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // sendsPointsTo connects two nodes. alter may change the request on its way.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/task"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/task"
 )
 
 // containerIDs matches the ID in the name of a container's cgroup, with every cgroup driver.

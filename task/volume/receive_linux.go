@@ -16,10 +16,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/rpc"
-	"shoal/task/breaker"
-	"shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/task/breaker"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
 )
 
 // Calls returns the handlers for the requests that other nodes send to this node's volume agent.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/task/reclaim"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/reclaim"
 )
 
 // Reclaimable returns the restore points and the trash as sources of disk space. It needs RunPoints and RunTrash.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // record is what a node remembers about the data of a volume or of a replica. It is stored next to the

@@ -11,11 +11,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
-	"shoal/task"
-	"shoal/task/volume/mirror"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // Data that was set aside is redundant if it equals the data that replaced it, as after the failover for a plain reboot.

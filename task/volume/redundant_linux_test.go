@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
-	"shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
 )
 
 func TestOnlyEqualSetAsideDataExpires(t *testing.T) {

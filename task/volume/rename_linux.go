@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // The jobs in this file change the role of a whole directory (volume, replica, set aside) by renaming it.

@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cluster/api"
-	"shoal/task"
-	"shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
 )
 
 // replicaData returns the data directory of a replica, wrapped as a volume.

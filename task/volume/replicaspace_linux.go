@@ -10,7 +10,7 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // Received data must leave the reserve of the disk free, so that the node's own services can still write.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/task/volume/backup"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 // retention removes old backups before or after a new backup, and records what it removed.

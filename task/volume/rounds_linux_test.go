@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
-	"shoal/task"
-	"shoal/task/volume/tree"
-	"shoal/task/volume/tree/treetest"
-	"shoal/task/volume/writes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/writes"
 )
 
 func TestNoPauseThatCannotSuffice(t *testing.T) {

@@ -20,9 +20,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
-	"shoal/cluster/api"
-	"shoal/cluster/rpc"
-	"shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
 )
 
 // CopyStream is the endpoint at which a node receives a volume replica from the volume's home node (primary).

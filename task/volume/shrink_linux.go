@@ -10,9 +10,9 @@ import (
 	"github.com/docker/go-units"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/shrink"
-	"shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/shrink"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
 )
 
 // A transfer that makes a volume replica far smaller first puts the replica's data into the trash.

@@ -20,11 +20,11 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task"
-	"shoal/task/lease"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/lease"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // stoppingHome is a home node with the volumes "a" and "b", their replicas, and at most one writer.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/task/breaker"
-	"shoal/task/mountcheck"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/task/breaker"
+	"github.com/shoal-cluster/shoal/task/mountcheck"
 )
 
 func TestBackupTargetOnSleepingDisk(t *testing.T) {

@@ -11,12 +11,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/task"
-	"shoal/task/volume/fsevents"
-	"shoal/task/volume/mirror"
-	"shoal/task/volume/tree"
-	"shoal/task/volume/writes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/volume/fsevents"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/writes"
 )
 
 const (

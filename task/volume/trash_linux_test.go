@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/task/volume/mirror"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/task/volume/mirror"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 func trashOf(t *testing.T, a *Agent) []api.TrashEntry {

@@ -3,10 +3,10 @@ package schema
 import (
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/lb/route"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 // label is the declaration of a label. value describes the accepted values, as in the manual and in error messages.

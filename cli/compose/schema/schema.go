@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // ComposeSchema is the URL at which editors find the schema of the Compose specification.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 
-	"shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access"
 )
 
 // maxToken is the maximum size of an ID token. It is large enough for a user who is in several hundred groups.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/access"
-	"shoal/internal/test/idp"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/internal/test/idp"
 )
 
 // watch is a fake clock that a test can move ahead of the real time.

@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 const (

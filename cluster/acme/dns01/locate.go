@@ -7,7 +7,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // maxAliases limits the length of a chain of CNAME records.

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/net/idna"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func TestValidate(t *testing.T) {

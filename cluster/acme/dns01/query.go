@@ -11,7 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
 )
 
 const (

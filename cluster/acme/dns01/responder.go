@@ -11,8 +11,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"shoal/cluster/lib/connlimit"
-	"shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
 )
 
 // These limits apply to the TCP clients of a Responder.

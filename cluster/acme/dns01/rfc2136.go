@@ -12,7 +12,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // History identifies the cluster that saves a backup. A restored cluster has the ID of the original, which may still be

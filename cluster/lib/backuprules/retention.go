@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Backup is what the rules need to know about a backup. Lists of backups have the oldest first.

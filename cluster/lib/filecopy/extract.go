@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cluster/lib/untar"
+	"github.com/shoal-cluster/shoal/cluster/lib/untar"
 )
 
 // Extract unpacks an archive whose top entry has the given name to a local destination. It replaces existing files.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"path"
 
-	"shoal/cluster/lib/untar"
+	"github.com/shoal-cluster/shoal/cluster/lib/untar"
 )
 
 // Rename copies an archive, and changes the name of its top entry. It drops extended attributes, which can grant

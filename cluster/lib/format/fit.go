@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // Docker's tables have these distances, and so do all tables that fit.

@@ -13,7 +13,7 @@ import (
 	"text/tabwriter"
 	"text/template"
 
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // Usage is the help text of --format for commands that print lists.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/moby/term"
 
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // Untrusted text, such as object names, must not be able to control an administrator's terminal or to forge

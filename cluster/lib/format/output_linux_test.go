@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/lib/visible"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 const odd = "a\nb\x1b[2J\u009b\u202eü"

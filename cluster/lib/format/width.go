@@ -7,7 +7,7 @@ import (
 	"github.com/moby/term"
 	"github.com/rivo/uniseg"
 
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // TerminalWidth returns the number of columns of the terminal that w writes to. It returns 0 for other outputs,

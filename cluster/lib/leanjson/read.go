@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"strconv"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // reader decodes JSON without whitespace into zero values. Its methods return false for input that they

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // form is the way in which a Go type is encoded as JSON.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // writer appends JSON to a buffer. Its methods return false for values that they cannot encode.

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // ErrRefused is wrapped by every error for an address that an outbound connection limit does not allow.

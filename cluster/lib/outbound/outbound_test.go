@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestCheckDialed(t *testing.T) {

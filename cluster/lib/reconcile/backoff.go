@@ -7,7 +7,7 @@ import (
 	"iter"
 	"time"
 
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // Delay computes an exponential backoff: the initial delay (first), doubled the given number of times, but at

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // aliasDomain is the domain of the names that stand for IP addresses. No name below .invalid ever resolves.

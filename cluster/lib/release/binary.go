@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // BinaryPath is the path of the binary in the archives and packages for Linux.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // maxIndexSize limits each file of an Index.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/lib/release"
-	"shoal/internal/test/releasetest"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/test/releasetest"
 )
 
 var (

@@ -1,6 +1,6 @@
 package shrink
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // Sample describes a volume in one backup.
 type Sample struct {

@@ -2,7 +2,7 @@
 // backups follow the same rule.
 package shrink
 
-import "shoal/cluster/api"
+import "github.com/shoal-cluster/shoal/cluster/api"
 
 // Event is a sudden drop in the size of a volume. Sizes do not tell a loss of data from a compaction, so an event
 // stops nothing. It only makes the last copy from before the event worth keeping.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestCompactionsDoNotDisplaceALoss(t *testing.T) {

@@ -3,7 +3,7 @@ package visible
 import (
 	"strings"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // colorCode matches the codes that set a color or a text style (SGR).

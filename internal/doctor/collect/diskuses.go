@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 // diskUses measures what occupies the data directory and the engine's disk. node is nil outside a cluster.

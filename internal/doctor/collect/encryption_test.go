@@ -10,8 +10,8 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/cluster/api"
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 func TestWhatTheDoctorSeesOfOthers(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/internal/doctor"
-	"shoal/network/hostfirewall"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/network/hostfirewall"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // hostRules holds the host's firewall rules, which decide whether an external client can reach a published port.

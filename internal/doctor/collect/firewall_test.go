@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/network/hostfirewall"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/hostfirewall"
 )
 
 func TestBypasses(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 
 	"github.com/miekg/dns"
 
-	"shoal/cluster/api"
-	"shoal/internal/doctor"
-	"shoal/network/ipam"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/network/ipam"
 )
 
 // hostDNSServers returns the DNS servers of this host, including those behind systemd-resolved.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 func TestJobLeftovers(t *testing.T) {

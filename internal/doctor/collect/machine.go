@@ -14,11 +14,11 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/store"
-	"shoal/internal/doctor"
-	"shoal/lb/nft"
-	"shoal/network/netkit"
-	"shoal/network/overlay"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/lb/nft"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/overlay"
 )
 
 const (

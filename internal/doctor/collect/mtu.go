@@ -3,7 +3,7 @@ package collect
 import (
 	"github.com/vishvananda/netlink"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // commonMTUs lists the usual MTUs of PPPoE, cloud networks, tunnels and VPNs, and the Ethernet MTU for hosts

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 // nameClashes returns the DNS names that services of several stacks share on the same network. It checks only

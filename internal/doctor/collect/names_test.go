@@ -4,8 +4,8 @@ import (
 	"reflect"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 // TestNameClashes checks that two stacks may use the same service name. The conflict is only reported if a

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/doctor"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 const (

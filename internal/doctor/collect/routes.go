@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/doctor"
-	"shoal/service/health"
-	"shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
 )
 
 // failingRoutes returns the services whose routes do not serve, sorted by name.

@@ -11,13 +11,13 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/gossip"
-	"shoal/cluster/rpc"
-	"shoal/network/hostfirewall"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/gossip"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/network/hostfirewall"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // createTime is how long the engine may take to create a container.

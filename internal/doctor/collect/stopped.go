@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 // Stopped runs the doctor checks on a machine whose daemon is not running.

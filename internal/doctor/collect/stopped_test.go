@@ -10,7 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/system"
 
-	"shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/doctor"
 )
 
 type noEngine struct{}

@@ -12,13 +12,13 @@ import (
 
 	"github.com/google/nftables"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/internal/doctor"
-	"shoal/network/hostfirewall"
-	"shoal/network/netkit"
-	"shoal/network/overlay"
-	"shoal/network/pathcheck"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/network/hostfirewall"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/overlay"
+	"github.com/shoal-cluster/shoal/network/pathcheck"
 )
 
 const (

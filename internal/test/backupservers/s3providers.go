@@ -9,8 +9,8 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"shoal/cluster/lib/secret"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 // LockedS3 starts an S3 server on the loopback interface. Its bucket behaves like an AWS bucket with Object

@@ -20,10 +20,10 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testenv"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 // SSHServer is an OpenSSH server that offers only SFTP, and only to the current user.

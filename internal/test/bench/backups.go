@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/lib/notify"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const (

@@ -18,7 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 func main() {

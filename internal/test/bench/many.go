@@ -13,7 +13,7 @@ import (
 	"github.com/docker/docker/client"
 	"go.uber.org/zap"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // many is a benchmark cluster of several hosts. The hosts list has the managers first, then the workers.

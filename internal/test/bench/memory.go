@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // memoryRest is how long the processes rest before their memory is read. They release memory after 5 to 10 idle seconds.

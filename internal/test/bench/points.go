@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const (

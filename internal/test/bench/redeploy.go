@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // redeploy measures the processor time that the daemon needs to deploy a stack again that has not changed. The services

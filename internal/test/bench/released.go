@@ -10,8 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/test/releasetest"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/releasetest"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // againstReleased compares this build with the last release, in the trials of againstSwarm and in those that need shoal.

@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // replicated is a highly available volume, which may have a database.

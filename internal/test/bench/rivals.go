@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // rival is a third-party reverse proxy that shoal is compared with. It reads its configuration from files.

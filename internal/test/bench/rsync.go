@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // rsyncDir holds the SSH keys and configuration on both hosts, and the copied data on the destination host.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // shopDeployScript deploys a copy of the project in $1 with the binary $0, and makes its volumes highly available.

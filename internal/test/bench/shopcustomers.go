@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/lib/notify"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const (

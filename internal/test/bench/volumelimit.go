@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // limitedMove measures the transfer rate of a volume move with --limit, using the byte counter of the sending

@@ -10,8 +10,8 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // postgres measures how long a volume move and a volume replication interrupt the transactions of a

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // restlessPage is a test page that constantly replaces its form, and reports each click together with the

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/test/comparecompose/probe"
+	"github.com/shoal-cluster/shoal/internal/test/comparecompose/probe"
 )
 
 // comparison is the state of a sequence at one step, with the observations of both products up to that step.

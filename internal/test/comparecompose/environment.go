@@ -16,8 +16,8 @@ import (
 
 	"github.com/docker/docker/api/types/image"
 
-	"shoal/internal/test/comparecompose/probe"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/comparecompose/probe"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const (

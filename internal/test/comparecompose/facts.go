@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/internal/test/comparecompose/probe"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/comparecompose/probe"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // factsVersion is part of each recording's fingerprint. Raise it when the probe or this file reports something else.

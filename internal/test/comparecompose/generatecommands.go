@@ -3,7 +3,7 @@ package comparecompose
 import (
 	"slices"
 
-	"shoal/internal/test/comparecompose/probe"
+	"github.com/shoal-cluster/shoal/internal/test/comparecompose/probe"
 )
 
 const enableProfile = "COMPOSE_PROFILES=tools"

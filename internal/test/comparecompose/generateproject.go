@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"shoal/internal/test/comparecompose/probe"
+	"github.com/shoal-cluster/shoal/internal/test/comparecompose/probe"
 )
 
 // values are values of "environment" that a loader or an orchestrator could misread. The value nil takes the variable

@@ -22,8 +22,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
-	"shoal/internal/test/comparecompose/probe"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/comparecompose/probe"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // The images of the probe. Those of the repository "store" declare /cache as a VOLUME.
@@ -79,7 +79,7 @@ func buildProbe(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "probe")
 	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-trimpath", "-ldflags=-s -w", "-o", path,
-		"shoal/internal/test/comparecompose/cmd/probe")
+		"github.com/shoal-cluster/shoal/internal/test/comparecompose/cmd/probe")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if output, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the probe: %v\n%s", err, output)

@@ -6,7 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"shoal/internal/test/comparecompose/probe"
+	"github.com/shoal-cluster/shoal/internal/test/comparecompose/probe"
 )
 
 // object is a YAML mapping. Its keys are written in a fixed order.

@@ -15,9 +15,9 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/service/policy/admission"
-	"shoal/service/rules/cosign"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/policy/admission"
+	"github.com/shoal-cluster/shoal/service/rules/cosign"
 )
 
 // Facts is a fake registry and vulnerability scanner. It derives the digest of each image from the image's name.

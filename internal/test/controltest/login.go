@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"time"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // AcceptLogins makes the cluster accept one OpenID Connect provider, with these mappings of claims to roles.

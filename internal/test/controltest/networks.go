@@ -3,8 +3,8 @@ package controltest
 import (
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cluster/api"
-	"shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
 )
 
 // Overlay returns a request to create an overlay network.

@@ -3,7 +3,7 @@ package controltest
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // PutTask stores a task of a service's present revision, as if a node had reported the given state.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/gitserver"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/gitserver"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestRecord records a manager's data directory and a cluster backup, for TestEarlierReleases and

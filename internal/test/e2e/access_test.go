@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestAccess uses access tokens over every kind of connection: on a manager's socket, from another machine

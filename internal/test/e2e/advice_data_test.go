@@ -3,7 +3,7 @@ package e2e
 import (
 	"strings"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const mountsData = "volumes: ['data:/data']"

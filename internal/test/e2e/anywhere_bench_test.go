@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // BenchmarkAnywhere measures a cluster with two nodes in home networks behind NAT and two relays, with 50 ms

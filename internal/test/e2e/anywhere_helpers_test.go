@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // anywhere is a test cluster with a WireGuard network. Its first host is a manager with a public IP address.

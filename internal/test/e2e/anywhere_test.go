@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestAnywhere forms one cluster from a manager at a hosting provider, two nodes in home networks, and a node

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestStackFromRegistry publishes a stack to a registry that requires a login. It then deploys the stack from

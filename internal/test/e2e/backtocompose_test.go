@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/datalayout"
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/datalayout"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 const returningServices = `

@@ -16,7 +16,7 @@ import (
 
 	"github.com/docker/docker/api/types/registry"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const builtFile = `

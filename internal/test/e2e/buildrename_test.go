@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestRenameOfBuiltDatabase renames a database, first without the hostname in its migration job.

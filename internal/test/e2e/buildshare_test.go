@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/gitserver"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/gitserver"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const sharedBuildsFile = `

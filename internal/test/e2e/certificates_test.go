@@ -19,11 +19,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/seal"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestCertificatesLive runs on two managers and a worker. It rotates the root certificate while clients are

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // TestClients runs two unmodified clients of Docker's Swarm API, as packaged by Debian. Prometheus must

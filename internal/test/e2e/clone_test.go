@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // cloneWorker starts a daemon with a copy of a worker's data directory on a host that is in no cluster. The cloned

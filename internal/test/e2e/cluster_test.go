@@ -12,8 +12,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/lib/format"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // swarmOf creates a cluster on the first host and joins the other hosts to it, managers first and then workers.

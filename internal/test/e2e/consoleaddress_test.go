@@ -17,8 +17,8 @@ import (
 
 	"github.com/coder/websocket"
 
-	"shoal/internal/test/idp"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/idp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestConsoleDomain tests the logins and webhooks at the console's domain, through a worker.

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/chromium"
-	"shoal/internal/test/gitserver"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/chromium"
+	"github.com/shoal-cluster/shoal/internal/test/gitserver"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // gitInBrowser deploys a stack from git in the browser, breaks it with a commit, sees why, and rolls it back. Then

@@ -18,9 +18,9 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/chromium"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/chromium"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestConsoleForms deploys a stack from git in a browser, restores a volume, and then creates a token and logs in with it.

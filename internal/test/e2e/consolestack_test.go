@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/chromium"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/chromium"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const blogProject = `services:

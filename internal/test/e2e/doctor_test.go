@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/doctor"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // diagnosis returns the findings of `shoal doctor` on a host, and its exit

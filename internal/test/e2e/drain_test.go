@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // soakEnv is the environment variable that sets the number of rounds for long soak test runs.

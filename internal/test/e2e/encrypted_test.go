@@ -13,9 +13,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/vishvananda/netlink"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestEncryptedNetwork checks that tasks on three hosts can communicate on an encrypted network while daemons

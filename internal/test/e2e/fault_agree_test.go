@@ -13,8 +13,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"shoal/internal/test/sim"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/sim"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const (

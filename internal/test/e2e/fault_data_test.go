@@ -13,7 +13,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestDamagedData starts the daemon with data that is damaged or belongs to another node. The daemon must

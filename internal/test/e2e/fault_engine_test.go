@@ -12,7 +12,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // heldUp is the message that the Docker Engine logs before its last retry when a network driver is missing.

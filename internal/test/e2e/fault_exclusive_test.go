@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // TestExclusive checks that two tasks of an exclusive service never run at the same time. Each task locks a

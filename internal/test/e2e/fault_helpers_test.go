@@ -24,7 +24,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // seedEnv is the environment variable that sets the random seed, so that a test run can be repeated. Tests

@@ -12,7 +12,7 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // killFor is how long the test keeps killing managers, for each unit of SHOAL_SOAK.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/repeat"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // restartsGracefully stops and starts the daemon, as an upgrade does. The containers of a service with two replicas on port

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/doctor"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // hostFirewall checks that an operator's firewall rules can close published ports without blocking

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // TestFirewalld covers hosts with firewalld, whose chains reject packets that other nftables tables accept.

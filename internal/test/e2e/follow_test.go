@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // automaticImageUpdates checks automatic image updates. Pushing a newer image version updates the service, and

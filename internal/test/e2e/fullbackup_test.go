@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const fullBackupProject = `

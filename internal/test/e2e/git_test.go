@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/gitserver"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/gitserver"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // hook is a test client that calls a webhook the way GitHub does.

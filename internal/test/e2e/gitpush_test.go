@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/gitserver"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/gitserver"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // BenchmarkGitPush measures the time from a webhook call until the first response from the newly deployed

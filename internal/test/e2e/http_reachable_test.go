@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/doctor"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // nodeReportsReachability checks what a worker with routes tells doctor and load balancers. It drains the worker.

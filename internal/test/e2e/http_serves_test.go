@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/lib/notify"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // routeMustServe checks that a service whose route does not serve is never reported as a success. The

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // publicSite deploys a Compose project with a generated domain and its own maintenance page, and updates it in maintenance mode.

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // browser returns an HTTP client that sends requests for all domains to one host, over new or keep-alive

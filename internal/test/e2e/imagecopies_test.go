@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // imageSurvivesItsNode builds an image on the node that runs it, and then makes that node fail. The other

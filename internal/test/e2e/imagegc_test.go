@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestImagesAreRemoved fills a node's disk with images and checks that only unused images are removed. A

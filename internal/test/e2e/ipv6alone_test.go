@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/doctor"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/doctor"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 func dropIPv4(t *testing.T, h *testbed.Host) {

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/repeat"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestLeave checks that after a node leaves a swarm, the host is in the same state as before it joined.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/idp"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/idp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // logInFromOutside logs in from another machine, both with a token and as a user, and then uses the cluster with the

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const mainJobStack = `services:

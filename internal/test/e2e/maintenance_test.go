@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/lib/release"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // allowFrom tests restricting which clients may connect to a running service that has a task on every node.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // attachable tests containers of docker run on an attachable network: they must

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestNetworksGrow tests adding subnets to full networks. Each subnet has only five IP addresses here. A

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // longLoadInterval is the interval for a load generator that runs for many seconds. With its four kinds of

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // ipv6OnlyWhereItWorks checks that a network has IPv6 only if the network or the cluster requests it,

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // isolation checks from inside a container that all addresses that the container must not reach are unreachable.

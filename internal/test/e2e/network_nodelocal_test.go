@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // TestNetworkKinds tests networks with the engine's own drivers, and networks with and without IPv6, on two nodes.

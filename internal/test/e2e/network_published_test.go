@@ -10,9 +10,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // Each request is repeated at least minTries times, and then until all tasks have answered, up to maxTries times.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestAddressChangesWhileRunning gives a worker, and then the only manager, a new IP address, as DHCP would.

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	shoalrelease "shoal/cluster/lib/release"
-	"shoal/internal/test/testbed"
+	shoalrelease "github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // sshBed has machines that a laptop can log in to as root. The laptop runs the binary of the packages under test.

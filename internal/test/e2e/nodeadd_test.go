@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	shoalrelease "shoal/cluster/lib/release"
-	"shoal/internal/test/releasetest"
-	"shoal/internal/test/testbed"
+	shoalrelease "github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/test/releasetest"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 var manifestUnderTest = shoalrelease.Manifest{Version: shoalrelease.Number, DataFormat: shoalrelease.DataFormat}

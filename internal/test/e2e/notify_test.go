@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestAlerts checks that an alert that could not be delivered stays queued, even across a daemon restart.

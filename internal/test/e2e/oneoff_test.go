@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestOneOffCommands runs one-off commands with a service's spec, both as pre-update commands and manually.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cli/command"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // oneWriterStack has a service that logs its start and its exit in a volume, and takes a second to stop.

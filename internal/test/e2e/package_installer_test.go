@@ -4,9 +4,9 @@ import (
 	"os"
 	"testing"
 
-	"shoal/cluster/lib/release"
-	"shoal/internal/test/releasetest"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/test/releasetest"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestPackageInstaller runs install.sh on a node with dpkg, with rpm, and without a package manager.

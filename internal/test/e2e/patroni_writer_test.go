@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // patroniWriter inserts numbered rows, up to 50 a second, and remembers which commits the database has acknowledged.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestReadmePictures takes the README's pictures of examples/shop on three hosts, and writes them to SHOAL_PICTURES.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/gitserver"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/gitserver"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // pipeline is a cluster of one node, a git server with examples/shop, and a checkout.

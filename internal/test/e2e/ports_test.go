@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestPublishedPorts tests which ports a service or a standalone container can publish, and changes of its ports.

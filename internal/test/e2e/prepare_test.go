@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"shoal/cli/command"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // preparedStack is a stack with a host-mode port, which the old task and the new task cannot both use at the

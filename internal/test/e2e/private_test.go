@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // privateShop has a public page, and a private thing of each kind. Its tasks run on the first node.

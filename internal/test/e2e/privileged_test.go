@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestPrivileged checks that services get no more access to a host than in Swarm, unless an administrator

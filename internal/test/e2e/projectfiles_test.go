@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const projectWithFiles = `

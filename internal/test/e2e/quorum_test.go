@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // quorumIsKept checks that commands that would cause a loss of quorum are refused with the reason and a remedy. The

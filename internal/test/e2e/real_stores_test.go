@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // dataStore is a service of testdata/stores, with shell scripts that run in its task. The scripts get a note in $1.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestSwarmEngine: shoal refuses an engine that is itself in swarm mode.

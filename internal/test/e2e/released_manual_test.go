@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // The tests in this file check that scripts which follow the manual of the last release keep working.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestRuntimes checks that a task that needs a specific container runtime waits for a node whose engine has

@@ -15,9 +15,9 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/test/comparecompose"
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/comparecompose"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // TestServices tests the service commands of Docker, and those that shoal adds,

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // orderInterval is the pause between two orders. Each order starts several processes.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	knownfailures "shoal/internal/test/known"
-	"shoal/internal/test/testbed"
+	knownfailures "github.com/shoal-cluster/shoal/internal/test/known"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // shopStep is one event in the life of examples/shop.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // The steps in this file follow the guides production.md, highly-available-databases.md and volumes-and-backups.md.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // sidecarProject has an app with a volume behind a container that stands for a VPN client, a proxy that the app needs at

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // runsNoContainer returns an error if the engine of a host runs a container of a service.

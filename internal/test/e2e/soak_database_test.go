@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // orders inserts numbered rows into the database of TestSoak, and remembers which rows were acknowledged.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // soakLeastSamples is the number of samples that checkGrowth needs: two rounds in each quarter of the run.

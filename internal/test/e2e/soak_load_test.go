@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // soakRequestEvery is the shortest interval between two requests of a client.

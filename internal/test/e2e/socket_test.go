@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // mountedClient runs a shoal command inside a container that has the shoal binary. The command connects to

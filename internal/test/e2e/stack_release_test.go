@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // releasedStack is a stack with an image that is in no registry, and with names that a preview environment

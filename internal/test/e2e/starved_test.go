@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // starveFor is how long the daemons are starved of CPU time. SHOAL_STARVE=1h makes the period longer, and

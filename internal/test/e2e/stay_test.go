@@ -13,9 +13,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/seal"
-	"shoal/internal/test/testbed"
-	"shoal/task/stay"
+	"github.com/shoal-cluster/shoal/cluster/seal"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/task/stay"
 )
 
 // powerCycle simulates a reboot. It kills all processes on a host, removes shoal's configuration from the

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // stopOrderFile has services that write their names when they exit. The slow worker depends on web only through a job.

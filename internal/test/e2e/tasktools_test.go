@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // taskTools uses port-forward, cp and debug through a manager that is not the leader, on a task without a network.

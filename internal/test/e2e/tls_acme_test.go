@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestCertificateAuthority gets certificates from a real ACME server, with HTTP and DNS challenges.

@@ -15,9 +15,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/bind"
-	"shoal/internal/test/pebble"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/bind"
+	"github.com/shoal-cluster/shoal/internal/test/pebble"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // dnsBed is a testbed whose client runs an ACME server, and BIND as the name server of shop.test and as the resolver.

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // TestTraffic sends requests to published TCP and UDP ports from everywhere.

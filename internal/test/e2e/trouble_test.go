@@ -10,7 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestTaskFails tests tasks that are stopped, are killed, cannot start or become unhealthy, on one node.

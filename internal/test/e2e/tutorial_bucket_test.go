@@ -5,11 +5,11 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/backupservers"
-	"shoal/internal/test/testbed"
-	"shoal/task/volume/backup"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/backupservers"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 const bucketPassphrase = "open sesame"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestCrashReportAndCleanup reads the log of a crashed task with the command from the report, and removes the project.

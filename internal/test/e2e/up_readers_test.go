@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // readersProject has a reader with two replicas, whose name sorts before that of the volume's writer.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // slowProject has a database that converts its data until the other services have failed to reach it.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/test/releasetest"
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/releasetest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 const (

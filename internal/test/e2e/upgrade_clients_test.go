@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/test/datadir"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/datadir"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // runClient runs a command of a shoal binary against a host's daemon, which may be of another version.

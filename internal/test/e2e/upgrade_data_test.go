@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/datadir"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/datadir"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestUpgradeFromStoredData starts the current version on data directories that earlier releases wrote, and

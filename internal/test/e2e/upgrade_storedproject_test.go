@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/datadir"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/datadir"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestUpgradeFromStoredProject runs a Compose project that release 0.5.0 has stored, with its variable, image, project

@@ -15,10 +15,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	shoalrelease "shoal/cluster/lib/release"
-	"shoal/internal/membership"
-	"shoal/internal/test/datadir"
-	"shoal/internal/test/testbed"
+	shoalrelease "github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/internal/test/datadir"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestUpgrade upgrades a cluster from the last release to the current version, node by node, managers first.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestNodeTooOld upgrades the manager of a cluster of release 0.4.0, but not its worker. The worker must be refused

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/backupservers"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/backupservers"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // TestVolumeBackups backs up a volume to each kind of backup target, and restores the backups in the same

@@ -14,10 +14,10 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // ledgerScript is a shell script that imitates a database with two volumes. It writes each numbered record to

@@ -10,9 +10,9 @@ import (
 
 	"filippo.io/age"
 
-	"shoal/cluster/lib/secret"
-	"shoal/task/volume/backup"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 // cheapWorkFactor is the scrypt work factor of most backup repositories in tests. With the default factor, each

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/release"
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // rowWriterScript appends rows to a volume, and acknowledges each row in a directory that all hosts share. It ignores

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // siteVisitor uses a web application as a browser does: with cookies, and following redirects.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // appPatience is how long an application may take to serve. Rails starts slowly, and all applications start at once.

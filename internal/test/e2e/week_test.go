@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // composeEnv is the environment variable with the path of the real Docker Compose.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // zones tests zone-aware load balancing. Clients in a zone must reach only the tasks in that zone. They fall

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // value holds a sample value whose JSON encoding is checked. The function empty returns a new value to decode

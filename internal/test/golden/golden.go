@@ -20,7 +20,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
 )
 
 // File is the path of the file in which a package records the JSON encodings of its types.

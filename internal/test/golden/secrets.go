@@ -46,7 +46,7 @@ const whenPrinted = `looks like a secret, and fmt would print it: make it a secr
 // bytes although their names suggest a secret.
 func printableSecrets(t reflect.Type, seen map[reflect.Type]bool) (fields []string) {
 	t = element(t)
-	if t.Kind() != reflect.Struct || !strings.HasPrefix(t.PkgPath(), "shoal/") || seen[t] {
+	if t.Kind() != reflect.Struct || !strings.HasPrefix(t.PkgPath(), "github.com/shoal-cluster/shoal/") || seen[t] {
 		return nil
 	}
 	seen[t] = true

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func TestPrintableSecrets(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 	"net/http"
 	"sync"
 
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/lib/inprocess"
-	"shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/inprocess"
+	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // runner runs submitted deployments against a mock API, as the leader does against its own API.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/test/releasetest"
+	"github.com/shoal-cluster/shoal/internal/test/releasetest"
 )
 
 // suite runs the end-to-end tests of the last release.

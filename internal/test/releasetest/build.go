@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // ErrNoCommit means that git is not installed, or that the clone does not have the commit.

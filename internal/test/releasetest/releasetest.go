@@ -20,7 +20,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // Key is a publisher's key pair.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/known"
-	"shoal/internal/test/simulation/areas/matrix"
-	"shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/known"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/matrix"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
 )
 
 // regressionCells have each found a bug, and are a part of every sample.

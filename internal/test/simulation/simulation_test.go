@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
 )
 
 // tracedLines is how much of the trace a failing story shows.

@@ -1,12 +1,12 @@
 package source
 
 import (
-	"shoal/cluster/api"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/service/compose"
-	"shoal/service/deploy"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // isComparable compiles only for a type that works with == and as the key of a map.

@@ -195,7 +195,7 @@ func packagesWithControl(t *testing.T) map[string][]*ast.File {
 		dir := path.Dir(name)
 		packages[dir] = append(packages[dir], file)
 		for _, spec := range file.Imports {
-			hasControl[dir] = hasControl[dir] || within(strings.Trim(spec.Path.Value, `"`), "shoal/service/control")
+			hasControl[dir] = hasControl[dir] || within(strings.Trim(spec.Path.Value, `"`), "github.com/shoal-cluster/shoal/service/control")
 		}
 		return nil
 	})

@@ -87,7 +87,7 @@ var clientPackages = []string{
 	"internal/doctor", "internal/idprovider", "internal/usageview",
 }
 
-const module = "shoal/"
+const module = "github.com/shoal-cluster/shoal/"
 
 // TestImportsGoOneWay checks the imports of every file except tests and the packages that support them.
 func TestImportsGoOneWay(t *testing.T) {

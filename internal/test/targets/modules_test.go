@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/tools/go/packages"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // TestPeersModule type-checks the benchmarks of `make bench-peers`. Compiling etcd and Docker Swarm would take minutes,

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 func TestHostsAreMachines(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 // getTime is the timeout of Get: longer than any intentional delay, and short

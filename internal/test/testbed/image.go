@@ -52,7 +52,7 @@ func BuildImage(ctx context.Context, source string) (Image, error) {
 	}
 	defer os.RemoveAll(temp)
 	binary := filepath.Join(temp, "webapp")
-	if err := goBuild(ctx, source, binary, "shoal/internal/test/testbed/cmd/webapp"); err != nil {
+	if err := goBuild(ctx, source, binary, "github.com/shoal-cluster/shoal/internal/test/testbed/cmd/webapp"); err != nil {
 		return Image{}, err
 	}
 	server, err := os.ReadFile(binary)

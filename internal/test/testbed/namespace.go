@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 
 	"golang.org/x/sys/unix"
 )

@@ -56,7 +56,7 @@ func buildReexec(ctx context.Context, source string) (*reexec, error) {
 	if out, err := cc.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("compile the library: %w\n%s", err, out)
 	}
-	if err := goBuild(ctx, source, command, "shoal/internal/test/testbed/cmd/reexec"); err != nil {
+	if err := goBuild(ctx, source, command, "github.com/shoal-cluster/shoal/internal/test/testbed/cmd/reexec"); err != nil {
 		return nil, err
 	}
 	var r reexec

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // resolverPorts matches the ports of Docker's embedded DNS resolver, which differ for each container.

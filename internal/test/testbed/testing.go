@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap/zaptest"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // LogsEnv is the environment variable that sets the directory for the logs of failed tests.

@@ -13,7 +13,7 @@ import (
 	"runtime"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 var (

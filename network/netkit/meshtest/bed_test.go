@@ -25,13 +25,13 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/internal/test/testenv"
-	"shoal/lb"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
-	"shoal/network/plugin"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/plugin"
 )
 
 // nodeDir is the environment variable that makes the test binary run as one node of a test cluster. Its value

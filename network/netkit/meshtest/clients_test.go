@@ -13,8 +13,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestAllowFrom checks that a task with the allow-from label accepts connections only from the services

@@ -21,13 +21,13 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
-	"shoal/network/overlay"
-	"shoal/network/plugin"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/overlay"
+	"github.com/shoal-cluster/shoal/network/plugin"
 )
 
 // engine is a real Docker engine in this process's network namespace, with a private /run,

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestExtensionHeaders checks that IPv6 packets with a routing header are dropped wherever that header

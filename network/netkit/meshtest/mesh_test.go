@@ -26,15 +26,15 @@ import (
 	"go.uber.org/zap/zaptest"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/internal/test/testenv"
-	"shoal/lb"
-	"shoal/lb/nft"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
-	"shoal/network/overlay"
-	"shoal/network/plugin"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/nft"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/overlay"
+	"github.com/shoal-cluster/shoal/network/plugin"
 )
 
 func TestMain(m *testing.M) {

@@ -13,10 +13,10 @@ import (
 	ip6 "golang.org/x/net/ipv6"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
-	"shoal/network/wireguard"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/wireguard"
 )
 
 // TestMixedVersions covers an IPv6-only node that joins two nodes that use IPv4, and then leaves again.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestNextHopReturnsWithCarrier checks that a container's IPv6 next hop is restored as soon as its interface

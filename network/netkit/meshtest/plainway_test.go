@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // plainWay is a baseline network path from a client to a server. It uses the same kinds of interfaces as the

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // TestHostPort checks that a port that a task publishes in host mode behaves like a port of the routing mesh.

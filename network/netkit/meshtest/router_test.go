@@ -13,9 +13,9 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/network/netkit"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // dialAsRouter connects with the firewall mark that the built-in reverse proxy sets on its sockets.

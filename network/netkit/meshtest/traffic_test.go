@@ -10,9 +10,9 @@ import (
 
 	"go.uber.org/zap/zaptest"
 
-	"shoal/cluster/lib/notify"
-	"shoal/lb"
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 func portName(id lb.PortID) string { return fmt.Sprintf("%s %d", id.Protocol, id.Published) }

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 // BenchmarkVersions compares the cost of requests and connections through the routing mesh over IPv4 and over

@@ -16,8 +16,8 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/testenv"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // inside is the environment variable that marks a test process that already runs in its own network namespace.

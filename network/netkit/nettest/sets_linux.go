@@ -3,7 +3,7 @@ package nettest
 import (
 	"testing"
 
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // typeBits is the number of bits that each field's type occupies in the type of a concatenated nftables set key.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pion/stun/v3"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // answerTime is how long a reply to a connectivity check is accepted after the check was sent.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // dualStackPair returns two connected nodes that have a path in each IP version. The first has the lower address.

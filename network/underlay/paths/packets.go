@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Each packet is either a WireGuard packet, whose second byte is zero, a STUN message, whose second byte is

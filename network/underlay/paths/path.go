@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // path is one way to reach a peer. A path is used only after a connectivity check sent on it has been

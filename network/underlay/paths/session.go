@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/crypto/curve25519"
 
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 // WireGuard waits 5 seconds before it retries a handshake, and 15 seconds before it gives up on a session

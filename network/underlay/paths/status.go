@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // udpTime is how long a relay must be unreachable over UDP before a TCP stream to it is worth trying.

@@ -12,7 +12,7 @@ import (
 	"github.com/pion/stun/v3"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Key is a WireGuard private or public key.

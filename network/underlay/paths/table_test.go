@@ -11,7 +11,7 @@ import (
 
 	"github.com/pion/stun/v3"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // pair returns two nodes at separate sites behind the given kinds of NAT, after the nodes have had time to

@@ -10,7 +10,7 @@ import (
 
 	"filippo.io/age"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func read(t testing.TB, name string) []byte {

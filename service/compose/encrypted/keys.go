@@ -8,7 +8,7 @@ import (
 	"filippo.io/age"
 	"filippo.io/age/agessh"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // Keys are the private keys that files are decrypted with.

@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"shoal/service/compose/yamlcount"
+	"github.com/shoal-cluster/shoal/service/compose/yamlcount"
 )
 
 func readYAML(data []byte) (parts []table, err error) {

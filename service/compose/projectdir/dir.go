@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/service/git/placeholder"
+	"github.com/shoal-cluster/shoal/service/git/placeholder"
 )
 
 // Dir is the directory of a Compose project. All paths that its methods take are absolute.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/lib/bounded"
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // ignoreRule is one pattern of a .gitignore file.

@@ -11,8 +11,8 @@ import (
 	"runtime"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/git/placeholder"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/git/placeholder"
 )
 
 // These limits apply to an archive while the cluster has nodes of 0.4.0, because managers then keep the archives of all

@@ -11,7 +11,7 @@ import (
 	"runtime"
 	"sync"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // A part ends after the first file, or block of a large file, that brings it to partSize bytes before compression.

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/filecopy"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/filecopy"
 )
 
 // Snapshot is the state of a directory whose whole content is to be copied into a volume.

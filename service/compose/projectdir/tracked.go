@@ -10,7 +10,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/filemode"
 	"github.com/go-git/go-git/v5/plumbing/format/index"
 
-	"shoal/cluster/lib/bounded"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
 )
 
 // maxIndex limits the size of git's index, which takes about 100 bytes for each file of the repository.

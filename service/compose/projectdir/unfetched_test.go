@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/service/git/placeholder"
+	"github.com/shoal-cluster/shoal/service/git/placeholder"
 )
 
 func TestUnfetchedSubmoduleIsNotMounted(t *testing.T) {

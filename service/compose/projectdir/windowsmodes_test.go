@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 func TestWindowsModes(t *testing.T) {

@@ -4,12 +4,12 @@ package auditapi
 import (
 	"context"
 
-	"shoal/cluster/api"
-	"shoal/cluster/audit"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/rpc"
-	"shoal/service/control"
-	"shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/audit"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // Feature returns the part of the daemon that maintains the audit log. It has no handler for

@@ -7,9 +7,9 @@ import (
 	"context"
 	"net/http"
 
-	"shoal/cluster/lib/reconcile"
-	"shoal/cluster/rpc"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // Feature is everything that one feature adds to a manager.

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strconv"
 
-	"shoal/cluster/endpoint"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // Handler is an endpoint with the function that answers it. Handle makes one.

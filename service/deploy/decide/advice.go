@@ -8,8 +8,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // MemoryStep returns the next step for a task that the kernel has killed for lack of memory, and "" for other tasks or nil.

@@ -3,7 +3,7 @@ package decide
 import (
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestStopForDataIsNotTheStepOfAService(t *testing.T) {

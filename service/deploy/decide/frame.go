@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // Frame merges the progress output of all services: one line for each service, followed by the tasks that

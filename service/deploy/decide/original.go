@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // IsRevert reports whether a release is the automatic rollback of a failed deployment.

@@ -3,9 +3,9 @@ package decide
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // Progress is how far a deployment has come with its services.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/compose"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 func TestRestoreWaitsOnlyForAwaitedJobs(t *testing.T) {

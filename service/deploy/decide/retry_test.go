@@ -3,8 +3,8 @@ package decide
 import (
 	"testing"
 
-	"shoal/service/compose"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 func TestFailureDoesNotCountWhileADependencyStarts(t *testing.T) {

@@ -6,11 +6,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/health"
-	"shoal/service/rules/specs"
-	"shoal/service/rules/writers"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
 // A revert should leave one version of an app. But an old image often cannot read data that a new image has upgraded, so

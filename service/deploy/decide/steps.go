@@ -5,8 +5,8 @@ package decide
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // Step is the part of a deployment that creates, updates or only checks one service.

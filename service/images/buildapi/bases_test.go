@@ -5,8 +5,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/service/images/buildapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/images/buildapi"
 )
 
 func (b *engineBuild) Close() error { return nil }

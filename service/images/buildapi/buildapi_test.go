@@ -13,11 +13,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/images/buildapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/images/buildapi"
 )
 
 // nodes simulates the cluster's nodes. A node responds only if it is listed in uses. The data sent to the

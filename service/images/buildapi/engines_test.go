@@ -8,10 +8,10 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/images/buildapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/images/buildapi"
 )
 
 // engines simulates nodes on which every build succeeds. The ID of a built image is its Dockerfile followed

@@ -1,8 +1,8 @@
 package buildapi
 
 import (
-	"shoal/cluster/endpoint"
-	"shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // Feature returns the part of the daemon that builds images on nodes. It has no handler for endpoint.Build,

@@ -3,9 +3,9 @@ package buildapi
 import (
 	"context"
 
-	"shoal/cluster/rpc"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // MissingStacksCall is the request with which a node learns which of the stacks that it has built for do not exist,

@@ -7,8 +7,8 @@ import (
 	"encoding/json"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // receiptContext separates the signatures of build receipts from other uses of the same key.

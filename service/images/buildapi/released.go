@@ -8,14 +8,14 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/records/deployments"
-	"shoal/service/records/releases"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // ReleasedBuilds returns the built images of a stack's newest release that has worked. It needs the same right as using

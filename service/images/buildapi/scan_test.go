@@ -10,9 +10,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/images/buildapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/images/buildapi"
 )
 
 func (*engines) ExportImage(_ context.Context, _, id, _ string) (io.ReadCloser, error) {

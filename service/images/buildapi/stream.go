@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Stream carries the messages of an image build that follow the build request. It adds the image tag and the

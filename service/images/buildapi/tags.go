@@ -8,10 +8,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/policy/admission"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/policy/admission"
 )
 
 // setTag generates the image tag for a build, or validates the tag that the client sent. A client sends a tag

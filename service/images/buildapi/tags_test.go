@@ -9,10 +9,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/images/buildapi"
-	"shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/images/buildapi"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 func TestLeaderChoosesTheTag(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 const (

@@ -1,7 +1,7 @@
 package imagecopies
 
 import (
-	"shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // Feature returns the feature that keeps images without a registry on more than one node.

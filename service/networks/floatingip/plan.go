@@ -9,8 +9,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
 // Nodes gives access to the nodes of the cluster.

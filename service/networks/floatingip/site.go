@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // In a WireGuard network, two sites may use the same private subnet. A floating IP that moved to the other

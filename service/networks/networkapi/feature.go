@@ -7,12 +7,12 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/parse"
-	"shoal/cluster/rpc"
-	"shoal/network/plugin"
-	"shoal/service/control"
-	"shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/network/plugin"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // Feature returns the definition (feature.Feature) that adds the operations on cluster networks to the daemon.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/controltest"
-	"shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
 )
 
 // TestIPv6Networks creates networks in a cluster that predates IPv6 support for networks, and then creates

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 )
 
 func TestSubnetStatus(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	timetypes "github.com/docker/docker/api/types/time"
 
-	"shoal/cluster/lib/parse"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // Prune removes the unused networks that match the filters, and returns their

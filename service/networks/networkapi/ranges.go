@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // checkRanges rejects a subnet that the user chose if a node already uses those IP addresses for something else.

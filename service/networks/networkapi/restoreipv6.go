@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // RestoreIPv6 runs when a manager becomes the leader. It repairs IPv6 settings that leaders running earlier

@@ -8,10 +8,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/lb/route"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/lb/route"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // Bypass is a published port through which every client reaches tasks that a route protects with a login or a list of

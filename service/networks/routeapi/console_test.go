@@ -7,11 +7,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/networks/routeapi"
-	"shoal/service/nodes/clusterapi"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // TestConsoleHost checks that no service may serve anything on the console's domain, because the service's

@@ -3,12 +3,12 @@ package routeapi
 import (
 	"context"
 
-	"shoal/cluster/acme"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/rpc"
-	"shoal/service/control"
-	"shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/cluster/acme"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // Feature returns the part of the daemon that manages the routes and certificates of the built-in reverse proxy.

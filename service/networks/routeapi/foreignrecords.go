@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // foreignLookupTimeout limits how long the DNS delays the report of a failed order.

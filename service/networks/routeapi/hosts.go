@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"shoal/cluster/acme"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/store"
-	"shoal/lb/route"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/acme"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/lb/route"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // Hosts tracks which domains of the cluster's HTTP routes need certificates, and the settings of the

@@ -11,11 +11,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/acme"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/lb/route"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/acme"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/lb/route"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // HTTPRoutes returns the routes of all services, sorted by service. It includes routes that are not served

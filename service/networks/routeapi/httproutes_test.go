@@ -7,10 +7,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/networks/routeapi"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // TestSystemSecrets checks that no service can mount the private key of a certificate, not even by the secret's ID.

@@ -3,9 +3,9 @@ package routeapi_test
 import (
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
 )
 
 func TestHostsOfPreviewsAreMarked(t *testing.T) {

@@ -1,9 +1,9 @@
 package routeapi
 
 import (
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // UnreadLabelWarnings returns a warning if a service has Traefik labels that nothing reads. That happens in an upgraded

@@ -3,10 +3,10 @@ package routeapi_test
 import (
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
 )
 
 func TestUnreadLabelWarnings(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/retryafter"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/retryafter"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // An alert receiver may echo its secret URL or token in a response, in any encoding. Errors are stored,

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // These alert kinds are separate from kindBackup, so that a long-running backup alert does not hide a new

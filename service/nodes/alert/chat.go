@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // This file builds the alert requests for Discord and Microsoft Teams. Alerts can quote the output of

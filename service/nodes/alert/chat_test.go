@@ -11,8 +11,8 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 const markup = "``` @everyone <@&1> <at>all</at> [x](https://a.test) {{{DATE(2026-03-01T09:00:00Z)}} **b**"

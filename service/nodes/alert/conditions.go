@@ -12,14 +12,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/cluster/acme"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/health"
-	"shoal/service/records/deployments"
-	"shoal/service/records/releases"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/acme"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // The kinds of alerts.

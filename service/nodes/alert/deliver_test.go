@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
 )
 
 // outside is a cluster in simulated time with one alert receiver, whose responses the test controls.

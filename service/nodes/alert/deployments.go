@@ -3,10 +3,10 @@ package alert
 import (
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/health"
-	"shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
 )
 
 const kindSlowStart = "slow-start"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 const (

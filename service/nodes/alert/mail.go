@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // sendMail sends an alert message by email. It uses implicit TLS for an smtps:// URL. For an smtp:// URL it

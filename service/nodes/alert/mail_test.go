@@ -11,9 +11,9 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
 )
 
 // postfix behaves like Debian's mail server: it offers STARTTLS with a certificate that no client

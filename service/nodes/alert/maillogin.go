@@ -7,7 +7,7 @@ import (
 	"net/smtp"
 	"strings"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // isLocalServer reports whether a mail server runs on this host. Both the host name and the connection's

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // replyClosing is the SMTP reply code with which a server closes the connection, in response to any command.

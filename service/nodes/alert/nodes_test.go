@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestFlappingAndClonedNodes(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The pure functions in this file decide which alert message is sent next, and how the result of a delivery

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // remember keeps a history of alerts in memory while there is no receiver to store it with. It costs a healthy, idle

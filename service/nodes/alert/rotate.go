@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"net/url"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // Rotate replaces the credentials of an alert receiver after they have passed a test message. The receiver keeps

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
 )
 
 func TestRotate(t *testing.T) {

@@ -3,9 +3,9 @@ package alert
 import (
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/health"
-	"shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
 )
 
 const kindRoute = "route"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 const (

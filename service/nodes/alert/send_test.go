@@ -21,9 +21,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
 )
 
 // hostile is an alert message with malicious, untrusted text in its fields.

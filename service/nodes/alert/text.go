@@ -7,8 +7,8 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/visible"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // formatAlertMessage formats an alert message for people to read. The subject is one line with the most important alert,

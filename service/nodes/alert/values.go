@@ -1,11 +1,11 @@
 package alert
 
 import (
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/lib/secret/redact"
-	"shoal/cluster/store"
-	composefile "shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	composefile "github.com/shoal-cluster/shoal/service/compose"
 )
 
 // withoutValues removes the variables of a service's stack from alerts that quote the errors of its tasks. The node has

@@ -3,8 +3,8 @@ package alert
 import (
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 const kindBackupVerify = "backup-verify"

@@ -9,10 +9,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/service/control"
-	"shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
 )
 
 // Defaults of a new cluster, as in Swarm.

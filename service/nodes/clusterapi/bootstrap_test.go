@@ -8,9 +8,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/test/controltest"
-	"shoal/service/nodes/clusterapi"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 func TestBootstrapDefaults(t *testing.T) {

@@ -11,12 +11,12 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/store"
-	"shoal/internal/test/controltest"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // proven connects a node to a manager and creates the node's proof of key ownership for that connection. It

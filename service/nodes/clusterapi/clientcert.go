@@ -15,11 +15,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/ca"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 const (

@@ -6,14 +6,14 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/gossip"
-	"shoal/cluster/lib/parse"
-	"shoal/service/control"
-	"shoal/service/control/feature"
-	"shoal/service/networks/floatingip"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/gossip"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/networks/floatingip"
 )
 
 // Feature returns the part of the daemon that manages the cluster itself: its nodes, keys, join tokens and

@@ -7,7 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // attributeDrivers are the built-in log drivers that read the options tag, env-regex and labels-regex in the same way.

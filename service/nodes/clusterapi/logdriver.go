@@ -10,10 +10,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/rules/scheduler"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // normalizeLogDriver validates the cluster's default log driver, and replaces an empty driver with nil.

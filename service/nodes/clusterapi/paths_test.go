@@ -9,11 +9,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // pathReader is a mock that records the last query for network paths between nodes. It reports node1 as the leader.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/network/ipam"
-	"shoal/service/control"
-	"shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/network/ipam"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
 )
 
 // defaultPools are the candidate address pools for a cluster whose user did not choose a pool. The cluster

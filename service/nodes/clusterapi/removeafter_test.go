@@ -12,9 +12,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 // spotWorld is a test cluster whose leader automatically removes nodes that stay down.

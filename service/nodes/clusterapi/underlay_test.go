@@ -10,10 +10,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/controltest"
-	"shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
 func TestUnderlayOfANewCluster(t *testing.T) {

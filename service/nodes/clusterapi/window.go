@@ -3,8 +3,8 @@ package clusterapi
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // checkMaintenanceWindow rejects a new maintenance window if the caller may not reboot nodes.

@@ -6,9 +6,9 @@ import (
 	"context"
 	"time"
 
-	"shoal/cluster/endpoint"
-	"shoal/service/control"
-	"shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // timeLimit is how long one request may keep the leader busy with rehearsals.

@@ -9,12 +9,12 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/nodes/forecast"
-	"shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/nodes/forecast"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // The tests of package volumes and the simulation compare forecasts for data with real failovers.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/session"
-	"shoal/cluster/store"
-	"shoal/service/orchestrator"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/session"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 const (

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/format"
-	"shoal/cluster/store"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // forecast returns the worst outcome for the stack. Its text also names the other nodes whose loss does harm.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // healthyFor is how long a node and the services must stay healthy before the next node begins.

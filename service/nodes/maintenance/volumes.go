@@ -3,8 +3,8 @@ package maintenance
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // Package volumes moves the highly available volumes away from a node with api.Node.Rebooting. A run only waits for that.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/policy"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/policy"
 )
 
 // buildScanTime includes the transfer of the image.

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/policy"
-	"shoal/service/rules/cosign"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/policy"
+	"github.com/shoal-cluster/shoal/service/rules/cosign"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // These timeouts are short because users wait for registry and scanner requests.

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/control"
-	"shoal/service/control/feature"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // handleImageVolumes handles the API request for the VOLUME instructions of an image. An image that neither the

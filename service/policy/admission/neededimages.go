@@ -1,9 +1,9 @@
 package admission
 
 import (
-	"shoal/cluster/api"
-	"shoal/service/control"
-	"shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // NeededImages returns the IDs of those images on a node that the cluster still needs. This includes the

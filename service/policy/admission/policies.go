@@ -12,11 +12,11 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/policy"
-	"shoal/service/policy/report"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/policy"
+	"github.com/shoal-cluster/shoal/service/policy/report"
 )
 
 // maxPolicies is the maximum number of policies in a cluster. It limits the work of checking each new image.

@@ -6,11 +6,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/orchestrator"
-	"shoal/service/policy"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/policy"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // policySubjects returns the inputs (subjects) on which admission policies are evaluated for a service. There

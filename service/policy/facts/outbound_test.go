@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
 )
 
 func TestRegistryOnLoopbackIsGuarded(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
-	"shoal/service/rules/cosign"
+	"github.com/shoal-cluster/shoal/service/rules/cosign"
 )
 
 const (

@@ -16,9 +16,9 @@ import (
 
 	"github.com/docker/docker/api/types/registry"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/outbound"
-	"shoal/cluster/lib/registryauth"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/cluster/lib/registryauth"
 )
 
 const smallManifest = `{"schemaVersion":2}`

@@ -16,9 +16,9 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
-	"shoal/cluster/lib/outbound"
-	"shoal/cluster/lib/registryauth"
-	"shoal/service/rules/cosign"
+	"github.com/shoal-cluster/shoal/cluster/lib/outbound"
+	"github.com/shoal-cluster/shoal/cluster/lib/registryauth"
+	"github.com/shoal-cluster/shoal/service/rules/cosign"
 )
 
 // These constants limit how much data is accepted from a registry for one image.

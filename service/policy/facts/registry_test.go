@@ -11,8 +11,8 @@ import (
 
 	"github.com/docker/docker/api/types/registry"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/cosign"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/cosign"
 )
 
 // verified asks the registry for an image's signatures and verifies them.

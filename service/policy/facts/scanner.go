@@ -10,8 +10,8 @@ import (
 	"net/http"
 	"net/url"
 
-	"shoal/cluster/api"
-	"shoal/service/policy/report"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/policy/report"
 )
 
 // maxReport limits the size of a vulnerability scanner's response. It is large because reports describe each

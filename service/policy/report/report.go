@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // maxFindings limits how many findings of a vulnerability report are stored.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // maxLog limits the size of a log's events in JSON. A log must fit into one Raft entry together with its deployment.

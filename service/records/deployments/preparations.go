@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // maxPause is how long a deployment that is being prepared may send no request before it no longer delays others.

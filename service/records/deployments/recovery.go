@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 const recoveryProblem = "the deployment was stopped, because the swarm was restored from a backup or recovered with --force-new-cluster"

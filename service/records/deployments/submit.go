@@ -11,9 +11,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // kept is how many deployments of a stack are stored.

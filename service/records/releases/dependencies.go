@@ -3,8 +3,8 @@ package releases
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Last returns the newest release of a stack that has ended, or nil.

@@ -3,9 +3,9 @@ package releases
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/rules/writers"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
 // ended returns the releases of a stack that have a state, the oldest first.

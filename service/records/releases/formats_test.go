@@ -3,7 +3,7 @@ package releases
 import (
 	"testing"
 
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 // TestFormats pins the format in which a release stores the state of its stack.

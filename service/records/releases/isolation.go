@@ -1,9 +1,9 @@
 package releases
 
 import (
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/rules/isolation"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/rules/isolation"
 )
 
 // IsolationOf returns the isolation of a stack, or nil if the stack is no copy of real data. The isolation lasts as long as

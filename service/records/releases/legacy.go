@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // This file reads the data of releases 0.3.0 and 0.4.0 until it is converted. They store each object as a config with a

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // migrationRetry is the delay before a failed conversion is retried.

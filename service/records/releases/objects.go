@@ -1,8 +1,8 @@
 package releases
 
 import (
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // The functions in this file work on all three kinds: api.StoredRelease, api.StackOrigin and api.DeploymentOrder.

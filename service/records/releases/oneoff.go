@@ -3,7 +3,7 @@ package releases
 import (
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // WithoutOneOffs returns the releases that do not come from a one-off command, or all releases if there are no others.

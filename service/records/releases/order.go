@@ -1,8 +1,8 @@
 package releases
 
 import (
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // OrderOf returns a copy of the order of a stack's deployments. If no deployment of the stack has got a number, it

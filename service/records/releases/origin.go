@@ -3,8 +3,8 @@ package releases
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Origin returns the recorded origin of a stack, or the zero value.

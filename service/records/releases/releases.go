@@ -8,8 +8,8 @@ import (
 	"iter"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Of returns the releases of a stack, the oldest first.

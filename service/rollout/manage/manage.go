@@ -8,7 +8,7 @@ package manage
 import (
 	dockerclient "github.com/docker/docker/client"
 
-	"shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/client"
 )
 
 // Client changes the services and nodes of one cluster. It acts with the permissions of the two API clients

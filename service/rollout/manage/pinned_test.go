@@ -3,7 +3,7 @@ package manage
 import (
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestPinnedServices(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/docker/docker/api/types/registry"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // RegistryChecker asks a registry whether it accepts credentials. Docker's client implements it.

@@ -8,8 +8,8 @@ import (
 
 	dockerclient "github.com/docker/docker/client"
 
-	"shoal/service/deploy"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 const (

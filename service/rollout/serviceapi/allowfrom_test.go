@@ -8,11 +8,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/networks/networkapi"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // TestAllowFromOfNetwork checks that an invalid allow-from label on a network is rejected, so that a typo

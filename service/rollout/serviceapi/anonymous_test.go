@@ -7,10 +7,10 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/compose"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 func TestOneOffTasksGetNewAnonymousVolumes(t *testing.T) {

@@ -1,9 +1,9 @@
 package serviceapi
 
 import (
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // keepAuthor applies the restrictions of a spec's original author when the caller only reactivates that spec,

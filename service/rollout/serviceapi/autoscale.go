@@ -7,10 +7,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/control"
-	"shoal/service/orchestrator"
-	"shoal/service/rules/autoscale"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/rules/autoscale"
 )
 
 // The autoscaler controls the number of replicas of a service with the label shoal.autoscale. Users may

@@ -9,14 +9,14 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/compose"
-	"shoal/service/control"
-	"shoal/service/health"
-	"shoal/service/orchestrator"
-	"shoal/service/rules/quota"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/rules/quota"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // maxSpecWithBefore is the maximum spec size for a service with a pre-deploy command. It is lower than

@@ -10,14 +10,14 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/controltest"
-	"shoal/service/health"
-	"shoal/service/orchestrator"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 func withLabels(pairs ...string) func(*swarm.ServiceSpec) {

@@ -3,9 +3,9 @@ package serviceapi
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // causeOf says in a few words why a task does not serve, or returns "". A task that waits for its restart has the

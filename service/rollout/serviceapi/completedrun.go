@@ -3,8 +3,8 @@ package serviceapi
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // maxSkippedTasks limits the tasks of a job run that a stack rollback can skip, because they are stored in one transaction.

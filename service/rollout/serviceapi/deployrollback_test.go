@@ -4,10 +4,10 @@ import (
 	"reflect"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 func TestRollbackByADeploymentIsAutomatic(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // Disk returns the cluster's disk usage on the given nodes, or on all nodes if none is given.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 func exclusiveSpec(name string, labels map[string]string, change func(*swarm.ServiceSpec)) swarm.ServiceSpec {

@@ -9,16 +9,16 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/health"
-	"shoal/service/images/imagecopies"
-	"shoal/service/networks/routeapi"
-	"shoal/service/orchestrator"
-	"shoal/service/policy/admission"
-	"shoal/service/rules/scheduler"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/images/imagecopies"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/policy/admission"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // Explain reports why a service's tasks, or a single task, are not running, and whether each node would

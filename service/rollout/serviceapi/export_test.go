@@ -3,8 +3,8 @@ package serviceapi
 import (
 	"context"
 
-	"shoal/cluster/api"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // These variables export internal names to the tests in the external test package.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // A service from a backup keeps the ID and the endpoint of the stopped service that it replaces, so that its routes never

@@ -6,10 +6,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/internal/test/growth"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/growth"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // previewing returns a growth test that performs a dry run of creating n services.

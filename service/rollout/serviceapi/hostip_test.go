@@ -6,10 +6,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // TestHostIPLabel checks that published ports are never exposed on more IP addresses than the host IP label

@@ -8,12 +8,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/controltest"
-	"shoal/service/records/deployments"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 func TestFollowedTagIsDeployedWithItsMigration(t *testing.T) {

@@ -3,12 +3,12 @@ package serviceapi
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/records/releases"
-	"shoal/service/rules/isolation"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/rules/isolation"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // isolate applies the isolation of a stack to the spec that one of its services is about to get. A spec that a client has

@@ -7,10 +7,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/rules/isolation"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/rules/isolation"
 )
 
 // isolatedWorld has an isolated stack "copy", of which only a volume is left.

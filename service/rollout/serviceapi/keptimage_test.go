@@ -7,12 +7,12 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/nodes/clusterapi"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // keptImageWorld has a service that an administrator has deployed from a stack file with the image acme/web:1.

@@ -3,8 +3,8 @@ package serviceapi
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // validateHooks says what is wrong with a lifecycle hook. The general check of labels only says that something is.

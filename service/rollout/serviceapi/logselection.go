@@ -8,12 +8,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/nearest"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // minIDPrefix is the length from which a name may be an abbreviated ID. A short mistyped name would otherwise often

@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // validateNameservers rejects DNS servers that are not IP addresses. Containers cannot use such servers, and

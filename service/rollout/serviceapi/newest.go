@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Newest returns the image that a service's tag points to now, or "" if the service has that image. It changes nothing.

@@ -7,11 +7,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 func TestOverview(t *testing.T) {

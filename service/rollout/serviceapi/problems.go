@@ -7,12 +7,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/health"
-	"shoal/service/rules/rolledback"
-	"shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/rules/rolledback"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
 // restartedFor is how long a task that replaces a failed task has to run before its service counts as running. A

@@ -3,11 +3,11 @@ package serviceapi_test
 import (
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/internal/test/controltest"
-	"shoal/service/control/feature"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 func TestPullForAnExclusiveServiceIsLeftToItsUpdate(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/lb/route"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/lb/route"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // keepRestrictions returns the exposure that a rollback to a revision restores. A rollback must not open a service to

@@ -11,16 +11,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/networks/routeapi"
-	"shoal/service/orchestrator"
-	"shoal/service/policy/admission"
-	"shoal/service/rules/masking"
-	"shoal/service/rules/rolledback"
-	"shoal/service/rules/specs"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/policy/admission"
+	"github.com/shoal-cluster/shoal/service/rules/masking"
+	"github.com/shoal-cluster/shoal/service/rules/rolledback"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // Every change to a service goes through the code in this file, except the scaling done by

@@ -7,10 +7,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // validateSidecar refuses the settings that a sidecar cannot have, whatever its owner.

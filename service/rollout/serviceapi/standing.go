@@ -7,16 +7,16 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/control/feature"
-	"shoal/service/networks/routeapi"
-	"shoal/service/policy/admission"
-	"shoal/service/rules/standing"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/service/policy/admission"
+	"github.com/shoal-cluster/shoal/service/rules/standing"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // handleStandingWarnings lists the stored warnings about the files of projects. It evaluates the services again, so that

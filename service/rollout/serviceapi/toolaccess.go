@@ -8,12 +8,12 @@ import (
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/network"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/service/control"
-	"shoal/service/policy/admission"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/policy/admission"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // PortForwardCheck returns the additional access check for forwarding a port to a task. The loopback interface of a task on

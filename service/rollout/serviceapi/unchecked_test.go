@@ -3,8 +3,8 @@ package serviceapi
 import (
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/service/health"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 func TestPortWithoutAResultGetsANote(t *testing.T) {

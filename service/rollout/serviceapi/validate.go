@@ -13,14 +13,14 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/networks/routeapi"
-	"shoal/service/orchestrator"
-	"shoal/service/rules/masking"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/rules/masking"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 const (

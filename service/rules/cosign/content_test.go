@@ -17,7 +17,7 @@ import (
 	"github.com/sigstore/sigstore/pkg/cryptoutils"
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // TestSignedManifest covers a Sigstore bundle that contains a signature of the image's manifest instead of a

@@ -15,7 +15,7 @@ import (
 	"github.com/sigstore/sigstore/pkg/signature"
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // These are the annotations of a cosign signature that is stored in the tag sha256-DIGEST.sig; see

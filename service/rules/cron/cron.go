@@ -12,7 +12,7 @@ import (
 	"time"
 	_ "time/tzdata" // hosts may lack the zone files; 450 kB
 
-	"shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
 // Schedule is a parsed cron schedule. In each bit field, bit n is set if the value n matches.

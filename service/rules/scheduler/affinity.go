@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // ZoneLabel is the node label over whose values the members of an anti-affinity group are spread.

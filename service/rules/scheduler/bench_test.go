@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // mixedCluster returns the cluster for a benchmark that places 10,000 tasks of 100 services on 1,000 nodes.

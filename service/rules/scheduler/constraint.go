@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/badinput"
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/badinput"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // Constraint is one placement constraint, such as node.role == manager.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"cmp"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Tasks returns how many tasks a node has.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The task of a group's main service reserves the CPU and memory of the whole group, and its sidecars reserve nothing.

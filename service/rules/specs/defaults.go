@@ -3,7 +3,7 @@ package specs
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // WithDefaults returns a copy of a service spec with all defaults filled in, for display. The stored spec

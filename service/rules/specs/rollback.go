@@ -5,8 +5,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/rules/autoscale"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/autoscale"
 )
 
 // RolledBack returns the spec that a service has after a rollback from its present spec to an earlier one. Every kind

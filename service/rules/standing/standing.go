@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 	"strings"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // incidental matches the parts of a warning that change while its cause stays: the line in a file, the number of

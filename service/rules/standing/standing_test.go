@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestWhichChangesMakeAWarningNew(t *testing.T) {

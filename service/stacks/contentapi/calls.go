@@ -10,10 +10,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/content"
-	"shoal/cluster/rpc"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/content"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // The leader sends these calls to the other managers. Those with an index of the Raft log as their request are answered

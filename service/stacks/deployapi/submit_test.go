@@ -7,14 +7,14 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/store"
-	"shoal/internal/test/controltest"
-	"shoal/service/compose"
-	"shoal/service/records/deployments"
-	"shoal/service/stacks/releaseapi"
-	"shoal/service/stacks/variableapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 )
 
 func TestBuildingDeploymentWaitsForARestore(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/git"
-	"shoal/service/rules/specs"
-	"shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/git"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // This file decides what the previews of branches need. It does no I/O.

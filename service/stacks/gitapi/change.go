@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/service/control"
-	"shoal/service/stacks/variableapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 )
 
 // Update is like Follow, but can keep stored variables. It has an endpoint of its own, because an older leader would

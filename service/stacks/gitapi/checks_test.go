@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/git"
-	"shoal/service/stacks/gitapi"
-	"shoal/service/stacks/variableapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/git"
+	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
+	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 )
 
 func (w *world) readChecks(_ context.Context, q git.CheckQuery) (states map[string]api.GitCheckState, err error) {

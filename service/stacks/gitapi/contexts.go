@@ -9,10 +9,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/service/git"
-	"shoal/service/gitcontext"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/git"
+	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
 
 // These limits apply to the repositories that the builds of one commit make the leader download. Their files stay on the

@@ -16,12 +16,12 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/service/git"
-	"shoal/service/gitcontext"
-	"shoal/service/stacks/gitapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/git"
+	"github.com/shoal-cluster/shoal/service/gitcontext"
+	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
 )
 
 // contextSocket stands for the socket of a deployment's sandbox, and records what the leader fetches for it.

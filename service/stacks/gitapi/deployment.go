@@ -11,12 +11,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/store"
-	"shoal/service/records/deployments"
-	"shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 const (

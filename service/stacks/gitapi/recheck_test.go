@@ -12,11 +12,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/controltest"
-	"shoal/service/stacks/gitapi"
-	"shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // registry has one digest for all tags, which is one letter repeated 64 times.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/stacks/gitapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
 )
 
 func (w *world) refuseStatuses(refuses bool) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // maxPathList is the maximum size of a list of paths in a deployment's record.

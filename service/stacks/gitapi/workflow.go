@@ -4,11 +4,11 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/service/control"
-	"shoal/service/git"
-	"shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/git"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // checkWorkflow checks the settings for required checks and for the previews of branches.

@@ -7,9 +7,9 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/health"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // TestWebhookAndCLIAgree ends an update in each possible way. The webhook must fail exactly if "stack deploy" does,

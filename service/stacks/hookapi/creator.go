@@ -1,9 +1,9 @@
 package hookapi
 
 import (
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // creatorOf returns a Control that acts as the webhook's creator. It fails unless the creator is currently

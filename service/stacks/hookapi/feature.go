@@ -3,11 +3,11 @@ package hookapi
 import (
 	"context"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/service/control"
-	"shoal/service/control/feature"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // Feature returns the API endpoints and the background job for webhooks. The endpoint that receives webhook

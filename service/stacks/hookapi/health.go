@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/health"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 // recoveryTime is how long a waiting call gives a failing service to recover, for example from a single crash.

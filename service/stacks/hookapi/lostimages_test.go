@@ -3,7 +3,7 @@ package hookapi_test
 import (
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func TestHookOfStackWithLostImageFails(t *testing.T) {

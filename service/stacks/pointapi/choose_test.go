@@ -6,9 +6,9 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 func TestPointHasTheVolumesOfSleepingReplicas(t *testing.T) {

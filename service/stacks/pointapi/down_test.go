@@ -4,10 +4,10 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/records/releases"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 func TestPointAfterDown(t *testing.T) {

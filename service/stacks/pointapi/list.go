@@ -10,12 +10,12 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/notify"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // listTimeout is how long a list of points waits for the nodes. listRetry is the time between its attempts.

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/records/releases"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // An upgrade often begins with a one-off command that migrates the data. The point from before that command is the one that

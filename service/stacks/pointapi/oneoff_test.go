@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // makeForCommand returns the ID of the point of a one-off command, which the node has stored.

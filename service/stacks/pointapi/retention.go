@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // releaseOf returns the release of a point, or nil. A stack that was removed and deployed again has the same numbers.

@@ -10,11 +10,11 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/reconcile"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // retryAfter is the delay before a failed write to the store is repeated.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/service/records/releases"
-	"shoal/service/rules/specs"
-	"shoal/service/stacks/variableapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 )
 
 // changeKinds is a bit set of the kinds of differences between two states of a stack. Autoscaling, restarts

@@ -4,12 +4,12 @@ import (
 	"maps"
 	"slices"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/service/compose"
-	"shoal/service/control"
-	"shoal/service/records/releases"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // ManualChanges returns the fields of a stack's services whose last change was not made by a deployment. A deployment

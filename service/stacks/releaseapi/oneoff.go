@@ -3,8 +3,8 @@ package releaseapi
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // A one-off command makes a release if it changes a dependency. Such a release is neither the deployment that a rollback

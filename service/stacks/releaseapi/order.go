@@ -6,9 +6,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // This file keeps the order of a stack's deployments; see api.DeploymentHeader.

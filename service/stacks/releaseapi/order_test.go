@@ -7,12 +7,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/control"
-	"shoal/service/records/releases"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // announce begins a deployment, and returns the context of its requests.

@@ -11,15 +11,15 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/deploy"
-	"shoal/service/networks/networkapi"
-	"shoal/service/records/releases"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/secrets"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/secrets"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 const (

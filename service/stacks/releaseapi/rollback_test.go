@@ -9,13 +9,13 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/controltest"
-	"shoal/service/networks/networkapi"
-	"shoal/service/policy/admission"
-	"shoal/service/secrets"
-	"shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/service/policy/admission"
+	"github.com/shoal-cluster/shoal/service/secrets"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 func TestDefaultTarget(t *testing.T) {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/records/releases"
-	"shoal/service/stacks/variableapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 )
 
 // removeUnusedInputs deletes the git flags of a removed stack, and the sources of all stacks of which nothing is left.

@@ -8,14 +8,14 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/store"
-	"shoal/service/orchestrator"
-	"shoal/service/records/releases"
-	"shoal/service/rollout/serviceapi"
-	"shoal/service/rules/specs"
-	"shoal/service/stacks/variableapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 )
 
 // stateOf returns the current state of a stack. The dependencies between the services are copied from the

@@ -13,12 +13,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/rules/masking"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/rules/masking"
 )
 
 // generatedBytes is the entropy of a generated value. Its hexadecimal form needs no quotes in URLs, shells or SQL, and is

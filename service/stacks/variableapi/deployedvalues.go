@@ -3,11 +3,11 @@ package variableapi
 import (
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/access"
-	"shoal/cluster/endpoint"
-	"shoal/service/compose"
-	"shoal/service/control"
-	"shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // DeployedValues returns the values in a stack's specs that a dry run must hide. It reveals nothing that the specs do not.

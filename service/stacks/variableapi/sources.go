@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // SourcesOf returns the sources of a stack's last deployment, or nil. The caller must not modify the result.

@@ -3,8 +3,8 @@ package variableapi
 import (
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func TestRollbackKeepsGitFlags(t *testing.T) {

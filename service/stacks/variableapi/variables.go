@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/access"
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // maxVariables limits the size of a stack's variables as JSON. A rollback writes them twice in one transaction: as they

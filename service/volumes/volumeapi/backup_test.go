@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/volumes"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // directories simulates nodes that each have their own backup directory.

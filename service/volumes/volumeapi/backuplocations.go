@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/control"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // If a backup target is a local path, each node may have its own directory at that path. The backups of a

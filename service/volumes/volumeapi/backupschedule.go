@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/backuprules"
-	"shoal/service/control"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // checkSchedule returns an error if the backup schedule in a plan cannot be added to a volume. Otherwise it

@@ -3,8 +3,8 @@ package volumeapi
 import (
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 const timeWithZone = time.DateTime + " MST"

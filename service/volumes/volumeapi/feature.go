@@ -3,12 +3,12 @@ package volumeapi
 import (
 	"context"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/rpc"
-	"shoal/service/control"
-	"shoal/service/control/feature"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/rpc"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // Feature returns the module that provides the API for moving, replicating and backing up volumes.

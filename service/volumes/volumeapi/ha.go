@@ -8,11 +8,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/parse"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // minHAManagers is the number of managers that keeps a quorum after the loss of any one host.

@@ -13,13 +13,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/orchestrator"
-	"shoal/service/rules/standing"
-	"shoal/service/rules/writers"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/rules/standing"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // Homes returns the volumes in a service's new spec that get a home node (primary), for the service's Homes

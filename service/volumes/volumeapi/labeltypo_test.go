@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // Ignoring a mistyped label would reset the setting to its default, and remove the volume's replicas.

@@ -7,11 +7,11 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/orchestrator"
-	"shoal/service/rules/scheduler"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // Bind mounts and volumes without a home node are local to one node. A task that starts on another node

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/rules/scheduler"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // Move begins to move volumes to another node, with the services that mount them.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/service/control"
-	"shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // Remove starts moving the data of a volume and its volume replicas to the trash. With force, the volume is

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"shoal/cluster/store"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // IsCommitted reports whether the restoration is replacing some data, or has done so.

@@ -3,9 +3,9 @@ package volumeapi_test
 import (
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/controltest"
-	"shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 func TestScalingAWriter(t *testing.T) {

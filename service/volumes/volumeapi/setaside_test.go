@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/service/volumes/volumeapi"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 func TestSetAsideDataIsListedAndRemoved(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // storage is what a service mounts at one path of its containers, for any type of mount.

@@ -15,7 +15,7 @@ import (
 	"github.com/docker/docker/api/types/registry"
 	"github.com/tonistiigi/fsutil"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // These are the gRPC methods of a session. See session/*/*.proto in BuildKit.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // fakeNode refuses images from the registry private.example, and records the requests that it gets.

@@ -9,8 +9,8 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // imageID matches strings that an engine may interpret as an image ID, which could refer to any image on that engine.

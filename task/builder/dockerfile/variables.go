@@ -11,8 +11,8 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 	"github.com/moby/buildkit/frontend/dockerfile/shell"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // maxExpanded limits the size of a Dockerfile word and of the variable values that it uses. Without a limit,

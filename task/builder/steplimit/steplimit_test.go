@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 func (h Host) create(t *testing.T, files map[string]string) {

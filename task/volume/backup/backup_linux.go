@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"shoal/task/volume/target"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // BackupOptions are the options of one backup. All are optional.

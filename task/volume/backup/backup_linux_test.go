@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
-	"shoal/internal/test/backupservers"
-	"shoal/internal/test/testenv"
-	"shoal/task/volume/target"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/internal/test/backupservers"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // TestSnapshotIsTheTreeDuringThePause changes files of all kinds before, during and after the pause of the

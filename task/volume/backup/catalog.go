@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // The full backups of a cluster are a folder of ordinary repositories: one for each volume, one for images, and the

@@ -14,7 +14,7 @@ import (
 	"filippo.io/age"
 	"github.com/restic/chunker"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 const (

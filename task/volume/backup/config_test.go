@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func TestEachRepositoryHasItsOwnKey(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // TestDamage corrupts each repository object in each possible way. Verify must fail and name the object,

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // Extracted reports what Extract wrote, and counts the entries that could not be restored completely.

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // history is a repository that gives Prune every kind of work. The second snapshot needs only a few chunks

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/testenv"
-	"shoal/task/volume/target"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 var recordFormat = flag.Bool("record-format", false, "add a repository of the current format to testdata")

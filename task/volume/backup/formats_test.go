@@ -3,7 +3,7 @@ package backup
 import (
 	"testing"
 
-	"shoal/internal/test/golden"
+	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
 func TestFormats(t *testing.T) {

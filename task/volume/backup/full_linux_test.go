@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // disk is a store with limited capacity, on which every object takes space, even an empty one.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/lib/backuprules"
+	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
 )
 
 // writerLabel has the writer of a snapshot, as JSON. A snapshot without it is from the original cluster.

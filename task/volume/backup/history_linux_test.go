@@ -7,9 +7,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/lib/backuprules"
-	"shoal/cluster/lib/secret"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 func TestRehearsalDoesNotReplaceTheBackupsOfAVolume(t *testing.T) {

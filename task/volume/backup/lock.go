@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 // A repository lock is an empty object, so that it fits on a full disk. The lock is written once, and other

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 func TestLongPathsAreSavedOrNamed(t *testing.T) {

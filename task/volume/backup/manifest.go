@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // manifest is the list of files in a snapshot. Like file data, the manifest is stored in chunks, so that only

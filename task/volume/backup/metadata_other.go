@@ -6,7 +6,7 @@ import (
 	"errors"
 	"os"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // setXattrs fails, because the extended attributes of Linux mean nothing on other systems.

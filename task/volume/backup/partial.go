@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // DamagedSuffix is appended to the name of a restored file that has zeros in place of lost data. If the file

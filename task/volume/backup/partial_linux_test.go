@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"shoal/task/volume/tree"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // readers returns the two functions that write a snapshot into a directory: restore and extract.

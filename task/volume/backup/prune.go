@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/backuprules"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
 )
 
 // maxSmallIndexes is the number of small index objects, one per backup, that may accumulate before Prune merges them.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/lib/backuprules"
-	"shoal/cluster/lib/secret"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 // Store is the object storage that holds backup repositories. The methods are documented on target.Target.

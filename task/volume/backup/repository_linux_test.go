@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func TestOpenRefuses(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"path"
 	"strings"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // matches reports whether a glob pattern matches a path or one of its parent directories. A pattern that

@@ -9,8 +9,8 @@ import (
 
 	"github.com/docker/go-units"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/shrink"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/shrink"
 )
 
 // These snapshot labels show that a volume has started over between two snapshots.

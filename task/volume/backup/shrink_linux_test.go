@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 func TestFindHolds(t *testing.T) {

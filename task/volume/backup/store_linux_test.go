@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/lib/secret"
-	"shoal/task/volume/target"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 var (

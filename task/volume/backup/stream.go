@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // Stream is a file of a snapshot whose data does not come from a directory. Such data never touches the disk unencrypted.

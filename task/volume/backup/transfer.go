@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // Each repository has its own keys, so a snapshot moves to another repository as plain data. The stream consists of frames

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"shoal/task/volume/target"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // ReadOptions are the options of Restore, Extract and Verify. All fields are optional.

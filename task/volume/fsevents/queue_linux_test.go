@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/testenv"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 func TestFullQueueOfTheKernelIsReported(t *testing.T) {

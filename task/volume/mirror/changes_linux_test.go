@@ -15,11 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
-	"shoal/internal/test/testenv"
-	"shoal/task/volume/fsevents"
-	"shoal/task/volume/tree"
-	"shoal/task/volume/tree/treetest"
-	"shoal/task/volume/writes"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/volume/fsevents"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/writes"
 )
 
 // trackedHistory returns a history that learns the changed files of dir from the kernel.

@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/repeat"
-	"shoal/task/volume/fsevents"
-	"shoal/task/volume/tree"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/task/volume/fsevents"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // TestRenamesRaceWithPasses moves directories and hard links while the passes and scans are inside them.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // ErrModified means that something other than this package has changed the files of a volume replica. The

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // Clone saves the version of a replica that the next Commit replaces in another directory of the same file system.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/lib/atomicfile"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // Commit applies the received changes to the replica's directory tree, and records the result as the given

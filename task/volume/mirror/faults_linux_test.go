@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/task/volume/tree"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // changing returns a replica at version "old", and the sender's response that turns it into a different tree.

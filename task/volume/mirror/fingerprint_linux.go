@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // Fingerprint identifies the names, metadata and content of the files in a complete replica. It reads no file.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // format is the format identifier at the start of every stream and file. Any change to the frames requires a

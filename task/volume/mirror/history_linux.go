@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // ErrOutdated means that a transfer with SendOptions.Verify has found a replica that differs from the last transfer.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // index lists the files that a replica has.

@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"os"
 
-	"shoal/cluster/lib/atomicfile"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // The stored index can have an appendix: for each later commit, the changed and removed entries, and a frameEnd.

@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/testenv"
-	"shoal/task/volume/tree"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // round runs a complete replication round, and returns the warnings of both sides.

@@ -13,8 +13,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"shoal/task/volume/tree"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 var must = treetest.Must

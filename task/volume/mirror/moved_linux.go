@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // verifyMoved reports whether a tree whose stamps have changed still has exactly the content of the index, and then

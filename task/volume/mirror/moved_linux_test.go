@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // TestReplicaOnAnotherDisk copies a replica as an operator does who moves Docker's data directory.

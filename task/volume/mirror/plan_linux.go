@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // maxIndividualSyncs is the largest number of files that are synced individually. For more files, syncing the whole

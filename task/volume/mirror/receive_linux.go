@@ -9,7 +9,7 @@ import (
 	"io"
 	"os"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // WriteIndex starts a replication round. It writes the replica's index, which Send needs as input, and

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testenv"
-	"shoal/task/volume/tree"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // renaming returns a replica at version "old" of a source whose files have since been renamed, and how much

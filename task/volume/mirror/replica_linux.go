@@ -11,8 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"shoal/cluster/lib/atomicfile"
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // These are the names of the entries in a replica's directory.

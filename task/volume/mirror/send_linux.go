@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // Stats describes one transfer. The sender and the receiver get the same numbers.

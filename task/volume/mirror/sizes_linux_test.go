@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 func (p *pair) receiveOnly() {

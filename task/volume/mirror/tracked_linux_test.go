@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
-	"shoal/internal/test/testenv"
-	"shoal/task/volume/tree"
-	"shoal/task/volume/tree/treetest"
-	"shoal/task/volume/writes"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/writes"
 )
 
 func watcherOf(t testing.TB, dir string) *writes.Watcher {

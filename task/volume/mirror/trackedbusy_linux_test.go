@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/repeat"
-	"shoal/task/volume/tree"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // BenchmarkBusyTable measures the rounds for a file of 256 MiB with 200 scattered writes, with and without write tracking.

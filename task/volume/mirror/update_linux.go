@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/task/volume/tree"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // update holds the changes that the sender's response makes to a replica.

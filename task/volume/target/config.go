@@ -9,8 +9,8 @@ import (
 	"path"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // Config holds the location of a backup target and its credentials. It is the only source of credentials,

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func TestParse(t *testing.T) {

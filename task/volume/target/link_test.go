@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/backupservers"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/internal/test/backupservers"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 // link is a TCP proxy that simulates a stalled network. After forwarding budget bytes, it silently drops all

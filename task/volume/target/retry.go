@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"shoal/cluster/lib/secret"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 func TestS3Failures(t *testing.T) {

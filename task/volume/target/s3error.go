@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"shoal/cluster/lib/retryafter"
+	"github.com/shoal-cluster/shoal/cluster/lib/retryafter"
 )
 
 // s3Error is an error response from an S3 server.

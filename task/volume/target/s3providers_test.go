@@ -15,9 +15,9 @@ import (
 	"sync"
 	"testing"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/backupservers"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/backupservers"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 // useLikeABackup writes, replaces and deletes objects as a backup does with its data and its locks.

@@ -24,7 +24,7 @@ import (
 	v4 "github.com/aws/smithy-go/aws-http-auth/v4"
 	"golang.org/x/net/http/httpproxy"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // s3 is a backup target in an S3 bucket. It needs only four kinds of requests, so it uses just the AWS

@@ -19,9 +19,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/backupservers"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/backupservers"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 const loopback = "127.0.0.1:0"

@@ -3,7 +3,7 @@ package tree
 import (
 	"errors"
 
-	"shoal/task/volume/fsevents"
+	"github.com/shoal-cluster/shoal/task/volume/fsevents"
 )
 
 // Baseline is the stored state of a directory that is captured repeatedly. While it tracks the directory, a capture visits

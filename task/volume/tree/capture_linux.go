@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/task/volume/writes"
+	"github.com/shoal-cluster/shoal/task/volume/writes"
 )
 
 // PauseFunc pauses all processes that write to a directory, until resume is called. If resume returns an

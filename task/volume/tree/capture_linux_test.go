@@ -10,8 +10,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"shoal/internal/test/testenv"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 var must = treetest.Must

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/task/volume/writes"
+	"github.com/shoal-cluster/shoal/task/volume/writes"
 )
 
 // minCached is the size from which the hashes of a file are cached. A smaller file is read about as fast as it is opened.

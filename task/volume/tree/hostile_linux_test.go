@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 // TestRaces keeps swapping a directory and a file with a FIFO and with symlinks that point outside the tree,

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"sync"
 
-	"shoal/task/volume/fsevents"
+	"github.com/shoal-cluster/shoal/task/volume/fsevents"
 )
 
 // names maps the IDs in the kernel's events to the paths of a tree. Only hasID may be called concurrently with other methods.

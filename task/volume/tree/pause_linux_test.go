@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testenv"
-	"shoal/task/volume/fsevents"
-	"shoal/task/volume/tree/treetest"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/volume/fsevents"
+	"github.com/shoal-cluster/shoal/task/volume/tree/treetest"
 )
 
 func TestPauseWaitsForTheBacklog(t *testing.T) {

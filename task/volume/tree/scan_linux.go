@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/task/volume/fsevents"
+	"github.com/shoal-cluster/shoal/task/volume/fsevents"
 )
 
 // A scan tells a tracker the names and the writers of files for which it has no events: new directories, or the whole tree.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/task/volume/fsevents"
+	"github.com/shoal-cluster/shoal/task/volume/fsevents"
 )
 
 // ErrEventsLost means that a pause was given up, because it would have had to visit all files. The next capture does that

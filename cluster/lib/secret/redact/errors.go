@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // A server that has received a secret can echo it in any encoding and in any part of its response. No search

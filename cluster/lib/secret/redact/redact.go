@@ -14,8 +14,8 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"shoal/cluster/lib/lazyregexp"
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // Short values such as 1, 80 or true occur in any output. Redacting them would make the output unreadable and

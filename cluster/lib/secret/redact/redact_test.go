@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 func TestText(t *testing.T) {

@@ -1,6 +1,6 @@
 // This module pins the Docker Compose that "make compare-compose" builds. It is separate so that
 // the product does not depend on Compose.
-module shoal/internal/test/comparecompose/tool
+module github.com/shoal-cluster/shoal/internal/test/comparecompose/tool
 
 go 1.26.8
 

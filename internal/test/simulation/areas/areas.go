@@ -2,21 +2,21 @@
 package areas
 
 import (
-	"shoal/internal/test/simulation/areas/access"
-	"shoal/internal/test/simulation/areas/coverage"
-	"shoal/internal/test/simulation/areas/crashes"
-	"shoal/internal/test/simulation/areas/faults"
-	"shoal/internal/test/simulation/areas/fullbackups"
-	"shoal/internal/test/simulation/areas/nodes"
-	"shoal/internal/test/simulation/areas/placement"
-	"shoal/internal/test/simulation/areas/projects"
-	"shoal/internal/test/simulation/areas/restorepoints"
-	"shoal/internal/test/simulation/areas/services"
-	"shoal/internal/test/simulation/areas/sidecars"
-	"shoal/internal/test/simulation/areas/stacks"
-	"shoal/internal/test/simulation/areas/variables"
-	"shoal/internal/test/simulation/areas/volumes"
-	"shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/access"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/coverage"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/crashes"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/faults"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/fullbackups"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/nodes"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/placement"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/projects"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/restorepoints"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/services"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/sidecars"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/stacks"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/variables"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/volumes"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
 )
 
 // All returns the areas for one story. They repair the cluster in this order, so hosts come before their tasks. The

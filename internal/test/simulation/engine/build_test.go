@@ -11,9 +11,9 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/google/go-cmp/cmp"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/simulation/outside"
-	"shoal/task/builder"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/outside"
+	"github.com/shoal-cluster/shoal/task/builder"
 )
 
 // build builds an image with the product's executor, under a new tag.

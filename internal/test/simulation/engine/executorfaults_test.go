@@ -10,9 +10,9 @@ import (
 	"github.com/containerd/errdefs"
 	"go.uber.org/zap"
 
-	"shoal/task"
-	"shoal/task/mountcheck"
-	"shoal/task/volume"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/mountcheck"
+	"github.com/shoal-cluster/shoal/task/volume"
 )
 
 func TestExecutorExplainsAnExitThatItMissed(t *testing.T) {

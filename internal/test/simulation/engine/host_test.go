@@ -17,7 +17,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/client"
 
-	"shoal/task/docker"
+	"github.com/shoal-cluster/shoal/task/docker"
 )
 
 const testImage = "app:1"

@@ -19,11 +19,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/testenv"
-	"shoal/task/docker"
-	"shoal/task/usage"
-	"shoal/task/volume"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/task/docker"
+	"github.com/shoal-cluster/shoal/task/usage"
+	"github.com/shoal-cluster/shoal/task/volume"
 )
 
 // hostWithKernelIn puts the kernel files of a host into the directories proc and sys of root.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
 )
 
 // switchesFile is the name of the file that the overlay adds to each edited package.

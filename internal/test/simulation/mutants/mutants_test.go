@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
 )
 
 // TestMutantsStillApply fails when a change to shoal touches the old text of a mutant. Update the mutant then.

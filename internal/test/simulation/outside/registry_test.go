@@ -8,9 +8,9 @@ import (
 	"github.com/docker/docker/api/types/registry"
 	"github.com/google/go-cmp/cmp"
 
-	registrycli "shoal/cli/registry"
-	"shoal/service/compose"
-	"shoal/service/policy/facts"
+	registrycli "github.com/shoal-cluster/shoal/cli/registry"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/policy/facts"
 )
 
 func TestLeaderReadsTheRegistry(t *testing.T) {

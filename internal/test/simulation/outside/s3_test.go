@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"shoal/cluster/lib/secret"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 func TestS3AsBackupTarget(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Webhooks is a server that accepts and records every request, such as those of alert receivers and heartbeats.

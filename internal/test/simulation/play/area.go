@@ -1,6 +1,6 @@
 package play
 
-import "shoal/internal/test/simulation/story"
+import "github.com/shoal-cluster/shoal/internal/test/simulation/story"
 
 // Area is a group of features or faults, with its actions and its checkers. All functions are optional.
 type Area struct {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // FaultsArea is the name of the adversary's area. Most stories use it, whatever their theme.

@@ -3,7 +3,7 @@ package play
 import (
 	"slices"
 
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // BeginFault begins a fault of a host, such as Host.KeepOff. A Fault fact holds until the fault has ended.

@@ -3,7 +3,7 @@ package play
 import (
 	"strings"
 
-	"shoal/internal/test/simulation/outside"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/outside"
 )
 
 // Image returns the full name of an image, such as "web:1", and pushes the image if it is new. The name before

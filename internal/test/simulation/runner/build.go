@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 )
 
-const childPackage = "shoal/internal/test/simulation/cmd/simulated"
+const childPackage = "github.com/shoal-cluster/shoal/internal/test/simulation/cmd/simulated"
 
 // Build compiles the program that plays stories into the file output. The working directory must be inside the
 // repository. If overlay is not empty, it is the file for the -overlay flag of go build.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // TestMain lets the test binary stand in for the simulation.

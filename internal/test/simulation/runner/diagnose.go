@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // These limits keep a violation readable. The whole dump is in Outcome.Output.

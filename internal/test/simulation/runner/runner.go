@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"time"
 
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // The runner reports these checkers when the child process does not deliver a result.

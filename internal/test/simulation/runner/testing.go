@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"shoal/internal/test/testenv"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 // ForTest builds the simulation, and returns a runner for a test that plays stories. Such a test runs only on request,

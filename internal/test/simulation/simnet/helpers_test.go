@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
 )
 
 const addrA, addrB = "198.18.0.1:80", "198.18.0.2:80"

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"sync"
 
-	"shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
 )
 
 // Process is the owner of a set of sockets on a host. It implements hostnet.Network.

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/net/nettest"
 
-	"shoal/cluster/lib/hostnet"
+	"github.com/shoal-cluster/shoal/cluster/lib/hostnet"
 )
 
 // TestConnFollowsTheContractOfNetConn uses the real clock, because nettest starts subtests, which synctest forbids.

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 // BackendsOf returns the IP addresses to which a table sends connections.

@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/simulation/engine"
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 // Answer is what a client gets from a host's routing mesh or reverse proxy.

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cli"
-	"shoal/cli/swarmimport"
-	"shoal/cluster/lib/build"
-	"shoal/internal/daemon"
-	"shoal/service/git"
-	"shoal/service/stacks/gitapi"
+	"github.com/shoal-cluster/shoal/cli"
+	"github.com/shoal-cluster/shoal/cli/swarmimport"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/internal/daemon"
+	"github.com/shoal-cluster/shoal/service/git"
+	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
 )
 
 // defaultTimeout is how long the operator waits for a command before pressing Ctrl-C.

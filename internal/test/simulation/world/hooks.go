@@ -8,9 +8,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
 )
 
 // Hooks are the functions by which checkers follow a run. Append to the lists before the first host is added.

@@ -10,10 +10,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/simnet"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/simnet"
 )
 
 // diskSize is the size of a host's disk. Memory is only used for what is written.

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
-	"shoal/internal/daemon"
-	"shoal/internal/test/simulation/engine"
-	"shoal/task/lease"
+	"github.com/shoal-cluster/shoal/internal/daemon"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/task/lease"
 )
 
 // leaseHost is a host's part in the leases of exclusive tasks. It keeps the real lease files, and simulates

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"shoal/cluster"
-	"shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/internal/membership"
 )
 
 // ObserveRaft implements daemon.Observer.

@@ -5,12 +5,12 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"shoal/cluster/api"
-	"shoal/internal/daemon"
-	"shoal/lb"
-	"shoal/lb/route"
-	"shoal/lb/router"
-	"shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/daemon"
+	"github.com/shoal-cluster/shoal/lb"
+	"github.com/shoal-cluster/shoal/lb/route"
+	"github.com/shoal-cluster/shoal/lb/router"
+	"github.com/shoal-cluster/shoal/network/netkit"
 )
 
 // Mesh is a host's routing mesh and reverse proxy. Like the real ones, it keeps its table while no daemon runs.

@@ -14,12 +14,12 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"shoal/cluster/api"
-	"shoal/internal/daemon"
-	"shoal/internal/test/simulation/engine"
-	"shoal/network/netkit"
-	"shoal/task"
-	"shoal/task/remote"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/daemon"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/network/netkit"
+	"github.com/shoal-cluster/shoal/task"
+	"github.com/shoal-cluster/shoal/task/remote"
 )
 
 // platform returns the simulated host as this daemon sees it.

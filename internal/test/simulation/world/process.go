@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/cluster"
-	"shoal/cluster/lib/build"
-	"shoal/cluster/store"
-	"shoal/internal/daemon"
-	"shoal/internal/test/simulation/simnet"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/lib/build"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/daemon"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/simnet"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // maxViolations limits the violations of a run, because the first one usually causes the others.

@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"shoal/internal/test/simulation/outside"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/outside"
 )
 
 // enterSandbox prepares the namespaces that the runner has made for this process. Whatever the daemons then

@@ -6,8 +6,8 @@ import (
 	"io"
 	"sync"
 
-	"shoal/cluster/api"
-	"shoal/cluster/lib/release"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // System takes the place of systemd and the package manager when the leader upgrades or reboots a host.

@@ -11,10 +11,10 @@ import (
 
 	"go.uber.org/zap/zapcore"
 
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/outside"
-	"shoal/internal/test/simulation/simnet"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/outside"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/simnet"
 )
 
 // Config configures a World.

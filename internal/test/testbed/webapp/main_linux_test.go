@@ -3,7 +3,7 @@ package webapp
 import (
 	"testing"
 
-	"shoal/network/netkit/nettest"
+	"github.com/shoal-cluster/shoal/network/netkit/nettest"
 )
 
 func TestMain(m *testing.M) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"shoal/internal/test/chromium"
+	"github.com/shoal-cluster/shoal/internal/test/chromium"
 )
 
 func main() {

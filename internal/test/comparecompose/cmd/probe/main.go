@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"shoal/internal/test/comparecompose/probe"
+	"github.com/shoal-cluster/shoal/internal/test/comparecompose/probe"
 )
 
 func main() {

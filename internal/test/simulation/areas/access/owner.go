@@ -1,8 +1,8 @@
 package access
 
 import (
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // The owner is an administrator who also works on the stacks that tokens change. The owner adds privileges only with

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // request is a command of a token's holder.

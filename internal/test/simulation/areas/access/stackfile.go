@@ -6,10 +6,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/internal/test/simulation/outside"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/outside"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 const (

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // The owner and a token deploy a Compose project in turns. Its containers sign the project files that they can write.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // tryDNSProvider routes a wildcard whose DNS provider is unreachable, as the simulation has no DNS server. The service

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 func lifecycleActions() []action {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
-	"shoal/cluster/client"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // tryLogs searches the log of a service, before and after the service is removed.

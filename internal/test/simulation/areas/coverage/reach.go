@@ -6,15 +6,15 @@ import (
 	"regexp"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/lib/reconcile"
-	"shoal/cluster/rpc/routes"
-	"shoal/internal/daemon/features"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/world"
-	"shoal/lb/route"
-	"shoal/service/control"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
+	"github.com/shoal-cluster/shoal/cluster/rpc/routes"
+	"github.com/shoal-cluster/shoal/internal/daemon/features"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/lb/route"
+	"github.com/shoal-cluster/shoal/service/control"
 )
 
 // These are the prefixes of the names that this area records with Run.Reach.

@@ -1,9 +1,9 @@
 package coverage
 
 import (
-	"shoal/cluster/api"
-	"shoal/internal/test/simulation/outside"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/outside"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 func ruleActions() []action {

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // scenarios returns the actions that check the exact output and exit codes of commands. They need three idle nodes, so

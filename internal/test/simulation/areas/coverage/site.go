@@ -1,8 +1,8 @@
 package coverage
 
 import (
-	"shoal/cluster/api"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // trySite gives a service a generated domain, the labels of a public site and its own pages, and uses maintenance mode.

@@ -6,8 +6,8 @@ import (
 	"encoding/pem"
 	"fmt"
 
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // hostname returns the hostname of a node, or "" if there is no such node.

@@ -12,9 +12,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/client"
-	"shoal/internal/test/sim"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/internal/test/sim"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 const (

@@ -3,8 +3,8 @@ package faults
 import (
 	"time"
 
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // intoNextStep gives faults the argument "after". Such a fault waits in the background, and begins in the middle of the next step.

@@ -4,9 +4,9 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 func hostActions() []play.Action {

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/client"
-	"shoal/internal/test/sim"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/internal/test/sim"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // The checker "linearizability" requires that one order of all reads and writes explains every answer that clients got from any

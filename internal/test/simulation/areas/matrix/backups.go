@@ -5,12 +5,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/cluster/lib/secret"
-	"shoal/internal/test/simulation/areas/fullbackups"
-	"shoal/internal/test/simulation/world"
-	"shoal/service/volumes"
-	"shoal/task/volume/backup"
-	"shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/fullbackups"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/service/volumes"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/target"
 )
 
 const passphrase = "a passphrase for the matrix"

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/test/known"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/known"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // KnownPrefix begins the name of each cell in the list of known failures.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/known"
+	"github.com/shoal-cluster/shoal/internal/test/known"
 )
 
 func namesOf(cells []Cell) (names []string) {

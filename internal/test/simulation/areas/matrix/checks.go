@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
 )
 
 // answerLimit is the time in which a running app must answer on all nodes, and write its next record.

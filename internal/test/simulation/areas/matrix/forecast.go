@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // The target of a mount tells the checker what to expect of its data. All containers of a stack share any other target.

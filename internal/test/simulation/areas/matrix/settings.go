@@ -1,6 +1,6 @@
 package matrix
 
-import "shoal/internal/test/simulation/engine"
+import "github.com/shoal-cluster/shoal/internal/test/simulation/engine"
 
 // setting is one way to configure or to deploy the app.
 type setting struct {

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"syscall"
 
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // deployUnchanged repeats the first deployment. The deployment of a new release follows in every cell.

@@ -11,14 +11,14 @@ import (
 	"strings"
 	"time"
 
-	"shoal/cluster/backup"
-	"shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/areas/fullbackups"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster/backup"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/fullbackups"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // clusterBackup is a saved backup of the cluster. Most backups bypass the command line, because deriving a key from the

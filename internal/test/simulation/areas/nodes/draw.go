@@ -3,8 +3,8 @@ package nodes
 import (
 	"time"
 
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // plans is what the steps of a story that is being generated intend.

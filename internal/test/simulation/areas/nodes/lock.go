@@ -9,13 +9,13 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster"
-	"shoal/cluster/api"
-	"shoal/cluster/lib/secret"
-	"shoal/internal/membership"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/internal/membership"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // wrongKey has the format of an unlock key.

@@ -5,11 +5,11 @@ import (
 	"sync"
 	"time"
 
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/world"
-	"shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
 // records holds what the application has written, by the value of its containers' dataSetLabel.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // maxServices limits the services that this area adds to a story, because each one costs processor time.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // isolationTime is a little less than the 15 seconds for which a leader that reaches no other host declares no node down.

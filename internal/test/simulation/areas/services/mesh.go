@@ -9,12 +9,12 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/world"
-	"shoal/lb"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/lb"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
 )
 
 // checkExclusive checks that no container of an exclusive service runs beside a task that has just started. A removed

@@ -8,11 +8,11 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 const (

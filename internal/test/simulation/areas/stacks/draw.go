@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
 )
 
 // drawStack returns a stack that earlier steps have deployed and that a filter accepts. A nil filter accepts all.

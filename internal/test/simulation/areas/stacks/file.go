@@ -10,11 +10,11 @@ import (
 	"strconv"
 	"strings"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // The optional parts of a stack file. The service "web" is always there.

@@ -3,8 +3,8 @@ package stacks
 import (
 	"time"
 
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // followUp is a short series of steps that uses one part of a stack's file, such as a migration and its rollback. Steps

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/outside"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/outside"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // followEvery is how often a service with automatic image updates asks the registry.

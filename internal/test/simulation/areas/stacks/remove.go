@@ -3,10 +3,10 @@ package stacks
 import (
 	"slices"
 
-	"shoal/cluster/api"
-	"shoal/cluster/store"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 func (a *area) removeActions() []play.Action {

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/test/simulation/outside"
-	"shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/outside"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
 )
 
 const areaName = "stacks"

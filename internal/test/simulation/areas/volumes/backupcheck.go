@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // repository is what the checkers know about the backups of one volume at one target.

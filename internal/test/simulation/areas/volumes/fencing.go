@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"shoal/cluster/api"
-	"shoal/internal/test/simulation/engine"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 // hookOfLabel has the ID of the task to which the container of a pre_start hook belongs.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // Most guards for data only act if several things come together, such as a volume replica, a fault and a failover.

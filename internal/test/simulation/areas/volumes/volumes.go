@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/test/simulation/outside"
-	"shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/outside"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
 )
 
 // These are the names of the checkers.

@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/internal/test/simulation/mutants"
-	"shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/mutants"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
 )
 
 func build(ctx context.Context, output string, withMutants bool) error {

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/test/simulation/areas/crashes/points"
-	"shoal/internal/test/simulation/runner"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/crashes/points"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // crashResult adds up the stories of one operation.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/simulation/areas/crashes/points"
-	"shoal/internal/test/simulation/runner"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/crashes/points"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // fakeOperation has four commits. A crash after the second one makes the command fail, a crash after the third one

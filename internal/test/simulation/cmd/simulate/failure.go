@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"shoal/internal/test/simulation/runner"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // failure is a story in which a checker found a violation.

@@ -12,8 +12,8 @@ import (
 	"os/signal"
 	"syscall"
 
-	"shoal/internal/test/simulation/areas/crashes/points"
-	"shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/crashes/points"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"shoal/internal/test/known"
-	"shoal/internal/test/simulation/areas/matrix"
-	"shoal/internal/test/simulation/runner"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/known"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/matrix"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // fakeCell refuses host paths, fails each drain, and passes all other cells.

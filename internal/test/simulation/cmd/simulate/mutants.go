@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"shoal/internal/test/simulation/mutants"
-	"shoal/internal/test/simulation/runner"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/mutants"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // controlReplays is how often a failing story is replayed without the mutant, and then with the mutant. One replay

@@ -9,8 +9,8 @@ import (
 	"runtime"
 	"time"
 
-	"shoal/internal/test/simulation/areas/crashes/points"
-	"shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/crashes/points"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
 )
 
 const usage = `Usage:

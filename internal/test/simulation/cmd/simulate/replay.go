@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"shoal/internal/test/simulation/runner"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // replay plays one seed or story as often as asked. It shows the first replay that fails, or else the last replay.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
 )
 
 // progressInterval is the least time between two progress lines of a long run.

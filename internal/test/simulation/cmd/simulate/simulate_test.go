@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"shoal/internal/test/simulation/mutants"
-	"shoal/internal/test/simulation/runner"
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/mutants"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // fakePlay takes one second. The stories of the seeds 3, 13 and so on have a step that always fails. Those of the

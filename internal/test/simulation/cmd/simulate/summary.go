@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"shoal/internal/test/simulation/runner"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/runner"
 )
 
 // exampleSeeds is how many failing seeds the summary lists for each checker.

@@ -12,11 +12,11 @@ import (
 
 	"go.uber.org/zap/zapcore"
 
-	"shoal/internal/test/simulation/areas"
-	"shoal/internal/test/simulation/areas/matrix"
-	"shoal/internal/test/simulation/play"
-	"shoal/internal/test/simulation/story"
-	"shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/areas/matrix"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
 const resultDescriptor = 3

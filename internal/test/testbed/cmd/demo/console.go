@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 var consoleURL = regexp.MustCompile(`(http://\S+)\n`)

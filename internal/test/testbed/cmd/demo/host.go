@@ -10,10 +10,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
-	shoalclient "shoal/cluster/client"
-	"shoal/cluster/endpoint"
-	"shoal/internal/test/testbed"
-	"shoal/service/health"
+	shoalclient "github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // victim returns the host that the demo crashes. That is the last host, because the demo controls the cluster

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 const (

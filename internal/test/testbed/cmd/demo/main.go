@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // bedName is the name of the demo's testbed, which `make demo-down` removes.

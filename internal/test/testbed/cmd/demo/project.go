@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // project is the Compose project of the demo. Its images have only this machine's busybox, so nothing is downloaded.

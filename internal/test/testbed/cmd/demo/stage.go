@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/term"
 
-	"shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // stage prints the output of the demo: explanations, commands as if they were typed at a prompt, and the

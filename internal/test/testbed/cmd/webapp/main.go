@@ -13,7 +13,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"shoal/internal/test/testbed/webapp"
+	"github.com/shoal-cluster/shoal/internal/test/testbed/webapp"
 )
 
 func main() {

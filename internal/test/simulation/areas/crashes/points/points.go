@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"shoal/internal/test/simulation/story"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 )
 
 // These are the actions that a derived story depends on.
