@@ -102,8 +102,7 @@ func planConfirmations(ctx context.Context, cli *command.CLI, names []string) er
 
 // describeConfirmation says what "volume confirm" does to a volume.
 func describeConfirmation(s api.VolumeStatus) string {
-	hasShrunk := slices.ContainsFunc(s.Copies, func(c api.CopyStatus) bool { return c.Shrunk })
-	if !hasShrunk && s.State != api.VolumeStateMissing {
+	if s.State != api.VolumeStateMissing {
 		return s.Name + ": no task and no volume replica was waiting for a confirmation"
 	}
 	var nodes []string

@@ -22,7 +22,7 @@ type Receiver struct {
 	SentAt   time.Time      `json:",omitzero"`
 	Problem  string         `json:",omitempty"` // why the receiver has not accepted the first message in the queue
 	// ProblemIsPublic is set if Problem contains no text from the receiver's response, and is therefore safe
-	// to show. Earlier releases store such text in Problem, and drop this field.
+	// to show.
 	ProblemIsPublic bool `json:",omitempty"`
 	// Refused maps each email address that the mail server rejected in the last attempt to the server's reply codes.
 	Refused map[string]string `json:",omitempty"`

@@ -62,7 +62,7 @@ type AuditDelivery struct {
 	Problem string    `json:",omitempty"`
 	Since   time.Time `json:",omitzero"`
 	// ProblemIsPublic is set if Problem contains no text from the receiver's response, and is therefore safe
-	// to show. Earlier releases store such text in Problem, and drop this field.
+	// to show.
 	ProblemIsPublic bool `json:",omitempty"`
 }
 

@@ -18,7 +18,7 @@ type Cluster struct {
 	JoinTokens      swarm.JoinTokens
 	DefaultAddrPool []string // CIDRs; subnets of new networks are allocated from them
 	SubnetSize      uint32   // the prefix length of the subnets that are allocated from DefaultAddrPool
-	// ChosenAddrPool is true if the user chose DefaultAddrPool. Releases up to 0.4.0 do not record that.
+	// ChosenAddrPool is true if the user chose DefaultAddrPool. It is false if that is unknown.
 	ChosenAddrPool bool `json:",omitempty"`
 	// LastSubnet is the most recently allocated subnet. The search for the next free subnet begins after it,
 	// so that the subnet of a removed network is not reused immediately.
@@ -31,7 +31,7 @@ type Cluster struct {
 	DataPathPort uint32   // UDP port of the tunnels between nodes
 	Underlay     Underlay `json:",omitzero"`
 	// ProtectsPublicTraffic makes a cluster without a WireGuard network refuse nodes whose tunnels would use a public IP
-	// address. It is set for clusters that were created by release 0.7.0 or later. WireGuardLabel overrides it.
+	// address. It is set when a cluster is created, and not by an upgrade. WireGuardLabel overrides it.
 	ProtectsPublicTraffic bool `json:",omitempty"`
 	// LastNodeAddr is the IP address in the WireGuard network (Underlay) that was most recently assigned to a
 	// node. The search for the next free address begins after it.
@@ -47,18 +47,14 @@ type Cluster struct {
 	// The field is set for clusters that were created by a release that can read Traefik labels. In older
 	// clusters, a cluster label can enable the feature.
 	TraefikLabels bool `json:",omitempty"`
-	// PrivateSource is the default of PrivateSourceLabel. It is nil until a leader that is newer than release
-	// 0.4.0 has seen which release the cluster comes from.
+	// PrivateSource is the default of PrivateSourceLabel. Package migration sets it if it is nil.
 	PrivateSource *bool `json:",omitempty"`
-	// CopiesVersion is the cluster version up to which every manager's copy of the state has all fields. It is zero
-	// while a manager of the oldest supported release drops some of them.
+	// CopiesVersion is only used by leaders before Version07.
 	CopiesVersion ClusterVersion `json:",omitzero"`
 	// VolumeHomes makes volumes get a home node (primary) by default. It is set for clusters that were
 	// created by a release that supports home nodes. A cluster label overrides it.
 	VolumeHomes bool `json:",omitempty"`
-	// AuditLog makes managers keep an audit log by default. It is set only for clusters that were created by
-	// a release that supports the audit log, because managers of earlier releases could not continue with an
-	// audit log after a downgrade.
+	// AuditLog makes managers keep an audit log by default. It is set when a cluster is created, and not by an upgrade.
 	AuditLog bool `json:",omitempty"`
 	Lock     Lock // the keys that encrypt the managers' data on disk
 	// AddressHolders records which node each floating IP is assigned to.

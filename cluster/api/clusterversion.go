@@ -9,8 +9,7 @@ import (
 // ClusterVersion is the major and minor number of a release, as a value that can be compared with < and >. Each node
 // supports the versions up to that of its own release, and a cluster uses only what all its nodes support.
 //
-// The zero value is older than every version. It stands for all releases before 0.4.0, and in a field named Since
-// for something that is older than cluster versions.
+// The zero value is older than every version. In a field named Since, it means that every node supports the thing.
 type ClusterVersion int
 
 // minorsPerMajor is the factor of the major number in a ClusterVersion.
@@ -23,8 +22,8 @@ const (
 	Version06 ClusterVersion = 6
 	Version07 ClusterVersion = 7
 
-	// OldestVersion is the version of the oldest nodes that can share a cluster with this release.
-	OldestVersion = Version05
+	// OldestVersion is the version of the last release, whose nodes can share a cluster with this release.
+	OldestVersion ClusterVersion = 6
 	// CurrentVersion is the version of this release.
 	CurrentVersion = Version07
 )
@@ -38,10 +37,10 @@ func (v ClusterVersion) String() string {
 	return fmt.Sprintf("%d.%d", v/minorsPerMajor, v%minorsPerMajor)
 }
 
-// MarshalText writes the version as text, such as 0.5.
+// MarshalText writes the version as text: its major and minor number.
 func (v ClusterVersion) MarshalText() ([]byte, error) { return []byte(v.String()), nil }
 
-// UnmarshalText reads a version such as 0.5.
+// UnmarshalText reads the text that MarshalText writes.
 func (v *ClusterVersion) UnmarshalText(text []byte) error {
 	parsed, ok := parseClusterVersion(string(text))
 	if !ok {
@@ -93,10 +92,6 @@ func (s *Setting) usedLabel(labels map[string]string) (used string) {
 
 // ClusterSettings lists the labels of the cluster that name their first cluster version.
 var ClusterSettings = []Setting{
-	{Label: PrivateSourceLabel, Flag: "--http-private-source", Since: Version05},
-	{Label: DomainLabel, Flag: "--domain", Since: Version05},
-	{Label: OfflineSecretsLabel, Flag: "--offline-secrets", Since: Version05},
-	{Label: APIPortLabel, Flag: "--api-port", Since: Version06},
 	{Label: WireGuardLabel, Flag: "--wireguard=false", Since: Version07},
 }
 

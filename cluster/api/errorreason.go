@@ -40,8 +40,8 @@ func ErrorReason(err error) *Reason {
 	return nil
 }
 
-// ReasonOf returns the reason for an error. It also works for the errors of release 0.4.0 and of Docker's client, which
-// have only a text. The code is empty if the error is nil or has no known reason.
+// ReasonOf returns the reason for an error. It also works for the errors of Docker's client, which have only a text.
+// The code is empty if the error is nil or has no known reason.
 func ReasonOf(err error) Reason {
 	if all := ReasonsOf(err); len(all) > 0 {
 		return all[0]
@@ -68,7 +68,7 @@ func ReasonsOf(err error) (all []Reason) {
 		return all
 	}
 	for line := range strings.SplitSeq(err.Error(), "\n") {
-		if r := legacyErrorReason(line); r.Code != "" {
+		if r := errorReasonFromText(line); r.Code != "" {
 			all = append(all, r)
 		}
 	}

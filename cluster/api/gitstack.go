@@ -137,10 +137,9 @@ type GitDeployment struct {
 	Unreported string `json:",omitempty"`
 	// Rebuild is set if the commit was already deployed, and is deployed again because one of its images was lost.
 	Rebuild bool `json:",omitempty"`
-	// Asked is the value of GitStack.Asked when the deployment began. It is 0 if release 0.3.0 began it.
+	// Asked is the value of GitStack.Asked when the deployment began.
 	Asked uint64 `json:",omitempty"`
-	// AskedAtEnd is its value when the deployment ended, and Release is the ID of the stack's last release then. Both are
-	// unset if release 0.4.0 ended it.
+	// AskedAtEnd is its value when the deployment ended, and Release is the ID of the stack's last release then.
 	AskedAtEnd uint64 `json:",omitempty"`
 	Release    string `json:",omitempty"`
 	// Rollbacks lists the IDs of the services' rollbacks that a user had requested before the deployment began, separated by commas.
@@ -280,3 +279,6 @@ type GitResult struct {
 	// Plan is the result of a dry run.
 	Plan *GitPlan `json:",omitempty"`
 }
+
+// AllGitPaths is the value of GitDeployment.Tolerated that stands for every path, such as a list that is too long to store.
+const AllGitPaths = "/"

@@ -28,7 +28,7 @@ type LeftPath struct {
 }
 
 // KeepsHostPaths reports whether a service stays with the host paths that it writes. That holds for the services of
-// Compose projects. Release 0.4.0 wrote no DataGroupLabel, but the bind mounts of its Compose projects create their
+// Compose projects. A stored spec may have no DataGroupLabel, but the bind mounts of Compose projects create their
 // source, which those of a stack file never do.
 func KeepsHostPaths(spec *swarm.ServiceSpec) bool {
 	c := spec.TaskTemplate.ContainerSpec

@@ -2,10 +2,6 @@ package api
 
 import "strings"
 
-// HasSharedAddress reports whether another node has the peer's data path address. A state that release 0.4.0 has saved says so only
-// in the text of the WireGuard error.
-func (p Peer) HasSharedAddress() bool { return p.SharesAddress || p.WireGuard.Error == SharedAddress }
-
 // PublicProblem returns the problem message without the output of the --address-command. Nodes that run
 // earlier releases include that output, in the form "/PATH: exit status N: OUTPUT".
 func (h HeldAddr) PublicProblem() string {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -56,7 +57,7 @@ type Maintenance struct {
 	// Version is the release that an upgrade installs.
 	Version string `json:",omitempty"`
 	// ClusterVersion is the highest cluster version during an upgrade: the version before the upgrade, or that of the
-	// installed release if it is lower. Managers of 0.4.0 do not write it.
+	// installed release if it is lower.
 	ClusterVersion ClusterVersion `json:",omitzero"`
 	// Unattended is set if the maintenance window started the run.
 	Unattended bool `json:",omitempty"`
@@ -119,14 +120,25 @@ func (m *Maintenance) NeedsAttention() bool {
 	return m != nil && m.State == MaintenanceFailed && !m.Canceled
 }
 
-// VersionLimit returns the highest cluster version that the run permits. An upgrade can take a node back to its old
-// binary until the run has ended. After a timeout the node may do so even later, so a failure counts until it is dismissed.
+// isOpenUpgrade reports whether an upgrade can still take a node back to its old binary. After a timeout, the node may do
+// so even after the run, so a failure counts until it is dismissed.
+func (m *Maintenance) isOpenUpgrade() bool {
+	return (m.IsRunning() || m.NeedsAttention()) && m.Kind == MaintenanceUpgrade
+}
+
+// VersionLimit returns the highest cluster version that the run permits.
 func (m *Maintenance) VersionLimit() ClusterVersion {
-	isOpen := m.IsRunning() || m.NeedsAttention()
-	if isOpen && m.Kind == MaintenanceUpgrade {
+	if m.isOpenUpgrade() {
 		return max(m.ClusterVersion, OldestVersion)
 	}
 	return CurrentVersion
+}
+
+// MayReplaceBinary reports whether the run may still install a binary on a node, or take the node back to its old one.
+func (m *Maintenance) MayReplaceBinary(nodeID string) bool {
+	return m.isOpenUpgrade() && slices.ContainsFunc(m.Steps, func(s MaintenanceStep) bool {
+		return s.NodeID == nodeID && s.Phase != StepDone && s.Phase != StepSkipped
+	})
 }
 
 // MaintenanceStatus is the progress of the latest run, the maintenance window and the cluster version.
@@ -134,7 +146,7 @@ type MaintenanceStatus struct {
 	// Run is nil if there has never been a run.
 	Run    *Maintenance `json:",omitempty"`
 	Window string       `json:",omitempty"`
-	// ClusterVersion is the highest version that all nodes support. Leaders of 0.4.0 do not send it.
+	// ClusterVersion is the highest version that all nodes support.
 	ClusterVersion ClusterVersion `json:",omitzero"`
 }
 

@@ -291,7 +291,7 @@ type Peer struct {
 	Down      bool      `json:",omitempty"` // Down is true if the managers consider the peer DOWN, and it has no Node.LiveTasks.
 	// Networkless is true if the peer has none of the cluster's networks.
 	Networkless bool `json:",omitempty"`
-	// SharesAddress is the peer's Conflicts.SharesAddress. Read it with HasSharedAddress.
+	// SharesAddress is the peer's Conflicts.SharesAddress.
 	SharesAddress bool         `json:",omitempty"`
 	Underlay      NodeUnderlay `json:",omitzero"`
 	// Relay is true if the peer is labeled as a relay that forwards packets for other nodes (RelayLabel).

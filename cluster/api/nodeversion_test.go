@@ -8,7 +8,6 @@ func TestShoalVersion(t *testing.T) {
 		want     string
 	}{
 		"reported":                  {append(Features(), VersionFeature("1.2.3")), "1.2.3"},
-		"release 0.3.0":             {[]Feature{"labels", "underlay"}, "0.3.0"},
 		"joined, but not connected": {Features(), ""},
 		"no features":               {nil, ""},
 	} {
@@ -19,12 +18,12 @@ func TestShoalVersion(t *testing.T) {
 }
 
 func TestVersionOf(t *testing.T) {
-	for _, version := range []ClusterVersion{Version04, Version05, NewClusterVersion(0, 10), NewClusterVersion(2, 1)} {
+	for _, version := range []ClusterVersion{OldestVersion, CurrentVersion, NewClusterVersion(0, 10), NewClusterVersion(2, 1)} {
 		if got := VersionOf(FeaturesOf(version)); got != version {
 			t.Errorf("a node of %s counts as %s", version, got)
 		}
 	}
 	if got := VersionOf([]Feature{"labels", "underlay"}); got >= OldestVersion {
-		t.Errorf("a node of 0.3.0 counts as %s", got)
+		t.Errorf("a node that reports no version counts as %s", got)
 	}
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -70,9 +69,7 @@ func (n *Node) StatusWithWarnings() (swarm.NodeStatus, Reason) {
 const NetworkProblemPrefix = "its network cannot be set up: "
 
 // HasNetworkFailure reports whether a node is meant to support cluster networks, but currently cannot configure them.
-func (n *Node) HasNetworkFailure() bool {
-	return cmp.Or(n.NetworklessCode, legacyNote(n.Networkless).Code) == ReasonNetworkFailed
-}
+func (n *Node) HasNetworkFailure() bool { return n.NetworklessCode == ReasonNetworkFailed }
 
 // NeverHasNetworks reports whether a node intentionally runs without cluster networks. A node that only has a
 // network problem still has tasks on those networks, and its IP address ranges still matter.

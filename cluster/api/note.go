@@ -7,8 +7,7 @@ import (
 
 // Note is a warning or a remark: a text for people, and a code with its fields for programs.
 //
-// Older clients read only the texts. So each list of notes accompanies a released field with the same texts, and is read
-// with a method that also works without the list, such as Explanation.AllNotes.
+// In a response, each list of notes accompanies a field that has only the texts.
 type Note struct {
 	Text string
 	Code ReasonCode `json:",omitempty"`
@@ -52,22 +51,8 @@ func NotesWith(notes []Note, codes ...ReasonCode) (found []Note) {
 	return found
 }
 
-// givenOrPlainNotes returns the notes that came with some texts, or else notes without a code.
-func givenOrPlainNotes(given []Note, texts []string) []Note {
-	if len(given) > 0 {
-		return given
-	}
-	return NewNotes("", texts...)
-}
-
-// AllNotes returns the notes of an explanation with their codes.
-func (e Explanation) AllNotes() []Note { return givenOrPlainNotes(e.CodedNotes, e.Notes) }
-
 // SetNotes replaces the notes of an explanation.
 func (e *Explanation) SetNotes(notes []Note) { e.Notes, e.CodedNotes = NoteTexts(notes), notes }
-
-// AllWarnings returns the warnings of a dry run with their codes.
-func (p Preview) AllWarnings() []Note { return givenOrPlainNotes(p.CodedWarnings, p.Warnings) }
 
 // SetWarnings replaces the warnings of a dry run.
 func (p *Preview) SetWarnings(notes []Note) { p.Warnings, p.CodedWarnings = NoteTexts(notes), notes }
@@ -83,7 +68,7 @@ func outcomeNotes(outcome *VolumeOutcome, given []Note) []Note {
 	if outcome == nil || len(given) > 0 {
 		return given
 	}
-	return legacyOutcomeNotes(outcome.Text)
+	return NewNotes("", outcome.Text)
 }
 
 // SetOutcomeNotes replaces the text of an outcome that has not been stored yet.
@@ -97,5 +82,5 @@ func (op *VolumeOperation) NoticeCode() ReasonCode {
 	if op.Incomplete {
 		return ReasonPartialRestore
 	}
-	return legacyNote(op.Notice).Code
+	return ""
 }

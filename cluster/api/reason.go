@@ -55,7 +55,7 @@ func TaskStatusReason(s swarm.TaskStatus, given *Reason) Reason {
 	case given != nil:
 		return *given
 	}
-	return legacyReason(taskError, s.Err)
+	return reasonFromText(taskError, s.Err)
 }
 
 // UpdateStatusReason returns the reason for an update's status. given is the reason that came with the status, or nil.
@@ -66,7 +66,7 @@ func UpdateStatusReason(u *swarm.UpdateStatus, given *Reason) Reason {
 	case given != nil:
 		return *given
 	}
-	return legacyReason(updateMessage, u.Message)
+	return reasonFromText(updateMessage, u.Message)
 }
 
 // NodeStatusReason returns the reason for a node's status. given is the reason that came with the status, or nil.
@@ -77,7 +77,7 @@ func NodeStatusReason(s swarm.NodeStatus, given *Reason) Reason {
 	case given != nil:
 		return *given
 	}
-	return legacyReason(nodeMessage, s.Message)
+	return reasonFromText(nodeMessage, s.Message)
 }
 
 // StatusReason returns the reason for the error in the task's status.
@@ -108,7 +108,7 @@ func (t *Task) ClearError() { t.SetError("", Reason{}) }
 
 // ReasonsParameter is the query parameter with which a client asks the Docker API endpoints for services,
 // tasks and nodes to include machine-readable status reasons. The responses then use ServiceWithReason,
-// TaskWithReason and NodeWithReason. Release 0.3.0 ignores the parameter.
+// TaskWithReason and NodeWithReason.
 const ReasonsParameter = "reasons"
 
 // ServiceWithReason is a service as Docker's API has it, and the reason for its UpdateStatus.
@@ -117,16 +117,10 @@ type ServiceWithReason struct {
 	Reason *Reason `json:",omitempty"`
 	// Route is set if the service's routes do not serve.
 	Route *RouteStatus `json:",omitempty"`
-	// RolledBackImages is the stored service's field of the same name. Release 0.3.0 does not send it.
+	// RolledBackImages is the stored service's field of the same name.
 	RolledBackImages []string `json:",omitempty"`
-	// Rollouts is sent with a single service, but not in lists. Read it with RecentRollouts.
+	// Rollouts is sent with a single service, but not in lists.
 	Rollouts Rollouts `json:",omitempty"`
-}
-
-// RecentRollouts returns the service's current rollout and the few before it. If the daemon has sent none, the result
-// has only the rollout that UpdateStatus describes.
-func (s ServiceWithReason) RecentRollouts() Rollouts {
-	return AdoptRollouts(s.Rollouts, s.UpdateStatus, s.Reason)
 }
 
 // TaskWithReason is a task as Docker's API has it, and the reason for its Status.
@@ -139,6 +133,6 @@ type TaskWithReason struct {
 type NodeWithReason struct {
 	swarm.Node
 	Reason *Reason `json:",omitempty"`
-	// ShoalVersion is the version of the node's daemon. Release 0.3.0 does not send it.
+	// ShoalVersion is the version of the node's daemon.
 	ShoalVersion string `json:",omitempty"`
 }

@@ -67,27 +67,14 @@ func SplitRegistry(registry string) (host string, port uint16) {
 	return host, uint16(number)
 }
 
-// AuthsByRegistry returns a service's credentials, keyed by registry. Earlier releases stored only one
-// credential, which belongs to the registry of the image in the service's spec.
-func (s *Service) AuthsByRegistry() map[string]secret.Value {
-	if s.RegistryAuths != nil || s.RegistryAuth.IsZero() {
-		return s.RegistryAuths
-	}
-	c := s.Spec.TaskTemplate.ContainerSpec
-	if c == nil || ImageHost(c.Image) == "" {
-		return nil
-	}
-	return map[string]secret.Value{ImageHost(c.Image): s.RegistryAuth}
-}
-
 // RegistryAuthFor returns the credentials that were given for an image's registry; "" if there are none.
 func (s *Service) RegistryAuthFor(image string) string {
-	if s.RegistryAuths == nil && s.RegistryAuth.IsZero() {
+	if s.RegistryAuths == nil {
 		// This is a fast path for the common case of a service without credentials, which matters because a
 		// service may have many tasks.
 		return ""
 	}
-	return s.AuthsByRegistry()[ImageHost(image)].Reveal()
+	return s.RegistryAuths[ImageHost(image)].Reveal()
 }
 
 // SetRegistryAuths stores the registry credentials that the service's current and previous specs can use. It

@@ -55,7 +55,7 @@ type Preview struct {
 	Volumes []string `json:",omitempty"`
 	// Warnings lists issues with the service that the user should know about, but that are not errors.
 	Warnings []string `json:",omitempty"`
-	// CodedWarnings has the same warnings with their codes. Read them with AllWarnings.
+	// CodedWarnings has the same warnings with their codes.
 	CodedWarnings []Note `json:",omitempty"`
 	// Questions lists the risks to data that the user should confirm before the real request.
 	Questions []Question `json:",omitempty"`
@@ -81,7 +81,7 @@ type Explanation struct {
 	Name    string   // Name is the name of the service.
 	Notes   []string // Notes holds remarks about the service as a whole.
 	Running int      // Running is the number of running tasks.
-	// CodedNotes has the same notes with their codes. Read them with AllNotes.
+	// CodedNotes has the same notes with their codes.
 	CodedNotes []Note `json:",omitempty"`
 	// Outdated counts the running tasks that do not have the service's current
 	// revision.

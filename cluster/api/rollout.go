@@ -11,7 +11,7 @@ import (
 )
 
 // RolloutHeader is the HTTP response header that names the rollout that a write to a service has started. Clients find
-// the rollout with that ID in ServiceWithReason.Rollouts. Release 0.4.0 does not send the header.
+// the rollout with that ID in ServiceWithReason.Rollouts.
 const RolloutHeader = "Shoal-Rollout"
 
 // Rollout is the record of one change to the tasks of a service, such as an update or a rollback. It is part of the
@@ -114,7 +114,7 @@ func (r Rollout) WithRemark(remark string) Rollout {
 }
 
 // markLen is how many characters at the end of a task's ID are those of its rollout's ID. The others have 100 random
-// bits. A field would make each of up to a million tasks larger, and a manager of release 0.4.0 would drop it.
+// bits. A field would make each of up to a million tasks larger.
 const markLen = 5
 
 func (r *Rollout) mark() string { return r.ID[max(0, len(r.ID)-markLen):] }
@@ -129,7 +129,7 @@ func (r *Rollout) TaskID(random string) string {
 
 // Created reports whether a stored task was created during the rollout. The task's ID says so, even if the clock has
 // been set back since the rollout began. The creation time decides only for a task whose creator did not know the
-// rollout's ID: a manager of release 0.4.0, or the plan that then went on to begin the rollout.
+// rollout's ID: the plan that then went on to begin the rollout.
 func (r *Rollout) Created(t *Task) bool {
 	return r.ID != "" && (strings.HasSuffix(t.ID, r.mark()) || !t.CreatedAt.Before(r.StartedAt))
 }
@@ -168,12 +168,7 @@ func (l Rollouts) FromRelease(id string) Rollouts {
 }
 
 // Rollout returns the service's current rollout, or a zero value if there is none. The caller must not change it.
-func (s *Service) Rollout() *Rollout { return s.RecentRollouts().Current() }
-
-// RecentRollouts returns the service's current rollout and the few before it. The caller must not change them.
-func (s *Service) RecentRollouts() Rollouts {
-	return AdoptRollouts(s.Rollouts, s.UpdateStatus, s.UpdateReason)
-}
+func (s *Service) Rollout() *Rollout { return s.Rollouts.Current() }
 
 // SetRollouts replaces the service's rollouts, and derives its UpdateStatus from the current rollout.
 func (s *Service) SetRollouts(l Rollouts) {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"reflect"
 	"testing"
 	"time"
 
@@ -40,11 +39,6 @@ func TestRolloutSurvivesOlderManager(t *testing.T) {
 		s.SetRollouts(Rollouts{r})
 		if s.UpdateStatus.State != c.want || s.Rollout().ID != "r1" {
 			t.Errorf("%s %s: the status is %+v of rollout %q, want %s of r1", c.kind, c.phase, s.UpdateStatus, s.Rollout().ID, c.want)
-		}
-		s.Rollouts = nil
-		r.ID = adoptedID(start)
-		if got := s.Rollout(); !reflect.DeepEqual(*got, r) {
-			t.Errorf("adopted %+v, want %+v", *got, r)
 		}
 	}
 }

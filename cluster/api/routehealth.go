@@ -67,9 +67,9 @@ type RouteErrors struct {
 
 // RouteBlame attributes the errors of a route to the new tasks of an update.
 type RouteBlame struct {
-	// Rollout is the ID of the update. Read it with RolloutID.
+	// Rollout is the ID of the update.
 	Rollout string    `json:",omitempty"`
-	Update  time.Time // Update is the start of the update, by which managers of release 0.4.0 identify it.
+	Update  time.Time // Update is only in stored data.
 	Task    string    // Task is the ID of the new task with the most errors.
 	Since   time.Time
 	// Final is set when the errors have lasted long enough to fail the update. Until then, the update waits.

@@ -14,11 +14,8 @@ type RunStatus struct {
 
 // RunStatus describes the runs of a job whose update status is about its runs.
 func (s ServiceWithReason) RunStatus() RunStatus {
-	switch {
-	case s.UpdateStatus == nil:
+	if s.Reason == nil || s.Reason.Run == nil {
 		return RunStatus{}
-	case s.Reason != nil && s.Reason.Run != nil:
-		return *s.Reason.Run
 	}
-	return legacyRunStatus(s.UpdateStatus.Message)
+	return *s.Reason.Run
 }

@@ -21,11 +21,9 @@ type Service struct {
 	Revision         string
 	PreviousRevision string
 	Endpoint         swarm.Endpoint // allocated ports and VIPs
-	// Rollouts holds the latest rollouts. Read it with the methods Rollout and RecentRollouts, which also work for a
-	// service that an earlier release has written.
+	// Rollouts holds the current rollout and the few before it.
 	Rollouts Rollouts `json:",omitempty"`
-	// UpdateStatus and UpdateReason are derived from the current rollout by SetRollouts. They are stored because a
-	// manager of release 0.4.0 continues the rollout from them.
+	// UpdateStatus and UpdateReason are derived from the current rollout by SetRollouts.
 	UpdateStatus *swarm.UpdateStatus
 	UpdateReason *Reason `json:",omitempty"`
 	JobStatus    *swarm.JobStatus
@@ -51,23 +49,23 @@ type Service struct {
 	// of rejecting the service.
 	Problems []PolicyProblem `json:",omitempty"`
 	// Requester is the caller who last changed the spec, not counting changes to the number of replicas. It
-	// is nil if an earlier release stored the service.
+	// is nil if that caller is unknown.
 	Requester         *Requester `json:",omitempty"`
 	PreviousRequester *Requester `json:",omitempty"` // the caller who requested the spec in Previous
 	// RegistryAuths maps each registry to the credentials that were given for it. RegistryAuth holds the
-	// credentials for the image in the spec. The map is empty if an earlier release stored the service.
+	// credentials for the image in the spec.
 	RegistryAuths map[string]secret.Value `json:",omitempty"`
 	// Listened lists the TCP ports on which the service's last tasks accepted connections. It is kept while
 	// the service has no tasks.
 	Listened []uint16 `json:",omitempty"`
 	// CanaryBase is set on a canary to the task spec that the original service had when the canary was
-	// created. It is nil for services that are not canaries, and if an earlier release stored the canary.
+	// created. It is nil for services that are not canaries, and if that spec is unknown.
 	CanaryBase *swarm.TaskSpec `json:",omitempty"`
 	// CanaryBaseLabels has the labels of PartTasks that the original service had at that time. It is nil if they
-	// are unknown, as after a manager of release 0.4.0 has written the canary.
+	// are unknown.
 	CanaryBaseLabels map[string]string `json:",omitzero"`
 	// CanaryBaseRollout is the ID of the rollout that the original service had when the canary got its present revision.
-	// All later rollouts belong to the canary's trial. It is "" if there was none, or if release 0.4.0 wrote the canary.
+	// All later rollouts belong to the canary's trial. It is "" if there was none.
 	CanaryBaseRollout string `json:",omitempty"`
 	// PromotedCanary is the ID of the canary's revision that was last promoted to this service.
 	PromotedCanary string `json:",omitempty"`
@@ -126,7 +124,7 @@ type Revision struct {
 	// ImageAuthor is the caller who chose the spec's image; see Requester.ImageAuthor.
 	ImageAuthor *ImageAuthor `json:",omitempty"`
 	// Adopted has the settings with which the service left this revision, and until then those in Spec. It is nil if
-	// they are unknown: release 0.4.0 does not record them. Only a rollback to this revision reads them.
+	// they are unknown. Only a rollback to this revision reads them.
 	Adopted *AdoptedSettings `json:",omitempty"`
 }
 

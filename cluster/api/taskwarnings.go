@@ -17,7 +17,7 @@ func TaskWarnings(s swarm.TaskStatus, given *Reason) []Note {
 	if given != nil && len(given.Notes) > 0 {
 		return given.Notes
 	}
-	return legacyTaskWarnings(Warning(s))
+	return warningsFromText(Warning(s))
 }
 
 // Warnings returns the warnings in the task's status.

@@ -137,8 +137,7 @@ const (
 	VolumeRolledBack = "the node has an older generation of the data, as after a rollback of its disk to a snapshot"
 )
 
-// VolumeGoneMarker is a substring of every message returned by VolumeMissing, including the messages of
-// release 0.3.0.
+// VolumeGoneMarker is a substring of every message returned by VolumeMissing.
 const VolumeGoneMarker = " is gone from its home "
 
 // VolumeMissing returns the message that reports that a volume's home node has lost the data, including the reason.
@@ -173,8 +172,7 @@ type VolumeCopy struct {
 	Failures int `json:",omitempty"`
 	// Warning describes what the last completed transfer skipped.
 	Warning string `json:",omitempty"`
-	// Shrunk is true if the replica's node rejected the last transfer because the volume has become empty or
-	// much smaller. Only nodes with release 0.4.0 do that.
+	// Shrunk is only read by package migration.
 	Shrunk bool `json:",omitempty"`
 	// Frozen becomes true when a transfer is first rejected because this volume, or a volume replicated
 	// together with it, has shrunk. It stays true until a transfer succeeds. A frozen replica may be weeks
@@ -199,13 +197,6 @@ type VolumeCopy struct {
 	HomeReadySince time.Time `json:",omitzero"`
 	// Final is true if the home node has stopped in order and has not been back since, so the replica has all its writes.
 	Final bool `json:",omitempty"`
-}
-
-// AwaitsConfirmation reports whether the volume replica rejects transfers because this volume, or another
-// volume replicated together with it, has shrunk.
-func (c VolumeCopy) AwaitsConfirmation() bool {
-	// Only release 0.4.0 refuses such transfers, so the problem never has a stored reason.
-	return c.Problem != "" && legacyErrorReason(c.Problem).Code == ReasonVolumeShrunk
 }
 
 // FormerHome is a node that used to be a volume's home node and whose data is no longer in use.

@@ -165,5 +165,5 @@ func (s VolumeStatus) ProblemCode() ReasonCode {
 	if s.ProblemReason != nil {
 		return s.ProblemReason.Code
 	}
-	return legacyErrorReason(s.Problem).Code
+	return errorReasonFromText(s.Problem).Code
 }

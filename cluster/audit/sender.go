@@ -8,7 +8,6 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
-	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
@@ -177,8 +176,5 @@ func Waiting(v *store.View) (d *api.AuditDelivery, entries uint64) {
 	}
 	d = api.Clone(deliveryTo(v, s.To))
 	d.To = s.To.String()
-	if !d.ProblemIsPublic {
-		d.Problem = redact.StoredProblem(d.Problem)
-	}
 	return d, end(blocksOf(v)).number - d.Sent
 }

@@ -37,9 +37,6 @@ func (p *heartbeatMonitor) hello(ctx context.Context, nodeID string, r timing, h
 		if since := time.Since(n.UpdatedAt); n.HasLeft() && since >= 0 && since < leavingTime {
 			return errors.New("the node is leaving the swarm")
 		}
-		if err := recordProxySource(tx); err != nil {
-			return err
-		}
 		next := api.Clone(n)
 		if h.Description.Hostname != "" {
 			next.Description = h.Description

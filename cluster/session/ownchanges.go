@@ -84,7 +84,7 @@ func ownChanges(v *store.View, dirty []store.Dirty, all bool) nodeChanges {
 			// scope, the restriction on image pulls, and its stay label.
 			old, had := d.Old.(*api.Service)
 			now, has := v.Services.Get(d.ID)
-			if had && has && maps.Equal(old.AuthsByRegistry(), now.AuthsByRegistry()) && old.Spec.Labels[api.AllowFromLabel] == now.Spec.Labels[api.AllowFromLabel] && old.Scope().Equal(now.Scope()) &&
+			if had && has && maps.Equal(old.RegistryAuths, now.RegistryAuths) && old.Spec.Labels[api.AllowFromLabel] == now.Spec.Labels[api.AllowFromLabel] && old.Scope().Equal(now.Scope()) &&
 				old.Spec.Labels[api.StayLabel] == now.Spec.Labels[api.StayLabel] &&
 				sameImageGuards(old, now) {
 				continue

@@ -89,43 +89,40 @@ var kinds = []Kind{
 	newKind(api.KindHook, func(v *View) *Table[*api.Hook] { return &v.Hooks },
 		uniqueKey(ByName, func(h *api.Hook) string { return h.Name }),
 	),
-	newKind(api.KindDataVersion, func(v *View) *Table[*api.DataVersion] { return &v.DataVersions }).since(api.Version05),
+	newKind(api.KindDataVersion, func(v *View) *Table[*api.DataVersion] { return &v.DataVersions }),
 	newKind(api.KindRelease, func(v *View) *Table[*api.StoredRelease] { return &v.Releases },
 		uniqueKey(ByName, func(r *api.StoredRelease) string { return ReleaseKey(r.Stack, r.Number) }),
 		oneKey(ByStack, func(r *api.StoredRelease) string { return r.Stack }),
-	).since(api.Version05),
+	),
 	newKind(api.KindStackOrigin, func(v *View) *Table[*api.StackOrigin] { return &v.StackOrigins },
 		uniqueKey(ByName, func(o *api.StackOrigin) string { return o.Stack }),
-	).since(api.Version05),
+	),
 	newKind(api.KindDeploymentOrder, func(v *View) *Table[*api.DeploymentOrder] { return &v.DeploymentOrders },
 		uniqueKey(ByName, func(o *api.DeploymentOrder) string { return o.Stack }),
-	).since(api.Version05),
+	),
 	newKind(api.KindDeployment, func(v *View) *Table[*api.StoredDeployment] { return &v.Deployments },
 		uniqueKey(ByName, func(d *api.StoredDeployment) string { return d.Status.ID }),
 		oneKey(ByStack, func(d *api.StoredDeployment) string { return d.Status.Stack }),
-	).since(api.Version05),
-	newKind(api.KindDeploymentLog, func(v *View) *Table[*api.DeploymentLog] { return &v.DeploymentLogs }).since(api.Version05),
+	),
+	newKind(api.KindDeploymentLog, func(v *View) *Table[*api.DeploymentLog] { return &v.DeploymentLogs }),
 	newKind(api.KindStackVariables, func(v *View) *Table[*api.StackVariables] { return &v.StackVariables },
 		uniqueKey(ByName, func(o *api.StackVariables) string { return o.Stack }),
-	).since(api.Version05),
+	),
 	newKind(api.KindStackSources, func(v *View) *Table[*api.StackSources] { return &v.StackSources },
 		uniqueKey(ByName, func(o *api.StackSources) string { return o.Stack }),
-	).since(api.Version05),
-	newKind(api.KindFullBackupTarget, func(v *View) *Table[*api.FullBackupTarget] { return &v.FullBackupTargets }).since(api.Version05),
-	newKind(api.KindRestore, func(v *View) *Table[*api.Restore] { return &v.Restores }).since(api.Version05),
+	),
+	newKind(api.KindFullBackupTarget, func(v *View) *Table[*api.FullBackupTarget] { return &v.FullBackupTargets }),
+	newKind(api.KindRestore, func(v *View) *Table[*api.Restore] { return &v.Restores }),
 	newKind(api.KindRestorePoint, func(v *View) *Table[*api.RestorePoint] { return &v.RestorePoints },
 		uniqueKey(ByName, func(p *api.RestorePoint) string { return p.Deployment }),
 		oneKey(ByStack, func(p *api.RestorePoint) string { return p.Stack }),
-	).since(api.Version05),
+	),
 }
 
 // Kind describes a kind of stored object.
 type Kind struct {
 	Name api.Kind
 	New  func() api.Object // returns an empty object
-	// Since is the first cluster version whose managers can read objects of this kind. It is 0 for the kinds of
-	// release 0.4.0. While it is above api.OldestVersion, code that creates such objects must ask View.CanStore first.
-	Since api.ClusterVersion
 
 	indexes []index
 	slot    func(*View) *slot // returns the table that holds the objects of this kind in a store snapshot (View)
@@ -158,12 +155,6 @@ func newKind[E any, T interface {
 	for _, x := range indexes {
 		k.indexes = append(k.indexes, index{x.Name, x.Unique, func(o api.Object) []string { return x.Keys(o.(T)) }})
 	}
-	return k
-}
-
-// since marks a kind that managers before a cluster version cannot read.
-func (k Kind) since(version api.ClusterVersion) Kind {
-	k.Since = version
 	return k
 }
 

@@ -2,7 +2,6 @@ package store
 
 import (
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -25,7 +24,7 @@ func TestEveryKindIsDescribed(t *testing.T) {
 		t.Errorf("a view has %d tables for %d kinds, and a kindSet must have a bit for each", tables, len(kinds))
 	}
 
-	// Release 0.5.0 has these kinds, in the order of its snapshots. Its managers cannot read any other.
+	// Snapshots have these kinds, in this order. A manager cannot read a kind that its release does not have.
 	released := strings.Fields("cluster node service revision task network secret config piece registry guest " +
 		"token role quota policy verdict audit audit-block audit-delivery volume receiver stack-preview git-stack hook " +
 		"data-version release stack-origin deployment-order deployment deployment-log variables stack-sources " +
@@ -40,8 +39,8 @@ func TestEveryKindIsDescribed(t *testing.T) {
 		if _, isFile := k.New().(*api.File); !isFile && k.New().Kind() != k.Name {
 			t.Errorf("the table of kind %s has objects of kind %s", k.Name, k.New().Kind())
 		}
-		if !slices.Contains(released, string(k.Name)) && k.Since <= api.OldestVersion {
-			t.Errorf("kind %s does not say which cluster version a manager needs to read it", k.Name)
+		if i >= len(released) {
+			t.Errorf("kind %s is new: store it only when View.DataVersion is current, and then list it here", k.Name)
 		}
 	}
 }

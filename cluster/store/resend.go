@@ -11,8 +11,8 @@ import (
 // A manager drops the fields that its release does not know when it writes a snapshot. After its upgrade, its copy of an
 // object therefore differs from that of the other managers, although both have the same version.
 //
-// To repair that, the leader sends each object again, inside a change with OpCheck. Release 0.4.0 ignores the object of such
-// a change. So the log stays readable after a downgrade, and all managers still agree on the versions of all objects.
+// To repair that, the leader sends each object again, inside a change with OpCheck. Unlike a write, that keeps the
+// version of the object, so no client or controller sees a change.
 
 // maxResent is the size of the largest object that is sent again. An object that just fitted into a transaction when it was
 // created no longer does, because it now has its version and times.

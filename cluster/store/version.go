@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -33,79 +32,35 @@ func (v *View) RequireVersion(since api.ClusterVersion, what string) error {
 	}
 	remedy := `an upgrade of the nodes is running or has failed: see "shoal swarm maintenance"`
 	if oldest != nil {
-		remedy = fmt.Sprintf("node %s runs an older version of shoal: upgrade it first, or remove it if it no longer exists: shoal node rm %[1]s",
+		remedy = fmt.Sprintf(`node %s runs an older version of shoal: upgrade it with "shoal swarm upgrade", or remove it if it no longer exists: shoal node rm %[1]s`,
 			cmp.Or(oldest.Spec.Name, oldest.Description.Hostname, oldest.ID))
 	}
 	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 		"%s needs cluster version %s, but the swarm has version %s, because %s", what, since, version, remedy))
 }
 
-// dataVersionID is the ID of the only api.DataVersion.
-const dataVersionID = "cluster"
-
 // DataVersion returns the lowest version whose managers can read the cluster's data, including its Raft log. It never falls.
 func (v *View) DataVersion() api.ClusterVersion {
-	if o, ok := v.DataVersions.get(dataVersionID); ok {
+	if o, ok := v.DataVersions.get(api.DataVersionID); ok {
 		return o.(*api.DataVersion).Since
 	}
-	return api.Version04 // Release 0.5.0 has introduced the object.
+	return 0
 }
 
 // keepDataReadable keeps the data from becoming newer than a manager. Every transaction passes through it before its commit.
 //
-// Storing the first object of a newer kind and adding an older manager are each allowed only while the other has not
-// happened. The two write different objects, so both could commit if they ran at the same time. Therefore both also write
-// the cluster object: the later transaction then conflicts, and runs again on the new state.
+// Raising the data version and adding an older manager are each allowed only while the other has not happened. The two
+// write different objects, so both could commit if they ran at the same time. Therefore both also write the cluster
+// object: the later transaction then conflicts, and runs again on the new state.
 func (tx *Tx) keepDataReadable() error {
-	before := tx.base.DataVersion()
-	if err := tx.raiseDataVersion(); err != nil {
-		return err
-	}
-	if tx.DataVersion() == before && !tx.addsOlderManager() {
+	if tx.DataVersion() == tx.base.DataVersion() && !tx.addsOlderManager() {
 		return nil
-	}
-	if since := tx.DataVersion(); since > before {
-		if err := tx.checkManagersCanRead(since); err != nil {
-			return err
-		}
 	}
 	c := tx.Cluster()
 	if c == nil || c != tx.base.Cluster() {
 		return nil
 	}
 	return tx.Put(c.CloneForSystemUpdate())
-}
-
-// checkManagersCanRead returns an error if a manager would receive data of a version that it does not support.
-func (tx *Tx) checkManagersCanRead(since api.ClusterVersion) error {
-	managers := slices.DeleteFunc(slices.Collect(tx.Nodes.All()), func(n *api.Node) bool { return !isManager(n) })
-	i := slices.IndexFunc(managers, func(n *api.Node) bool { return isManagerBefore(n, since) })
-	switch {
-	case i < 0:
-		return nil
-	case since > api.OldestVersion:
-		return tx.RequireVersion(since, "data in a newer format")
-	case len(managers) == 1:
-		return nil // The only manager is this one, whose record is still from before its upgrade.
-	}
-	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-		"manager %s cannot read data of cluster version %s: upgrade it first, or remove it if it no longer exists",
-		cmp.Or(managers[i].Spec.Name, managers[i].Description.Hostname, managers[i].ID), since))
-}
-
-// raiseDataVersion adds the new data version to a transaction that stores the first object of a newer kind.
-func (tx *Tx) raiseDataVersion() error {
-	for i := range kinds {
-		k := &kinds[i]
-		isWritten := tx.own&(1<<i) != 0
-		if !isWritten || k.Len(&tx.View) == 0 {
-			continue
-		}
-		if err := tx.RequireDataVersion(k.Since); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // addsOlderManager reports whether the transaction admits or promotes a manager of an earlier release.
@@ -115,7 +70,7 @@ func (tx *Tx) addsOlderManager() bool {
 			continue
 		}
 		n, ok := tx.Nodes.Get(c.ID)
-		if !ok || !isManagerBefore(n, api.CurrentVersion) {
+		if !ok || !isManager(n) || n.Supports(api.CurrentVersion) {
 			continue
 		}
 		if old, existed := tx.base.Nodes.Get(c.ID); !existed || !isManager(old) {
@@ -125,36 +80,22 @@ func (tx *Tx) addsOlderManager() bool {
 	return false
 }
 
+// Managers returns the nodes that have the cluster's data, or are about to get it. The call reads every node.
+func (v *View) Managers() (all []*api.Node) {
+	for n := range v.Nodes.All() {
+		if isManager(n) && !n.HasLeft() {
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
 func isManager(n *api.Node) bool {
 	return n.Role == swarm.NodeRoleManager || n.Spec.Role == swarm.NodeRoleManager
 }
 
-// isManagerBefore reports whether a node is a manager that does not support a cluster version.
-func isManagerBefore(n *api.Node, version api.ClusterVersion) bool {
-	return isManager(n) && limitsVersion(n) && !n.Supports(version)
-}
-
-// RequireDataVersion raises the data version, for a transaction that stores a field which older managers must not drop.
-func (tx *Tx) RequireDataVersion(since api.ClusterVersion) error {
-	if since <= tx.DataVersion() {
-		return nil
-	}
-	return tx.Put(&api.DataVersion{Meta: api.Meta{ID: dataVersionID}, Since: since})
-}
-
-// CanStore reports whether every manager can read objects of a kind. That stays true after the first such object, even if
-// an older worker lowers the cluster version, because no node below the DataVersion becomes a manager.
-func (v *View) CanStore(name api.Kind) bool {
-	for _, kind := range kinds {
-		if kind.Name == name {
-			return kind.Since <= v.DataVersion() || v.ClusterVersion() >= kind.Since
-		}
-	}
-	return false
-}
-
 // versionLimit returns the highest version up to wanted that the cluster can use, and a node that keeps it from being
-// higher, if there is one. It is never below api.OldestVersion, so that the records in old data block no migration.
+// higher, if there is one. It is never below api.OldestVersion.
 func (v *View) versionLimit(wanted api.ClusterVersion) (version api.ClusterVersion, oldest *api.Node) {
 	all := v.Only(nil) // The version does not depend on what a caller may see.
 	version = wanted
@@ -179,7 +120,7 @@ func limitsVersion(n *api.Node) bool {
 }
 
 // HasTooOldNode reports whether a node has not connected since it ran a release before api.OldestVersion. Its record
-// does not have what later releases report, such as written project files. The call reads every node.
+// may not have what later releases report, such as written project files. The call reads every node.
 func (v *View) HasTooOldNode() bool {
 	for n := range v.Only(nil).Nodes.All() {
 		if n.IsTooOld() && !n.HasLeft() {

@@ -3,7 +3,6 @@ package store
 import (
 	"errors"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -37,9 +36,9 @@ func TestClusterVersion(t *testing.T) {
 		worker, manager = swarm.NodeRoleWorker, swarm.NodeRoleManager
 		upgrade         = api.MaintenanceUpgrade
 		running, failed = api.MaintenanceRunning, api.MaintenanceFailed
-		byNode, byRun   = "node second runs an older version", "shoal swarm maintenance"
+		byNode, byRun   = `node second runs an older version of shoal: upgrade it with "shoal swarm upgrade"`, "shoal swarm maintenance"
 	)
-	tooOld := api.FeaturesOf(api.Version04)
+	tooOld := api.FeaturesOf(api.OldestVersion - 1)
 	left := node(worker, api.Features())
 	left.Status.Message = api.NodeLeft
 	for name, c := range map[string]struct {
@@ -53,7 +52,7 @@ func TestClusterVersion(t *testing.T) {
 		"a worker that has left":      {left, ""},
 		"a worker that cannot return": {node(worker, tooOld), ""},
 		"a manager that is too old":   {node(manager, tooOld), byNode},
-		"an upgrade from 0.4.0":       {run(api.Maintenance{Kind: upgrade, State: running}), byRun},
+		"an upgrade in progress":      {run(api.Maintenance{Kind: upgrade, State: running}), byRun},
 		"an upgrade within a version": {run(api.Maintenance{Kind: upgrade, State: running, ClusterVersion: nextVersion}), ""},
 		"a failed upgrade":            {run(api.Maintenance{Kind: upgrade, State: failed}), byRun},
 	} {
@@ -64,8 +63,8 @@ func TestClusterVersion(t *testing.T) {
 		if c.refusal == "" && err != nil || c.refusal != "" && !isRefused {
 			t.Errorf("with %s: %v", name, err)
 		}
-		if v.ClusterVersion() < api.OldestVersion || !v.CanStore(api.KindRelease) {
-			t.Errorf("with %s, the cluster has version %s, or cannot convert its releases", name, v.ClusterVersion())
+		if v.ClusterVersion() < api.OldestVersion {
+			t.Errorf("with %s, the cluster has version %s", name, v.ClusterVersion())
 		}
 	}
 	for name, m := range map[string]api.Maintenance{
@@ -76,51 +75,6 @@ func TestClusterVersion(t *testing.T) {
 		m.ClusterVersion = nextVersion
 		if got := m.VersionLimit(); got != api.CurrentVersion {
 			t.Errorf("%s still decides the version: %s", name, got)
-		}
-	}
-}
-
-// TestOlderManagerRacesWithNewerData commits one of two transactions while the other one is running.
-func TestOlderManagerRacesWithNewerData(t *testing.T) {
-	errRefused := errors.New("refused")
-	join := func(tx *Tx) error {
-		if tx.DataVersion() > api.Version04 {
-			return errRefused
-		}
-		return tx.Put(&api.Node{Meta: api.Meta{ID: "old"}, Role: swarm.NodeRoleManager, Features: api.FeaturesOf(api.Version04)})
-	}
-	convert := func(tx *Tx) error { return tx.RequireDataVersion(nextVersion) }
-	for name, c := range map[string]struct {
-		first, second func(*Tx) error
-		isRefusal     func(error) bool
-	}{
-		"the join commits first":       {join, convert, errdefs.IsFailedPrecondition},
-		"the conversion commits first": {convert, join, func(err error) bool { return errors.Is(err, errRefused) }},
-	} {
-		s := New()
-		if err := s.Update(t.Context(), func(tx *Tx) error { return tx.Put(&api.Cluster{Meta: api.Meta{ID: "c"}}) }); err != nil {
-			t.Fatal(err)
-		}
-		commitFirst := sync.OnceValue(func() error { return s.Update(t.Context(), c.first) })
-		err := s.Update(t.Context(), func(tx *Tx) error { return errors.Join(c.second(tx), commitFirst()) })
-		if commitFirst() != nil || !c.isRefusal(err) {
-			t.Errorf("%s: the first transaction returned %v, and the second %v", name, commitFirst(), err)
-		}
-	}
-}
-
-func TestTooOldManagerGetsNoConvertedData(t *testing.T) {
-	for _, managers := range [][]string{{"self"}, {"self", "other"}} {
-		s := New()
-		for _, id := range managers {
-			n := &api.Node{Meta: api.Meta{ID: id}, Role: swarm.NodeRoleManager, Features: api.FeaturesOf(api.Version04)}
-			if err := s.Update(t.Context(), func(tx *Tx) error { return tx.Put(n) }); err != nil {
-				t.Fatal(err)
-			}
-		}
-		err := s.Update(t.Context(), func(tx *Tx) error { return tx.Put(&api.StoredRelease{Meta: api.Meta{ID: "release"}}) })
-		if isRefused := errdefs.IsFailedPrecondition(err); isRefused != (len(managers) > 1) {
-			t.Errorf("with the managers %v: %v", managers, err)
 		}
 	}
 }

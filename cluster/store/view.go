@@ -74,7 +74,6 @@ type View struct {
 	AuditBlocks     Table[*api.AuditBlock]
 	AuditDeliveries Table[*api.AuditDelivery]
 
-	// Read these tables through package service/records/releases, which also knows the form that release 0.4.0 stores.
 	Releases         Table[*api.StoredRelease]
 	StackOrigins     Table[*api.StackOrigin]
 	DeploymentOrders Table[*api.DeploymentOrder]

@@ -137,9 +137,9 @@ type volumePage struct {
 	Snapshots slowAnswer[excerpt[api.VolumeSnapshot]]
 }
 
-// AwaitsConfirmation reports whether tasks or replicas wait until a user accepts that the volume has less data.
+// AwaitsConfirmation reports whether tasks wait until a user accepts that the volume has less data.
 func (p volumePage) AwaitsConfirmation() bool {
-	return p.State == api.VolumeStateMissing || slices.ContainsFunc(p.Copies, func(c api.CopyStatus) bool { return c.Shrunk })
+	return p.State == api.VolumeStateMissing
 }
 
 func volumeDetails(v *visit) (any, error) {

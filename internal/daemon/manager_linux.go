@@ -30,6 +30,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/control/feature"
 	"github.com/shoal-cluster/shoal/service/git"
 	"github.com/shoal-cluster/shoal/service/images/imagecopies"
+	"github.com/shoal-cluster/shoal/service/migration"
 	"github.com/shoal-cluster/shoal/service/networks/routeapi"
 	"github.com/shoal-cluster/shoal/service/nodes/maintenance"
 	"github.com/shoal-cluster/shoal/service/orchestrator"
@@ -210,6 +211,9 @@ func (m *manager) run(ctx context.Context) error {
 // lead runs the background jobs that only the leader runs. A job that fails is restarted without affecting
 // the other jobs.
 func (m *manager) lead(ctx context.Context) error {
+	if err := migration.Prepare(ctx, m.store); err != nil {
+		return err
+	}
 	core := []reconcile.Job{
 		{Name: "node sessions", Run: m.sessions.Run},
 		{Name: "orchestrator", Run: m.service.Run},

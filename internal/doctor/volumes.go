@@ -90,9 +90,6 @@ func (f *findings) copies(v api.VolumeStatus, now time.Time, todo string) {
 	}
 	for _, c := range v.Copies {
 		switch {
-		case c.Shrunk:
-			f.warn(CheckVolumes, v.Name, "the volume is no longer replicated to "+c.Node+": "+oneLine(c.Problem), "check the volume's data, "+
-				"then either confirm that the data is correct or fail over to a volume replica")
 		case c.Problem != "":
 			f.warn(CheckVolumes, v.Name, "the volume's last replication to "+c.Node+" failed: "+oneLine(c.Problem), "fix the cause; "+
 				"replication is retried within half an hour")

@@ -36,7 +36,7 @@ func TestWritesNameTheirRollouts(t *testing.T) {
 	_, rollback, err := client.CallForRollout(t.Context(), cluster, endpoint.RollBackService, "shop_web", params, endpoint.None{})
 	s.must(err)
 
-	rollouts := read().RecentRollouts()
+	rollouts := read().Rollouts
 	for id, want := range map[string]api.RolloutResult{scaled: api.RolloutUnneeded, second: api.RolloutSuperseded, third: api.RolloutRolledBack} {
 		if found := rollouts.From(id); len(found) == 0 || found[0].Result != want {
 			t.Errorf("rollout %q does not have the result %s: %+v", id, want, rollouts)
@@ -55,7 +55,7 @@ func TestCreationHasRollout(t *testing.T) {
 	s.must(err)
 	service, err := cluster.ServiceWithReason(t.Context(), made.ID)
 	s.must(err)
-	r := service.RecentRollouts().Current()
+	r := service.Rollouts.Current()
 	if id == "" || r.ID != id || r.Kind != api.RolloutCreate || r.Revision == "" || r.StartedAt.IsZero() {
 		t.Errorf("the creation has named the rollout %q, and the service has %+v", id, r)
 	}

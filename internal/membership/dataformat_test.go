@@ -10,21 +10,21 @@ import (
 
 // Upgrades and install.sh rely on the format that a release declares.
 func TestReleaseDeclaresTheDataFormat(t *testing.T) {
-	if highest := max(dataFormat, underlayFormat, releasesFormat); release.DataFormat != highest {
+	if highest := max(dataFormat, underlayFormat, convertedFormat); release.DataFormat != highest {
 		t.Errorf("release.DataFormat is %d, but the daemon reads formats up to %d", release.DataFormat, highest)
 	}
 }
 
 func TestOnlyManagersKeepTheFormatOfReleases(t *testing.T) {
 	dir := t.TempDir()
-	id := Identity{Format: releasesFormat}
+	id := Identity{Format: convertedFormat}
 	if got := id.format(dir); got != 1 {
 		t.Errorf("a demoted manager has format %d", got)
 	}
 	if err := os.Mkdir(cluster.RaftDir(dir), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if got := id.format(dir); got != releasesFormat {
+	if got := id.format(dir); got != convertedFormat {
 		t.Errorf("a manager has format %d", got)
 	}
 }

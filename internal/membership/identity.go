@@ -65,9 +65,9 @@ const dataFormat = 2
 // would not bring up that network.
 const underlayFormat = 3
 
-// releasesFormat is the data directory format version of a manager whose cluster stores kinds that release 0.4.0 cannot
-// read, such as releases. It is the highest format. See Manager.KeepDataFormat.
-const releasesFormat = 4
+// convertedFormat is the data directory format version of a manager whose cluster state has api.CurrentVersion. It is the
+// highest format. See Manager.KeepDataFormat.
+const convertedFormat = 5
 
 // format returns the format version of a node's data directory. A worker's directory has no raft log, so
 // earlier releases can still use it.
@@ -75,8 +75,8 @@ func (id Identity) format(dir string) int {
 	_, err := os.Lstat(cluster.RaftDir(dir))
 	isManager := err == nil || id.Joining
 	switch {
-	case isManager && id.Format == releasesFormat:
-		return releasesFormat
+	case isManager && id.Format > underlayFormat:
+		return id.Format // The higher formats describe the cluster state, which is never converted back.
 	case id.Underlay.On():
 		return underlayFormat
 	case isManager:
@@ -96,12 +96,12 @@ func loadIdentity(dir string) (id Identity, ok bool, err error) {
 		return Identity{}, false, err
 	}
 	err = json.Unmarshal(raw, &id)
-	if err == nil && id.Format > releasesFormat {
+	if err == nil && id.Format > convertedFormat {
 		return Identity{}, false, fmt.Errorf(
 			"%s has format %d, this release reads formats up to %d: run the release that wrote it, or a later one; nothing was changed: %w",
 			dir,
 			id.Format,
-			releasesFormat,
+			convertedFormat,
 			errdefs.ErrFailedPrecondition,
 		)
 	}

@@ -48,7 +48,7 @@ func TestIdentityFile(t *testing.T) {
 			t.Errorf("without its %s: %v", name, err)
 		}
 	}
-	later := fmt.Sprintf(`{"Format": %d, "Node": "named otherwise"}`, releasesFormat+1)
+	later := fmt.Sprintf(`{"Format": %d, "Node": "named otherwise"}`, convertedFormat+1)
 	if err := os.WriteFile(filepath.Join(dir, identityFile), []byte(later), 0o600); err != nil {
 		t.Fatal(err)
 	}

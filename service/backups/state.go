@@ -11,6 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/backup"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/migration"
 )
 
 // State writes a cluster's state, and then its project files.
@@ -60,6 +61,9 @@ func readState(ctx context.Context, archive Archive, id string, use func(state *
 	}, func(r io.Reader) error {
 		state, rest := store.New(), bufio.NewReaderSize(r, store.SnapshotBuffer)
 		if err := state.Restore(rest); err != nil {
+			return err
+		}
+		if err := migration.Prepare(ctx, state); err != nil {
 			return err
 		}
 		return use(state, rest)

@@ -59,7 +59,7 @@ func (a *attacher) deployedSecrets(p *projectPath) (n int) {
 	return n
 }
 
-// blobLists returns the data of a path's secrets. A path has one secret, unless release 0.4.0 has deployed it with one for
+// blobLists returns the data of a path's secrets. A path has one secret, unless it is already deployed with one for
 // each part. It then keeps those, because other secrets would replace its tasks although no file has changed.
 func blobLists(blobs []api.Blob, deployedSecrets int) (lists [][]byte) {
 	for len(lists) < deployedSecrets-1 && len(blobs) > 1 {

@@ -242,8 +242,8 @@ func plainChanges(was, is any, but ...string) []string {
 // hasNewAuths reports whether a service received new or changed registry credentials. Removed credentials are
 // ignored, because a service can lose credentials without a user requesting that.
 func hasNewAuths(was, is *api.Service) bool {
-	had := was.AuthsByRegistry()
-	for host, auth := range is.AuthsByRegistry() {
+	had := was.RegistryAuths
+	for host, auth := range is.RegistryAuths {
 		if had[host] != auth {
 			return true
 		}

@@ -23,14 +23,6 @@ type ContentStore interface {
 	WriteBackup(io.Writer, *store.View) error
 }
 
-// RequireContentStore returns an error unless the cluster keeps project files in the content store.
-func (c *Control) RequireContentStore() error {
-	if c.Content == nil {
-		return Unsupported("the content store is")
-	}
-	return nil
-}
-
 // MayStoreContent returns an error unless the caller may create or update the secrets of a stack.
 func (c *Control) MayStoreContent(stack string) error {
 	if c.rights.May(access.Update, access.Secrets, stack) {

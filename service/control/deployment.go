@@ -47,7 +47,7 @@ func CheckDeployment(ctx context.Context, tx *store.Tx) error {
 	}
 	order, isStored := releases.OrderOf(&tx.View, d.Stack)
 	if isStored {
-		releases.Check(tx, order)
+		tx.Check(order)
 	}
 	return deployments.CheckNumber(order, d.Number)
 }

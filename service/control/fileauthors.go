@@ -43,7 +43,7 @@ func (f *fileAuthors) load(stack string) []fileUser {
 	f.loaded[stack] = users
 	for _, u := range users {
 		for _, m := range u.writable() {
-			if !slices.Contains(recorded, m.Name) { // Release 0.4.0 kept no records.
+			if !slices.Contains(recorded, m.Name) {
 				f.add(users, m, f.pastAuthors(u.Service)...)
 			}
 		}

@@ -33,8 +33,8 @@ func UnprivilegedImageAuthor(stack string) *api.ImageAuthor {
 	return &api.ImageAuthor{Roles: []api.RoleBinding{role}}
 }
 
-// ImageAuthorOf returns who chose the image of a spec with the given requester, which may be nil. Earlier releases did
-// not record that, so for their specs it assumes the requester.
+// ImageAuthorOf returns who chose the image of a spec with the given requester, which may be nil. If that is not
+// recorded, it assumes the requester.
 func (c *Control) ImageAuthorOf(spec *swarm.ServiceSpec, requester *api.Requester) *api.ImageAuthor {
 	if requester != nil && requester.ImageAuthor != nil {
 		return requester.ImageAuthor

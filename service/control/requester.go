@@ -63,8 +63,8 @@ func (c *Control) ScopeIn(v *store.View, stack string) *api.Scope {
 }
 
 // KeepAuthor preserves the restrictions of a spec's original author when the caller applies a spec that
-// someone else wrote, as in a rollback. Call it after SetRequester and SetImageGuard. author is nil if the
-// spec was stored by an earlier release that did not record it.
+// someone else wrote, as in a rollback. Call it after SetRequester and SetImageGuard. author is nil if it is
+// unknown.
 func (c *Control) KeepAuthor(v *store.View, s, old *api.Service, author *api.Requester) {
 	if author == nil {
 		return
@@ -138,7 +138,7 @@ func (c *Control) OnBehalf(s *api.Service) *Control {
 func (c *Control) AsRequester(s *api.Service) (*Control, error) {
 	v, by := c.View(), c.OnBehalf(s)
 	if s.Requester == nil && !c.HasTokens() {
-		return by, nil // an earlier release stored the service, and without tokens the caller must have been an administrator
+		return by, nil // the requester is unknown, but without tokens the caller must have been an administrator
 	}
 	if s.Requester == nil { // the requester is unknown, so assume a token with the deploy role
 		g := &access.Grant{Who: "the requester of service " + s.Spec.Name, Role: access.Deploy, Rules: FindRole(v, access.Deploy).Rules}

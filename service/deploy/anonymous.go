@@ -112,7 +112,7 @@ func (p *planner) renews(s *compose.Service) bool {
 }
 
 // lastMounted finds the anonymous volume with a prefix that a service had when it was removed. name is "" if there is none.
-// Volumes from release 0.4.0 have no recorded mounts, and the newest volume is then the best answer.
+// If no volume has recorded mounts, the newest volume is the best answer.
 func lastMounted(volumes []api.VolumeStatus, prefix, target string) (name string, found compose.AnonymousVolume) {
 	var newest time.Time
 	for _, status := range volumes {

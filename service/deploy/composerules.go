@@ -65,7 +65,6 @@ func (p *planner) markForManagers(op Operation) {
 
 // adaptToCluster changes the spec of a service's operation according to what the cluster has, and returns notes for the plan.
 func (p *planner) adaptToCluster(ctx context.Context, op Operation) (notes []string, err error) {
-	keepStopFirst(op)
 	keepHomes(&op.service.Spec, op.had.Spec)
 	notes = p.keepImageVolumes(ctx, op)
 	continued, err := p.chooseAnonymousVolumes(ctx, op)
@@ -86,22 +85,6 @@ func (p *planner) adaptToCluster(ctx context.Context, op Operation) (notes []str
 	}
 	op.service.Spec.TaskTemplate.ForceUpdate = op.had.Spec.TaskTemplate.ForceUpdate + 1
 	return append(notes, "started again: "+why), nil
-}
-
-// keepStopFirst keeps the update order of a service whose only mounts are project files that it may write. Release 0.4.0
-// chose stop-first for a database file, and the cluster sees such writes only when all nodes are upgraded.
-func keepStopFirst(op Operation) {
-	had, spec := op.had.Spec, &op.service.Spec
-	if !op.service.DefaultOrder || had.UpdateConfig == nil || had.UpdateConfig.Order != swarm.UpdateOrderStopFirst {
-		return
-	}
-	stillWritten := func(m api.ProjectMount) bool {
-		return !m.ReadOnly && slices.Contains(api.ProjectMounts(spec.Labels), m)
-	}
-	if !api.WritesMounts(&had) && slices.ContainsFunc(api.ProjectMounts(had.Labels), stillWritten) {
-		spec.UpdateConfig, spec.RollbackConfig = api.Clone(spec.UpdateConfig), api.Clone(spec.RollbackConfig)
-		spec.UpdateConfig.Order, spec.RollbackConfig.Order = swarm.UpdateOrderStopFirst, swarm.UpdateOrderStopFirst
-	}
 }
 
 // replacesTasks reports whether updating an existing service to a spec gives it new tasks.

@@ -109,23 +109,3 @@ func TestJobsAreNotRestartedLikeServices(t *testing.T) {
 		t.Errorf("%q, %v", why, err)
 	}
 }
-
-func TestKeepStopFirst(t *testing.T) {
-	const file, stopFirst = "volumes: ['./app.db:/x']", ", deploy: {update_config: {order: stop-first}}"
-	for name, c := range map[string]struct{ had, next, want string }{
-		"a writable file":        {file + stopFirst, file, swarm.UpdateOrderStopFirst},
-		"it was start-first":     {file, file, swarm.UpdateOrderStartFirst},
-		"it becomes read-only":   {file + stopFirst, "volumes: ['./app.db:/x:ro']", swarm.UpdateOrderStartFirst},
-		"the order is chosen":    {file + stopFirst, file + ", deploy: {update_config: {order: start-first}}", swarm.UpdateOrderStartFirst},
-		"a volume was the cause": {"volumes: ['./app.db:/x', '/data']", file, swarm.UpdateOrderStartFirst},
-	} {
-		service := func(fields string) *compose.Service {
-			return &loadedStack(t, compose.ComposeSemantics, "services: {a: {image: a, ports: ['80:80'], "+fields+"}}").Services[0]
-		}
-		op := Operation{service: service(c.next), had: swarm.Service{Spec: service(c.had).Spec}}
-		keepStopFirst(op)
-		if got := op.service.Spec.UpdateConfig.Order; got != c.want {
-			t.Errorf("%s: the order is %s, want %s", name, got, c.want)
-		}
-	}
-}

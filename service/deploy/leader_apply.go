@@ -229,7 +229,7 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if rollout := u.checkpoint.EarlierStep(u.id, now.RecentRollouts()); u.isResumed && rollout != "" {
+	if rollout := u.checkpoint.EarlierStep(u.id, now.Rollouts); u.isResumed && rollout != "" {
 		u.result = applied{id: now.ID, changed: true, rollout: rollout}
 		return nil
 	}
@@ -254,7 +254,7 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 		}
 	}
 	u.result = applied{id: now.ID, changed: differs, before: now.UpdateStatus}
-	if current := now.RecentRollouts().Current(); !differs && current.InProgress() && current.Kind != api.RolloutRollback {
+	if current := now.Rollouts.Current(); !differs && current.InProgress() && current.Kind != api.RolloutRollback {
 		// An earlier deployment started this update, but its result counts as the result of the current deployment.
 		u.result = applied{id: now.ID, changed: true, rollout: current.ID}
 	}

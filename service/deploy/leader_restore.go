@@ -59,7 +59,7 @@ func (a *applier) earlierRestore(ctx context.Context, op Operation) string {
 	if err != nil {
 		return "" // The step's own request reports the error.
 	}
-	return a.checkpoint.EarlierStep(a.id, now.RecentRollouts())
+	return a.checkpoint.EarlierStep(a.id, now.Rollouts)
 }
 
 // startIfReplaced starts a service that a rollback has restored, if a deployment had stopped it for a replacement. The

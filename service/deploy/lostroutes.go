@@ -59,7 +59,7 @@ func (p *planner) leaderAccepts(problem route.Problem) bool {
 	}
 	return slices.ContainsFunc(p.result.Changes, func(c Change) bool {
 		mentions := func(warning api.Note) bool { return warning.Label == problem.Label }
-		return c.Name == problem.Service && c.Preview != nil && !slices.ContainsFunc(c.Preview.AllWarnings(), mentions)
+		return c.Name == problem.Service && c.Preview != nil && !slices.ContainsFunc(c.Preview.CodedWarnings, mentions)
 	})
 }
 

@@ -57,7 +57,7 @@ func TaskWarnings(ctx context.Context, cluster *client.Client, s swarm.Service) 
 	if err != nil {
 		return warnings // Ignore the error: the service has converged, and the client may not have permission for this request.
 	}
-	for _, note := range api.NotesWith(e.AllNotes(), api.ReasonNotListening, api.ReasonImageVolume) {
+	for _, note := range api.NotesWith(e.CodedNotes, api.ReasonNotListening, api.ReasonImageVolume) {
 		warnings = append(warnings, fmt.Sprintf("service %s: %s", s.Spec.Name, note.Text))
 	}
 	return warnings

@@ -149,7 +149,7 @@ func (d *deployment) newPlanner(ctx context.Context) (*planner, error) {
 		p.had[s.Spec.Name] = s.Service
 		p.result.existing = append(p.result.existing, s.Spec.Name)
 		p.result.present = append(p.result.present, s.Spec)
-		p.rolledBack[s.Spec.Name] = rolledBackImages(s)
+		p.rolledBack[s.Spec.Name] = s.RolledBackImages
 		p.updates[s.Spec.Name] = health.NewUpdate(s.UpdateStatus, s.Reason)
 	}
 	p.generations = currentGenerations(p.had)

@@ -19,7 +19,7 @@ type Ports struct {
 func CheckPorts(ctx context.Context, cluster *client.Client, id string) (Ports, error) {
 	e, err := cluster.Explain(ctx, id, endpoint.ExplainParams{})
 	ports := Ports{Running: e.Running, Closed: map[uint32]string{}}
-	for _, note := range e.AllNotes() {
+	for _, note := range e.CodedNotes {
 		if note.Code == api.ReasonNotListening {
 			ports.Closed[note.Port] = note.Text
 		}

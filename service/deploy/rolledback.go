@@ -7,9 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/rules/rolledback"
 )
 
@@ -46,15 +44,6 @@ func (r repeatedImage) action() rolledBackAction {
 		return retryImage
 	}
 	return refuseImage
-}
-
-// rolledBackImages returns the images that a service was rolled back from. A service from release 0.3.0 has no
-// list, but the previous spec shows the latest rollback.
-func rolledBackImages(s api.ServiceWithReason) []string {
-	if len(s.RolledBackImages) > 0 || s.PreviousSpec == nil || !health.NewUpdate(s.UpdateStatus, s.Reason).Rollback() {
-		return s.RolledBackImages
-	}
-	return rolledback.AfterChange(nil, s.PreviousSpec, &s.Spec, true)
 }
 
 // avoidRolledBack prevents an unattended deployment from giving a service an image that the service was rolled back from.

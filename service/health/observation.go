@@ -33,7 +33,7 @@ type Observation struct {
 // fill in the field Down, the set of nodes that are down.
 func NewObservation(service api.ServiceWithReason, tasks []api.TaskWithReason) Observation {
 	o := Observation{Service: service.Service, UpdateReason: service.Reason, Routes: service.Route}
-	o.Rollouts = service.RecentRollouts()
+	o.Rollouts = service.Rollouts
 	o.SetTasks(tasks)
 	return o
 }
@@ -53,9 +53,7 @@ func (o *Observation) SetTasks(tasks []api.TaskWithReason) {
 func (o Observation) Update() Update { return NewUpdate(o.Service.UpdateStatus, o.UpdateReason) }
 
 // Rollout returns the service's current rollout, or a zero value if there is none.
-func (o Observation) Rollout() *api.Rollout {
-	return api.AdoptRollouts(o.Rollouts, o.Service.UpdateStatus, o.UpdateReason).Current()
-}
+func (o Observation) Rollout() *api.Rollout { return o.Rollouts.Current() }
 
 // Task returns the facts that determine the health of one of the service's tasks.
 func (o Observation) Task(t swarm.Task) Task { return ListedTask(t, o.TaskReasons[t.ID]) }

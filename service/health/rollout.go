@@ -32,7 +32,7 @@ type Change struct {
 	// Rollout is the ID of the rollout that the deployment waits for, or "" if the leader has not sent one.
 	Rollout string
 	// Before is the status of the service's last update before the deployment, or nil. It matters only if the service
-	// does not have the rollout with that ID, as with a leader of release 0.4.0.
+	// does not have the rollout with that ID.
 	Before *swarm.UpdateStatus
 	// FailedBefore has the IDs of the tasks that had failed before the deployment.
 	FailedBefore map[string]bool
@@ -144,7 +144,8 @@ func (r *Rollout) stale(o Observation) bool {
 	if o.Rollouts.From(r.change.Rollout) != nil {
 		return false
 	}
-	return api.SameRollout(r.change.Before, o.Service.UpdateStatus)
+	before, now := r.change.Before, o.Service.UpdateStatus
+	return before != nil && now != nil && before.StartedAt != nil && now.StartedAt != nil && before.StartedAt.Equal(*now.StartedAt)
 }
 
 func (r *Rollout) end(result Result, why string) { r.Result, r.Why = result, why }

@@ -101,7 +101,7 @@ func TestBlameForRouteErrors(t *testing.T) {
 		start := time.Now()
 		traffic := health.Traffic{
 			Routes:   map[string]api.Responses{"web": health.AddResponses(steadily(c.old), steadily(c.fresh))},
-			NewTasks: map[string]api.Responses{"t2": steadily(c.fresh)}, Update: start,
+			NewTasks: map[string]api.Responses{"t2": steadily(c.fresh)}, Rollout: "r1",
 		}
 		got := health.NextRouteErrors(health.NextRouteErrors(nil, traffic, start), traffic, start.Add(c.after))
 		held := got != nil && got.Blame != nil

@@ -30,9 +30,8 @@ type Traffic struct {
 	Routes map[string]api.Responses // Routes is keyed by the name of the route.
 	// NewTasks has the responses of the tasks that the update in progress has created, by task ID.
 	NewTasks map[string]api.Responses
-	// Rollout is the ID of that update, and Update is the time at which it started.
+	// Rollout is the ID of that update.
 	Rollout string
-	Update  time.Time
 }
 
 // AddResponses returns the sum of two response counts.
@@ -114,8 +113,8 @@ func (t Traffic) blame(was *api.RouteBlame, now time.Time) (*api.RouteBlame, api
 	if !failing(fresh) || fresh.Minute.Regressions < minRegressions || othersFail {
 		return nil, fresh
 	}
-	blame := &api.RouteBlame{Rollout: t.Rollout, Update: t.Update, Task: worst, Since: now}
-	if was == nil || was.RolloutID() != blame.RolloutID() {
+	blame := &api.RouteBlame{Rollout: t.Rollout, Task: worst, Since: now}
+	if was == nil || was.Rollout != blame.Rollout {
 		return blame, fresh
 	}
 	wait := blameAfter

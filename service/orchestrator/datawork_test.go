@@ -60,7 +60,7 @@ func TestFailedRollbackKeepsTheCauseOfTheUpdate(t *testing.T) {
 		w.change("v2")
 		w.wait(10 * time.Second)
 		w.expectUpdate(swarm.UpdateStateRollbackPaused, "")
-		rollouts := w.service().RecentRollouts()
+		rollouts := w.service().Rollouts
 		cause := rollouts[len(rollouts)-2].Reason.Task
 		if len(w.tasks(func(t *api.Task) bool { return t.ID == cause && t.Revision == "web-2" })) != 1 {
 			t.Errorf("the update names the task %q%s", cause, w.dump())

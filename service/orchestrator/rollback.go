@@ -36,7 +36,7 @@ func (p *rolloutPlanner) rollBack(message string, why api.Reason) error {
 		return err
 	}
 	n := p.edit()
-	failed, logins := n.Spec, n.AuthsByRegistry()
+	failed, logins := n.Spec, n.RegistryAuths
 	n.Spec = specs.RolledBack(*n.Previous, &failed, p.now)
 	n.Previous, n.Unchanged = &failed, false
 	n.RolledBackImages = rolledback.AfterChange(n.RolledBackImages, &failed, &n.Spec, true)

@@ -32,7 +32,7 @@ func RequestRollout(s, old *api.Service, now time.Time) {
 	case s.Revision == old.Revision && s.RouteChange == nil && s.PortChange == nil && !old.Rollout().Unfinished():
 		r = unneeded(r, now)
 	}
-	addRollout(s, old.RecentRollouts(), r, now)
+	addRollout(s, old.Rollouts, r, now)
 }
 
 // RecordCreation gives a new service its first rollout.
@@ -47,7 +47,7 @@ func RequestRollback(s, old *api.Service, message string, why api.Reason, now ti
 		RequestRollout(s, old, now)
 		return
 	}
-	addRollout(s, old.RecentRollouts(), running(api.RolloutRollback, message, why, now), now)
+	addRollout(s, old.Rollouts, running(api.RolloutRollback, message, why, now), now)
 }
 
 // RequestRolloutAfterCommand is like RequestRollout, for a change that waits for its pre-deploy command. It replaces
@@ -55,7 +55,7 @@ func RequestRollback(s, old *api.Service, message string, why api.Reason, now ti
 func RequestRolloutAfterCommand(s, old *api.Service, now time.Time) {
 	var earlier api.Rollouts
 	if old != nil {
-		earlier = old.RecentRollouts()
+		earlier = old.Rollouts
 	}
 	r := running(api.RolloutUpdate, api.BeforeWaits, api.Reason{Code: api.ReasonBeforeRunning}, now)
 	r.Phase = api.RolloutWaiting
@@ -65,7 +65,7 @@ func RequestRolloutAfterCommand(s, old *api.Service, now time.Time) {
 // ContinueRollout makes a change part of the rollout that the service had before. It replaces the rollout that the
 // same change has requested.
 func ContinueRollout(s, old *api.Service) {
-	s.SetRollouts(old.RecentRollouts())
+	s.SetRollouts(old.Rollouts)
 	if r := *s.Rollout(); r.Unfinished() {
 		r.Revision = s.Revision
 		replaceRollout(s, r)
@@ -75,7 +75,7 @@ func ContinueRollout(s, old *api.Service) {
 // RecordAbortedCanary adds the end of a canary to the rollouts of its stable service.
 func RecordAbortedCanary(stable *api.Service, why string, now time.Time) {
 	r := running(api.RolloutCanary, "new version ended: "+why, api.Reason{Code: api.ReasonCanaryEnded}, now)
-	addRollout(stable, stable.RecentRollouts(), finished(r, api.RolloutAborted, now), now)
+	addRollout(stable, stable.Rollouts, finished(r, api.RolloutAborted, now), now)
 }
 
 // skipRollout finishes the service's rollout, if there is one, as one that had nothing to do.
@@ -109,7 +109,7 @@ func resultBefore(r *api.Rollout, next api.RolloutKind) api.RolloutResult {
 
 // replaceRollout stores a changed copy of the service's current rollout. The rollout stays part of its release.
 func replaceRollout(s *api.Service, r api.Rollout) {
-	all := slices.Clone(s.RecentRollouts())
+	all := slices.Clone(s.Rollouts)
 	r.Release = all.Current().Release
 	*all.Current() = r
 	s.SetRollouts(all)
@@ -149,7 +149,7 @@ func (p *rolloutPlanner) beginRollout(kind api.RolloutKind, message string, why 
 		return
 	}
 	s := p.edit()
-	addRollout(s, s.RecentRollouts(), running(kind, message, why, p.now), p.now)
+	addRollout(s, s.Rollouts, running(kind, message, why, p.now), p.now)
 	p.rollout = s.Rollout()
 }
 

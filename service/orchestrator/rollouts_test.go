@@ -16,7 +16,7 @@ import (
 func (w *world) expectRollouts(want ...string) {
 	w.t.Helper()
 	var got []string
-	for _, r := range w.service().RecentRollouts() {
+	for _, r := range w.service().Rollouts {
 		if r.Kind != api.RolloutCreate {
 			got = append(got, strings.TrimSpace(fmt.Sprint(r.Kind, " ", r.Phase, " ", r.Result)))
 		}

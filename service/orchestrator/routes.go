@@ -131,7 +131,7 @@ func (p *rolloutView) eachTask(yield func(*api.Task) bool) {
 // applies the failure action once the errors have lasted long enough.
 func (p *rolloutPlanner) heldByRouteErrors(c swarm.UpdateConfig) bool {
 	e := p.service.RouteErrors
-	if e == nil || e.Blame == nil || e.Blame.RolloutID() != p.rollout.ID {
+	if e == nil || e.Blame == nil || e.Blame.Rollout != p.rollout.ID {
 		return false
 	}
 	due, waits := p.periodEnd(e.Blame.Since, health.BlameTimeout)

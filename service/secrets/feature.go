@@ -20,7 +20,6 @@ func Feature() feature.Feature {
 		},
 		Jobs: []feature.Job{
 			{Name: "old secrets and configs", Run: CollectFiles},
-			{Name: "project files of 0.4.0", Run: MoveProjectFiles},
 		},
 	}
 }

@@ -65,7 +65,7 @@ func CreateFile(ctx context.Context, c *control.Control, kind api.Kind, spec swa
 // first. They have no effect until the final transaction, which writes the file, its last chunk and the
 // changes that the function last makes.
 func putFile(ctx context.Context, c *control.Control, f *api.File, data []byte, last func(tx *store.Tx) error) (err error) {
-	if usesContentStore(c, f, data) {
+	if isProjectFiles(f.Of, &f.Spec) {
 		if err := storeContent(ctx, c, f, data); err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func putFile(ctx context.Context, c *control.Control, f *api.File, data []byte, 
 				return err
 			}
 			numberVersion(tx, f)
-			return putWithContent(tx, f)
+			return tx.Put(f)
 		})
 	}
 	pieces := f.Split(data)

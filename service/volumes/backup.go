@@ -18,7 +18,6 @@ const noSnapshot = "the node did not report the ID of the backup: check its log"
 // backUp runs the backup in progress on a volume's home node.
 func (p *planner) backUp(u *Use) {
 	if u.Operation == nil {
-		u.noteLocations()
 		return
 	}
 	op := u.Operation

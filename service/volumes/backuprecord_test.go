@@ -69,15 +69,6 @@ func TestOnlyTheLastBackupCountsAsIncomplete(t *testing.T) {
 	}
 }
 
-func TestBackupsOfAnEarlierReleaseGetTheirLocation(t *testing.T) {
-	b := &api.VolumeBackup{Plan: api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}}, At: time.Now()}
-	u := &Use{Volume: &api.Volume{Home: "n1", Backup: b}}
-	u.noteLocations()
-	if got := u.Backup.Locations; len(got) != 1 || got[0].NodeID != "n1" {
-		t.Errorf("%+v", got)
-	}
-}
-
 func TestEndingAScheduleConfirmsNothing(t *testing.T) {
 	plan := api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}, Every: time.Hour, Keep: 2}
 	u := &Use{Volume: &api.Volume{Created: true, Backup: &api.VolumeBackup{Plan: plan, At: time.Now()}}}

@@ -44,7 +44,6 @@ func (s *Survey) BeginScheduledBackup(tx *store.Tx, name string, plan api.Backup
 	if !isReadyForBackup(u.Volume) || u.isInOtherBackup() || s.yieldsToEvacuation(GroupOf(u), now) {
 		return nil
 	}
-	u.noteLocations()
 	u.BeginBackup(api.VolumeOperation{ID: api.NewID(), Backup: &plan, Scheduled: true}, now)
 	return u.Put(tx)
 }

@@ -137,21 +137,6 @@ func (u *Use) BackupsRemoved(plan *api.BackupPlan, nodeID string, r api.JobResul
 	u.setBackups(slices.DeleteFunc(u.Backups(), isUnused))
 }
 
-// noteLocations handles directory backups made by an earlier release, which did not record the node that has
-// them. It records the current home node as their location, because the backups could not be found after the
-// volume moves.
-func (u *Use) noteLocations() {
-	isUnknown := func(b api.VolumeBackup) bool { return b.Plan.IsDirectory() && len(b.Locations) == 0 && !b.At.IsZero() }
-	if u.Home == "" || !slices.ContainsFunc(u.Backups(), isUnknown) {
-		return
-	}
-	u.editBackups(func(b *api.VolumeBackup) {
-		if isUnknown(*b) {
-			b.Locations = []api.BackupLocation{{NodeID: u.Home, At: b.At}}
-		}
-	})
-}
-
 // withLocation appends a backup location to a list, and removes earlier entries for the same node or the same
 // repository.
 func withLocation(all []api.BackupLocation, latest api.BackupLocation) []api.BackupLocation {

@@ -163,8 +163,6 @@ func (p *planner) refresh(g Group, nodeID string, s api.VolumeSettings) {
 		wait = 0
 	case s.HA:
 		wait = continuousWait(last)
-	case last.AwaitsConfirmation():
-		wait = min(wait, shortRetryTimeout) // Release 0.4.0 has stored this refusal. The node now accepts the transfer.
 	case last.Problem != "":
 		wait = reconcile.Delay(min(wait, copyRetry), copyRetryMax, last.Failures-1)
 	case g.CopiedAt(nodeID).IsZero(), g.IsSuperseded(nodeID):
@@ -240,9 +238,6 @@ func (u *Use) editCopy(nodeID string) *api.VolumeCopy {
 // recordFailedTransfer records why a volume's replica on a node was not updated.
 func (u *Use) recordFailedTransfer(nodeID string, r result) {
 	c := u.editCopy(nodeID)
-	if c.AwaitsConfirmation() {
-		c.Failures, c.Shrunk = 0, false
-	}
 	c.TriedAt = r.at.UTC()
 	c.Problem = r.err.Error()
 	if !errdefs.IsUnavailable(r.err) {

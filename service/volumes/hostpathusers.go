@@ -120,7 +120,7 @@ func (u *Use) setElsewhere(svc *api.Service, nodeID string) {
 }
 
 // adoptHostPath gives a record the type of a host path. That is needed for a volume that a user has bound to a directory
-// outside the Compose file, and for a record that a leader of release 0.4.0 has written without its type.
+// outside the Compose file, and for a stored record without a type.
 func (u *Use) adoptHostPath(svc *api.Service, m api.VolumeMount) {
 	if u.IsHostPath() || u.HostPath == "" || u.State != api.VolumeShared && m.Type != api.DataHostPath {
 		return

@@ -18,7 +18,7 @@ func (p *planner) identify(u *Use) {
 	if u.Home == "" || u.Unverified {
 		return
 	}
-	if u.Data.IsUnset() { // the record was written by release 0.3.0, which has no data identities
+	if u.Data.IsUnset() {
 		u.setData(u.Data.Next(p.now))
 	}
 	if u.Identified || !u.Created || u.Lost != "" || !p.Nodes.Up(u.Home) {
@@ -81,7 +81,7 @@ func (l *Locator) Confirm(u *Use, home api.VolumeFacts, now time.Time) {
 		u.Edit().Created = home.Exists || home.Lost != ""
 		u.RepairedAt = now.UTC() // The leader may not have recorded the loss yet.
 	}
-	if lost || slices.ContainsFunc(u.Copies, func(c api.VolumeCopy) bool { return c.Shrunk }) {
+	if lost {
 		u.setData(u.Data.NextLine(now, home.Data))
 		u.setLost("", now)
 	}

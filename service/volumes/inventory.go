@@ -173,7 +173,6 @@ func (u *Use) reconcileReplica(nodeID string, r *api.ReplicaFacts) {
 		lost := u.editCopy(nodeID)
 		lost.At = time.Time{}
 		lost.Problem = replicaGone
-		lost.Shrunk = false
 		lost.Frozen = false
 		lost.Superseded = false
 	case listed && complete && c.Superseded && r.Data.ID == u.Data.ID: // The home node could not report the transfer.

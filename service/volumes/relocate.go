@@ -253,7 +253,7 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		u.decided(p.now)
 		v.Prunable = false // Assume that "docker volume prune" cannot delete the volume, until the new home node reports otherwise.
 		v.Former = slices.DeleteFunc(v.Former, func(h api.FormerHome) bool { return op.Undelete != "" && h.NodeID == op.To && h.Aside == op.Undelete })
-		if data := u.Operation.Data; data.IsUnset() { // the operation was started by a leader on release 0.3.0
+		if data := u.Operation.Data; data.IsUnset() {
 			v.Identified = false
 		} else {
 			u.setData(data)
@@ -267,9 +267,6 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 		if op.Kind != api.OperationMove {
 			text = fmt.Sprintf("is on %s: %s", p.Nodes.Name(op.To), cmp.Or(v.Notice, "the data of a restore point"))
 			for i := range v.Copies {
-				if v.Copies[i].AwaitsConfirmation() {
-					v.Copies[i].Shrunk, v.Copies[i].Problem = false, ""
-				}
 				v.Copies[i].TriedAt = time.Time{} // update the replicas at once, because they have other data than the volume
 			}
 		}

@@ -22,7 +22,7 @@ import (
 const Number = "0.7.0"
 
 // DataFormat is the highest format of a node's data directory that this version reads.
-const DataFormat = 4
+const DataFormat = 5
 
 // KnownDataFormat returns the highest data format that a daemon is known to read, for the version that it reports.
 func KnownDataFormat(reported string) int {
@@ -92,7 +92,7 @@ func (v Version) String() string {
 }
 
 // OldestPeer is the oldest release whose nodes share a cluster with this version, and whose managers its client can use.
-const OldestPeer = "0.5.0"
+const OldestPeer = "0.6.0"
 
 // IsTooOld reports whether the version that a daemon reports is older than OldestPeer. A build without a number is not.
 func IsTooOld(reported string) bool {

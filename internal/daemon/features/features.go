@@ -16,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/control/feature"
 	"github.com/shoal-cluster/shoal/service/images/buildapi"
 	"github.com/shoal-cluster/shoal/service/images/imagecopies"
+	"github.com/shoal-cluster/shoal/service/migration"
 	"github.com/shoal-cluster/shoal/service/networks/floatingip"
 	"github.com/shoal-cluster/shoal/service/networks/networkapi"
 	"github.com/shoal-cluster/shoal/service/networks/routeapi"
@@ -92,6 +93,7 @@ func All(p Parts) feature.List {
 		alert.Feature(p.Disks),
 		maintenance.Feature(),
 		forecast.Feature(),
+		migration.Feature(),
 	}
 }
 

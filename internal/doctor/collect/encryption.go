@@ -65,7 +65,7 @@ func encryptedPeers(s *api.NodeState, device *wgtypes.Device) []doctor.Encrypted
 	}
 	var out []doctor.Encrypted
 	for id, p := range s.Peers {
-		if p.Down || p.Networkless || !p.DataPath.IsValid() || p.HasSharedAddress() {
+		if p.Down || p.Networkless || !p.DataPath.IsValid() || p.SharesAddress {
 			continue // Other checks report the problems of these nodes.
 		}
 		o := doctor.Encrypted{Name: cmp.Or(p.Hostname, id)}

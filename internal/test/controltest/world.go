@@ -20,23 +20,44 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/migration"
 	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 	"github.com/shoal-cluster/shoal/service/secrets"
 )
 
-// Upgraded marks a node as running the current release if yes is true, and as last seen with release 0.4.0 otherwise.
+// Upgraded marks a node as running the current release if yes is true, and as running the last release otherwise.
 func (w *World) Upgraded(id string, yes bool) {
 	w.T.Helper()
 	n, _ := w.View().Nodes.Get(id)
 	n = api.Clone(n)
 	n.Status.State = swarm.NodeStateReady
-	n.Features = api.FeaturesOf(api.Version04)
+	n.Features = api.FeaturesOf(api.OldestVersion)
 	if yes {
 		n.Features = api.Features()
 	}
 	w.Put(n)
+}
+
+// Unconverted makes the state count as that of the last release.
+func (w *World) Unconverted() {
+	w.T.Helper()
+	if err := w.Store.Update(w.T.Context(), func(tx *store.Tx) error { return tx.Delete(api.KindDataVersion, api.DataVersionID) }); err != nil {
+		w.T.Fatal(err)
+	}
+}
+
+// Migrate runs all migration steps. Every manager must run the current release.
+func (w *World) Migrate() {
+	w.T.Helper()
+	w.Unconverted()
+	if err := migration.Prepare(w.T.Context(), w.Store); err != nil {
+		w.T.Fatal(err)
+	}
+	if err := migration.Complete(w.T.Context(), w.Control); err != nil {
+		w.T.Fatal(err)
+	}
 }
 
 // Audited returns short descriptions of the audit log entries after the given entry number, and the newest

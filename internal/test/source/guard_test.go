@@ -33,6 +33,7 @@ var unguardedWriters = map[string]string{
 	"task/remote":                readsOnly,
 	"service/backups":            adminOnly,
 	"service/images/imagecopies": leaderJob,
+	"service/migration":          leaderJob,
 	"service/nodes/forecast":     "it writes only to forks of the store",
 	"service/volumes":            "only its controller and the recovery of a cluster write",
 
@@ -50,8 +51,8 @@ var unguardedWriters = map[string]string{
 	"service/control.SubmitDeployment": "callers check the right to update, and each step runs with the submitter's rights",
 	"service/control.TrustFiles":       adminOnly,
 
-	"service/networks/networkapi.RestoreIPv6": leaderJob,
-	"service/networks/networkapi.forget":      "it removes the container attachment that the same request has made",
+	"service/networks/networkapi.ReleaseFormerIPv6": leaderJob,
+	"service/networks/networkapi.forget":            "it removes the container attachment that the same request has made",
 
 	"service/networks/routeapi.recordErrors": leaderJob,
 	"service/networks/routeapi.DNSProblems":  readsOnly,
@@ -61,13 +62,11 @@ var unguardedWriters = map[string]string{
 	"service/nodes/alert.forgetRefusals": adminOnly,
 	"service/nodes/alert.update":         leaderJob,
 
-	"service/nodes/clusterapi.FloatingIPFeature":   leaderJob,
-	"service/nodes/clusterapi.ResendAfterUpgrades": leaderJob,
-	"service/nodes/clusterapi.resendIfUpgraded":    leaderJob,
-	"service/nodes/clusterapi.endMove":             leaderJob,
-	"service/nodes/clusterapi.moveNode":            leaderJob,
-	"service/nodes/clusterapi.rotateGossipKeys":    leaderJob,
-	"service/nodes/clusterapi.rotateOnce":          leaderJob,
+	"service/nodes/clusterapi.FloatingIPFeature": leaderJob,
+	"service/nodes/clusterapi.endMove":           leaderJob,
+	"service/nodes/clusterapi.moveNode":          leaderJob,
+	"service/nodes/clusterapi.rotateGossipKeys":  leaderJob,
+	"service/nodes/clusterapi.rotateOnce":        leaderJob,
 
 	"service/nodes/maintenance.continueRun":   leaderJob,
 	"service/nodes/maintenance.AfterRecovery": leaderJob,
@@ -82,10 +81,9 @@ var unguardedWriters = map[string]string{
 	"service/rollout/serviceapi.SetAwaitsRestore": leaderJob,
 	"service/rollout/serviceapi.editRun":          "it starts, renews and ends a command that was allowed, and links it to its volumes",
 
-	"service/secrets.collectOnce":        leaderJob,
-	"service/secrets.moveToContentStore": leaderJob,
-	"service/secrets.dropChunks":         unusedData,
-	"service/secrets.putFile":            "chunks are invisible until Control.Update has stored their secret",
+	"service/secrets.collectOnce": leaderJob,
+	"service/secrets.dropChunks":  unusedData,
+	"service/secrets.putFile":     "chunks are invisible until Control.Update has stored their secret",
 
 	"service/stacks/contentapi.Config": readsOnly,
 
@@ -110,7 +108,6 @@ var unguardedWriters = map[string]string{
 
 	"service/stacks/releaseapi.collectDeployments":  leaderJob,
 	"service/stacks/releaseapi.collectOrder":        leaderJob,
-	"service/stacks/releaseapi.runMigration":        leaderJob,
 	"service/stacks/releaseapi.forget":              mayRemove,
 	"service/stacks/releaseapi.KeepReleases":        mayRemove,
 	"service/stacks/releaseapi.removeUnusedInputs":  mayRemove,

@@ -32,6 +32,7 @@ var serviceLayers = [][]string{
 	{"rollout"},
 	{"secrets"},
 	{"stacks"},
+	{"migration"},
 	{"backups"},
 }
 

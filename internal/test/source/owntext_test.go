@@ -63,8 +63,8 @@ var foreignPhrases = []string{
 	" has no ", "unknown name ", // the library for the expressions of policies
 }
 
-// legacyAdapter matches the files that derive codes from the texts of earlier releases.
-const legacyAdapter = "cluster/api/legacy*.go"
+// textAdapters matches the files that derive codes from texts: those that Docker's API passes on, and stored ones.
+var textAdapters = regexp.MustCompile(`^(cluster/api/fromtext_|service/migration/)`)
 
 // TestNoCodeSearchesOwnText keeps errors, warnings and notes free to change: code reads their api.ReasonCode. It finds the
 // searches for a phrase that shoal writes somewhere else, so the messages of other software need no exception.
@@ -73,7 +73,7 @@ func TestNoCodeSearchesOwnText(t *testing.T) {
 	fset, files := parseProduct(t)
 	used := map[string]bool{}
 	for _, s := range ownTextSearches(files) {
-		if isAdapter, _ := path.Match(legacyAdapter, s.file); isAdapter || slices.Contains(foreignPhrases, s.phrase) {
+		if textAdapters.MatchString(s.file) || slices.Contains(foreignPhrases, s.phrase) {
 			continue
 		}
 		used[s.in] = true
@@ -136,7 +136,7 @@ func ownTextSearches(files map[string]*ast.File) []search {
 	}
 	var written strings.Builder
 	for file, f := range files {
-		if isAdapter, _ := path.Match(legacyAdapter, file); !isAdapter {
+		if !textAdapters.MatchString(file) {
 			s.addWritten(&written, f)
 		}
 	}

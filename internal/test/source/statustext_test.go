@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// statusTextReaders lists the functions that may take the text of a status apart, apart from api.legacyReason, which
+// statusTextReaders lists the functions that may take the text of a status apart, apart from api.reasonFromText, which
 // gets only the text.
 var statusTextReaders = map[string]string{
 	"cluster/api.Warning":                  "it returns the part of a task's message with the warnings, for people and for the adapter",

@@ -143,7 +143,7 @@ func (f *Follower) CanaryEnded(stable api.ServiceWithReason) {
 	container := func(s swarm.ServiceSpec) swarm.ServiceSpec {
 		return swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: s.TaskTemplate.ContainerSpec}}
 	}
-	last := stable.RecentRollouts().Current()
+	last := stable.Rollouts.Current()
 	switch {
 	case last.Kind == api.RolloutCanary:
 		f.Result, f.Why = health.RolledBack, "the canary was aborted: "+last.Message

@@ -33,7 +33,7 @@ func Feature() feature.Feature {
 			feature.AnswerFromNode(plugin.DetachCall, answerDetach),
 			feature.AnswerFromNode(plugin.NameCall, answerName),
 		},
-		Jobs: []feature.Job{{Name: "IPv6 subnets", Run: RestoreIPv6}},
+		Jobs: []feature.Job{{Name: "IPv6 subnets", Run: ReleaseFormerIPv6}},
 	}
 }
 

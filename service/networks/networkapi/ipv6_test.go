@@ -89,9 +89,7 @@ func TestRestoreIPv6(t *testing.T) {
 	cl := api.Clone(w.View().Cluster())
 	cl.IPv6Pool = netip.Prefix{}
 	w.Put(cl)
-	if err := networkapi.RestoreIPv6(t.Context(), w.Control); err != nil {
-		t.Fatal(err)
-	}
+	w.Migrate()
 	for id, want := range before {
 		if n, _ := w.View().Networks.Get(id); n.IPv6 != want || !want.IsValid() {
 			t.Errorf("%s has %s, had %s", n.Spec.Name, n.IPv6, want)
@@ -107,8 +105,9 @@ func TestRestoreIPv6(t *testing.T) {
 	cl = api.Clone(w.View().Cluster())
 	cl.IPv6Pool = netip.Prefix{}
 	w.Put(cl)
-	if err := networkapi.RestoreIPv6(t.Context(), w.Control); err != nil || w.View().Cluster().IPv6Pool != named {
-		t.Errorf("the pool is %s, was %s; %v", w.View().Cluster().IPv6Pool, named, err)
+	w.Migrate()
+	if w.View().Cluster().IPv6Pool != named {
+		t.Errorf("the pool is %s, was %s", w.View().Cluster().IPv6Pool, named)
 	}
 }
 

@@ -28,13 +28,14 @@ func SetDefaultIPv6(ctx context.Context, c *control.Control, want api.DefaultIPv
 				return err
 			}
 		}
-		return putDefault(tx, cl.CloneForSystemUpdate(), want.Enabled)
+		return PutIPv6Default(tx, want.Enabled)
 	})
 }
 
-// putDefault sets the IPv6 default on cl, which must be a copy of the cluster object, and stores it. It also
-// updates Spec.IPv6Enabled of the networks to match; see markIPv6.
-func putDefault(tx *store.Tx, cl *api.Cluster, enabled bool) error {
+// PutIPv6Default stores whether new networks get IPv6 by default. It also updates Spec.IPv6Enabled of the networks to
+// match; see markIPv6.
+func PutIPv6Default(tx *store.Tx, enabled bool) error {
+	cl := tx.Cluster().CloneForSystemUpdate()
 	pool := cmp.Or(knownPool(cl), earlierPool(tx, cl))
 	cl.IPv6Pool, cl.OptionalIPv6Pool = netip.Prefix{}, pool
 	if enabled {
@@ -57,7 +58,7 @@ func putDefault(tx *store.Tx, cl *api.Cluster, enabled bool) error {
 }
 
 // markIPv6 sets the stored Spec.IPv6Enabled of an overlay network, but only while IPv6 is the cluster's
-// default. The reason is that restorePool turns that default on if it finds a network with the flag set.
+// default. The reason is that package migration turns that default on if it finds a network with the flag set.
 // Network.IPv6 determines whether a network actually has IPv6.
 func markIPv6(n *api.Network, cl *api.Cluster) {
 	n.Spec.IPv6Enabled = n.IPv6.IsValid() && cl.IPv6Pool.IsValid()
@@ -171,4 +172,34 @@ func hasIPv6Containers(v *store.View, n *api.Network) bool {
 		}
 	}
 	return false
+}
+
+// ReleaseFormerIPv6 releases the former IPv6 prefixes that no container uses anymore. It runs when a manager becomes the leader.
+func ReleaseFormerIPv6(ctx context.Context, c *control.Control) error {
+	return c.Store.Update(ctx, func(tx *store.Tx) error {
+		for _, n := range slices.Collect(tx.Networks.All()) {
+			if !n.FormerIPv6.IsValid() || hasIPv6Containers(&tx.View, n) {
+				continue
+			}
+			n = api.Clone(n)
+			n.FormerIPv6 = netip.Prefix{}
+			if err := tx.Put(n); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// earlierPool returns the IPv6 pool for a cluster that has none. It takes the pool from a network that records it, and
+// otherwise derives the default pool from the cluster ID.
+func earlierPool(tx *store.Tx, cl *api.Cluster) netip.Prefix {
+	for n := range tx.Networks.All() {
+		// If the prefix is itself one of the network's subnets, a user chose it for this network, and it is
+		// not the pool.
+		if n.IPv6.IsValid() && !slices.Contains(n.IPv6Subnets(), n.IPv6) {
+			return n.IPv6
+		}
+	}
+	return api.IPv6PoolIn(api.UniqueLocal, cl.ID)
 }

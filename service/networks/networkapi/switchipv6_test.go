@@ -70,9 +70,7 @@ func TestDefaultIPv6Off(t *testing.T) {
 	marked := api.Clone(stored(w, asked.ID))
 	marked.Spec.IPv6Enabled = true
 	w.Put(marked)
-	if err := networkapi.RestoreIPv6(t.Context(), w.Control); err != nil {
-		t.Fatal(err)
-	}
+	w.Migrate()
 	check("after an earlier leader")
 }
 
@@ -100,7 +98,7 @@ func TestDisableIPv6(t *testing.T) {
 	}
 
 	must(networkapi.DisableIPv6(t.Context(), w.Control, "own"))
-	must(networkapi.RestoreIPv6(t.Context(), w.Control))
+	must(networkapi.ReleaseFormerIPv6(t.Context(), w.Control))
 	if now := stored(w, n.ID); now.Dual(node) || at.IPv6(now) != at.IPv6(n) || now.Spec.IPv6Enabled {
 		t.Errorf("with a running task: %+v", now)
 	}
@@ -118,7 +116,7 @@ func TestDisableIPv6(t *testing.T) {
 	task = api.Clone(task)
 	task.Status.State = swarm.TaskStateShutdown
 	w.Put(task)
-	must(networkapi.RestoreIPv6(t.Context(), w.Control))
+	must(networkapi.ReleaseFormerIPv6(t.Context(), w.Control))
 	if now := stored(w, n.ID); now.RoutedIPv6().IsValid() {
 		t.Errorf("without tasks: %+v", now)
 	}

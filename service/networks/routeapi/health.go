@@ -184,7 +184,7 @@ func trafficOf(v *store.View, s *api.Service, answers []api.RouteTraffic, now ti
 	if !isUpdating(s) {
 		return t
 	}
-	t.Rollout, t.Update = rollout.ID, rollout.StartedAt
+	t.Rollout = rollout.ID
 	for _, a := range answers {
 		for id, responses := range a.Tasks {
 			task, ok := v.Tasks.Get(id)

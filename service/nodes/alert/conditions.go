@@ -244,17 +244,8 @@ func updateConditions(s *api.Service) []condition {
 	default:
 		return nil
 	}
-	c.Occasion = occasionOf(s.Rollout())
+	c.Occasion = s.Rollout().ID
 	return []condition{c}
-}
-
-// occasionOf identifies a rollout in an alert. An alert that release 0.4.0 has sent names the start time instead of
-// the ID, and must not be sent again after the upgrade.
-func occasionOf(r *api.Rollout) string {
-	if r.IsAdopted() {
-		return r.StartedAt.UTC().Format(time.RFC3339Nano)
-	}
-	return r.ID
 }
 
 // deploymentConditions returns a condition if a stack's last deployment was reverted, or has failed while no user was

@@ -28,12 +28,11 @@ func (r refusedRecipients) Error() string {
 	return describeRefused(replies)
 }
 
-// describeRefused lists the rejected email recipients with the SMTP reply codes. It strips any reply text,
-// which earlier releases stored together with the codes.
+// describeRefused lists the rejected email recipients with the SMTP reply codes.
 func describeRefused(replies map[string]string) string {
 	var all []string
 	for _, to := range slices.Sorted(maps.Keys(replies)) {
-		all = append(all, fmt.Sprintf("the mail server refused recipient %s: %s", to, codesAtStart().FindString(replies[to])))
+		all = append(all, fmt.Sprintf("the mail server refused recipient %s: %s", to, replies[to]))
 	}
 	return strings.Join(all, "; ")
 }

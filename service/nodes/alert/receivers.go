@@ -13,7 +13,6 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
-	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
 )
@@ -217,9 +216,6 @@ func In(v *store.View) []api.ReceiverSummary {
 func summary(r *api.Receiver) api.ReceiverSummary {
 	s := api.ReceiverSummary{Name: r.Name, Type: r.Type, To: r.To, Open: len(r.Open), Waiting: len(r.Queue), SentAt: r.SentAt, Problem: r.Problem}
 	s.Every = r.Every
-	if !r.ProblemIsPublic {
-		s.Problem = redact.StoredProblem(r.Problem)
-	}
 	if s.Problem == "" && len(r.Refused) > 0 {
 		s.Problem = describeRefused(r.Refused)
 		s.Partial = len(r.Refused) < len(recipientsOf(r.ReceiverSpec))

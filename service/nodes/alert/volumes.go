@@ -72,9 +72,6 @@ func replicationConditions(v api.VolumeStatus, inspect string) []condition {
 		return []condition{{Alert: alert(kindCopy, v.Name, "the replication of volume "+v.Name+" lags behind", lag, inspect), grace: lagGrace}}
 	}
 	for _, c := range v.Copies {
-		if c.Shrunk {
-			return []condition{{Alert: alert(kindCopy, v.Name, "volume "+v.Name+" has shrunk, and is no longer replicated", c.Problem, inspect)}}
-		}
 		if c.Problem != "" {
 			failed := alert(kindCopy, v.Name, "volume "+v.Name+" cannot be replicated to node "+c.Node, c.Problem, inspect)
 			return []condition{{Alert: failed, grace: copyGrace}}

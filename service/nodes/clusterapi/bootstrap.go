@@ -60,7 +60,9 @@ type InitialObjects struct {
 }
 
 // Objects returns the objects of the new cluster, which are written to the store in one transaction.
-func (f *InitialObjects) Objects() []api.Object { return []api.Object{f.Cluster, f.Ingress, f.Node} }
+func (f *InitialObjects) Objects() []api.Object {
+	return []api.Object{f.Cluster, f.Ingress, f.Node, api.CurrentDataVersion()}
+}
 
 // Bootstrap returns the first objects of a new cluster, or an error if the request is
 // invalid.
@@ -110,7 +112,6 @@ func Bootstrap(f BootstrapConfig) (*InitialObjects, error) {
 			LastNodeAddr:    place.Addr,
 			TraefikLabels:   true,
 			PrivateSource:   new(false),
-			CopiesVersion:   api.CurrentVersion,
 			VolumeHomes:     true,
 			AuditLog:        true,
 			Lock:            bootstrapLock(spec.EncryptionConfig.AutoLockManagers, f.UnlockKey),

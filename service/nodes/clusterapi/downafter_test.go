@@ -9,7 +9,6 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
-	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
@@ -50,5 +49,4 @@ func TestOfflineSecretsSetting(t *testing.T) {
 	if err := set("true"); err != nil {
 		t.Fatal(err)
 	}
-	controltest.WantError(t, control.CheckManagerVersion(w.View(), api.Version04, "upgrade"), errdefs.IsFailedPrecondition, "--offline-secrets")
 }

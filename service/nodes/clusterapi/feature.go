@@ -44,7 +44,6 @@ func Feature(partitioned func() bool) feature.Feature {
 			{Name: "move to WireGuard", Run: MoveNodes},
 			{Name: "node removal", Run: removeNodes},
 			{Name: "node retirement", Run: RemoveRetiredNodes},
-			{Name: "state after upgrades", Run: ResendAfterUpgrades},
 			{Name: "gossip keys", Run: rotateGossipKeys},
 		},
 	}

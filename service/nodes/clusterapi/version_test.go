@@ -13,7 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
-func TestNodesThatAreTooOld(t *testing.T) {
+func TestNodesOfEarlierReleases(t *testing.T) {
 	w := controltest.New(t)
 	controltest.WithRoot(t, w.Control)
 	tokens := w.View().Cluster().JoinTokens
@@ -23,9 +23,9 @@ func TestNodesThatAreTooOld(t *testing.T) {
 		return clusterapi.Admit(t.Context(), w.Control, request)
 	}
 	for _, token := range []string{tokens.Worker, tokens.Manager} {
-		for _, features := range [][]api.Feature{{"underlay"}, api.FeaturesOf(api.Version04)} {
+		for _, features := range [][]api.Feature{{"underlay"}, api.FeaturesOf(api.OldestVersion - 1)} {
 			_, err := join(token, features)
-			controltest.WantError(t, err, errdefs.IsFailedPrecondition, "upgrade it to 0.5.0")
+			controltest.WantError(t, err, errdefs.IsFailedPrecondition, api.TooOld)
 		}
 	}
 	joined, err := join(tokens.Worker, api.FeaturesOf(api.OldestVersion))
@@ -38,16 +38,18 @@ func TestNodesThatAreTooOld(t *testing.T) {
 		spec.Role = swarm.NodeRoleManager
 		return clusterapi.UpdateNode(t.Context(), w.Control, n.ID, n.Version, spec)
 	}
-	// The record of such a node in old data holds no setting back.
-	w.Upgraded(joined.NodeID, false)
-	controltest.WantError(t, promote(), errdefs.IsFailedPrecondition, "upgrade it to 0.5.0")
-	w.Create(controltest.Spec("web", func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.NoHomeLabel: "/cache"} }))
-	err = control.CheckManagerVersion(w.View(), api.Version04, "upgrade")
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "service web has the label shoal.no-home")
+	controltest.WantError(t, promote(), errdefs.IsFailedPrecondition, "data in a newer format")
+	_, err = join(tokens.Manager, api.FeaturesOf(api.OldestVersion))
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "data in a newer format")
 
 	w.Upgraded(joined.NodeID, true)
 	if err := promote(); err != nil {
 		t.Error(err)
+	}
+
+	w.Unconverted()
+	if _, err := join(tokens.Manager, api.FeaturesOf(api.OldestVersion)); err != nil {
+		t.Errorf("before the data is converted: %v", err)
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 func Credentials(v *store.View, old *api.Service, spec *swarm.ServiceSpec, auth string) map[string]secret.Value {
 	known := map[string]secret.Value{}
 	for _, s := range relatives(v, old, spec) {
-		maps.Copy(known, s.AuthsByRegistry())
+		maps.Copy(known, s.RegistryAuths)
 	}
 	if auth == "" {
 		return known

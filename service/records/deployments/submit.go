@@ -139,7 +139,7 @@ func (sub Submission) takeOver(tx *store.Tx) (number uint64, err error) {
 		return 0, err
 	}
 	order.Winner = number
-	return number, releases.Put(tx, order)
+	return number, tx.Put(order)
 }
 
 // endEarlier finishes the earlier deployments of the stack, and deletes the oldest. It returns the next Sequence.

@@ -15,7 +15,7 @@ func IsolationOf(v *store.View, stack string) *api.StackIsolation {
 	if stored := StoredIsolation(v, stack); stored != nil && hasServicesOrVolumes(v, stack) {
 		return stored
 	}
-	// A leader before api.Version06 has marked only the services.
+	// Without a record, the labels of the services decide.
 	var labels []map[string]string
 	for s := range v.Services.By(store.ByStack, stack) {
 		labels = append(labels, s.Spec.Labels)
@@ -45,7 +45,7 @@ func PutIsolation(tx *store.Tx, stack string, to *api.StackIsolation) error {
 		return nil
 	}
 	origin.Isolation = to
-	return Put(tx, origin)
+	return tx.Put(origin)
 }
 
 func hasServicesOrVolumes(v *store.View, stack string) bool {

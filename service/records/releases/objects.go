@@ -9,7 +9,7 @@ import (
 
 // Kinds returns the kinds that a feed must watch to get all changes to the objects of this package, followed by others.
 func Kinds(others ...api.Kind) []api.Kind {
-	return append([]api.Kind{api.KindRelease, api.KindStackOrigin, api.KindDeploymentOrder, legacyKind}, others...)
+	return append([]api.Kind{api.KindRelease, api.KindStackOrigin, api.KindDeploymentOrder}, others...)
 }
 
 // StackOf returns the stack of an object from such a feed. It returns "" for nil, and for the objects of other packages.
@@ -22,15 +22,7 @@ func StackOf(o api.Object) string {
 	case *api.DeploymentOrder:
 		return o.Stack
 	}
-	return legacyStackOf(o)
-}
-
-// Put adds or replaces an object.
-func Put(tx *store.Tx, o api.Object) error {
-	if err := deleteLegacy(tx, o); err != nil {
-		return err
-	}
-	return tx.Put(o)
+	return ""
 }
 
 // Delete removes an object. A release is removed with its state.
@@ -42,9 +34,5 @@ func Delete(tx *store.Tx, o api.Object) error {
 			}
 		}
 	}
-	stored := asStored(&tx.View, o)
-	return tx.Delete(stored.Kind(), stored.GetMeta().ID)
+	return tx.Delete(o.Kind(), o.GetMeta().ID)
 }
-
-// Check makes a transaction depend on an object that is stored; see store.Tx.Check.
-func Check(tx *store.Tx, o api.Object) { tx.Check(asStored(&tx.View, o)) }

@@ -11,8 +11,5 @@ func OrderOf(v *store.View, stack string) (order *api.DeploymentOrder, isStored 
 	if stored, ok := v.DeploymentOrders.One(store.ByName, stack); ok {
 		return new(*stored), true
 	}
-	for stored := range legacyObjects[*api.DeploymentOrder](v, folder(stack)+orderName) {
-		return stored, true
-	}
 	return &api.DeploymentOrder{Meta: api.Meta{ID: api.NewID()}, Stack: stack}, false
 }

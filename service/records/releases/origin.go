@@ -14,7 +14,7 @@ func Origin(v *store.View, stack string) api.Origin { return storedOrigin(v, sta
 func PutOrigin(tx *store.Tx, stack string, origin api.Origin) error {
 	stored := storedOrigin(&tx.View, stack)
 	stored.Origin = origin
-	return Put(tx, stored)
+	return tx.Put(stored)
 }
 
 // storedOrigin returns a copy of a stack's origin, or a new object if the stack has none.
@@ -22,14 +22,11 @@ func storedOrigin(v *store.View, stack string) *api.StackOrigin {
 	if stored, ok := v.StackOrigins.One(store.ByName, stack); ok {
 		return new(*stored)
 	}
-	for stored := range legacyObjects[*api.StackOrigin](v, folder(stack)+originName) {
-		return stored
-	}
 	return &api.StackOrigin{Meta: api.Meta{ID: api.NewID()}, Stack: stack}
 }
 
 // OrphanedOrigins returns the origins of stacks without releases.
 func OrphanedOrigins(v *store.View) []*api.StackOrigin {
-	all := slices.AppendSeq(slices.Collect(v.StackOrigins.All()), legacyObjects[*api.StackOrigin](v, legacyPrefix))
+	all := slices.Collect(v.StackOrigins.All())
 	return slices.DeleteFunc(all, func(o *api.StackOrigin) bool { return len(Of(v, o.Stack)) > 0 })
 }

@@ -1,6 +1,4 @@
-// Package releases reads and writes the releases of stacks, their origins, and the order of their deployments. Other
-// packages use it instead of the store's tables, because the data of release 0.4.0 has these objects in
-// another form; see legacy.go.
+// Package releases reads and writes the releases of stacks, their origins, and the order of their deployments.
 package releases
 
 import (
@@ -15,7 +13,6 @@ import (
 // Of returns the releases of a stack, the oldest first.
 func Of(v *store.View, stack string) []*api.StoredRelease {
 	all := slices.Collect(v.Releases.By(store.ByStack, stack))
-	all = slices.AppendSeq(all, legacyObjects[*api.StoredRelease](v, folder(stack)))
 	slices.SortFunc(all, func(a, b *api.StoredRelease) int { return cmp.Compare(a.Number, b.Number) })
 	return all
 }
@@ -29,19 +26,11 @@ func Open(v *store.View, stack string) *api.StoredRelease {
 	return nil
 }
 
-// All returns the releases of all stacks, in no particular order.
-func All(v *store.View) []*api.StoredRelease {
-	return slices.AppendSeq(slices.Collect(v.Releases.All()), legacyObjects[*api.StoredRelease](v, legacyPrefix))
-}
-
 // Stacks returns the sorted names of the stacks that have a release, an origin or an order of deployments.
 func Stacks(v *store.View) []string {
 	stacks := slices.Collect(v.Releases.Keys(store.ByStack))
 	stacks = slices.AppendSeq(stacks, v.StackOrigins.Keys(store.ByName))
 	stacks = slices.AppendSeq(stacks, v.DeploymentOrders.Keys(store.ByName))
-	for f := range legacyConfigs(v, legacyPrefix) {
-		stacks = append(stacks, StackOf(f))
-	}
 	slices.Sort(stacks)
 	return slices.Compact(stacks)
 }
@@ -49,7 +38,7 @@ func Stacks(v *store.View) []string {
 // FileIDs iterates over the IDs of the secrets and configs that releases refer to.
 func FileIDs(v *store.View) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for _, r := range All(v) {
+		for r := range v.Releases.All() {
 			for _, id := range r.FileIDs {
 				if !yield(id) {
 					return
@@ -61,7 +50,7 @@ func FileIDs(v *store.View) iter.Seq[string] {
 
 // AddImages adds the images of all releases to the set of images that nodes must keep.
 func AddImages(v *store.View, needs *api.ImageNeeds) {
-	for _, r := range All(v) {
+	for r := range v.Releases.All() {
 		state, err := StateOf(v, r)
 		if err != nil {
 			continue // A release without a readable state cannot be used for a rollback, so its images are not needed.
@@ -73,7 +62,7 @@ func AddImages(v *store.View, needs *api.ImageNeeds) {
 }
 
 // New returns a release and the data chunks that hold its state. state is nil while the release is being
-// deployed. The chunks may be written in earlier transactions, and have no effect until the release is stored with Put.
+// deployed. The chunks may be written in earlier transactions, and have no effect until the release is stored.
 func New(stack string, summary api.Release, state *State) (*api.StoredRelease, []*api.Chunk, error) {
 	r := &api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: stack, Release: summary}
 	if state == nil {

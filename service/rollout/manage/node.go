@@ -78,7 +78,7 @@ func (c Client) warnOfData(ctx context.Context, tasks []swarm.Task) {
 		if err != nil {
 			continue // the service may have been removed since
 		}
-		for _, note := range api.NotesWith(e.AllNotes(), api.ReasonDataLeftBehind, api.ReasonImageVolume) {
+		for _, note := range api.NotesWith(e.CodedNotes, api.ReasonDataLeftBehind, api.ReasonImageVolume) {
 			c.warn(fmt.Sprintf("Warning: service %s: %s", e.Name, note.Text))
 		}
 	}

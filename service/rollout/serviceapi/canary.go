@@ -73,7 +73,7 @@ func FollowCanary(ctx context.Context, c *control.Control, v *store.View, stable
 	next, conflict := promoted(v, stable, canary)
 	if limits.For > 0 && age >= limits.For {
 		hasChanges := conflict == nil && specs.Same(next, stable.Spec)
-		if hasChanges || stable.PromotedCanary == canary.Revision || wasPromotedByOldLeader(stable, began.Add(limits.For)) {
+		if hasChanges || stable.PromotedCanary == canary.Revision {
 			return endPromoted(ctx, c, stable, canary, hasChanges)
 		}
 	}
@@ -117,13 +117,6 @@ func endPromoted(ctx context.Context, c *control.Control, stable, canary *api.Se
 	return abortCanary(ctx, c, stable, canary, "the canary was promoted, and a later update has replaced its changes")
 }
 
-// wasPromotedByOldLeader adapts to release 0.4.0, which does not record a promotion. A rollback that such a leader has
-// written counts as that of the promotion if it began after the promotion was due.
-func wasPromotedByOldLeader(stable *api.Service, due time.Time) bool {
-	r := stable.Rollout()
-	return r.IsAdopted() && r.Kind == api.RolloutRollback && !r.StartedAt.Before(due)
-}
-
 // hasStarted reports whether a task of a canary's present revision is running, or the canary is meant to have none.
 func hasStarted(v *store.View, canary *api.Service, present *api.Revision) bool {
 	for t := range v.Tasks.By(store.ByService, canary.ID) {
@@ -150,7 +143,7 @@ func trialBegan(v *store.View, r *api.Revision) time.Time {
 
 // rolloutsOfTrial returns the rollouts of a stable service since its canary got its present revision.
 func rolloutsOfTrial(stable, canary *api.Service) api.Rollouts {
-	all := stable.RecentRollouts()
+	all := stable.Rollouts
 	if from := all.From(canary.CanaryBaseRollout); from != nil {
 		return from[1:]
 	}

@@ -41,7 +41,7 @@ func (ch *change) markRollout(s, old *api.Service) {
 	if ch.release == "" || (outcome{old: old, next: s}).rollout() == "" {
 		return
 	}
-	rollouts := slices.Clone(s.RecentRollouts())
+	rollouts := slices.Clone(s.Rollouts)
 	rollouts[len(rollouts)-1].Release = ch.release
 	s.SetRollouts(rollouts)
 }

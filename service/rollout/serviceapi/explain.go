@@ -31,7 +31,7 @@ func Explain(c *control.Control, ref string) (api.Explanation, error) {
 		e.Autoscaling = explainAutoscaling(c, s)
 		routes := routeapi.Compile(c, v)
 		e.SetNotes(slices.Concat(
-			e.AllNotes(),
+			e.CodedNotes,
 			api.NewNotes(api.ReasonCertificate, routes.ExplainCertificates(c, s)...),
 			routes.Warnings(s),
 			api.NewNotes(api.ReasonPolicyViolation, admission.Warnings(v, s.Problems)...),

@@ -57,7 +57,7 @@ func handleExplain(ctx context.Context, c *control.Control, in feature.Query[end
 	}
 	e, err := Explain(c, in.Ref)
 	if err == nil {
-		e.SetNotes(withProbedPorts(ctx, c, in.Ref, e.AllNotes()))
+		e.SetNotes(withProbedPorts(ctx, c, in.Ref, e.CodedNotes))
 	}
 	return e, err
 }

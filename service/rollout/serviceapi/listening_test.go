@@ -33,7 +33,7 @@ func TestExplainSilentPorts(t *testing.T) {
 		if err != nil || !slices.Equal(e.Notes, want) {
 			t.Errorf("notes %q, %v; want %q", e.Notes, err, want)
 		}
-		for _, note := range e.AllNotes() {
+		for _, note := range e.CodedNotes {
 			if note.Code == "" || !strings.Contains(note.Text, fmt.Sprintf("on port %d ", note.Port)) {
 				t.Errorf("the note %+v has no code, or another port than its text", note)
 			}

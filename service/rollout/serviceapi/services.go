@@ -91,7 +91,7 @@ func GetWithReason(c *control.Control, ref string, withDefaults bool) (api.Servi
 		return api.ServiceWithReason{}, err
 	}
 	out := dockerService(c, v, s)
-	out.Route, out.Rollouts = routeapi.Health(v, s).Status(), s.RecentRollouts()
+	out.Route, out.Rollouts = routeapi.Health(v, s).Status(), s.Rollouts
 	if withDefaults {
 		out.Spec = specs.WithDefaults(out.Spec)
 	}

@@ -86,6 +86,7 @@ func Observe(c *control.Control, v *store.View, s *api.Service) health.Observati
 		}
 	}
 	o := health.NewObservation(dockerService(c, v, s), tasks)
+	o.Rollouts = s.Rollouts
 	o.Down, o.Routes = down, routeapi.Health(v, s).Status()
 	return o
 }

@@ -17,7 +17,7 @@ import (
 // finishRollout does what the orchestrator does when all tasks of a service are up to date.
 func finishRollout(w *controltest.World, id string) {
 	s := api.Clone(w.Service(id))
-	all := slices.Clone(s.RecentRollouts())
+	all := slices.Clone(s.Rollouts)
 	all.Current().Phase = api.RolloutFinished
 	all.Current().Result = api.RolloutSucceeded
 	s.SetRollouts(all)

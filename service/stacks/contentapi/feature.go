@@ -20,8 +20,8 @@ import (
 func Feature(r *Replica) feature.Feature {
 	return feature.Feature{
 		Endpoints: []feature.Handler{
-			feature.Show(endpoint.ContentStatus, func(c *control.Control) api.ContentStatus {
-				return api.ContentStatus{Available: c.RequireContentStore() == nil}
+			feature.Show(endpoint.ContentStatus, func(*control.Control) api.ContentStatus {
+				return api.ContentStatus{Available: true}
 			}),
 			feature.SubmitFor(endpoint.KeepContent, keep),
 		},
@@ -73,10 +73,7 @@ func admit(c *control.Control, wanted api.Content) error {
 	if err := c.MayStoreContent(wanted.Stack); err != nil {
 		return err
 	}
-	if err := validate(wanted); err != nil {
-		return err
-	}
-	return c.RequireContentStore()
+	return validate(wanted)
 }
 
 func validate(c api.Content) error {

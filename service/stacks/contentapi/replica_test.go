@@ -135,8 +135,8 @@ func TestSecretIsStoredOnlyWhenAMajorityHasItsData(t *testing.T) {
 	if got := m.holders("one"); !slices.Equal(got, []string{"node1", "node3"}) {
 		t.Errorf("the data is on %v", got)
 	}
-	if f.Content == nil || m.View().Chunks.Len() > 0 || m.View().DataVersion() != api.Version05 {
-		t.Errorf("the secret is %+v, with %d chunks and data version %s", f, m.View().Chunks.Len(), m.View().DataVersion())
+	if f.Content == nil || m.View().Chunks.Len() > 0 {
+		t.Errorf("the secret is %+v, with %d chunks", f, m.View().Chunks.Len())
 	}
 
 	// The leader is lost, and the manager that was down returns.
@@ -180,20 +180,18 @@ func TestWorkerReadsOnlyWhatItsTasksNeed(t *testing.T) {
 	}
 }
 
-func TestFilesOf04MoveAfterTheUpgrade(t *testing.T) {
+func TestMigrationMovesFilesOutOfTheState(t *testing.T) {
 	m := newManagers(t)
-	m.Upgraded("node3", false)
-	contentStore := m.Control.Content
-	m.Control.Content = nil
-	old := m.create("conf", "one")
-	if old.Content != nil || len(m.holders("one")) > 0 {
-		t.Fatalf("without a content store, the secret is %+v", old)
-	}
+	old := &api.File{Meta: api.Meta{ID: api.NewID()}, Of: api.KindSecret, Number: 1, Size: len("one")}
+	old.Spec.Annotations = filesSecret("conf", "shop", nil).Annotations
+	chunks, pieces := api.SplitChunks(old.ID, []byte("one"))
+	old.Pieces = pieces
+	m.Put(old, chunks[0])
 
-	m.Upgraded("node3", true)
-	m.Control.Content = contentStore
-	move := func(ctx context.Context) error { return secrets.MoveProjectFiles(ctx, m.Control) }
-	runUntil(t, move, func() bool { return m.View().Chunks.Len() == 0 })
+	m.Migrate()
+	if n := m.View().Chunks.Len(); n > 0 {
+		t.Errorf("%d chunks are left", n)
+	}
 	if f, ok := m.View().Secrets.Get(old.ID); !ok || f.Content == nil || len(m.holders("one")) < 2 {
 		t.Fatalf("the secret is %+v, and its data is on %v", f, m.holders("one"))
 	}

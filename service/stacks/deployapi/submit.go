@@ -178,5 +178,5 @@ func cancelPreparations(ctx context.Context, c *control.Control, tx *store.Tx, s
 	order.Canceled = order.Last
 	entry := c.Caller().Entry("cancel", string(api.KindDeployment), stack)
 	entry.Stack = stack
-	return status, order.Canceled, errors.Join(releases.Put(tx, order), audit.Record(tx, []api.AuditEntry{entry}))
+	return status, order.Canceled, errors.Join(tx.Put(order), audit.Record(tx, []api.AuditEntry{entry}))
 }

@@ -23,7 +23,7 @@ func newRevisions(v *store.View, d *api.StoredDeployment) map[string]string {
 		madeTasks := func(r api.Rollout) bool {
 			return slices.Contains(ids, r.Release) && (r.Result != api.RolloutUnneeded || r.Kind == api.RolloutCreate)
 		}
-		if !api.Job(s.Spec.Mode) && slices.ContainsFunc(s.RecentRollouts(), madeTasks) {
+		if !api.Job(s.Spec.Mode) && slices.ContainsFunc(s.Rollouts, madeTasks) {
 			revisions[s.ID] = s.Revision
 		}
 	}
@@ -121,7 +121,7 @@ func failLater(ctx context.Context, c *control.Control, id, release string, cras
 			failed := *r
 			failed.Result, failed.Confirmed = api.ReleaseFailed, false
 			failed.Problem = fmt.Sprintf("service %s has crashed twice after the deployment", crash.Services[0].Name)
-			if err := releases.Put(tx, &failed); err != nil {
+			if err := tx.Put(&failed); err != nil {
 				return err
 			}
 		}

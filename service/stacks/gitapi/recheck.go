@@ -98,11 +98,7 @@ func (f *follower) recheck(ctx context.Context, g *api.GitStack, asked uint64) (
 func changedByUsers(v *store.View, g *api.GitStack) []string {
 	names := releaseapi.Drift(v, g.Stack, g.Last.Release, g.Last.EndedAt)
 	for s, id := range rollbacksByUsers(v, g.Stack) {
-		isNew := !slices.Contains(strings.Split(g.Last.Rollbacks, ","), id)
-		if g.Last.AskedAtEnd == 0 { // Release 0.4.0 has recorded only the time.
-			isNew = s.Rollout().StartedAt.After(g.Last.StartedAt)
-		}
-		if isNew {
+		if !slices.Contains(strings.Split(g.Last.Rollbacks, ","), id) {
 			names = append(names, s.Spec.Name)
 		}
 	}

@@ -11,20 +11,16 @@ import (
 // maxPathList is the maximum size of a list of paths in a deployment's record.
 const maxPathList = 16 << 10
 
-// allPaths stands for a list of tolerated paths that is too long to store.
-const allPaths = "/"
-
 // setUnfetched tells the deployment which submodules and Git LFS files the commit's directory does not have. live is the
 // stack's last successful deployment, or nil.
 //
-// Release 0.3.0 fetched none of them. A stack that it has deployed keeps deploying without a path until that path has
-// been fetched once.
+// A stack keeps deploying without a tolerated path until that path has been fetched once.
 func (d *deployment) setUnfetched(unfetched []api.GitUnfetched, live *api.GitDeployment) {
 	var before []string
 	if live != nil {
 		before = strings.Split(live.Tolerated, "\n")
 	}
-	toleratesAll := live != nil && (live.Asked == 0 || live.Tolerated == allPaths)
+	toleratesAll := live != nil && live.Tolerated == api.AllGitPaths
 	var paths, tolerated []string
 	for _, u := range unfetched {
 		u.Tolerated = toleratesAll || slices.Contains(before, u.Path)
@@ -39,7 +35,7 @@ func (d *deployment) setUnfetched(unfetched []api.GitUnfetched, live *api.GitDep
 		d.record.Unfetched = list[:strings.LastIndexByte(list[:maxPathList], '\n')+1] + "..."
 	}
 	if len(d.record.Tolerated) > maxPathList {
-		d.record.Tolerated = allPaths
+		d.record.Tolerated = api.AllGitPaths
 	}
 }
 

@@ -164,7 +164,7 @@ func (w *waiter) ofServices(c *control.Control, v *store.View, h *api.Hook) (res
 		if d := w.imageDeployment(v); d != nil && d.Images[s.Spec.Name] != "" {
 			continue // ofHealth reports the result of the deployment.
 		}
-		if r := health.Outcome(s.RecentRollouts(), w.hook.Rollouts[s.ID]); r != nil {
+		if r := health.Outcome(s.Rollouts, w.hook.Rollouts[s.ID]); r != nil {
 			if health.NewUpdate(r.UpdateStatus(), &r.Reason).Failed() {
 				problems = append(problems, fmt.Sprintf("service %s: %s", s.Spec.Name, r.Message))
 			}

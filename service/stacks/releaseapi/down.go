@@ -94,7 +94,7 @@ func (h history) putMarks(tx *store.Tx, next *api.StoredRelease) error {
 	if sameMarks(h.last(), next) {
 		return nil
 	}
-	return releases.Put(tx, next)
+	return tx.Put(next)
 }
 
 // hasData reports whether a stack has a volume, or whether an external volume or a host path that it has written remains.

@@ -29,13 +29,8 @@ func Feature() feature.Feature {
 		},
 		Jobs: []feature.Job{
 			{Name: "releases and previews", Run: Run},
-			{Name: "release migration", Run: runMigration},
 		},
 	}
-}
-
-func runMigration(ctx context.Context, c *control.Control) error {
-	return releases.RunMigration(ctx, c.Store, c.Log)
 }
 
 func handleForget(ctx context.Context, c *control.Control, in feature.Path) (endpoint.Forgotten, error) {

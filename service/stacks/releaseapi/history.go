@@ -75,7 +75,7 @@ func History(c *control.Control, stack string) ([]api.Release, error) {
 }
 
 // Drift returns the names of the services in a stack that have changed since the release with an ID. If the ID is
-// "", as in a record of release 0.4.0, the last release up to the given time is used. Services that were added,
+// "", the last release up to the given time is used. Services that were added,
 // removed, stopped or started are included. Changes made
 // by autoscaling or by automatic image updates (shoal.follow) are ignored.
 func Drift(v *store.View, stack, release string, since time.Time) (names []string) {
@@ -175,7 +175,7 @@ func (h history) update(ctx context.Context, c *control.Control, fn func(tx *sto
 			return errOutdated
 		}
 		for _, r := range h.all {
-			releases.Check(tx, r)
+			tx.Check(r)
 		}
 		return fn(tx)
 	})
@@ -201,14 +201,14 @@ func (h history) write(ctx context.Context, c *control.Control, r api.Release, s
 			if i >= 0 && earlier[i].Result == api.ReleaseConverging {
 				overtaken := *earlier[i]
 				overtaken.Result = api.ReleaseUnfinished
-				err = releases.Put(tx, &overtaken)
+				err = tx.Put(&overtaken)
 			}
 			for _, chunk := range chunks {
 				err = errors.Join(err, tx.Put(chunk))
 			}
 			going = slices.Concat(going, surplus(append(slices.Clip(earlier), next)))
 		}
-		return errors.Join(err, deleteAll(tx, going), releases.Put(tx, next))
+		return errors.Join(err, deleteAll(tx, going), tx.Put(next))
 	})
 }
 

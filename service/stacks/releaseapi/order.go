@@ -24,7 +24,7 @@ func numberDeployment(ctx context.Context, c *control.Control, stack string, tak
 				order.Winner = order.Last
 			}
 			number = order.Last
-			return releases.Put(tx, order)
+			return tx.Put(order)
 		})
 		if !errdefs.IsAlreadyExists(err) { // Two first deployments of a stack may create the object at the same time.
 			break
@@ -49,7 +49,7 @@ func takeOver(ctx context.Context, c *control.Control, stack string) error {
 			return nil
 		}
 		order.Winner = d.Number
-		return releases.Put(tx, order)
+		return tx.Put(order)
 	})
 }
 

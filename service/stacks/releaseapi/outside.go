@@ -52,7 +52,7 @@ func (h history) catchUp(ctx context.Context, c *control.Control, counts changeK
 			if ended.Result == last.Result {
 				return nil
 			}
-			return h.update(ctx, c, func(tx *store.Tx) error { return releases.Put(tx, &ended) })
+			return h.update(ctx, c, func(tx *store.Tx) error { return tx.Put(&ended) })
 		}
 	}
 	if last := h.last(); last != nil && last.Worked() && undoneByCluster(h.view, h.stack, was, last.Release) {

@@ -94,7 +94,7 @@ func recordAgain(ctx context.Context, c *control.Control, stack string, r api.Re
 		}
 		next.Result, next.Problem, next.Confirmed = r.Result, r.Problem, false
 		made = next.Release
-		return h.update(ctx, c, func(tx *store.Tx) error { return releases.Put(tx, &next) })
+		return h.update(ctx, c, func(tx *store.Tx) error { return tx.Put(&next) })
 	})
 	return made, isRepeated, err
 }
@@ -236,7 +236,7 @@ func (h history) endUnchanged(ctx context.Context, c *control.Control, r api.Rel
 			next.RefusedSince = r.RollbackTo == 0 && !control.OneOf(r.Result, api.ReleaseSucceeded, api.ReleaseConverging)
 			isNewOutcome := next.Result != last.Result || next.Confirmed != last.Confirmed || next.RefusedSince != last.RefusedSince
 			if isNewOutcome || !sameMarks(last, &next) {
-				err = releases.Put(tx, &next)
+				err = tx.Put(&next)
 			}
 		}
 		return errors.Join(err, deleteAll(tx, h.all[len(h.ended):]))
@@ -264,7 +264,7 @@ func rolledBackChanges(v *store.View, stack string, since api.Release, saved *re
 
 // rolledBack reports whether the cluster has started an automatic rollback of a service since a release began.
 func rolledBack(s *api.Service, since api.Release, saved *releases.State) bool {
-	rollouts := s.RecentRollouts()
+	rollouts := s.Rollouts
 	r := rollouts.Current()
 	if r.Kind != api.RolloutRollback || r.Reason.Code == api.ReasonRollbackCompleted {
 		return false

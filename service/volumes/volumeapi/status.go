@@ -148,7 +148,6 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 				Node:    survey.Nodes.Name(k.NodeID),
 				At:      k.At,
 				Down:    !survey.Nodes.Up(k.NodeID),
-				Shrunk:  k.Shrunk,
 				Warning: k.Warning,
 				Problem: k.Problem,
 			}

@@ -9,8 +9,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-
-	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
 // A server that has received a secret can echo it in any encoding and in any part of its response. No search
@@ -62,21 +60,4 @@ func ConnectionError(err error) error {
 		return WithMessage(err, "the server did not answer in time")
 	}
 	return WithMessage(err, "the server did not send a valid answer: check the scheme and the port of the URL")
-}
-
-var (
-	storedStatus = lazyregexp.New(`^(?:\S+: |it answered )([1-5]\d\d)\b`)
-	storedDial   = lazyregexp.New(`^(?:\S+: )?dial (?:tcp|udp|unix)`)
-)
-
-// StoredProblem returns the safe part of an error message that an earlier release stored. Such a message may
-// quote a server's response.
-func StoredProblem(text string) string {
-	if text == "" || storedDial().MatchString(text) {
-		return text
-	}
-	if found := storedStatus().FindStringSubmatch(text); found != nil {
-		return "the server answered with status " + found[1]
-	}
-	return "the last attempt failed"
 }

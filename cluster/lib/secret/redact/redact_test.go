@@ -80,17 +80,3 @@ func TestWriterFindsSecretsAcrossWrites(t *testing.T) {
 		t.Errorf("%q, %v", out.String(), err)
 	}
 }
-
-func TestStoredProblem(t *testing.T) {
-	for stored, want := range map[string]string{
-		"":                                       "",
-		"h:80: 403 Forbidden: no /?key=hunter2":  "the server answered with status 403",
-		"it answered 401 hunter2":                "the server answered with status 401",
-		`h: malformed HTTP response "hunter2"`:   "the last attempt failed",
-		"h: dial tcp 127.0.0.1:9: no connection": "h: dial tcp 127.0.0.1:9: no connection",
-	} {
-		if got := StoredProblem(stored); got != want {
-			t.Errorf("%q: got %q, want %q", stored, got, want)
-		}
-	}
-}

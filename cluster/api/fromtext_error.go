@@ -5,9 +5,9 @@ import (
 	"sync"
 )
 
-// legacyErrors lists the texts of the errors that have a code. Release 0.4.0 has stored only the text, and Docker's client
-// keeps only the text. The groups "kind" and "name" are the fields of the reason. The first pattern that matches counts.
-var legacyErrors = []struct {
+// errorTexts lists the texts of the errors that have a code. Docker's client keeps only the text.
+// The groups "kind" and "name" are the fields of the reason. The first pattern that matches counts.
+var errorTexts = []struct {
 	code    ReasonCode
 	kind    Kind
 	pattern string
@@ -20,7 +20,6 @@ var legacyErrors = []struct {
 	{ReasonNoAdvertiseAddress, "", `could not choose an IP address to advertise|could not find the system's IP address`},
 	{ReasonNodeRemoved, "", `was removed from the cluster`},
 	{ReasonNodeNotConnected, "", `node (?P<name>\S+) is not connected`},
-	{ReasonVolumeShrunk, "", `volume (?P<name>\S+) has shrunk from `},
 	{ReasonVolumeInUse, "", `volume (?P<name>\S+) is in use by container`},
 	{ReasonNetworkInUse, "", `network \S+ is in use by (?P<kind>service|task)`},
 	{ReasonNoReleases, "", `\bstack (?P<name>\S+) has no releases`},
@@ -29,22 +28,22 @@ var legacyErrors = []struct {
 	{ReasonNotFound, "", `\b(?P<kind>service|task|stack|quota|node|network|volume|secret|config) (?P<name>\S+) not found`},
 }
 
-// legacyErrorPatterns compiles the patterns when the first error needs them, which keeps the start of a process fast.
-var legacyErrorPatterns = sync.OnceValue(func() (all []*regexp.Regexp) {
-	for _, known := range legacyErrors {
+// errorTextPatterns compiles the patterns when the first error needs them, which keeps the start of a process fast.
+var errorTextPatterns = sync.OnceValue(func() (all []*regexp.Regexp) {
+	for _, known := range errorTexts {
 		all = append(all, regexp.MustCompile(known.pattern))
 	}
 	return all
 })
 
-// legacyErrorReason derives a reason from the text of an error that has none.
-func legacyErrorReason(text string) Reason {
-	for i, pattern := range legacyErrorPatterns() {
+// errorReasonFromText derives a reason from the text of an error that has none.
+func errorReasonFromText(text string) Reason {
+	for i, pattern := range errorTextPatterns() {
 		match := pattern.FindStringSubmatch(text)
 		if match == nil {
 			continue
 		}
-		r := Reason{Code: legacyErrors[i].code, Kind: legacyErrors[i].kind}
+		r := Reason{Code: errorTexts[i].code, Kind: errorTexts[i].kind}
 		if group := pattern.SubexpIndex("kind"); group >= 0 {
 			r.Kind = Kind(match[group])
 		}

@@ -4,11 +4,10 @@ import (
 	"reflect"
 	"slices"
 	"testing"
-	"time"
 )
 
-// TestLegacyReason has texts as release 0.3.0 writes them. They must not change when shoal's messages do.
-func TestLegacyReason(t *testing.T) {
+// TestReasonFromText has texts as stored statuses have them. They must not change when shoal's messages do.
+func TestReasonFromText(t *testing.T) {
 	const culprit = " due to failure or early termination of task t1"
 	for field, cases := range map[statusText]map[string]Reason{
 		taskError: {
@@ -50,15 +49,14 @@ func TestLegacyReason(t *testing.T) {
 		},
 	} {
 		for text, want := range cases {
-			if got := legacyReason(field, text); !reflect.DeepEqual(got, want) {
+			if got := reasonFromText(field, text); !reflect.DeepEqual(got, want) {
 				t.Errorf("%q: got %+v, want %+v", text, got, want)
 			}
 		}
 	}
 }
 
-// TestLegacyErrorReason has texts as release 0.4.0 writes them, like the tests below.
-func TestLegacyErrorReason(t *testing.T) {
+func TestErrorReasonFromText(t *testing.T) {
 	const daemon = "Error response from daemon: "
 	for text, want := range map[string]Reason{
 		daemon + "page not found":                                                                             {Code: ReasonUnknownEndpoint},
@@ -75,64 +73,37 @@ func TestLegacyErrorReason(t *testing.T) {
 		`this node does not know the method "usage"`:                                                          {Code: ReasonUnknownMethod, Name: "usage"},
 		"the manager refused the session: node n1 is not allowed to connect: it was removed from the cluster": {Code: ReasonNodeRemoved},
 		"node n1 is not connected: try again":                                                                 {Code: ReasonNodeNotConnected, Name: "n1"},
-		"node n2: volume data has shrunk from 9 MB to 0 B":                                                    {Code: ReasonVolumeShrunk, Name: "data"},
 		"volume data is in use by container shell":                                                            {Code: ReasonVolumeInUse, Name: "data"},
 	} {
-		if got := legacyErrorReason(text); !reflect.DeepEqual(got, want) {
+		if got := errorReasonFromText(text); !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: got %+v, want %+v", text, got, want)
 		}
 	}
 }
 
-const legacyImageVolume = "the image's VOLUME /data/db is not stored in data: its data is in an anonymous volume, and is lost when the task is replaced"
+const imageVolumeText = "the image's VOLUME /data/db is not stored in data: its data is in an anonymous volume, and is lost when the task is replaced"
 
-func TestLegacyNote(t *testing.T) {
+func TestWarningFromText(t *testing.T) {
 	for _, want := range []Note{
-		{Text: legacyImageVolume + ". Volume replicas, backups and moves do not include it.", Code: ReasonImageVolume, Path: "/data/db", Name: "data"},
+		{Text: imageVolumeText + ". Volume replicas, backups and moves do not include it.", Code: ReasonImageVolume, Path: "/data/db", Name: "data"},
 		{Text: "label x has no effect: remove it"},
-		{Text: "its network cannot be set up: no vxlan", Code: ReasonNetworkFailed},
-		{Text: "backup b1 of 2026-01-01, INCOMPLETE: 2 files", Code: ReasonPartialRestore},
 	} {
-		if got := legacyNote(want.Text); got != want {
+		if got := warningFromText(want.Text); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
 }
 
-func TestLegacyTaskWarnings(t *testing.T) {
+func TestWarningsFromText(t *testing.T) {
 	want := []Note{
 		{Text: "started with earlier data: volume data is backup b1, INCOMPLETE: 2 files", Code: ReasonEarlierData},
 		{Text: "no swap limit"},
 		{Text: "newer project files are not used: a container has changed a.conf; some files conflict", Code: ReasonHiddenFiles},
-		{Text: legacyImageVolume, Code: ReasonImageVolume, Path: "/data/db", Name: "data"},
+		{Text: imageVolumeText, Code: ReasonImageVolume, Path: "/data/db", Name: "data"},
 	}
 	var task Task
 	task.Status.Message = "started; warning: " + JoinNotes(want)
 	if got := task.Warnings(); !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
-	}
-}
-
-func TestLegacyOutcomeNotes(t *testing.T) {
-	want := []Note{
-		{Text: "is on n1: backup b1; the data that was there before is in volume x"},
-		{Text: "volume log is on n1: backup b2, INCOMPLETE: 1 file", Code: ReasonPartialRestore},
-	}
-	if got := (VolumeStatus{Outcome: &VolumeOutcome{Text: JoinNotes(want)}}).AllOutcomeNotes(); !slices.Equal(got, want) {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
-}
-
-func TestLegacyRunStatus(t *testing.T) {
-	next := time.Date(2027, 1, 2, 3, 30, 0, 0, time.UTC)
-	for text, want := range map[string]RunStatus{
-		"next run at 2027-01-02 03:30:00 +0545":                                  {Next: next, Zone: "+0545"},
-		"next run at 2027-01-02 03:30:00 UTC; last run failed after 1s":          {Next: next, Zone: "UTC", Result: RunFailed},
-		"no schedule; waiting since 2027-01-02 03:30:00 UTC":                     {State: RunWaiting},
-		"no schedule; 2 failed since 2027-01-02 03:30:00 UTC, next attempt at 3": {State: RunRetrying},
-	} {
-		if got := legacyRunStatus(text); got != want {
-			t.Errorf("%q: got %+v, want %+v", text, got, want)
-		}
 	}
 }

@@ -3,14 +3,12 @@ package api
 import (
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
-// The files legacy*.go are the only code that interprets shoal's messages. They derive a Reason from a text that came
-// without one. Their strings are copies of what earlier releases and Docker Swarm write, so they must not change when
-// shoal's own messages do. A new code needs nothing here, unless an earlier release writes its text.
+// The files fromtext*.go are the only code that interprets shoal's messages. Docker's API and Docker's client pass on only
+// the text of a status or an error, so these files derive a Reason from it. Stored statuses may have these texts, too.
 
 // statusText identifies the status field, such as a task's error, from which a status message was taken.
 type statusText int
@@ -22,16 +20,14 @@ const (
 )
 
 var (
-	legacyBackoff  = lazyregexp.New(`(?s)^restart (?:\d+ )?waits until \S+ UTC( after a failure| after (\d+) failures in a row)?(?:: (.*))?`)
-	legacyPort     = lazyregexp.New(` is already in use on .*? by (.*)$`)
-	legacyCulprit  = lazyregexp.New(`due to failure or early termination of task (\w+)`)
-	legacyFailures = lazyregexp.New(` with failures in (\d+) `)
-	legacyNextRun  = lazyregexp.New(`^next run at (\S+ \S+) (\S+)$`)
+	backoffText  = lazyregexp.New(`(?s)^restart (?:\d+ )?waits until \S+ UTC( after a failure| after (\d+) failures in a row)?(?:: (.*))?`)
+	portText     = lazyregexp.New(` is already in use on .*? by (.*)$`)
+	culpritText  = lazyregexp.New(`due to failure or early termination of task (\w+)`)
+	failuresText = lazyregexp.New(` with failures in (\d+) `)
 )
 
-// legacyReason derives a reason from the text of a status that has none: release 0.3.0 and Docker Swarm store and
-// send only the text.
-func legacyReason(field statusText, text string) Reason {
+// reasonFromText derives a reason from the text of a status that has none.
+func reasonFromText(field statusText, text string) Reason {
 	var r Reason
 	begins := func(prefix string) bool { return strings.HasPrefix(text, prefix) }
 	contains := func(part string) bool { return strings.Contains(text, part) }
@@ -39,12 +35,12 @@ func legacyReason(field statusText, text string) Reason {
 	case taskError:
 		switch {
 		case begins("restart "):
-			m := legacyBackoff().FindStringSubmatch(text)
+			m := backoffText().FindStringSubmatch(text)
 			if m == nil {
 				break
 			}
 			r.Code, r.Cause = ReasonBackoff, m[3]
-			r.CauseCode = legacyReason(taskError, r.Cause).Code
+			r.CauseCode = reasonFromText(taskError, r.Cause).Code
 			if m[1] != "" {
 				n, _ := strconv.Atoi(m[2]) // the text for a single failure has no number
 				r.Failures = max(n, 1)
@@ -80,7 +76,7 @@ func legacyReason(field statusText, text string) Reason {
 		case begins("volume "):
 			r.Code, r.Volume = ReasonUnschedulable, true
 		case contains(" is already in use on "):
-			if m := legacyPort().FindStringSubmatch(text); m != nil {
+			if m := portText().FindStringSubmatch(text); m != nil {
 				r.Code, r.Owner = ReasonPortInUse, m[1]
 			}
 		}
@@ -88,10 +84,10 @@ func legacyReason(field statusText, text string) Reason {
 	case updateMessage:
 		text, r.NoNode, _ = strings.Cut(text, "; it waits for a node: ")
 		r.OldTaskKept = strings.HasSuffix(text, "; the old task was not stopped")
-		if m := legacyCulprit().FindStringSubmatch(text); m != nil {
+		if m := culpritText().FindStringSubmatch(text); m != nil {
 			r.Task = m[1]
 		}
-		if m := legacyFailures().FindStringSubmatch(text); m != nil {
+		if m := failuresText().FindStringSubmatch(text); m != nil {
 			r.Failures, _ = strconv.Atoi(m[1]) // The error is ignored, because the matched text contains only digits.
 		}
 		head, cause, beforeFailed := strings.Cut(text, ": shoal.before failed: ")
@@ -140,24 +136,4 @@ func legacyReason(field statusText, text string) Reason {
 		}
 	}
 	return r
-}
-
-// legacyRunStatus derives the runs of a job from the message of its update status, which is all that release 0.4.0 has stored.
-// The text does not say how far the time zone is from UTC, so Next has only the right date and time of day.
-func legacyRunStatus(text string) RunStatus {
-	var s RunStatus
-	next, last, _ := strings.Cut(text, "; ")
-	switch {
-	case strings.HasPrefix(last, "last run failed"):
-		s.Result = RunFailed
-	case strings.HasPrefix(last, "waiting since "):
-		s.State = RunWaiting
-	case strings.Contains(last, " failed since "):
-		s.State = RunRetrying
-	}
-	if m := legacyNextRun().FindStringSubmatch(next); m != nil {
-		s.Next, _ = time.Parse(time.DateTime, m[1]) // An invalid time counts as none.
-		s.Zone = m[2]
-	}
-	return s
 }

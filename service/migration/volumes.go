@@ -1,0 +1,47 @@
+package migration
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
+)
+
+// locateBackups records the home node as the place of the backups in a directory, which release 0.3.0 does not do. They
+// could not be found after the volume has moved.
+func locateBackups(v *api.Volume) (changed bool) {
+	all := v.Backups()
+	for i, b := range all {
+		if v.Home != "" && b.Plan.IsDirectory() && len(b.Locations) == 0 && !b.At.IsZero() {
+			all[i].Locations = []api.BackupLocation{{NodeID: v.Home, At: b.At}}
+			changed = true
+		}
+	}
+	if changed {
+		v.Backup, v.OtherBackups = &all[0], all[1:]
+	}
+	return changed
+}
+
+// markIncompleteRestore marks a running restore that has skipped damaged files. Release 0.4.0 says so only in a text.
+func markIncompleteRestore(v *api.Volume) bool {
+	if op := v.Operation; op == nil || op.Incomplete || !strings.Contains(op.Notice, ", INCOMPLETE: ") {
+		return false
+	}
+	v.Operation = api.Clone(v.Operation)
+	v.Operation.Incomplete = true
+	return true
+}
+
+// retryRefusedTransfers removes the errors with which nodes of release 0.4.0 refuse to replicate a volume that has shrunk.
+// Later nodes accept the transfer. The replica stays frozen until then, so it is not promoted automatically.
+func retryRefusedTransfers(v *api.Volume) (changed bool) {
+	v.Copies = slices.Clone(v.Copies)
+	for i := range v.Copies {
+		if c := &v.Copies[i]; c.Shrunk || strings.Contains(c.Problem, " has shrunk from ") {
+			c.Shrunk, c.Problem, c.Failures = false, "", 0
+			changed = true
+		}
+	}
+	return changed
+}
