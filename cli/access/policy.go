@@ -13,7 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
-	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 	"github.com/shoal-cluster/shoal/service/policy/report"
 )
 
@@ -232,7 +232,7 @@ func runPolicyReport(ctx context.Context, cli *command.CLI, in command.Input) er
 	if err != nil {
 		return fmt.Errorf("read the report: %w", err)
 	}
-	if text, err = compose.Text(in.Args[1], text); err != nil {
+	if text, err = userfile.Text(in.Args[1], text); err != nil {
 		return err
 	}
 	r, err := report.Read(text)

@@ -15,6 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 	"github.com/shoal-cluster/shoal/service/compose"
 )
 
@@ -66,7 +67,7 @@ func runRoleSet(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
-	if data, err = compose.Text(in.Args[1], data); err != nil {
+	if data, err = userfile.Text(in.Args[1], data); err != nil {
 		return err
 	}
 	if err := compose.CheckAliases(in.Args[1], data); err != nil {

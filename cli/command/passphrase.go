@@ -13,7 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
-	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // passphraseVariable is the environment variable in which scripts can pass the backup passphrase.
@@ -42,26 +42,20 @@ func (c *CLI) ReadsTerminal() bool {
 // passphrase, regardless of its source.
 type Passphrase struct {
 	// Spellings lists the passphrases to try when a backup is decrypted. The first entry is the passphrase
-	// itself. Any further entries are the variants that earlier releases derived from the same input, which
-	// are needed to decrypt backups from those releases.
+	// itself. Any further entries keep white space or a byte order mark of the input, because a backup may be
+	// encrypted with such a variant.
 	Spellings []secret.Value
-	// Earlier is the variant of the passphrase that earlier releases would have read from the same source.
-	Earlier secret.Value
 }
 
 // Text returns the passphrase for a new backup.
 func (p Passphrase) Text() string { return p.Spellings[0].Reveal() }
 
-// newPassphrase extracts the passphrase from the input text. Earlier releases removed only line endings from
-// a passphrase file, but all surrounding white space from the environment variable.
-func newPassphrase(text string, isVariable bool) Passphrase {
+// newPassphrase extracts the passphrase from the input text. A backup may be encrypted with the text of a file
+// without its line ending, or with the text of the environment variable without surrounding white space.
+func newPassphrase(text string) (p Passphrase) {
 	unmarked := strings.TrimPrefix(text, byteOrderMark)
 	asFile := strings.TrimRight(unmarked, "\r\n")
 	asVariable := strings.TrimSpace(text)
-	p := Passphrase{Earlier: secret.New(asFile)}
-	if isVariable && asVariable != "" {
-		p.Earlier = secret.New(asVariable)
-	}
 	for _, spelling := range []string{strings.TrimSpace(unmarked), asFile, asVariable} {
 		if spelling != "" && !slices.Contains(p.Spellings, secret.New(spelling)) {
 			p.Spellings = append(p.Spellings, secret.New(spelling))
@@ -77,20 +71,20 @@ func (c *CLI) Passphrase(in Input, isNew, inputBusy bool) (Passphrase, error) {
 		return passphraseFrom(path)
 	}
 	if Env(passphraseVariable, "") != "" {
-		return newPassphrase(os.Getenv(passphraseVariable), true), nil
+		return newPassphrase(os.Getenv(passphraseVariable)), nil
 	}
 	if inputBusy || !c.ReadsTerminal() {
 		return Passphrase{}, errors.New("no passphrase given: use --passphrase-file, or set " + passphraseVariable)
 	}
 	text, err := c.readHidden("Passphrase: ")
 	if err != nil || !isNew {
-		return newPassphrase(text, false), err
+		return newPassphrase(text), err
 	}
 	again, err := c.readHidden("Repeat the passphrase: ")
 	if err == nil && again != text {
 		err = errors.New("the two passphrases differ")
 	}
-	return newPassphrase(text, false), err
+	return newPassphrase(text), err
 }
 
 func passphraseFrom(path string) (Passphrase, error) {
@@ -98,20 +92,19 @@ func passphraseFrom(path string) (Passphrase, error) {
 	if err != nil {
 		return Passphrase{}, fmt.Errorf("--passphrase-file: %w", err)
 	}
-	text, err := compose.Text(path, raw)
+	text, err := userfile.Text(path, raw)
 	if err != nil {
 		return Passphrase{}, fmt.Errorf("--passphrase-file: %w", err)
 	}
-	// compose.Text removes the byte order mark. Keep the mark here, because an environment variable that was
+	if len(bytes.TrimRight(text, "\r\n")) == 0 {
+		return Passphrase{}, fmt.Errorf("--passphrase-file %s is empty", path)
+	}
+	// userfile.Text removes the byte order mark. Keep the mark here, because an environment variable that was
 	// set from this file would contain it.
 	if bytes.HasPrefix(raw, []byte(byteOrderMark)) {
 		text = raw
 	}
-	p := newPassphrase(string(text), false)
-	if p.Earlier.IsZero() {
-		return Passphrase{}, fmt.Errorf("--passphrase-file %s is empty", path)
-	}
-	return p, nil
+	return newPassphrase(string(text)), nil
 }
 
 // readHidden reads a passphrase from the terminal.

@@ -21,7 +21,7 @@ func TestPassphraseFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := passphraseFrom(path); err != nil || got.Earlier.Reveal() != "sesam öffne dich" || got.Text() != "sesam öffne dich" {
+		if got, err := passphraseFrom(path); err != nil || got.Text() != "sesam öffne dich" {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
@@ -50,9 +50,6 @@ func TestPassphraseSources(t *testing.T) {
 		}
 		if file.Text() != "correct horse" || variable.Text() != "correct horse" {
 			t.Errorf("%q: the file means %q, and the variable %q", c.text, file.Text(), variable.Text())
-		}
-		if file.Earlier.Reveal() != c.earlierFile || variable.Earlier.Reveal() != c.earlierVariable {
-			t.Errorf("%q: older daemons get %q and %q", c.text, file.Earlier.Reveal(), variable.Earlier.Reveal())
 		}
 		for _, p := range []Passphrase{file, variable} {
 			spellings := secret.RevealAll(p.Spellings)

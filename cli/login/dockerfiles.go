@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // The directory of each login is also a Docker CLI configuration directory with one context:
@@ -110,7 +110,7 @@ func readDockerConfig(path string) (dockerConfig, error) {
 		return nil, nil
 	}
 	if err == nil {
-		data, err = compose.Text(path, data)
+		data, err = userfile.Text(path, data)
 	}
 	if err != nil {
 		return nil, err

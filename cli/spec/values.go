@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
-	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // ParseHost parses --host: name:address, or name=address, which is easier to read with IPv6 addresses.
@@ -81,7 +81,7 @@ func ReadEnvFile(path string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if data, err = compose.Text(path, data); err != nil {
+	if data, err = userfile.Text(path, data); err != nil {
 		return nil, err
 	}
 	env, err := readEnv(string(data))

@@ -14,6 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
 )
@@ -57,7 +58,7 @@ func readValue(cli *command.CLI, name string) (secret.Value, error) {
 	if cli.ReadsTerminal() {
 		value, err = cli.AskHidden("Value of " + name + ": ")
 	} else if value, err = cli.ReadFrom("-"); err == nil {
-		value, err = compose.Text("stdin", value)
+		value, err = userfile.Text("stdin", value)
 	}
 	if err != nil {
 		return secret.Value{}, err

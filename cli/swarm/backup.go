@@ -98,7 +98,7 @@ func saveState(ctx context.Context, cli *command.CLI, in command.Input, result *
 	if err != nil {
 		return err
 	}
-	if len(passphrase.Earlier.Reveal()) < backuprules.MinPassphrase {
+	if len(passphrase.Text()) < backuprules.MinPassphrase {
 		return fmt.Errorf("the passphrase is too short: anyone who guesses it can read all secrets of the cluster; "+
 			"use %d characters or more", backuprules.MinPassphrase)
 	}

@@ -150,11 +150,14 @@ func request(cli *command.CLI, in command.Input, isNew bool) (r api.BackupReques
 		return r, err
 	}
 	passphrase, err := cli.Passphrase(in, isNew, false)
-	r.Passphrase = passphrase.Earlier
+	if err != nil {
+		return r, err
+	}
+	r.Passphrase = passphrase.Spellings[0]
 	if len(passphrase.Spellings) > 1 {
 		r.Spellings = passphrase.Spellings
 	}
-	return r, err
+	return r, nil
 }
 
 // markWarnings prints the warnings of an operation with the prefix "Warning", and returns the operation without them.
@@ -236,24 +239,13 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	r.Partial = in.Bool("partial")
 	r.With = others
 	name := cmp.Or(in.Text("to"), r.Source)
-	var mismatch error
 	return replaceData(ctx, cli, in, func(isDryRun bool) (api.Started, error) {
-		if mismatch != nil {
-			return api.Started{}, mismatch
-		}
 		r.DryRun = isDryRun
 		started, err := cli.Cluster().RestoreVolume(ctx, name, r)
-		if err != nil && len(others) > 0 {
-			mismatch = err // Without a plan, nothing shows that the leader knows the further names.
-		}
 		if err != nil || !isDryRun {
 			return started, err
 		}
-		mismatch = checkRestorePlan(started.Replacements, append([]string{name}, others...))
-		if mismatch != nil {
-			return api.Started{}, mismatch
-		}
-		return started, nil
+		return started, checkRestorePlan(started.Replacements, append([]string{name}, others...))
 	})
 }
 

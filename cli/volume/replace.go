@@ -26,13 +26,12 @@ func dryRunFlag() *flags.Flag {
 // replaceData names the volumes that get other data, starts the operation, and shows its progress.
 func replaceData(ctx context.Context, cli *command.CLI, in command.Input, start func(isDryRun bool) (api.Started, error)) error {
 	planned, err := start(true)
+	if err != nil {
+		return err
+	}
 	if in.Bool("dry-run") {
-		if err != nil {
-			return err
-		}
 		return printDryRun(cli, markWarnings(cli, planned))
 	}
-	// A leader before api.Version06 refuses the dry run. The real request reports any other error again.
 	announceReplacements(cli, planned)
 	started, err := start(false)
 	if err != nil {

@@ -53,7 +53,7 @@ func (c Content) Size() (size int64) {
 
 // ContentStatus describes the managers' content store to a client.
 type ContentStatus struct {
-	// Available is false until all nodes have cluster version 0.5. Until then, secrets must have the data themselves.
+	// Available is always true.
 	Available bool
 }
 

@@ -11,6 +11,7 @@ import (
 // with api.EncodeBlobList. Parts that no secret refers to are removed after an hour. The caller must be allowed to
 // create or to update the secrets of the stack, which the operation checks.
 var (
+	// Managers before api.Version07 call ContentStatus when they deploy project files, also if another manager leads.
 	ContentStatus = declare[None, None, api.ContentStatus](Spec{
 		Name:    "ContentStatus",
 		Summary: "reports whether the cluster keeps project files in its content store",

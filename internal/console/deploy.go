@@ -25,6 +25,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
@@ -227,7 +228,7 @@ func (d *draft) upload(r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	text, err := compose.Text(path.Base(header.Filename), data)
+	text, err := userfile.Text(path.Base(header.Filename), data)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -20,6 +21,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/seal"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/secrets"
 	"github.com/shoal-cluster/shoal/service/stacks/contentapi"
 )
@@ -40,15 +42,15 @@ func (c *countingContent) Put(stack string, blob api.Blob, data io.Reader) error
 	return c.Replica.Put(stack, blob, data)
 }
 
-func (p *filesProject) addContentStore() *countingContent {
+func (n *fakeNode) addContentStore(t testing.TB) *countingContent {
 	c := &countingContent{Replica: contentapi.New(contentapi.Config{
-		NodeID: p.node.Status().NodeID,
-		State:  p.node.store,
-		Blobs:  contentapi.NewStore(p.t.TempDir(), seal.NewKey(seal.Owner{})),
+		NodeID: n.Status().NodeID,
+		State:  n.store,
+		Blobs:  contentapi.NewStore(t.TempDir(), seal.NewKey(seal.Owner{})),
 		Peers:  onlyManager{},
 		Log:    zap.NewNop(),
 	})}
-	p.node.control.Content = c
+	n.control.Content = c
 	return c
 }
 
@@ -61,7 +63,7 @@ func (p *filesProject) writeLarge() {
 
 func TestDeploymentUploadsOnlyChangedParts(t *testing.T) {
 	p, ctx := newFilesProject(t), t.Context()
-	blobs := p.addContentStore()
+	blobs := p.node.addContentStore(t)
 	p.writeLarge()
 	plan := p.plan()
 	if n := blobs.uploads.Load(); n > 0 {
@@ -87,15 +89,34 @@ func TestDeploymentUploadsOnlyChangedParts(t *testing.T) {
 	}
 }
 
+// deployInlineParts deploys the project with one secret for each part of ./conf, whose data is stored in the Raft state.
+func (p *filesProject) deployInlineParts(parts int) {
+	box := &swarm.ContainerSpec{}
+	for i := range parts {
+		target := &swarm.SecretReferenceFileTarget{Name: api.ProjectMount{Source: "./conf"}.PartTarget(i)}
+		box.Secrets = append(box.Secrets, &swarm.SecretReference{File: target})
+	}
+	stack := p.load("site")
+	_, _, err := stack.AttachFiles(compose.Deployed{Services: []swarm.ServiceSpec{{TaskTemplate: swarm.TaskSpec{ContainerSpec: box}}}})
+	p.must(err)
+	upload := stack.Uploads[0]
+	p.must(upload.Read(upload.Blobs(), func(blob api.Blob, data []byte) error {
+		stack.Secrets[slices.Index(upload.Blobs(), blob)].Data = data
+		return nil
+	}))
+	stack.Uploads, p.node.control.Content = nil, nil
+	p.must(p.deployer.Deploy(p.t.Context(), stack, p.options))
+}
+
 func TestProjectWithASecretForEachPartStaysUnchanged(t *testing.T) {
 	p, ctx := newFilesProject(t), t.Context()
 	p.writeLarge()
-	p.must(p.deployer.Deploy(ctx, p.load("site"), p.options))
+	p.deployInlineParts(3)
 	before, _ := p.node.store.View().Services.One(store.ByName, "site_web")
 	if n := len(before.Spec.TaskTemplate.ContainerSpec.Secrets); n != 3 {
 		t.Fatalf("without a content store, the service has %d secrets", n)
 	}
-	p.addContentStore()
+	p.node.addContentStore(t)
 	if plan := p.plan(); !plan.Empty() {
 		t.Errorf("before the move to the content store, the plan is %+v", plan.Changes)
 	}
@@ -121,7 +142,6 @@ func TestProjectWithASecretForEachPartStaysUnchanged(t *testing.T) {
 
 func TestUploadIsCheckedBeforeItIsStored(t *testing.T) {
 	p, ctx := newFilesProject(t), t.Context()
-	p.addContentStore()
 	blob := api.BlobOf([]byte("data"))
 	upload := func(stack, digest string, size int, body string) error {
 		_, err := p.deployer.Cluster.UploadContent(ctx, stack, endpoint.UploadParams{Digest: digest, Size: strconv.Itoa(size)}, strings.NewReader(body))

@@ -373,6 +373,7 @@ func (h *harness) found() {
 	if _, err := h.node.Init(context.Background(), api.InitRequest{}); err != nil {
 		h.t.Fatal(err)
 	}
+	h.node.addContentStore(h.t)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { orchestrate(ctx, h.t, h.node.store) })

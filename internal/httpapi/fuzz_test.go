@@ -27,6 +27,7 @@ func fuzzServer(f *testing.F) *server {
 	if _, err := node.Init(context.Background(), api.InitRequest{}); err != nil {
 		f.Fatal(err)
 	}
+	node.addContentStore(f)
 	return handler.(*server)
 }
 

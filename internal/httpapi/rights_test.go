@@ -56,6 +56,7 @@ func newWorld(t testing.TB) *world {
 	}); err != nil {
 		t.Fatal(err)
 	}
+	w.node.addContentStore(t)
 	w.handler = w.on(w.node, emptyEngine(t))
 	for _, stack := range []string{"shop", "blog"} {
 		for _, kind := range []string{"secrets", "configs", "services", "networks"} {

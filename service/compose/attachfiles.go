@@ -31,9 +31,6 @@ type Deployed struct {
 	Ask func(api.Question) (api.Answer, error)
 	// Interactive is true if Ask always returns an answer. Some errors then become questions.
 	Interactive bool
-	// HasContentStore is api.ContentStatus.Available. The secrets then get only digests, and the caller must send the
-	// stack's Uploads before it stores the secrets.
-	HasContentStore bool
 }
 
 // MountedPath says what has become of a relative path.
@@ -52,13 +49,8 @@ type MountedPath struct {
 	IsNewVolume bool
 }
 
-// maxStackFiles limits the compressed project files of a stack that are kept in memory. Without a content store, that is all
-// that a stack can have.
-const maxStackFiles = 2 * projectdir.MaxInlinePacked
-
-var errStackFilesTooLarge = fmt.Errorf(
-	"the project files of the stack take more than %d MiB after compression: "+
-		"upgrade all nodes to shoal 0.5.0, or copy the large ones into an image", maxStackFiles>>20)
+// maxStackFiles limits the compressed project files of a stack that are kept in memory.
+const maxStackFiles = 64 << 20
 
 // MountsProjectPaths reports whether the stack needs a call of AttachFiles before it can be deployed.
 func (s *Stack) MountsProjectPaths() bool { return s.converter.Project != nil }
@@ -75,6 +67,7 @@ func (c converter) forAttaching(written *types.Project) converter {
 
 // AttachFiles packs the project's files into secrets of the stack. This is not part of the conversion, because a path
 // stays what it is in the cluster, whatever its local content is by now. It changes the specs of the stack's services.
+// The secrets get only digests, so the caller must send the stack's Uploads before it stores the secrets.
 func (s *Stack) AttachFiles(deployed Deployed) (mounted []MountedPath, warnings []string, err error) {
 	if !s.MountsProjectPaths() {
 		return nil, nil, nil
@@ -100,9 +93,6 @@ func (s *Stack) AttachFiles(deployed Deployed) (mounted []MountedPath, warnings 
 	a.storeAnswers()
 	for _, name := range slices.Sorted(maps.Keys(a.users)) {
 		text, wrong := a.attach(a.paths[name])
-		if errors.Is(wrong, projectdir.ErrOverBudget) {
-			return mounted, a.warnings, errors.Join(err, errStackFilesTooLarge)
-		}
 		if wrong != nil {
 			err = errors.Join(err, a.checker.errorAt(a.paths[name].where, "%v", wrong))
 		}
@@ -241,7 +231,6 @@ func (a *attacher) isCopied(p *projectPath) bool {
 
 // packOptions selects the project files of a path. without names the paths inside it that are mounted separately.
 func (a *attacher) packOptions(p *projectPath) (options projectdir.PackOptions, without []string) {
-	options.ForContentStore = a.deployed.HasContentStore
 	options.WithIgnored = p.chosen || a.answers[p.name] == api.AnswerFiles || p.content == projectdir.Ignored && !p.written
 	for _, name := range slices.Sorted(maps.Keys(a.paths)) {
 		other := a.paths[name]

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 	"github.com/shoal-cluster/shoal/service/compose/encrypted"
 )
 
@@ -14,7 +15,7 @@ import (
 // encryption returns how a file is encrypted. It also returns the file's content, converted to UTF-8 if the
 // file is text.
 func encryption(path string, data []byte) (encrypted.Kind, []byte) {
-	if text, err := Text(path, data); err == nil {
+	if text, err := userfile.Text(path, data); err == nil {
 		data = withLineFeeds(text)
 	}
 	return encrypted.KindOf(path, data), data

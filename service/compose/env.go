@@ -13,6 +13,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // environment returns the variables for interpolation. They come from the environment of the command and,
@@ -76,7 +78,7 @@ func (d disk) decodeText(path string, data []byte) (text []byte, wasEncrypted bo
 	if data, wasEncrypted, err = d.plainVariables(path, data); err != nil {
 		return nil, false, err
 	}
-	text, err = Text(path, data)
+	text, err = userfile.Text(path, data)
 	if err != nil && wasEncrypted {
 		return nil, true, decryptedError(path, firstInvalidLine(data), "the file is not valid UTF-8 text")
 	}

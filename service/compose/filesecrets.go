@@ -30,13 +30,9 @@ func (a *attacher) addSecrets(p *projectPath, archive *projectdir.Archive) {
 	for _, part := range archive.Parts {
 		a.packed += len(part)
 	}
-	secrets := archive.Parts
-	if a.deployed.HasContentStore {
-		secrets = blobLists(archive.Blobs, a.deployedSecrets(p))
-		a.out.Uploads = append(a.out.Uploads, Upload{Path: p.name, archive: archive})
-	}
+	a.out.Uploads = append(a.out.Uploads, Upload{Path: p.name, archive: archive})
 	labels := withStackLabel(a.stack, map[string]string{api.ProjectPathLabel: p.name})
-	for i, data := range secrets {
+	for i, data := range blobLists(archive.Blobs, a.deployedSecrets(p)) {
 		name := a.pathObjectName(p.name) + "." + strconv.Itoa(i)
 		a.out.Secrets = append(a.out.Secrets, swarm.SecretSpec{Annotations: swarm.Annotations{Name: name, Labels: labels}, Data: data})
 		for _, s := range a.out.Services {

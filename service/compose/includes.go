@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // An included project has its own variables: those of its env files, unless the including project sets them, too. The
@@ -35,7 +37,7 @@ func (r *reader) includedVariables(entry *yaml.Node, dir, folder string) map[str
 		r.disk.staysEncrypted(path, data, "env files of an include entry are never decrypted; use --env-file with "+r.disk.keysFlag)
 		meant := maps.Clone(values)
 		_ = expandVariables(path, data, r.lookup, values) // The budget has checked the size.
-		if text, err := Text(path, data); err == nil {
+		if text, err := userfile.Text(path, data); err == nil {
 			_ = expandVariables(path, withLineFeeds(text), r.lookup, meant)
 			r.warnOfLostVariables(path, meant, values)
 		}

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // Pack turns Compose files into an OCI artifact. Variables are not interpolated: the values in the input are
@@ -152,7 +153,7 @@ func (p *packer) service(s *source, field string, service *yaml.Node, dir, from 
 			p.refuse(s, n, field+".env_file", "%s may contain credentials: use --with-env to publish it anyway, or use variables "+
 				"in the environment field", n.Value)
 		default:
-			if text, err := Text(path, data); err == nil {
+			if text, err := userfile.Text(path, data); err == nil {
 				data = text
 			}
 			setField(entry, "path", textNode(p.layer(EnvFile, path, func() []byte { return data }), n.Line))

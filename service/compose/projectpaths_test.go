@@ -1,8 +1,6 @@
 package compose
 
 import (
-	"crypto/rand"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -240,11 +238,11 @@ func TestRelativePathsWithoutAFolder(t *testing.T) {
 
 func TestRefusedRelativePaths(t *testing.T) {
 	dir := folder(t, map[string]string{"large/x": "", "file": ""})
-	if err := os.Truncate(filepath.Join(dir, "large/x"), 1<<30); err != nil {
+	if err := os.Truncate(filepath.Join(dir, "large/x"), api.MaxProjectBytes+1); err != nil {
 		t.Fatal(err)
 	}
 	for file, want := range map[string]string{
-		mounting("./large:/x"):                                    "64 MiB",
+		mounting("./large:/x"):                                    "more than 1 GiB",
 		mounting("./a:/x") + "x-shoal-paths: [./a]":               "must be a mapping",
 		mounting("./a:/x") + "x-shoal-paths: {./a: data}":         `"data"`,
 		mounting("./a:/x") + "x-shoal-paths: {./b: volume}":       "./b",
@@ -254,20 +252,6 @@ func TestRefusedRelativePaths(t *testing.T) {
 		if _, err := attached(t, Input{Dir: dir}, file, Deployed{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", file, err, want)
 		}
-	}
-}
-
-func TestPackingEndsAtTheLimitOfTheStack(t *testing.T) {
-	content := make([]byte, 22<<20)
-	if _, err := rand.Read(content); err != nil {
-		t.Fatal(err)
-	}
-	dir := folder(t, map[string]string{"a": string(content), "b": string(content), "c": string(content)})
-	// The last path would add an error of its own if it were reached.
-	file := mounting("./a:/a:ro", "./b:/b:ro", "./c:/c:ro", "./d:/d:ro") + "x-shoal-paths: {./d: files}"
-	_, err := attached(t, Input{Dir: dir}, file, Deployed{})
-	if !errors.Is(err, errStackFilesTooLarge) || strings.Contains(err.Error(), "./d") {
-		t.Errorf("got %v", err)
 	}
 }
 

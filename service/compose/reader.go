@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // reader checks Compose files, together with the files that they include and extend.
@@ -141,7 +143,7 @@ func (r *reader) labelFiles(service string, n *yaml.Node, base string) error {
 		if err != nil {
 			continue // The compose-go library reports the read error later.
 		}
-		text, err := Text(path, data)
+		text, err := userfile.Text(path, data)
 		r.disk.staysEncrypted(path, data, "label files are never decrypted")
 		if err == nil && !bytes.Equal(text, data) {
 			err = fmt.Errorf("%s: the file begins with a byte-order mark or is in UTF-16: save it as UTF-8 without a byte-order mark", path)

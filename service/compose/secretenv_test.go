@@ -42,7 +42,7 @@ func TestDeclaredSecretMustBeListed(t *testing.T) {
 			if semantics == ComposeSemantics {
 				wantErrorWith(t, err, want)
 			} else if err != nil {
-				t.Errorf("a stack file that release 0.3.0 deployed is refused: %v", err)
+				t.Errorf("the stack file is refused: %v", err)
 			}
 		}
 		c, err := convertAs(t, semantics, webWith(`environment: {P: "secret://vault/a", Q: "x secret://a"}`)+secrets)

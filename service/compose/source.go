@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 	"github.com/shoal-cluster/shoal/service/compose/yamlcount"
 )
 
@@ -55,7 +56,7 @@ type source struct {
 
 // parseYAML parses the YAML of a file, and rejects files that are too large once their aliases are followed.
 func parseYAML(name string, content []byte) (*source, error) {
-	content, err := Text(name, content)
+	content, err := userfile.Text(name, content)
 	if err != nil {
 		return nil, err
 	}

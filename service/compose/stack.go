@@ -64,7 +64,7 @@ type Stack struct {
 	SecretVariables map[string]string `json:"-"`
 	// Copies is set by AttachFiles.
 	Copies []LocalCopy `json:"-"`
-	// Uploads is set by AttachFiles, for a cluster with a content store.
+	// Uploads is set by AttachFiles.
 	Uploads []Upload `json:"-"`
 	// places holds the position of each object in the Compose files, keyed by kind and name.
 	places  map[string]Pos

@@ -38,11 +38,6 @@ func (d *submission) attachFiles(ctx context.Context, deployed compose.Deployed)
 	if err := d.addVolumes(ctx, &deployed); err != nil {
 		return err
 	}
-	content, err := d.cluster.ContentStatus(ctx)
-	if err != nil && !errdefs.IsPermissionDenied(err) {
-		return err
-	}
-	deployed.HasContentStore = content.Available
 	mounted, warnings, err := d.stack.AttachFiles(deployed)
 	d.mounted = mounted
 	d.warnOfFiles(warnings...)

@@ -21,6 +21,7 @@ var notReached = map[string]string{
 	"endpoint: MoveToWireGuard":      "Simulated hosts have no kernel with WireGuard.",
 	"endpoint: TaskProcesses":        "Simulated engines have no process table. The end-to-end test of shoal compose uses real ones.",
 	"endpoint: SignalTask":           "It changes nothing in the store. The end-to-end test of shoal compose signals a real process.",
+	"endpoint: ContentStatus":        "Only managers of the last release call it.",
 	"endpoint: ManagerAddresses":     "Only logins call it, and simulated commands use the sockets of their hosts.",
 	"job: move to WireGuard":         "Simulated hosts have no kernel with WireGuard.",
 	"cluster label: shoal.addresses": "Simulated hosts have no network interfaces, so the cluster refuses every floating IP.",

@@ -154,7 +154,7 @@ func TestSmallEditChangesOnePart(t *testing.T) {
 
 func TestTooLarge(t *testing.T) {
 	dir := tree(t, map[string]string{"large": ""})
-	check(t, os.Truncate(filepath.Join(dir, "large"), 1<<30))
+	check(t, os.Truncate(filepath.Join(dir, "large"), api.MaxProjectBytes+1))
 	if _, err := (Dir{Path: dir}).Pack(dir, PackOptions{}); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("got %v", err)
 	}
@@ -168,7 +168,7 @@ func TestPartsBeyondTheBudgetAreReadAgain(t *testing.T) {
 	if err := os.WriteFile(large, data, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	archive, err := Dir{Path: dir}.Pack(dir, PackOptions{ForContentStore: true, Budget: new(2 * partSize)})
+	archive, err := Dir{Path: dir}.Pack(dir, PackOptions{Budget: new(2 * partSize)})
 	if err != nil || len(archive.Parts) != 1 || len(archive.Blobs) != 4 {
 		t.Fatalf("%d of %d parts are in memory: %v", len(archive.Parts), len(archive.Blobs), err)
 	}

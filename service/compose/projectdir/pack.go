@@ -15,20 +15,8 @@ import (
 	"github.com/shoal-cluster/shoal/service/git/placeholder"
 )
 
-// These limits apply to an archive while the cluster has nodes of 0.4.0, because managers then keep the archives of all
-// releases in memory.
-const (
-	maxInlineBytes  = 64 << 20
-	MaxInlinePacked = 32 << 20 // MaxInlinePacked is the size after compression.
-
-	untilUpgraded = ", which is the limit until all nodes run shoal 0.5.0"
-)
-
 // ErrTooLarge means that a file or directory exceeds a limit of archives.
 var ErrTooLarge = errors.New("too large")
-
-// ErrOverBudget means that an archive does not fit into PackOptions.Budget.
-var ErrOverBudget = errors.New("over budget")
 
 // Archive is a packed file or directory. The same files always give the same archive, whatever their times are.
 type Archive struct {
@@ -54,11 +42,9 @@ type PackOptions struct {
 	WithIgnored bool
 	// Without lists directories whose content is left out.
 	Without []string
-	// Budget, if set, is the memory that is left for the compressed parts of several archives.
+	// Budget, if set, is the memory that is left for the compressed parts of several archives. Parts beyond the budget
+	// are read again if they are needed.
 	Budget *int
-	// ForContentStore allows an archive of up to api.MaxProjectBytes. Parts beyond the budget are then no error, and are
-	// read again if they are needed.
-	ForContentStore bool
 }
 
 // Pack packs a file or directory. It checks the limits before it reads any file.
@@ -123,8 +109,6 @@ func (p *packer) list(path string, info fs.FileInfo, rules ignoreRules) error {
 	switch {
 	case p.archive.Bytes > api.MaxProjectBytes:
 		return fmt.Errorf("%w: its size is more than %d GiB", ErrTooLarge, api.MaxProjectBytes>>30)
-	case p.archive.Bytes > maxInlineBytes && !p.options.ForContentStore:
-		return fmt.Errorf("%w: its size is more than %d MiB%s", ErrTooLarge, maxInlineBytes>>20, untilUpgraded)
 	case len(p.entries) > api.MaxProjectEntries:
 		return fmt.Errorf("%w: it has more than %d files and directories", ErrTooLarge, api.MaxProjectEntries)
 	case !info.IsDir():

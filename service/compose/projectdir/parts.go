@@ -31,13 +31,7 @@ func (p *packer) pack() error {
 	packed := 0
 	return p.eachPart(func(int) bool { return true }, func(_ int, part []byte) error {
 		packed += len(part)
-		isOverBudget := p.options.Budget != nil && packed > *p.options.Budget
-		switch {
-		case !p.options.ForContentStore && packed > MaxInlinePacked:
-			return fmt.Errorf("%w: its compressed size is more than %d MiB%s", ErrTooLarge, MaxInlinePacked>>20, untilUpgraded)
-		case !p.options.ForContentStore && isOverBudget:
-			return ErrOverBudget
-		case !isOverBudget:
+		if p.options.Budget == nil || packed <= *p.options.Budget {
 			p.archive.Parts = append(p.archive.Parts, part)
 		}
 		p.archive.Blobs = append(p.archive.Blobs, api.BlobOf(part))

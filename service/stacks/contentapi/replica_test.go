@@ -87,7 +87,7 @@ func filesSecret(name, stack string, data []byte) swarm.SecretSpec {
 	return swarm.SecretSpec{Annotations: swarm.Annotations{Name: name, Labels: labels}, Data: data}
 }
 
-// create stores a secret of the stack shop as a client of 0.4.0 does.
+// create stores a secret of the stack shop with the data itself, and not with a list of blobs.
 func (m *managers) create(name, data string) *api.File {
 	m.T.Helper()
 	id, err := secrets.CreateSecret(m.T.Context(), m.Control, filesSecret(name, "shop", []byte(data)))
