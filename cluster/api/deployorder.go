@@ -3,8 +3,8 @@ package api
 import "maps"
 
 // Deployments of one stack may overlap, and the one that began last must win. So a client first asks the leader for a
-// deployment number, and sends that number with all further requests. A deployment takes over the stack when it reports
-// ReleaseDeploying. From then on, the leader refuses the requests of deployments with lower numbers.
+// deployment number, and sends that number with all further requests. A deployment takes over the stack when it is
+// submitted. From then on, the leader refuses the requests of deployments with lower numbers.
 
 // DeploymentHeader is the HTTP header that has the stack and the number of a deployment, in the form STACK=NUMBER.
 // Release 0.3.0 ignores the header.

@@ -52,8 +52,7 @@ func TestRollbackDuringADeployment(t *testing.T) {
 		}
 	}
 	s.runner.stop()
-	open(api.Deployment{ID: "old"})
-	wantTarget("for a client of release 0.4.0", 1)
+	wantTarget("before the submission", 1)
 	submit(`{"ID": "a", "Stack": {}}`)
 	wantTarget("after the submission", 2)
 	open(api.Deployment{ID: "a"})

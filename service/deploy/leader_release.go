@@ -21,8 +21,7 @@ type openRelease struct {
 	number uint64
 }
 
-// beginRelease tells the managers that a deployment of the stack is starting. A deployment that has a number thereby
-// takes over the stack from earlier deployments.
+// beginRelease tells the managers that a deployment of the stack is starting.
 func (d *execution) beginRelease(ctx context.Context) *openRelease {
 	r := d.newRelease()
 	r.report.Sources = d.stack.Sources

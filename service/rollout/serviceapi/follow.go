@@ -20,7 +20,6 @@ import (
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/policy/admission"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
-	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
@@ -31,8 +30,6 @@ const (
 	followTick = 5 * time.Second
 	// registryTimeout is the total timeout for the registry requests for one service.
 	registryTimeout = 30 * time.Second
-	// deploymentWait limits how long automatic updates wait for a deployment that a client runs, which may have been killed.
-	deploymentWait = time.Hour
 	// After a registry responds with 429, it is not queried for as long as it asks, within these limits.
 	leastBusy, mostBusy = 15 * time.Minute, 24 * time.Hour
 	// maxSkipped is how many rolled-back images a service remembers. Only the latest maxTried versions are
@@ -134,7 +131,7 @@ func (f *follower) round(ctx context.Context, services []*api.Service) {
 		if last.what == what && time.Since(last.at) < every || time.Now().Before(f.notBefore) || !mayFollow(f.c.View(), s) {
 			continue
 		}
-		if isBeingDeployed(f.c.View(), s, f.c.Now()) {
+		if isBeingDeployed(f.c.View(), s) {
 			continue
 		}
 		// Do not use a cached response from before a user's deployment, because it could undo that deployment.
@@ -177,10 +174,8 @@ func mayFollow(v *store.View, s *api.Service) bool {
 
 // isBeingDeployed reports whether a deployment of the service's stack is in progress. An automatic update would overtake
 // the deployment's migrations, and the deployment would then apply a plan that is outdated.
-func isBeingDeployed(v *store.View, s *api.Service, now time.Time) bool {
-	stack := s.Spec.Labels[api.StackLabel]
-	open := releases.Open(v, stack)
-	return deployments.InProgress(v, stack) != nil || open != nil && now.Sub(open.Time).Abs() < deploymentWait
+func isBeingDeployed(v *store.View, s *api.Service) bool {
+	return deployments.InProgress(v, s.Spec.Labels[api.StackLabel]) != nil
 }
 
 func onlyImageDiffers(was swarm.ServiceSpec, is *swarm.ServiceSpec) bool {
@@ -215,7 +210,7 @@ func (f *follower) follow(ctx context.Context, s *api.Service, fresh time.Time) 
 	if err != nil || next == "" {
 		return err
 	}
-	if isBeingDeployed(f.c.View(), s, f.c.Now()) {
+	if isBeingDeployed(f.c.View(), s) {
 		return control.ErrOutOfSequence // The deployment began while the registry was being asked.
 	}
 	by, err := f.c.AsRequester(s)

@@ -14,10 +14,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
 	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
-	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // registry mocks a registry with tags for the repository "app". Each digest is a single letter repeated 64 times.
@@ -129,20 +130,21 @@ func TestFollowDigest(t *testing.T) {
 func TestFollowWaitsForADeployment(t *testing.T) {
 	withRegistry(t, func(r *registry) {
 		id := r.Create(following("shop_a", "digest")).ID
-		report := func(deployment string, result api.ReleaseResult) {
-			if _, err := releaseapi.Record(r.T.Context(), r.Control, "shop", api.Deployment{ID: deployment, Result: result}); err != nil {
-				r.T.Fatal(err)
-			}
+		submission := deployments.Submission{Stack: "shop", Request: api.DeploymentRequest{ID: "first"}, Now: time.Now()}
+		if _, err := deployments.Submit(t.Context(), r.Store, submission); err != nil {
+			t.Fatal(err)
 		}
-		report("first", api.ReleaseDeploying)
 		r.push("1.4.2", "b")
 		r.after(20*time.Minute, id, "1.4.2", "a")
-		report("first", api.ReleaseSucceeded)
+		err := r.Store.Update(t.Context(), func(tx *store.Tx) error {
+			done := api.Clone(deployments.Last(&tx.View, "shop"))
+			done.Status.Result = api.ReleaseSucceeded
+			return deployments.Finish(tx, done, time.Now())
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
 		r.after(time.Minute, id, "1.4.2", "b")
-
-		report("abandoned", api.ReleaseDeploying)
-		r.push("1.4.2", "c")
-		r.after(61*time.Minute, id, "1.4.2", "c")
 	})
 }
 

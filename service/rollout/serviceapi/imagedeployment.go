@@ -21,12 +21,8 @@ import (
 
 // needsDeployment reports whether an automatic image update of a service is submitted as a deployment.
 func needsDeployment(c *control.Control, s *api.Service) bool {
-	v, stack := c.View(), s.Spec.Labels[api.StackLabel]
-	if stack == "" || releases.Last(v, stack) == nil {
-		return false
-	}
-	// A client of release 0.4.0 that was killed leaves its release open for an hour.
-	return releases.Open(v, stack) == nil || deployments.InProgress(v, stack) != nil
+	stack := s.Spec.Labels[api.StackLabel]
+	return stack != "" && releases.Last(c.View(), stack) != nil
 }
 
 // submitImages submits the deployment of new images, given by the names of a stack's services. It returns an error if

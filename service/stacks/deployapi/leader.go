@@ -76,8 +76,7 @@ func (w worker) isOutdated(v *store.View) bool {
 	return !ok || d.Status.Phase == api.DeploymentFinished || isSuperseded(v, d) || d.CanceledBy != nil && !w.isCanceled
 }
 
-// isSuperseded reports whether the stack was taken over without a stored deployment: by its removal, or by a client of
-// release 0.4.0.
+// isSuperseded reports whether the stack was taken over without a stored deployment, which its removal does.
 func isSuperseded(v *store.View, d *api.StoredDeployment) bool {
 	order, _ := releases.OrderOf(v, d.Status.Stack)
 	return order.Winner > d.Number

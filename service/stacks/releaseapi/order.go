@@ -33,26 +33,6 @@ func numberDeployment(ctx context.Context, c *control.Control, stack string, tak
 	return number, err
 }
 
-// takeOver stops all deployments of a stack that began before the deployment of this request.
-func takeOver(ctx context.Context, c *control.Control, stack string) error {
-	d, ok := control.DeploymentOf(ctx)
-	if !ok || d.Stack != stack {
-		return nil
-	}
-	return c.Store.Update(ctx, func(tx *store.Tx) error {
-		if err := control.CheckDeployment(ctx, tx); err != nil {
-			return err
-		}
-		order, _ := releases.OrderOf(&tx.View, stack)
-		// A number that the leader has not given out would stop future deployments, too.
-		if d.Number == order.Winner || d.Number > order.Last {
-			return nil
-		}
-		order.Winner = d.Number
-		return tx.Put(order)
-	})
-}
-
 // orderKeptFor is how long the order of deployments outlives a removed stack. A deployment that began before the removal
 // may still be building its images, and must not create the stack again.
 const orderKeptFor = 24 * time.Hour

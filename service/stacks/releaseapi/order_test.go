@@ -10,6 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
@@ -29,22 +30,15 @@ func TestOrderIsCheckedWithTheWrite(t *testing.T) {
 	w := newWorld(t)
 	w.deployImage(ok, "web:1")
 	earlier, later := w.announce(), w.announce()
-	_, err := releaseapi.Record(later, w.Control, "shop", api.Deployment{ID: "later", Result: api.ReleaseDeploying})
+	announced, _ := control.DeploymentOf(later)
+	request := api.DeploymentRequest{ID: "later", Number: announced.Number}
+	_, err := deployments.Submit(t.Context(), w.Store, deployments.Submission{Stack: "shop", Request: request, Now: w.now})
 	w.must(err)
 
 	controltest.WantError(t, serviceapi.Remove(earlier, w.Control, "shop_web"), errdefs.IsConflict, "later deployment")
 	_, err = releaseapi.Record(earlier, w.Control, "shop", api.Deployment{ID: "earlier", Result: api.ReleaseDeploying})
 	controltest.WantError(t, err, errdefs.IsConflict, "later deployment")
 	w.must(serviceapi.Remove(later, w.Control, "shop_web"))
-}
-
-func TestInventedNumberStopsNothing(t *testing.T) {
-	w := newWorld(t)
-	ctx, err := w.WithDeployment(t.Context(), control.Deployment{Stack: "shop", Number: 1000})
-	w.must(err)
-	_, err = releaseapi.Record(ctx, w.Control, "shop", api.Deployment{ID: "a", Result: api.ReleaseDeploying})
-	w.must(err)
-	w.announce()
 }
 
 func TestOrderOutlivesItsStack(t *testing.T) {

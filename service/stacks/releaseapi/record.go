@@ -121,9 +121,6 @@ func validDeployment(d api.Deployment) error {
 // begin records the changes made to a stack since its last release, so that a rollback can return to the
 // state before this deployment. It then opens the next release.
 func begin(ctx context.Context, c *control.Control, stack string, r api.Release) error {
-	if err := takeOver(ctx, c, stack); err != nil {
-		return err
-	}
 	if err := reviewDown(ctx, c, stack); err != nil {
 		return err
 	}
@@ -277,7 +274,7 @@ func rolledBack(s *api.Service, since api.Release, saved *releases.State) bool {
 			return r.ID != was.Rollout
 		}
 	}
-	// Only the time is known of an update that no deployment has marked, such as one under a leader of release 0.4.0.
+	// Only the time is known of an update that no deployment has marked, such as a manual update.
 	isMarked := len(rollouts) > 1 && rollouts[len(rollouts)-2].Release != ""
 	return !isMarked && !r.StartedAt.Before(since.Time)
 }

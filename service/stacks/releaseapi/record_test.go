@@ -79,14 +79,12 @@ func (w *world) takeBack() {
 	w.Put(s)
 }
 
-func TestLostClient(t *testing.T) {
+func TestReleaseWithoutADeploymentIsClosed(t *testing.T) {
 	w := newWorld(t)
 	w.deployImage(ok, "web:1")
 	w.record(api.Deployment{ID: "lost", Source: "commit abc", Result: api.ReleaseDeploying})
 	w.set("web", controltest.Image("web:2"))
-	again := w.check()
 	w.wantHistory("1 succeeded: +web", "2 deploying: ")
-	w.now = w.now.Add(again)
 	w.check()
 	w.wantHistory("1 succeeded: +web", "2 unfinished: web: image web:1 -> web:2")
 	if list, _ := releaseapi.History(w.Control, "shop"); list[0].Source != "commit abc" {

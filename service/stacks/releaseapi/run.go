@@ -21,8 +21,6 @@ const (
 	// quietFor is how long a stack must remain unchanged before its changes are recorded as a release. The
 	// Docker CLI updates the services of a stack one at a time and does not signal when it has finished.
 	quietFor = 10 * time.Second
-	// abandonedAfter is how long a deployment may stay open before its client is assumed to have disconnected.
-	abandonedAfter = time.Hour
 	// retryAfter is the delay before a failed operation is retried.
 	retryAfter = time.Minute
 )
@@ -157,9 +155,6 @@ func checkStack(ctx context.Context, c *control.Control, stack string) (again ti
 		switch {
 		case deployments.InProgress(h.view, stack) != nil:
 			return nil // The end of the deployment causes the next check.
-		case h.open != nil && c.Now().Sub(h.open.Time) < abandonedAfter:
-			again = abandonedAfter - c.Now().Sub(h.open.Time)
-			return nil
 		case !exists(h.view, stack) && !h.outlivesRemoval():
 			return h.update(ctx, c, func(tx *store.Tx) error { return deleteAll(tx, h.all) })
 		case updating(h.view, stack):

@@ -85,7 +85,7 @@ func (h history) asIfSuperseded() []*api.StoredRelease {
 	var unfinished api.Release
 	stored := deployments.InProgress(h.view, h.stack)
 	switch {
-	case h.isOpenedByLeader():
+	case h.open != nil:
 		unfinished = h.open.Release
 	case stored != nil && !stored.Status.FailedLater: // The leader has not begun the deployment yet.
 		unfinished = api.Release{Source: stored.Status.Source, RollbackTo: stored.Status.RollbackTo, Outside: len(stored.Images) > 0}
@@ -94,16 +94,6 @@ func (h history) asIfSuperseded() []*api.StoredRelease {
 	}
 	unfinished.Number, unfinished.Result = h.next(), api.ReleaseUnfinished
 	return append(slices.Clip(h.ended), &api.StoredRelease{Release: unfinished})
-}
-
-// isOpenedByLeader reports whether the open release belongs to a stored deployment. Any other open release may be the
-// rollback itself: a client of release 0.4.0 opens its release before it asks for the target.
-func (h history) isOpenedByLeader() bool {
-	if h.open == nil {
-		return false
-	}
-	_, isStored := storedDeployment(h.view, h.stack, h.open.Release.ID)
-	return isStored
 }
 
 // target returns the release with the given number, or the default rollback target if the number is 0.

@@ -4,13 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
-	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/secrets"
-	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 func TestChunksOfReleasesAreNotCollected(t *testing.T) {
@@ -30,16 +26,4 @@ func TestChunksOfReleasesAreNotCollected(t *testing.T) {
 	if w.image() != "web:1" {
 		t.Errorf("the image is %s", w.image())
 	}
-}
-
-// The Raft log still has the releases of a removed stack, and a manager of 0.4.0 would stop at them.
-func TestOlderManagerStaysRefusedAfterTheLastRelease(t *testing.T) {
-	w := newWorld(t)
-	w.Upgraded("node1", true)
-	w.deployImage(ok, "web:1")
-	w.remove("web")
-	_, err := releaseapi.Forget(t.Context(), w.Control, "shop")
-	w.must(err)
-	w.wantHistory()
-	controltest.WantError(t, control.CheckManagerVersion(w.View(), api.Version04, "upgrade it"), errdefs.IsFailedPrecondition, "newer format")
 }

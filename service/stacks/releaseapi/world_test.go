@@ -119,12 +119,11 @@ func (w *world) secret(name, stack, data string) func(*swarm.ServiceSpec) {
 func (w *world) rollBack(to uint64) (uint64, error) {
 	w.T.Helper()
 	ctx, id := w.T.Context(), api.NewID()
-	w.record(api.Deployment{ID: id, Result: api.ReleaseDeploying})
 	plan, err := releaseapi.PlanRollback(ctx, w.Control, "shop", to)
 	if err != nil {
-		w.record(api.Deployment{ID: id, Result: api.ReleaseUnfinished})
 		return 0, err
 	}
+	w.record(api.Deployment{ID: id, Result: api.ReleaseDeploying})
 	for _, name := range plan.Remove {
 		w.must(serviceapi.Remove(ctx, w.Control, name))
 	}
