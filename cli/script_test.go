@@ -229,11 +229,11 @@ func miniDaemon(ctx context.Context, c DaemonConfig) error {
 // defaultAnswers has the responses to the requests of every deployment, for scripts that have no file for them. The keys
 // are patterns for filepath.Match.
 var defaultAnswers = map[string]string{
-	"GET /shoal/stacks/*/down":        "[]",
-	"POST /shoal/objects/preview":     "[]",
-	"POST /shoal/stacks/*/releases":   "{}",
-	"GET /shoal/stacks/*/deployments": "[]",
-	"GET /shoal/stacks/*/inputs":      "{}",
-	"GET /shoal/content":              "{}",
-	"GET /shoal/volumes":              "[]",
+	"GET /shoal/stacks/*/down":            "[]",
+	"POST /shoal/objects/preview":         "[]",
+	"POST /shoal/stacks/*/releases":       "{}",
+	"GET /shoal/stacks/*/deployments":     "[]",
+	"GET /shoal/stacks/*/inputs":          "{}",
+	"GET /shoal/stacks/*/deployed-values": "{}",
+	"GET /shoal/volumes":                  "[]",
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/build"
 )
 
-// fakeSSH is a host of release 0.5.0, and logs its name. The host "lost" fails, "foreign" belongs to another cluster, and
-// "retired" to none. Other requests than /info get the host's name.
+// fakeSSH is a host that does not share connections, and logs its name. The host "lost" fails, "foreign" belongs to
+// another cluster, and "retired" to none. Every request gets the host's name.
 const fakeSSH = `#!/bin/sh
 id=ours
 while [ "$1" != -- ]; do shift; done
@@ -26,11 +26,8 @@ echo "$2" >>"$0.log"
 case $2 in lost) exit 255 ;; foreign) id=other ;; retired) id= ;; esac
 while read -r method path rest; do
 	while read -r header && [ ${#header} -gt 1 ]; do :; done
-	case $path in
-	/info) body='{"Swarm":{"Cluster":{"ID":"'$id'"}}}' ;;
-	*) body='["'$2'"]' ;;
-	esac
-	printf 'HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n' ${#body}
+	body='["'$2'"]'
+	printf 'HTTP/1.1 200 OK\r\nShoal-Manager-Of: %s\r\nContent-Length: %d\r\n\r\n' "$id" ${#body}
 	[ "$method" = HEAD ] || printf %s "$body"
 done
 `

@@ -3,7 +3,6 @@ package command
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -79,9 +78,9 @@ func (c *CLI) dialManager(ctx context.Context, l *login.Login, host string) (net
 	return nil, errors.Join(err, conn.Close())
 }
 
-// exchange sends a request without a body on a connection. After the response's body is closed, the connection can be used again.
-func exchange(conn net.Conn, method, path string) (*http.Response, error) {
-	request, err := http.NewRequest(method, "http://shoal"+path, nil)
+// ping returns the headers with which the daemon answers /_ping. The connection can be used again afterwards.
+func ping(conn net.Conn) (http.Header, error) {
+	request, err := http.NewRequest(http.MethodHead, "http://shoal/_ping", nil)
 	if err != nil {
 		return nil, err
 	}
@@ -92,31 +91,11 @@ func exchange(conn net.Conn, method, path string) (*http.Response, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the daemon does not answer: %w", err)
 	}
-	return response, nil
-}
-
-func ping(conn net.Conn) (http.Header, error) {
-	response, err := exchange(conn, http.MethodHead, "/_ping")
-	if err != nil {
-		return nil, err
-	}
 	return response.Header, response.Body.Close()
 }
 
-// clusterIDAt returns the ID of the cluster that a daemon manages, or "". The requests need no leader.
+// clusterIDAt returns the ID of the cluster that a daemon manages, or "". The request needs no leader.
 func clusterIDAt(conn net.Conn) (string, error) {
 	header, err := ping(conn)
-	if id := header.Get(api.ManagerOfHeader); err != nil || id != "" {
-		return id, err
-	}
-	// Releases before 0.6.0 do not send that header.
-	response, err := exchange(conn, http.MethodGet, "/info")
-	if err != nil {
-		return "", err
-	}
-	var info struct {
-		Swarm struct{ Cluster struct{ ID string } }
-	}
-	err = json.NewDecoder(response.Body).Decode(&info)
-	return info.Swarm.Cluster.ID, errors.Join(err, response.Body.Close())
+	return header.Get(api.ManagerOfHeader), err
 }

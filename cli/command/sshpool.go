@@ -75,8 +75,8 @@ func (h *sshHost) disconnect() {
 	}
 }
 
-// dialSSH returns a connection to the daemon at an ssh:// address. A host with a release before 0.6.0 needs an SSH connection
-// for each call.
+// dialSSH returns a connection to the daemon at an ssh:// address. A host that cannot share the connection still
+// gets the request, so that the user learns from the response that its daemon is too old.
 func (c *CLI) dialSSH(ctx context.Context, address string) (net.Conn, error) {
 	h := c.ssh.host(address)
 	if err := h.dialing.Acquire(ctx, 1); err != nil {

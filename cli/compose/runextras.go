@@ -62,7 +62,7 @@ func releasePorts(spec *swarm.ServiceSpec) {
 	})
 }
 
-// completeOptions adds the mounts, and checks that the cluster supports the options before anything is deployed.
+// completeOptions adds the mounts of --volume.
 func (r *oneOff) completeOptions(ctx context.Context, d stack.Deployment) error {
 	for _, text := range r.in.List("volume") {
 		m, err := d.Project.RunMount(d.Stack.Name, text)
@@ -75,16 +75,7 @@ func (r *oneOff) completeOptions(ctx context.Context, d stack.Deployment) error 
 		}
 		r.options.Mounts = append(r.options.Mounts, m)
 	}
-	since := r.options.Since()
-	if since == api.OldestVersion {
-		return nil
-	}
-	index, err := r.cli.Cluster().StackIndex(ctx, d.Stack.Name)
-	if err == nil && index.ClusterVersion < since {
-		err = fmt.Errorf("--detach, --publish and --volume need cluster version %s, but the swarm has version %s: upgrade all nodes",
-			since, index.ClusterVersion)
-	}
-	return err
+	return nil
 }
 
 // withHostPath gives a bind mount its path on the node. On any other machine, it refuses a path that means the user's files:

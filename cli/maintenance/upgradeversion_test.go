@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 func TestUpgradeNeedsTheOldestClusterVersion(t *testing.T) {
@@ -19,10 +20,11 @@ func TestUpgradeNeedsTheOldestClusterVersion(t *testing.T) {
 		defer leader.Close()
 		return CheckClusterVersion(t.Context(), client.New(leader.URL, leader.Client().Transport), target)
 	}
-	if err := check(api.Version04, "0.6.0"); err == nil || !strings.Contains(err.Error(), "to 0.5.0 first") {
-		t.Errorf("an upgrade that skips 0.5.0: %v", err)
+	const tooOld = api.OldestVersion - 1
+	if err := check(tooOld, release.Number); err == nil || !strings.Contains(err.Error(), "to "+release.OldestPeer+" first") {
+		t.Errorf("an upgrade that skips a release: %v", err)
 	}
-	for has, target := range map[api.ClusterVersion]string{api.Version04: "0.5.0", api.Version05: "0.6.0"} {
+	for has, target := range map[api.ClusterVersion]string{tooOld: release.OldestPeer, api.OldestVersion: release.Number} {
 		if err := check(has, target); err != nil {
 			t.Errorf("from %s to %s: %v", has, target, err)
 		}

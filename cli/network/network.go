@@ -104,11 +104,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 	if err != nil {
 		return err
 	}
-	err = cli.Cluster().DisableIPv6(ctx, in.Args[0])
-	if errdefs.IsNotFound(err) && n.Scope == "swarm" {
-		return errors.New("the managers cannot turn IPv6 off: upgrade them first")
-	}
-	if err != nil {
+	if err := cli.Cluster().DisableIPv6(ctx, in.Args[0]); err != nil {
 		return err
 	}
 	if n.Ingress && n.EnableIPv6 {

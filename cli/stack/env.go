@@ -85,7 +85,7 @@ func envStack(ctx context.Context, cli *command.CLI, in command.Input) (string, 
 	if err != nil || !in.Bool("previews") {
 		return stack, err
 	}
-	return stack + api.AllPreviews, requireVersion(ctx, cli, stack, api.Version06, "--previews")
+	return stack + api.AllPreviews, nil
 }
 
 // stackOfVariables returns the stack that the flags name, or else that of the project in this folder.

@@ -87,14 +87,6 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 	if err := requireManager(ctx, cli); err != nil {
 		return err
 	}
-	for _, flag := range []string{"wait-for-check", "preview-branches", "preview-allow", "ttl"} {
-		if !in.Changed(flag) {
-			continue
-		}
-		if err := requireVersion(ctx, cli, spec.Stack, api.Version06, "--"+flag+" with --git"); err != nil {
-			return err
-		}
-	}
 	warnOfDroppedChecks(ctx, cli, &spec)
 	// The leader sends the credentials during the request, even if the request then fails.
 	warn(cli, git.PlainHTTPWarning(&spec))

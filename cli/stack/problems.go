@@ -47,20 +47,18 @@ func problemsOf(overviews []api.ServiceOverview, services []swarm.Service) map[s
 }
 
 // addProblems adds the problems of their services to the status of the stacks in "stack ls". The status of a stack that
-// is deployed from git has them already, unless the leader runs release 0.3.0.
+// is deployed from git has them already.
 func addProblems(stacks format.Table, fromGit []api.GitStatus, previews []api.StackPreview, problems map[string][]api.ServiceProblem) {
 	for _, row := range stacks.Rows {
 		name := row["Name"].(string)
 		notes := problemNotes(problems[name])
 		isPreview := slices.ContainsFunc(previews, func(p api.StackPreview) bool { return p.Stack == name })
-		isExplained := slices.ContainsFunc(fromGit, func(g api.GitStatus) bool {
-			return g.Stack == name && (g.Last == nil || len(gitNotes(g)) > 0)
-		})
+		isFromGit := slices.ContainsFunc(fromGit, func(g api.GitStatus) bool { return g.Stack == name })
 		switch {
 		case len(notes) == 0:
 		case isPreview:
 			row["Status"] = row["Status"].(string) + "; " + strings.Join(notes, "; ")
-		case !isExplained:
+		case !isFromGit:
 			row["Status"] = strings.Join(notes, "; ")
 		}
 	}

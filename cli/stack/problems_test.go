@@ -15,9 +15,9 @@ func TestListShowsProblems(t *testing.T) {
 		return api.GitStatus{GitStack: api.GitStack{GitSpec: api.GitSpec{Stack: stack}, Last: deployed, Live: deployed}, Problems: problems}
 	}
 	plain := swarm.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: map[string]string{api.StackLabel: "plain"}}}}
-	all := []api.GitStatus{fromGit("good", nil), fromGit("git", down), fromGit("older", nil)}
+	all := []api.GitStatus{fromGit("good", nil), fromGit("git", down)}
 	stacks := table([]swarm.Service{plain}, all, nil)
-	addProblems(stacks, all, nil, map[string][]api.ServiceProblem{"plain": down, "git": down, "older": down})
+	addProblems(stacks, all, nil, map[string][]api.ServiceProblem{"plain": down, "git": down})
 	for _, row := range stacks.Rows {
 		want := "down: a, c; update paused: b"
 		if row["Name"] == "good" {

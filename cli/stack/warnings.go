@@ -33,7 +33,7 @@ func (f *stackFiles) warnOfFiles(ctx context.Context, stack *compose.Stack, warn
 func warnOfUnchanged(ctx context.Context, cli *command.CLI, plan *deploy.Plan) {
 	all, err := cli.Cluster().StandingWarnings(ctx, endpoint.WarningParams{Stack: plan.Stack})
 	if err != nil {
-		return // A leader before api.Version06 has no such list, and its deployments print all warnings.
+		return // The plan is complete without these warnings.
 	}
 	var texts []string
 	for _, w := range all {

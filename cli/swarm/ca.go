@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
 
@@ -142,9 +141,6 @@ func setDefaultIPv6(ctx context.Context, cli *command.CLI, f flags.Set) error {
 		return nil
 	}
 	_, err := cli.Cluster().SetDefaultIPv6(ctx, api.DefaultIPv6{Enabled: f.Bool("default-ipv6")})
-	if errdefs.IsNotFound(err) {
-		return errors.New("the managers do not support --default-ipv6: upgrade them first")
-	}
 	return err
 }
 

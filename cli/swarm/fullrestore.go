@@ -79,9 +79,6 @@ func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInClu
 	if r.FullBackupAccess, err = readAccess(cli, in, false); err != nil {
 		return err
 	}
-	if err := checkHistorySupport(ctx, cli, r, isInCluster); err != nil {
-		return err
-	}
 	if in.Bool("dry-run") {
 		return planRestore(ctx, cli, r, isInCluster, result)
 	}
@@ -113,26 +110,6 @@ func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInClu
 		_ = l.FinishRestore(time.Now()) // After a failure, the record only expires later.
 	}
 	return showRestore(ctx, cli, r, status)
-}
-
-// checkHistorySupport returns an error if the daemon would ignore --history, and restore the newest backup instead.
-func checkHistorySupport(ctx context.Context, cli *command.CLI, r api.RestoreRequest, isInCluster bool) error {
-	if r.History == "" {
-		return nil
-	}
-	tooOld := fmt.Errorf("--history %s needs release %s on all nodes: choose a backup by its ID with --at", r.History, api.Version06)
-	if isInCluster && r.Stack != "" {
-		index, err := cli.Cluster().StackIndex(ctx, r.Stack)
-		if err == nil && index.ClusterVersion < api.Version06 {
-			return tooOld
-		}
-		return err
-	}
-	all, err := cli.Cluster().FullBackups(ctx, r.FullBackupAccess)
-	if slices.ContainsFunc(all, func(b api.FullBackup) bool { return !b.At.IsZero() && b.History == "" }) {
-		return tooOld
-	}
-	return err
 }
 
 func showRestore(ctx context.Context, cli *command.CLI, r api.RestoreRequest, s api.RestoreStatus) error {

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -44,9 +42,7 @@ func moveToWireGuard(ctx context.Context, cli *command.CLI, f flags.Set) error {
 	if f.Changed("wireguard-port") {
 		asked.Port = flags.Get[uint16](f, "wireguard-port")
 	}
-	if err := cli.Cluster().MoveToWireGuard(ctx, asked); errdefs.IsNotFound(err) {
-		return errors.New("the managers do not support --wireguard: upgrade all nodes first")
-	} else if err != nil {
+	if err := cli.Cluster().MoveToWireGuard(ctx, asked); err != nil {
 		return err
 	}
 	return followMove(ctx, cli)

@@ -153,8 +153,6 @@ type RunOptions struct {
 	Stdin      bool     `json:",omitempty"`
 	Size       Size     `json:",omitzero"`
 
-	// The remaining fields need Version06. Earlier leaders ignore them.
-
 	// Detach ends the stream once the command has started. The only output is then the name of the task.
 	Detach bool `json:",omitempty"`
 	// Mounts are added to the service's mounts, and replace mounts with the same target.
@@ -164,14 +162,6 @@ type RunOptions struct {
 	HostIPs HostIPs            `json:",omitempty"`
 	// NodeID, if set, is the node that must run the command.
 	NodeID string `json:",omitempty"`
-}
-
-// Since returns the first cluster version that supports all of the options.
-func (o *RunOptions) Since() ClusterVersion {
-	if o.Detach || len(o.Mounts) > 0 || len(o.Ports) > 0 || o.NodeID != "" {
-		return Version06
-	}
-	return OldestVersion
 }
 
 // These frame kinds occur only in the stream of "shoal run". The client keeps its side of the stream open

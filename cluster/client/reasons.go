@@ -11,8 +11,7 @@ import (
 )
 
 // The methods in this file call the Docker Engine API, and also request the reason for each status of a
-// service, task or node. Daemons of release 0.3.0 send no reasons. api.TaskStatusReason and the similar
-// functions work whether or not a reason was sent.
+// service, task or node.
 
 // ServiceWithReason returns a service by its name or ID, and the reason for the status of its update.
 func (c *Client) ServiceWithReason(ctx context.Context, ref string) (api.ServiceWithReason, error) {

@@ -17,8 +17,7 @@ import (
 )
 
 // The functions in this file change a service, and also return the ID of the rollout that the change has started. The
-// ID is "" if the change has started no rollout, or if the leader runs release 0.4.0. ServiceWithReason returns the
-// phase and the result of the rollout.
+// ID is "" if the change has started no rollout. ServiceWithReason returns the phase and the result of the rollout.
 
 // CreateService is like ServiceCreate of Docker's client, which drops the ID of the rollout. It ignores
 // options.QueryRegistry. apiVersion is the version of the Docker Engine API for which the caller has written the spec.

@@ -7,7 +7,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
-// The endpoints for the deployments that the leader runs. They need cluster version 0.5.
+// The endpoints for the deployments that the leader runs.
 var (
 	SubmitDeployment = declare[None, api.DeploymentRequest, api.DeploymentStatus](Spec{
 		Name:       "SubmitDeployment",

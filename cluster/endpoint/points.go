@@ -7,7 +7,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
-// The endpoints for the restore points of stacks. They need cluster version 0.5.
+// The endpoints for the restore points of stacks.
 var (
 	RestorePoints = declare[None, None, []api.PointStatus](Spec{
 		Name:    "RestorePoints",

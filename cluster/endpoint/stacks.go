@@ -222,7 +222,7 @@ const MediaBuild = "application/vnd.shoal.build"
 // Index is the response body of the StackIndex API endpoint.
 type Index struct {
 	Index uint64
-	// ClusterVersion is the highest version that all nodes support. Leaders of 0.4.0 do not send it.
+	// ClusterVersion is the highest version that all nodes support.
 	ClusterVersion api.ClusterVersion `json:",omitzero"`
 	// Winner is the number of the deployment that has taken over the stack last; see api.DeploymentHeader.
 	Winner uint64 `json:",omitempty"`

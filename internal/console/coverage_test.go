@@ -19,6 +19,7 @@ import (
 var notInConsole = map[string][]string{
 	"programs and other nodes call it, not people": {
 		"Metrics", "ScrapeTargets", "CallWebhook", "RecordWebhookCall", "NodeLogs", "AddScanReport", "NodeProxyStatus", "ManagerAddresses",
+		"ContentStatus",
 	},
 	"it reads or writes files, keys or ports on the user's machine": {
 		"SignalTask", "TaskProcesses",
@@ -34,7 +35,8 @@ var notInConsole = map[string][]string{
 	"it attaches the user's terminal to a new container; the console has a shell and logs for existing tasks": {
 		"CheckRunCommand", "RunCommand", "TaskOutput", "Debug",
 	},
-	"the console shows the same data from another source": {"LoginOffer", "Quota", "Policy", "Network", "RebalanceStatus"},
+	"the console shows the same data from another source":      {"LoginOffer", "Quota", "Policy", "Network", "RebalanceStatus", "Trash"},
+	"the console makes the same change with another operation": {"SetGitStack"},
 }
 
 // TestEveryOperationIsReachable fails for an endpoint that is neither used by the console nor listed in notInConsole.

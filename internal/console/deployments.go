@@ -65,7 +65,7 @@ func (v *visit) deploymentLog(id string) (deploymentLog, error) {
 type latestOutput struct {
 	Stored *deploymentLog
 	// Own and Git stand for a deployment from the console or from git that the cluster has not stored: it is still
-	// building or was refused, or the cluster is too old to store it.
+	// building or was refused.
 	Own *runStatus
 	Git bool
 }

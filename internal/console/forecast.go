@@ -10,7 +10,7 @@ import (
 // forecastLasts is how long an open page shows the same forecast if the health of its stack does not change.
 const forecastLasts = 30 * time.Second
 
-// forecast returns what the loss of a server would do to a stack. A leader of release 0.5.0 returns no forecast.
+// forecast returns what the loss of a server would do to a stack.
 func (v *visit) forecast(stack, health string) []endpoint.Forecast {
 	ask := func(ctx context.Context) ([]endpoint.Forecast, error) {
 		return v.cluster.Forecasts(ctx, endpoint.ForecastParams{Stack: stack})

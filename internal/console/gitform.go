@@ -179,11 +179,7 @@ func (d *gitDraft) addWarnings() {
 	}
 }
 
-func (d *gitDraft) deploy(v *visit) (err error) {
-	if len(d.Keep) == 0 {
-		_, err = v.cluster.SetGitStack(v.Context(), d.GitSpec)
-	} else {
-		_, err = v.cluster.UpdateGitStack(v.Context(), d.Stack, d.params(), d.GitChange)
-	}
+func (d *gitDraft) deploy(v *visit) error {
+	_, err := v.cluster.UpdateGitStack(v.Context(), d.Stack, d.params(), d.GitChange)
 	return err
 }

@@ -59,7 +59,7 @@ func TestGitSecretNeedsConsentForPlainHTTP(t *testing.T) {
 		t.Errorf("deployed without consent: %v", f.writes)
 	}
 	f.open("deploy-git", deploy+allow)
-	if f.writes["/shoal/git-stacks"] == "" {
+	if f.writes["/shoal/git-stacks/blog"] == "" {
 		t.Errorf("not deployed with consent: status %d", f.status)
 	}
 

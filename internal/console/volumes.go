@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
@@ -177,9 +175,6 @@ func volumeTrash(v *visit) (any, error) {
 	}
 	all, err := cachedForVisit(v, "trash", trashEvery, func() ([]api.TrashEntry, error) {
 		all, err := v.cluster.AllTrash(v.Context())
-		if errdefs.IsNotFound(err) { // The leader is older than api.Version06.
-			all, err = v.cluster.Trash(v.Context())
-		}
 		slices.Reverse(all)
 		return all, err
 	})

@@ -181,7 +181,7 @@ func List(ctx context.Context, open Opener, access api.FullBackupAccess, v *stor
 	defer archive.Close()
 	all, damaged, err := archive.List(ctx)
 	list := []api.FullBackup{}
-	own := ownHistory(v, all)
+	own := ownHistory(v)
 	for _, b := range all {
 		list = append(list, b.summary(own))
 	}

@@ -198,7 +198,7 @@ func errInCluster(v *store.View) error {
 	}
 	// Only the node itself can replace its cluster, so the client has to send the request to another endpoint.
 	return refusal(api.WithCode(errors.New("this server is already in a cluster, which is empty: "+
-		`upgrade the client, or run "shoal swarm leave --force" first`), api.ReasonClusterEmpty))
+		`run "shoal swarm leave --force" first`), api.ReasonClusterEmpty))
 }
 
 // restoreAwaited restores the built images, and the volumes that wait for their data. One failure does not stop the rest.

@@ -41,22 +41,12 @@ func ownedBy(h backuprules.History, all []Backup) []Backup {
 	return slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !h.Owns(b.forRules()) })
 }
 
-// ownHistory returns the history of a cluster among the backups at a target. v is nil on a server that is in no cluster.
-func ownHistory(v *store.View, all []Backup) backuprules.History {
+// ownHistory returns the history of a cluster. v is nil on a server that is in no cluster.
+func ownHistory(v *store.View) backuprules.History {
 	if v == nil || v.Cluster() == nil {
 		return backuprules.History{}
 	}
-	own := backuprules.HistoryOf(v.Cluster())
-	if len(own.RestoredAt) > 0 {
-		return own
-	}
-	// A leader below api.Version06 drops the cluster's RestoredAt, but keeps the time of its last backup.
-	for t := range v.FullBackupTargets.All() {
-		if i := slices.IndexFunc(all, func(b Backup) bool { return b.At().Equal(t.CompleteAt) }); i >= 0 {
-			return all[i].history()
-		}
-	}
-	return own
+	return backuprules.HistoryOf(v.Cluster())
 }
 
 const timeFormat = time.DateTime + " MST"
@@ -78,7 +68,7 @@ func choose(ctx context.Context, archive Archive, r api.RestoreRequest, v *store
 		return Backup{}, nil, errors.New(r.Target.URL + " has no backup that is finished and readable")
 	}
 	if r.Backup == "" || r.History != "" {
-		own := ownHistory(v, all)
+		own := ownHistory(v)
 		h, err := chooseHistory(all, r, own)
 		if err != nil {
 			return Backup{}, nil, err

@@ -9,7 +9,8 @@ import (
 
 // The saved state has the records of previews, but a backup has neither their data nor their images.
 
-// omitsPreview reports whether a stack is a preview that the backup does not have. Backups of release 0.6.0 have their previews.
+// omitsPreview reports whether a stack is a preview that the backup does not have.
+// A backup that lists a preview among its stacks has that preview.
 func (b Backup) omitsPreview(v *store.View, stack string) bool {
 	return v.Stack(stack).IsPreview() && !slices.Contains(b.Stacks, stack)
 }

@@ -183,7 +183,6 @@ func (l leader) restore(ctx context.Context, id string) error {
 
 func (r *restorer) runPhase(ctx context.Context, stored *api.Restore) (next api.RestorePhase, _ error) {
 	status := stored.Status
-	// Only a leader before api.Version06 takes the restore of a stack into the phase in which services start.
 	if status.Stack != "" && status.Phase == api.RestoreData {
 		return api.RestoreEnded, r.deployStack(ctx, stored)
 	}

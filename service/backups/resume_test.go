@@ -112,14 +112,6 @@ func TestRemovalOfTheStackEndsItsRestore(t *testing.T) {
 	}
 }
 
-func TestRestoreDoesNotTrustTheDeploymentOfAnOlderLeader(t *testing.T) {
-	r := newRestorer(controltest.New(t))
-	r.describeResult(api.RestoreStatus{Stack: "shop"}, &api.StoredDeployment{Status: api.DeploymentStatus{Result: api.ReleaseSucceeded}})
-	if len(r.problems) != 1 || !strings.Contains(r.problems[0], "older release") {
-		t.Errorf("the problems are %q, want one about the older leader", r.problems)
-	}
-}
-
 // crashingLog commits one entry, and then fails as if the leader had crashed.
 type crashingLog struct {
 	state      *store.Store

@@ -110,7 +110,7 @@ func (s *saver) run(ctx context.Context, repository string) (err error) {
 	for _, id := range s.damaged {
 		s.noteDamage(fmt.Errorf("the description of backup %s is damaged", id))
 	}
-	s.history = ownHistory(s.View(), s.earlier)
+	s.history = ownHistory(s.View())
 	if len(s.earlier) > 0 && !s.request.Verify {
 		s.readBack(ctx, s.lastOwn().At())
 	}

@@ -39,18 +39,12 @@ func (r *restorer) deployStack(ctx context.Context, stored *api.Restore) error {
 	return nil
 }
 
-// unreadableStack makes a leader before api.Version06 fail the deployment of a restore. That leader restores the stack
-// without a deployment, and would otherwise record the successful deployment of an empty stack.
-const unreadableStack = `"backup"`
-
 func (r *restorer) submit(ctx context.Context, stored *api.Restore) error {
 	status := stored.Status
 	submission := deployments.Submission{
-		Stack: status.Stack,
-		Request: api.DeploymentRequest{
-			ID: r.id, Backup: status.Backup, Source: deploy.BackupSource + status.Backup, Stack: []byte(unreadableStack),
-		},
-		Who: cmp.Or(stored.Who, r.CallerName()),
+		Stack:   status.Stack,
+		Request: api.DeploymentRequest{ID: r.id, Backup: status.Backup, Source: deploy.BackupSource + status.Backup},
+		Who:     cmp.Or(stored.Who, r.CallerName()),
 		Also: func(tx *store.Tx) error {
 			now, exists := tx.Restores.Get(r.id)
 			if !exists {
@@ -91,11 +85,6 @@ func (l leader) awaitState(ctx context.Context, holds func(*store.View) bool, ki
 func (r *restorer) describeResult(status api.RestoreStatus, d *api.StoredDeployment) {
 	if d == nil {
 		r.problem("stack %s was removed during the restore", status.Stack)
-		return
-	}
-	// A leader before api.Version06 drops this field. The deployment does not say how far that leader's own restore has come.
-	if d.Status.Backup == "" {
-		r.problem("a manager with an older release was the leader for a part of the restore: stack %s may be stopped or partly replaced", status.Stack)
 		return
 	}
 	v := r.View()

@@ -21,9 +21,6 @@ func Verify(ctx context.Context, c *control.Control, open Opener, r api.VerifyRe
 		return api.Started{}, stopVerifications(ctx, c, r.Target.URL)
 	}
 	v := c.View()
-	if err := v.RequireVersion(api.Version06, "backup verify"); err != nil {
-		return api.Started{}, err
-	}
 	if r.Every != 0 && r.Every < backuprules.MinEvery {
 		return api.Started{}, control.Invalid("--every %s: must be %s or more, such as 7d", r.Every, backuprules.MinEvery)
 	}

@@ -177,7 +177,7 @@ func (b *imageBuild) keep(receipts []api.BuildReceipt) {
 	inputs := b.inputs
 	if record := api.BuildRecordOf(b.had.Labels); record.Hash() == inputs {
 		inputs = record.Inputs     // The recorded inputs include the suffix that marks a build without the cache.
-		b.options = record.Options // The label of an earlier release stays as it is.
+		b.options = record.Options // A label without options stays as it is.
 	}
 	b.use(b.had.Labels[compose.LabelImage], inputs, receipts)
 	keepImage(b.spec, *b.had)
@@ -378,7 +378,7 @@ func (d *imageBuilder) askBuildPlans(ctx context.Context, builds []*imageBuild, 
 // another revision does not lose its tag.
 func (d *imageBuilder) buildImage(ctx context.Context, b *imageBuild) (err error) {
 	r := api.BuildRequest{
-		BuildSubject: b.subject, BuildOptions: b.BuildOptions, Tag: api.NewBuildTag(), NewTag: true, Context: b.filesName,
+		BuildSubject: b.subject, BuildOptions: b.BuildOptions, NewTag: true, Context: b.filesName,
 		Platforms: b.Platforms, NoCache: b.NoCache, Pull: b.Pull, Secrets: b.Secrets,
 	}
 	if r.Logins, err = d.buildLogins(ctx, b); err != nil {
@@ -393,7 +393,7 @@ func (d *imageBuilder) buildImage(ctx context.Context, b *imageBuild) (err error
 		if err != nil {
 			return err
 		}
-		r.Tag, r.NewTag = cmp.Or(result.Tag, r.Tag), false // The images for all platforms share one tag.
+		r.Tag, r.NewTag = result.Tag, false // The images for all platforms share one tag.
 		b.ids = append(b.ids, result.ID)
 		receipts = append(receipts, result.Receipt)
 	}

@@ -21,7 +21,7 @@ func (d *imageBuilder) inheritImage(ctx context.Context, group []*imageBuild, se
 	b := group[i]
 	for _, former := range d.formerSpecs(b, services) {
 		plan, err := d.askBuildPlan(ctx, api.BuildQuestion{BuildSubject: b.subject, Platforms: b.Platforms, FormerService: former.Name})
-		// After an error, as from a leader before api.Version06, the image is built.
+		// After an error, the image is built.
 		if err == nil && plan.Inputs == b.inputs && plan.Held && runsPlannedBuild(former, plan) {
 			b.had, b.plan = former, plan
 			return

@@ -31,7 +31,7 @@ func (d *submission) buildImages(ctx context.Context) error {
 	defer cancel()
 	builder.beforeRebuild = sync.OnceFunc(func() {
 		asking.Go(func() {
-			// After an error, as from a leader before api.Version06, the point only takes longer.
+			// After an error, the point only takes longer.
 			_, _ = d.Cluster.MakeRestorePoint(untilBuilt, d.stack.Name, api.PointRequest{Policy: policy, Purpose: api.PointForBuild})
 		})
 	})

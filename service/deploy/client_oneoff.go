@@ -17,9 +17,6 @@ func (d Deployer) SaveBeforeCommand(ctx context.Context, stack string, specs []s
 	if policy == api.PointsNever {
 		return
 	}
-	if index, err := d.Cluster.StackIndex(ctx, stack); err == nil && index.ClusterVersion < api.Version06 {
-		return
-	}
 	if d.isDeploying(ctx, stack) { // The data may already belong to the next release.
 		d.warn("no restore point was made for the command, because a deployment of stack " + stack + " is in progress")
 		return

@@ -16,8 +16,8 @@ func (d Deployer) PreviewInputs(ctx context.Context, p Preview) (inputs *compose
 		return nil, nil, err
 	}
 	values, err := d.Cluster.PreviewVariables(ctx, api.StackPreviewRequest{Of: p.Of, Name: p.Name, WithData: p.WithData})
-	// A reader still gets a plan, and a manager before api.Version06 has no such values.
-	if err != nil && !errdefs.IsPermissionDenied(err) && !errdefs.IsNotFound(err) && !errdefs.IsNotImplemented(err) {
+	// A reader still gets a plan.
+	if err != nil && !errdefs.IsPermissionDenied(err) {
 		return nil, nil, err
 	}
 	for _, v := range values.Variables {

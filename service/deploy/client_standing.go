@@ -20,8 +20,7 @@ type KnownWarnings struct {
 	ofFiles, ofServices []string
 }
 
-// KnownWarnings asks the cluster for the warnings that the user has seen. If the request fails, as with a leader before
-// api.Version06, every warning is new.
+// KnownWarnings asks the cluster for the warnings that the user has seen. If the request fails, every warning is new.
 func (d Deployer) KnownWarnings(ctx context.Context, stack string) KnownWarnings {
 	known := KnownWarnings{ids: map[string]bool{}}
 	all, err := d.Cluster.StandingWarnings(ctx, endpoint.WarningParams{Stack: stack})

@@ -113,14 +113,7 @@ func (d *submission) submit(ctx context.Context, plan *Plan) error {
 	if err != nil {
 		return err
 	}
-	mayWait := false
-	if d.stack.IsPartial || d.OneOff {
-		index, err := d.cluster.StackIndex(ctx, d.stack.Name)
-		if err != nil {
-			return err
-		}
-		mayWait = index.ClusterVersion >= api.Version06
-	}
+	mayWait := d.stack.IsPartial || d.OneOff
 	began := time.Now()
 	for isFirst := true; ; isFirst = false {
 		request.Options.Partial = mayWait && !d.coversRunning(ctx)

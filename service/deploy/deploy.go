@@ -102,7 +102,7 @@ type Options struct {
 	// OnlyNewWarnings omits the warnings about a Compose project that an earlier deployment has shown; see KnownWarnings.
 	// The deployment's log still has them.
 	OnlyNewWarnings bool
-	// WarnOfOrphans reports Plan.RunningOrphans as a warning, with the advice for "shoal up".
+	// WarnOfOrphans warns of running services that the files do not define, with the advice for "shoal up".
 	WarnOfOrphans bool
 	// NoStartWarning omits the warning that the deployment starts a service that was stopped by hand.
 	NoStartWarning bool

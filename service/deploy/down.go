@@ -32,22 +32,16 @@ func (d Deployer) AnnounceDown(ctx context.Context, stack string, services ...st
 
 func keepReleases(ctx context.Context, cluster *client.Client, stack string, services []string) (endpoint.ReleasesKept, error) {
 	answer, err := cluster.KeepReleases(ctx, stack, endpoint.Takedown{Services: services})
-	if err != nil && !isUnsupported(err) {
+	if err != nil && !errdefs.IsPermissionDenied(err) {
 		return answer, fmt.Errorf("keep the releases of stack %s: %w", stack, err)
 	}
 	return answer, nil
 }
 
-// isUnsupported reports whether a request has failed because the leader is older than api.Version06, or because the
-// caller's role does not cover it.
-func isUnsupported(err error) bool {
-	return api.ReasonOf(err).Code == api.ReasonUnknownEndpoint || errdefs.IsPermissionDenied(err)
-}
-
 // DownServices returns the last specs of the services that were removed after AnnounceDown or by TakeDown, by name.
 func (d Deployer) DownServices(ctx context.Context, stack string) (map[string]swarm.ServiceSpec, error) {
 	all, err := d.Cluster.DownServices(ctx, stack)
-	if err != nil && !isUnsupported(err) {
+	if err != nil && !errdefs.IsPermissionDenied(err) {
 		return nil, err
 	}
 	byName := map[string]swarm.ServiceSpec{}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/go-units"
 
@@ -138,7 +139,7 @@ func (d *execution) needsPoint(ctx context.Context, plan *Plan) (bool, error) {
 		return false, nil
 	}
 	down, err := d.cluster.DownServices(ctx, d.stack.Name)
-	if err != nil && !isUnsupported(err) {
+	if err != nil && !errdefs.IsPermissionDenied(err) {
 		return false, err
 	}
 	former := slices.Concat(plan.present, down)

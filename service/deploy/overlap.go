@@ -67,7 +67,7 @@ func (d Deployer) KeepAlive(ctx context.Context, stack string, number uint64) (s
 	sending.Go(func() {
 		for notify.Sleep(ctx, heartbeatInterval) {
 			index, err := cluster.StackIndex(ctx, stack)
-			if errdefs.IsConflict(err) || err == nil && (index.Winner >= number || index.ClusterVersion < api.Version06) {
+			if errdefs.IsConflict(err) || err == nil && index.Winner >= number {
 				return
 			}
 		}

@@ -40,9 +40,10 @@ type Plan struct {
 	ids objectIDs
 	// refusals are the errors of the cluster's dry run, and the planner's own.
 	refusals []error
-	// removedFirst holds the takeovers whose old service is removed at the start. For orphans, see RunningOrphans.
+	// removedFirst holds the takeovers whose old service is removed at the start.
 	removedFirst []*takeover
-	orphans      []string
+	// orphans names the services that the files do not define, and that the plan leaves running.
+	orphans []string
 	// bridges lists the external networks that the deployment replaces by overlay networks before it plans again.
 	bridges []network.Summary
 	// warnings are shown before the first operation.

@@ -23,8 +23,7 @@ func (d *deployment) hideDeployedValues(ctx context.Context, plan *Plan) error {
 	}
 	private, err := d.cluster.DeployedValues(ctx, d.stack.Name)
 	switch {
-	case errdefs.IsNotFound(err), errdefs.IsPermissionDenied(err):
-		// A leader before api.Version06 does not have the endpoint, and some roles may not call it.
+	case errdefs.IsPermissionDenied(err):
 		hideOldEnvironment(plan)
 		return nil
 	case err != nil:

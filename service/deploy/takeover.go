@@ -242,10 +242,6 @@ func (p *Plan) takeovers() (all []*takeover) {
 	return all
 }
 
-// RunningOrphans returns the names of the stack's services that the files do not define, and that the plan leaves running.
-// It returns none with Options.IgnoreOrphans.
-func (p *Plan) RunningOrphans() []string { return slices.Clone(p.orphans) }
-
 // withTakeoversReverted adapts the services of a rollback's target. A service that was replaced since that release is
 // started. A service that was replaced in that release is left out, so that it is stopped in a takeover again.
 func withTakeoversReverted(released []api.RollbackService, existing map[string]swarm.Service) (out []api.RollbackService) {

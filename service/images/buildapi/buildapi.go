@@ -126,15 +126,10 @@ func describeImage(ctx context.Context, c *control.Control, v *store.View, subje
 	}
 	plan.Image, plan.IDs = image, r.Images.IDs
 	record := api.BuildRecordOf(r.Spec.Labels)
-	proven := signerOf(v, subject).proves(record, plan.IDs, plan.Platforms)
-	if proven {
+	if signerOf(v, subject).proves(record, plan.IDs, plan.Platforms) {
 		plan.Inputs, plan.Receipts = record.Hash(), record.Receipts
+		plan.Held = held(v, c.Images.NodeImages(ctx, image, plan.IDs), plan.Platforms)
 	}
-	// Clients of earlier releases do not store the leader's signed proof of a build (the build receipt). They
-	// trust the service's build label if the plan says that the nodes have the image (Held). That is safe
-	// only if everyone who can write the label has the admin role.
-	onlyAdministrators := v.Tokens.Len() == 0 && len(c.Issuers()) == 0
-	plan.Held = (proven || onlyAdministrators) && held(v, c.Images.NodeImages(ctx, image, plan.IDs), plan.Platforms)
 }
 
 // held reports whether, for each platform, some node of that platform has one of the requested images.

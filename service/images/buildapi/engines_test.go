@@ -18,8 +18,8 @@ import (
 // by its platform.
 type engines struct {
 	*nodes
-	images []engineImage
-	older  bool // the nodes run an earlier release and do not report the inputs of a build
+	images      []engineImage
+	omitsInputs bool // the nodes do not report the inputs of a build, so the build gets no receipt
 }
 
 type engineImage struct{ node, name, id, platform string }
@@ -67,7 +67,7 @@ func (b *engineBuild) Write(frame []byte) (int, error) {
 		return 0, err
 	}
 	result := api.BuildResult{ID: r.Dockerfile + "@" + r.Platform}
-	if !b.older {
+	if !b.omitsInputs {
 		result.Inputs = api.BuildInputs(r.BuildOptions, r.Platforms, nil)
 	}
 	b.images = append(b.images, engineImage{node: b.node, name: r.Image(), id: result.ID, platform: r.Platform})

@@ -134,18 +134,12 @@ func TestLabelDoesNotDecideReuse(t *testing.T) {
 	}
 }
 
-// Clients of earlier releases do not store build receipts, and nodes of earlier releases do not report the
-// inputs of a build.
 func TestReuseWithoutProof(t *testing.T) {
 	w, e := clusterWithEngines(t)
-	e.older = true
+	e.omitsInputs = true
 	w.Create(controltest.Spec("shop_web", buildBoth(t, w.Control, "real").deploy))
-	if plan := planOfShop(t, w.Control); !plan.Held || plan.Inputs != "" {
-		t.Errorf("without tokens, only clients of earlier releases may reuse the image: %+v", plan)
-	}
-	w.LimitedTo("shop")
 	if plan := planOfShop(t, w.Control); plan.Held || !plan.SameImages([]string{"real@linux/arm64", "real@linux/amd64"}) {
-		t.Errorf("with tokens, only another build may keep the image: %+v", plan)
+		t.Errorf("only another build may keep the image: %+v", plan)
 	}
 }
 

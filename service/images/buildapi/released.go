@@ -25,9 +25,6 @@ func ReleasedBuilds(c *control.Control, stack string) (builds endpoint.StackBuil
 	if err := c.May(access.Update, access.Services, "", stack); err != nil {
 		return builds, err
 	}
-	if err := v.RequireVersion(api.Version06, "--images-from"); err != nil {
-		return builds, err
-	}
 	// A rollback, a new variable or a manual change makes a release without a commit, so an earlier release may have to name it.
 	for _, r := range slices.Backward(releases.Of(v, stack)) {
 		if !r.Worked() {

@@ -15,8 +15,8 @@ import (
 )
 
 // setTag generates the image tag for a build, or validates the tag that the client sent. A client sends a tag
-// when it builds for an additional platform, or when it runs an earlier shoal release. An image name that a
-// service or a stack release refers to counts as taken, even if no node has that image.
+// when it builds for an additional platform. An image name that a service or a stack release refers to counts
+// as taken, even if no node has that image.
 func setTag(c *control.Control, r *api.BuildRequest) error {
 	if r.NewTag {
 		r.Tag = api.NewBuildTag()

@@ -28,11 +28,6 @@ func SetPolicy(ctx context.Context, c *control.Control, name string, spec api.Po
 	if err := policy.Validate(name, &spec); err != nil {
 		return control.Invalid("policy %s: %v", name, err)
 	}
-	if spec.ScanBuilds {
-		if err := c.View().RequireVersion(api.Version06, "--scan-builds"); err != nil {
-			return err
-		}
-	}
 	return c.Update(ctx, func(tx *store.Tx) error {
 		p := &api.Policy{Meta: api.Meta{ID: api.NewID()}, Name: name}
 		if old, ok := tx.Policies.One(store.ByName, name); ok {

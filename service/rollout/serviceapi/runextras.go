@@ -103,9 +103,6 @@ func publishRunPorts(spec *swarm.ServiceSpec, o api.RunOptions) {
 
 // checkRunExtras returns an error if the command of a service cannot have the mounts or ports of the options.
 func checkRunExtras(v *store.View, s *api.Service, spec *swarm.ServiceSpec, o api.RunOptions) error {
-	if err := v.RequireVersion(o.Since(), "a one-off command that detaches, or has its own mounts or ports,"); err != nil {
-		return err
-	}
 	if _, isNode := v.Nodes.Get(o.NodeID); o.NodeID != "" && !isNode {
 		return control.NotFound(api.KindNode, o.NodeID)
 	}

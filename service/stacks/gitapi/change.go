@@ -12,8 +12,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 )
 
-// Update is like Follow, but can keep stored variables. It has an endpoint of its own, because an older leader would
-// ignore an unknown field and deploy the stack without these variables.
+// Update is like Follow, but can keep stored variables.
 func Update(ctx context.Context, c *control.Control, stack string, change api.GitChange) (api.GitStatus, error) {
 	spec, err := changedSpec(c, stack, change)
 	if err != nil {

@@ -34,7 +34,8 @@ func Feature(leader Leader) feature.Feature {
 type changeInput = feature.Input[endpoint.GitChangeParams, api.GitChange]
 
 // refusingPlainHTTP returns a handler that refuses to send a secret unencrypted, unless the request allows that. A
-// warning in the response would be too late. SetGitStack has no such check, because clients of release 0.3.0 use it.
+// warning in the response would be too late. SetGitStack has no such check, because it has no parameter for that
+// consent. Its callers must warn the user before they send the request.
 func refusingPlainHTTP[Response any](
 	answer func(context.Context, *control.Control, string, api.GitChange) (Response, error),
 ) func(context.Context, *control.Control, changeInput) (Response, error) {

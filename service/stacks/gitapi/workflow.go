@@ -22,11 +22,8 @@ func checkWorkflow(c *control.Control, s *api.GitSpec) error {
 		return control.Invalid("--wait-for-check: the name is empty")
 	case slices.Contains(s.WaitForChecks, statusContext(s.Stack)):
 		return control.Invalid("--wait-for-check %s: that is the status of this deployment itself", statusContext(s.Stack))
-	case len(s.PreviewBranches)+len(s.WaitForChecks) == 0:
+	case len(s.PreviewBranches) == 0:
 		return nil
-	}
-	if err := c.View().RequireVersion(api.Version06, "--preview-branches or --wait-for-check"); err != nil || len(s.PreviewBranches) == 0 {
-		return err
 	}
 	for _, pattern := range s.PreviewBranches {
 		if !git.IsBranchPattern(pattern) {

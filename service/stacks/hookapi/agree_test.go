@@ -13,7 +13,7 @@ import (
 )
 
 // TestWebhookAndCLIAgree ends an update in each possible way. The webhook must fail exactly if "stack deploy" does,
-// and "service update" must report the same, both with a reason and with a status that release 0.3.0 has stored.
+// and "service update" must report the same, both with a reason and with a status that has only its text.
 func TestWebhookAndCLIAgree(t *testing.T) {
 	const withFailures = "update completed with failures in 1 of 1 tasks"
 	const culprit = " due to failure or early termination of task t1"

@@ -47,9 +47,6 @@ func Make(ctx context.Context, c *control.Control, stack string, r api.PointRequ
 		return api.PointResult{}, err
 	}
 	if d := deployments.InProgress(c.View(), stack); d != nil && d.Status.RollbackTo != 0 && r.Purpose == api.PointForDeployment {
-		if c.View().ClusterVersion() < api.Version06 {
-			return api.PointResult{}, nil // An older leader would remove a deployment's point in favor of this one.
-		}
 		m.isForRollback = true
 		m.request.Policy = api.PointsAuto // The policy has chosen the data, but must not make a rollback wait.
 	}

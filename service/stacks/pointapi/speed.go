@@ -34,7 +34,7 @@ func (m *maker) startFirstPass(ctx context.Context) error {
 		jobs[part.NodeID] = job
 	}
 	for nodeID, job := range jobs {
-		if n, ok := m.c.View().Nodes.Get(nodeID); ok && n.Supports(api.Version06) && len(job.Volumes) > 0 {
+		if _, ok := m.c.View().Nodes.Get(nodeID); ok && len(job.Volumes) > 0 {
 			_, nodeErr := runJob(ctx, m.c, nodeID, job)
 			err = errors.Join(err, nodeErr)
 		}
