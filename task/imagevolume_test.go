@@ -19,7 +19,7 @@ func TestImageVolumesAreReported(t *testing.T) {
 	for _, phase := range []Phase{Running, Exited} {
 		s.container.Phase = phase
 		st := next(s, time.Now())
-		if st.status == nil || !slices.Equal(api.ImageVolumesOf(st.status.TaskStatus), found) {
+		if st.status == nil || !slices.Equal(api.ImageVolumesIn(api.TaskWarnings(st.status.TaskStatus, nil)), found) {
 			t.Fatalf("%s: %+v", phase, st.status)
 		}
 		s.status = *st.status

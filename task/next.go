@@ -204,7 +204,7 @@ func (s situation) observe(now time.Time) step {
 		case state == swarm.TaskStateRunning && s.otherProcess():
 			return s.become(state, s.status.Message, s.status.Err, now)
 		case s.hasUnreportedImageVolume():
-			// An earlier shoal release started the container and did not report the volumes that its image declares.
+			// The stored status does not name the volumes that the image of the running container declares.
 			return s.become(state, s.status.Message, s.status.Err, s.status.Timestamp)
 		default:
 			return s.observePorts()

@@ -156,7 +156,7 @@ func (c *cache) remove(key string) bool {
 // blobOf returns the blob with the content of a file.
 func blobOf(f api.BuildFile) api.Blob { return api.Blob{Digest: "sha256:" + f.Hash, Size: f.Size} }
 
-// adopt moves the contexts that release 0.4.0 has kept in another directory into the store.
+// adopt moves the contexts that lie directly in dir into the store.
 func (c *cache) adopt(dir string) {
 	entries, _ := os.ReadDir(dir) // The directory exists only after the first build.
 	for _, e := range entries {

@@ -24,9 +24,6 @@ func (d workDir) staged() string    { return filepath.Join(string(d), "staged.js
 func (d workDir) job() string       { return filepath.Join(string(d), "job.json") }
 func (d workDir) confirmed() string { return filepath.Join(string(d), "confirmed.json") }
 
-// packedBy04 is where release 0.4.0 keeps a staged file. Only the version that has staged a file reads it.
-func (d workDir) packedBy04() string { return filepath.Join(string(d), "release") }
-
 // releaseScope is the only scope in the content store of upgrades.
 const releaseScope = "release"
 
@@ -56,7 +53,7 @@ func (d workDir) stagedFile() api.ReleaseFile {
 
 func (d workDir) discardStaged() error {
 	// The margin covers a clock that was set back.
-	return errors.Join(removeFiles(d.staged(), d.packedBy04()), d.store().Collect(nil, time.Now().AddDate(1, 0, 0)))
+	return errors.Join(removeFiles(d.staged()), d.store().Collect(nil, time.Now().AddDate(1, 0, 0)))
 }
 
 // job is the upgrade of this node. The old daemon creates it, and only the installer changes it.

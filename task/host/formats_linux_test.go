@@ -8,5 +8,5 @@ import (
 
 func TestFormats(t *testing.T) {
 	dir := workDirOf("data")
-	golden.Check(t, map[string]any{"job": new(job), "files": []string{dir.job(), dir.confirmed(), dir.staged(), dir.packedBy04()}})
+	golden.Check(t, map[string]any{"job": new(job), "files": []string{dir.job(), dir.confirmed(), dir.staged()}})
 }

@@ -266,7 +266,7 @@ type Image struct {
 }
 
 // references returns everything by which a revision may refer to the image. The cluster's IDs are listed as digests,
-// which leaders of all releases compare with the IDs in revisions.
+// which the leader compares with the IDs in revisions.
 func (i Image) references() api.LocalImage {
 	all := i.LocalImage
 	for _, id := range i.ClusterIDs {

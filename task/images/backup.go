@@ -23,7 +23,7 @@ func (s *Source) Export(ctx context.Context, id string) (description string, blo
 	if isStored {
 		blobs, err = s.store.requested(image, Request{ID: id, Converted: image.Info.Converted})
 	}
-	// Release 0.5.0 has stored images without checking them.
+	// A stored image may be incomplete.
 	if !isStored || err == nil && checkComplete(image.Info, blobs) != nil {
 		image, blobs, done, err = s.exportFromEngine(ctx, id)
 	}

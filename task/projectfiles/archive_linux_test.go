@@ -32,7 +32,7 @@ func (n node) downloaded(data []byte) *api.Content {
 	return c
 }
 
-// Tasks that release 0.4.0 has started must share their copy with tasks that start after the move to the content store.
+// Tasks whose files are in secrets must share their copy with tasks that start after the move to the content store.
 func TestCopyKeepsItsNameInTheContentStore(t *testing.T) {
 	n := newNode(t)
 	data := archive(t, dir("root"), file("root/a.conf", "a"))[0]
@@ -40,7 +40,7 @@ func TestCopyKeepsItsNameInTheContentStore(t *testing.T) {
 	n.has(made.Path, "a.conf=a")
 	released := fmt.Sprintf("%.12x", sha256.Sum256(append([]byte("{0 0}\n"), data...)))
 	if inline := n.prepare(Request{Archive: []Part{{Data: data}}}); inline.Path != made.Path || filepath.Base(made.Path) != released {
-		t.Errorf("the copies are %s and %s, and 0.4.0 names it %s", inline.Path, made.Path, released)
+		t.Errorf("the copies are %s and %s, and the recorded name is %s", inline.Path, made.Path, released)
 	}
 }
 

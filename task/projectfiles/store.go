@@ -76,7 +76,7 @@ type Request struct {
 	Barrier string
 	Mount   api.ProjectMount
 	Archive []Part
-	// Parts is the archive in a request that release 0.4.0 has saved for an arrival.
+	// Parts is the archive in a saved request for an arrival that has no Archive.
 	Parts [][]byte `json:",omitempty"`
 	IDs   IDMap
 	// Nested lists the container's other mounts that lie inside this one.

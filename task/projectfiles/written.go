@@ -93,7 +93,7 @@ func (s *Store) search(name string, watch func(name string)) {
 		for _, version := range f.versions() {
 			if !f.state.Unwritten && !f.state.Copies[version].Idle && f.isWritten(version, watch) {
 				s.setWritten(name, true)
-				_ = f.adjustToTransfer() // A folder of release 0.4.0 has no anchor yet.
+				_ = f.adjustToTransfer() // The folder may have no anchor yet.
 				break
 			}
 		}

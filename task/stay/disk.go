@@ -18,7 +18,7 @@ import (
 // record is the data that a node saves to disk to serve its tasks after a reboot without managers.
 type record struct {
 	Last *api.NodeState `json:",omitempty"`
-	// State is what releases up to 0.4.0 write. They apply it unchecked, so they must not find Last under this name.
+	// State is the state in a file that has no Last. It is only read.
 	State        *api.NodeState      `json:",omitempty"`
 	Certificates api.TLSCertificates `json:",omitempty"`
 }

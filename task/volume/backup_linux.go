@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 
 	"github.com/docker/go-units"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/atomicfile"
-	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/task/volume/backup"
 	"github.com/shoal-cluster/shoal/task/volume/target"
 )
@@ -103,10 +101,6 @@ func (a *Agent) openRepository(
 	if spellings := job.Backup.Spellings; len(spellings) > 0 {
 		options.Passphrase = spellings[0]
 		options.OtherPassphrases = spellings[1:]
-	} else if trimmed := strings.TrimSpace(options.Passphrase.Reveal()); trimmed != "" && trimmed != options.Passphrase.Reveal() {
-		// Also try the passphrase without surrounding whitespace. An older client keeps the whitespace, but
-		// the repository may have been created by a newer client that removed it.
-		options.OtherPassphrases = secret.NewAll([]string{trimmed})
 	}
 	repository, err := backup.Open(ctx, store, options)
 	if errors.Is(err, backup.ErrOtherCluster) {

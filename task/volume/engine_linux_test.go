@@ -32,7 +32,7 @@ type engine struct {
 	mu       sync.Mutex
 	users    map[string][]task.VolumeUser
 	stopped  map[string]bool     // volumes that a stopped container uses
-	prunable map[string]bool     // volumes that release 0.3.0 has created
+	prunable map[string]bool     // volumes without api.PruneGuardOption
 	mounts   map[string][]string // the volumes of each container
 	leaving  int                 // how many removals of a volume fail because its container is still being removed
 	calls    int

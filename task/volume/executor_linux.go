@@ -100,10 +100,7 @@ func (e *Executor) checkExpectedData(ctx context.Context, want api.TaskVolume, a
 	case missing:
 		return true, nil
 	}
-	// A leader that runs release 0.3.0 has no other way to signal that the user wants to start the task
-	// without the volume's data.
-	startsAnew := !want.Expected && want.Data.IsUnset()
-	if v.dataMovedAway() || startsAnew && v.facts().Lost != "" {
+	if v.dataMovedAway() {
 		if err := v.forgetRecord(); err != nil {
 			return false, err
 		}

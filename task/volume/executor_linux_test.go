@@ -101,17 +101,9 @@ func TestTaskDoesNotStartWithoutItsData(t *testing.T) {
 		happens func(h *host)
 		loss    string // "" if the next task starts
 	}{
-		"the application empties its volume":       {func(h *host) { h.removeFiles(); h.exit() }, ""},
-		"it does so just before a reboot":          {func(h *host) { h.removeFiles() }, ""},
-		"the volume is emptied while no task runs": {func(h *host) { h.exit(); h.removeFiles() }, ""},
-		"release 0.4.0 has guarded the emptied volume": {func(h *host) {
-			v, _, err := h.agent.find(h.Context(), "data")
-			must(h.T, err)
-			_, err = v.editRecord(func(r *record) { r.emptyingRules = emptyingRules{Idle: true, Valued: true} })
-			must(h.T, err)
-			h.volume.Valued = true
-			h.removeFiles()
-		}, ""},
+		"the application empties its volume":          {func(h *host) { h.removeFiles(); h.exit() }, ""},
+		"it does so just before a reboot":             {func(h *host) { h.removeFiles() }, ""},
+		"the volume is emptied while no task runs":    {func(h *host) { h.exit(); h.removeFiles() }, ""},
 		"the directory is another one after a reboot": {(*host).replaceDirectory, "replaced by an empty one"},
 		"the directory is a new file system": {func(h *host) {
 			h.replaceDirectory()
@@ -182,20 +174,6 @@ func TestNewVolumeSurvivesPrune(t *testing.T) {
 	if o := h.inner.mount.VolumeOptions; o != nil {
 		t.Errorf("the mount of a volume that exists: %+v", o)
 	}
-}
-
-// TestOlderLeaderStartsAnew covers a leader on release 0.3.0. To let a volume start empty, such a leader
-// only stops marking the volume as expected.
-func TestOlderLeaderStartsAnew(t *testing.T) {
-	h := newHost(t)
-	h.run()
-	h.replaceDirectory()
-	h.volume = api.TaskVolume{Name: "data", Expected: true}
-	if err := h.start(); err == nil {
-		t.Error("the task starts without its data")
-	}
-	h.volume.Expected = false
-	must(t, h.start())
 }
 
 func TestTaskDoesNotStartOnOlderGeneration(t *testing.T) {

@@ -2,7 +2,6 @@ package volume
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -120,19 +119,6 @@ func (l *locks) takeIf(ctx context.Context, name string, yields bool, admit func
 		delete(l.held, name)
 		close(h.released)
 	}, nil
-}
-
-// ofTransfers returns the volumes that are being received.
-func (l *locks) ofTransfers() (names []string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for name, h := range l.held {
-		if h.yield != nil {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
 }
 
 // takeAll locks several volumes, whose names must be sorted.

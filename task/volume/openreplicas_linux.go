@@ -1,13 +1,8 @@
 package volume
 
 import (
-	"context"
-	"maps"
-	"slices"
 	"sync"
 	"time"
-
-	"go.uber.org/zap"
 
 	"github.com/shoal-cluster/shoal/task/volume/mirror"
 )
@@ -48,30 +43,10 @@ func (rs *openReplicas) open(volume, dir string) (*mirror.Replica, error) {
 	return mirror.Open(dir)
 }
 
-func (rs *openReplicas) volumes() []string {
+// keep saves a replica for the next round.
+func (rs *openReplicas) keep(volume, dir string, r *mirror.Replica) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	return slices.Sorted(maps.Keys(rs.all))
-}
-
-// keepOpen saves a replica for the next round.
-func (a *Agent) keepOpen(volume, dir string, r *mirror.Replica) {
-	a.replicas.mu.Lock()
-	defer a.replicas.mu.Unlock()
-	expiry := time.AfterFunc(replicaExpiry, func() { a.closeReplica(context.Background(), volume) })
-	a.replicas.all[volume] = openReplica{Replica: r, dir: dir, expiry: expiry}
-}
-
-// closeReplica frees the memory of an open replica, and leaves an index that all releases can read.
-func (a *Agent) closeReplica(ctx context.Context, volume string) {
-	_, unlock, err := a.locks.take(ctx, volume, false)
-	if err != nil {
-		return
-	}
-	defer unlock()
-	if r, ok := a.replicas.remove(volume); ok {
-		if err := r.Compact(); err != nil {
-			a.Log.Warn("cannot compact the index of a volume replica", zap.String("volume", volume), zap.Error(err))
-		}
-	}
+	expiry := time.AfterFunc(replicaExpiry, func() { rs.remove(volume) })
+	rs.all[volume] = openReplica{Replica: r, dir: dir, expiry: expiry}
 }

@@ -112,7 +112,7 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), got *
 		return err
 	}
 	if o.Index != 0 {
-		defer a.keepOpen(o.Volume, to.Dir, replica)
+		defer a.replicas.keep(o.Volume, to.Dir, replica)
 	}
 	if o.Recheck {
 		replica.Recheck()

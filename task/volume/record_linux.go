@@ -29,16 +29,6 @@ type record struct {
 	Directory directory `json:",omitzero"`
 	// EmptiedAt is when the directory was last found empty after it had data. A replica has the value of its source.
 	EmptiedAt time.Time `json:",omitzero"`
-	emptyingRules
-}
-
-// emptyingRules has the fields from which release 0.4.0 decides whether a volume may be empty. They are only cleared,
-// so that they are not out of date after a downgrade.
-type emptyingRules struct {
-	Containers []string `json:",omitempty"`
-	Idle       bool     `json:",omitempty"`
-	Valued     bool     `json:",omitempty"`
-	MayShrink  bool     `json:",omitempty"`
 }
 
 // directory identifies a directory, so that it can be distinguished from another directory at the same path.
@@ -85,7 +75,6 @@ func (r *record) see(now directoryState) (loss string) {
 	}
 	r.HadData = now.hasData
 	r.Directory = now.directory
-	r.emptyingRules = emptyingRules{}
 	return ""
 }
 

@@ -127,11 +127,6 @@ func (a *Agent) check(ctx context.Context, v api.JobVolume, job api.VolumeJob) (
 		return next, fmt.Errorf("the copy of volume %s cannot be used: %w", v.Name, err)
 	}
 	next.fingerprint = replica.Fingerprint()
-	// A leader on release 0.3.0 assigns no data identity. The data still needs an identity that supersedes
-	// the identity of its source.
-	if r, _ := from.record(); v.Data.IsUnset() && !r.Data.IsUnset() {
-		next.Data = r.Data.Next(time.Now())
-	}
 	return next, nil
 }
 

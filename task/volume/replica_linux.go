@@ -92,7 +92,7 @@ func (a *Agent) replicaFor(ctx context.Context, o offer) (local, error) {
 	return replica, nil
 }
 
-// guardReplica protects a replica created by release 0.3.0 from a volume prune. The engine cannot change
+// guardReplica protects a replica without api.PruneGuardOption from a volume prune. The engine cannot change
 // the options of a volume, so the volume is recreated. The data is kept in the trash in the meantime, in case
 // the daemon is killed.
 func (a *Agent) guardReplica(ctx context.Context, replica local, v api.JobVolume) (local, error) {

@@ -91,7 +91,7 @@ func TestReplicaKeepsNewerData(t *testing.T) {
 	}
 }
 
-// TestEarlierReplicaIsGuarded checks that a replica created by release 0.3.0 becomes protected from a
+// TestEarlierReplicaIsGuarded checks that a replica without api.PruneGuardOption becomes protected from a
 // prune, without being transferred again.
 func TestEarlierReplicaIsGuarded(t *testing.T) {
 	p := newPair(t)

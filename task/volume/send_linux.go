@@ -48,13 +48,12 @@ type offer struct {
 	Data   api.DataIdentity  `json:",omitzero"`
 	At     time.Time         `json:",omitzero"`
 	Labels map[string]string `json:",omitempty"` // the volume's settings
-	// Guarded is set if the receiving node must keep the replica's data when the volume has shrunk. A node with
-	// release 0.4.0 rejects such a transfer instead.
+	// Guarded is set if the receiving node must keep the replica's data when the volume has shrunk.
 	Guarded bool `json:",omitempty"`
 	// EmptiedAt is when the volume was last found to have been emptied.
 	EmptiedAt time.Time `json:",omitzero"`
 	// Index identifies the files that a sender of continuous replication expects. If it is right, the receiver need not send the
-	// index. Releases before api.Version06 compute it in another way, so they exchange the whole index with later releases.
+	// index.
 	Index uint64 `json:",omitempty"`
 	// Recheck makes the receiver check all files of its replica even if Index is right.
 	Recheck bool `json:",omitempty"`

@@ -2,7 +2,6 @@ package volume
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -70,11 +69,6 @@ func (a *Agent) UntilReplicated(ctx context.Context) (longer context.Context, re
 		stop()
 		watcher.Wait()
 		a.cancelLastRounds()
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), daemonStopTime)
-		defer cancel()
-		for _, volume := range slices.Concat(a.locks.ofTransfers(), a.replicas.volumes()) {
-			a.closeReplica(closing, volume)
-		}
 	}
 }
 

@@ -272,11 +272,6 @@ func TestAppendixOfIndex(t *testing.T) {
 	if !bytes.HasPrefix(second, first) {
 		t.Fatal("the round has written the whole index")
 	}
-	must(t, p.Compact())
-	// Release 0.5.0 reads the stored index in this way.
-	if x, err := readIndex(bytes.NewReader(read(indexName))); err != nil || x.version != "second" {
-		t.Fatalf("after Compact, the index has version %q: %v", x.version, err)
-	}
 	for cut := len(first); cut < len(second); cut += 7 { // The power fails while the commit is appended.
 		for name, data := range map[string][]byte{indexName: second[:cut], journalName: journal, commitName: commit} {
 			must(t, os.WriteFile(p.path(name), data, 0o600))

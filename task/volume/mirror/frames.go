@@ -16,8 +16,8 @@ import (
 )
 
 // format is the format identifier at the start of every stream and file. Any change to the frames requires a
-// new identifier. The exception is adding fields at the end of a frameEnd, because earlier releases ignore
-// such fields and do not send them.
+// new identifier. The exception is adding fields at the end of a frameEnd, because readers ignore
+// the fields that they do not know.
 const format = "shoal mirror 1"
 
 // These are the frame types, each with a description of its content. The numeric values are stored on disk
@@ -96,7 +96,7 @@ func flag(isSet bool) uint64 {
 	return 0
 }
 
-// optionalFlag reads a flag that earlier releases do not send.
+// optionalFlag reads a flag that a stored journal may not have.
 func (r *frameReader) optionalFlag() bool { return len(r.Rest) > 0 && r.number() == 1 }
 
 // frameReader reads frames. The embedded Decoder holds the body of the most recently read frame.

@@ -18,7 +18,6 @@ type History struct {
 	// Baseline has the files that the replica has if it has committed the transfer.
 	Baseline tree.Baseline
 
-	limits   tree.Limits
 	warnings []string
 }
 
@@ -27,7 +26,6 @@ func (h *History) Index() uint64 { return fingerprint(h.Baseline.Files()) }
 
 // adopt makes the history describe the files of a replica, and reports whether it has done so before.
 func (h *History) adopt(replica *index) (wasCurrent bool) {
-	h.limits = replica.limits()
 	if cmp.Or(replica.omitted, fingerprint(&replica.files)) == h.Index() {
 		return true
 	}
@@ -37,5 +35,5 @@ func (h *History) adopt(replica *index) (wasCurrent bool) {
 
 // Unchanged reports whether dir still has the content that was last sent. It needs neither a pause nor the replica.
 func (h *History) Unchanged(ctx context.Context, dir string) (bool, error) {
-	return tree.Unchanged(ctx, dir, tree.Options{Baseline: &h.Baseline, Hashes: h.Hashes, SkipUnsupported: true, Limits: h.limits})
+	return tree.Unchanged(ctx, dir, tree.Options{Baseline: &h.Baseline, Hashes: h.Hashes, SkipUnsupported: true, Limits: tree.Limits{Name: maxName}})
 }

@@ -15,28 +15,18 @@ type index struct {
 	version string
 	// files has the stamps (inode, size and timestamps, used to detect changes) that the files had at the source. Its local stamps
 	// are those of the replica's own files, and are not sent to the source.
-	files    tree.Catalog
-	knowsSum bool // the node that wrote the stream accepts tree.Totals.Sum as a digest; false before api.Version06
+	files tree.Catalog
 	// room is how many more entries and extents may be appended to the stored index before it is written anew.
-	room        int
-	hasAppendix bool
-	sum         uint64   // the checksum of the stream that the index was read from or saved to
-	omitted     uint64   // if not 0, the stream has no files, and stands for the files with this fingerprint
-	maxPath     int      // the maximum path length that the node that wrote the stream accepts
-	warnings    []string // the warnings of the commit that produced this index; not saved
+	room     int
+	sum      uint64   // the checksum of the stream that the index was read from or saved to
+	omitted  uint64   // if not 0, the stream has no files, and stands for the files with this fingerprint
+	warnings []string // the warnings of the commit that produced this index; not saved
 }
 
 const (
 	maxVersion = 1024
 	maxName    = 255
-	// oldMaxPath is the maximum path length of older releases, whose index does not include the limit.
-	oldMaxPath = 4095
 )
-
-// limits returns the limits of the node that wrote the index.
-func (x *index) limits() tree.Limits {
-	return tree.Limits{Path: x.maxPath, Name: maxName, Reason: "which is the limit until shoal is upgraded on the receiving node"}
-}
 
 // fingerprint identifies the content of files. It is never 0.
 func fingerprint(files *tree.Catalog) uint64 { return files.Totals().Sum | 1 }
@@ -65,6 +55,8 @@ func (w *frameWriter) indexEntry(f *tree.File, stamps ...tree.Stamp) {
 	}
 }
 
+// endIndex also names the longest path, and says that tree.Totals.Sum is accepted as a digest. Only senders before
+// api.Version07 read these two fields.
 func (w *frameWriter) endIndex(version string) (uint64, error) {
 	w.frame(frameEnd, appendUints(tree.AppendString(w.body, version), tree.MaxPath, flag(true)))
 	return w.sum, w.Flush()
@@ -116,7 +108,7 @@ func readIndex(in io.Reader) (index, error) {
 }
 
 func (r *frameReader) index() (index, error) {
-	x := index{omitted: r.base, maxPath: oldMaxPath}
+	x := index{omitted: r.base}
 	checker := treeChecker{find: func(path string) *tree.File {
 		f, _ := x.files.Get(path)
 		return f
@@ -133,10 +125,6 @@ func (r *frameReader) index() (index, error) {
 	}
 	x.version = r.String("the version's length", maxVersion)
 	x.sum = r.sum
-	if len(r.Rest) > 0 {
-		x.maxPath = int(min(r.number(), tree.MaxPath))
-	}
-	x.knowsSum = r.optionalFlag()
 	if r.Err != nil {
 		return index{}, r.Err
 	}
@@ -214,7 +202,7 @@ func (c *treeChecker) check(f *tree.File) error {
 }
 
 // digest returns a hash of the tree that results if files replace the part old of base. It lets the sender and the receiver
-// confirm that they have the same tree. Unlike tree.Totals.Sum, it reads all entries, and is known to all releases.
+// confirm that they have the same tree. Unlike tree.Totals.Sum, it reads all entries.
 func digest(base *tree.Catalog, old, files []tree.File) (sum uint64) {
 	for f := range base.From(tree.Root) {
 		for ; len(files) > 0 && tree.ComparePaths(files[0].Path, f.Path) < 0; files = files[1:] {

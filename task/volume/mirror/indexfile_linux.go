@@ -41,6 +41,7 @@ func readStoredIndex(file *os.File) (index, error) {
 	if err != nil {
 		return index{}, err
 	}
+	hasAppendix := false
 	for err == nil {
 		var edits []indexEdit
 		err = r.indexEntries(func(f *tree.File, local tree.Stamp) error {
@@ -51,13 +52,13 @@ func readStoredIndex(file *os.File) (index, error) {
 			x.edit(edits)
 			x.version = r.String("the version's length", maxVersion)
 			x.sum = r.sum
-			x.hasAppendix = true
+			hasAppendix = true
 		}
 	}
 	if errors.As(err, new(*fs.PathError)) {
 		return index{}, err
 	}
-	if x.hasAppendix {
+	if hasAppendix {
 		return x, file.Sync() // A daemon that was killed may not have synced the last commit, whose journal is removed next.
 	}
 	return x, nil
@@ -104,7 +105,6 @@ func (r *Replica) appendToIndex(x index, edits []indexEdit, version string) erro
 		return err
 	}
 	x.version = version
-	x.hasAppendix = true
 	r.setIndex(x)
 	return nil
 }
@@ -113,7 +113,6 @@ func (r *Replica) appendToIndex(x index, edits []indexEdit, version string) erro
 func (r *Replica) save(x index, version string) error {
 	r.step()
 	x.version = version
-	x.hasAppendix = false
 	x.room = x.files.Totals().Entries + x.files.Totals().Extents
 	err := atomicfile.WriteWith(r.path(indexName), 0o600, func(w io.Writer) (err error) {
 		x.sum, err = x.write(w, true)
@@ -123,20 +122,6 @@ func (r *Replica) save(x index, version string) error {
 		r.setIndex(x)
 	}
 	return err
-}
-
-// Compact merges the appendix into the stored index. Releases before api.Version06 ignore an appendix, so they would find the
-// replica modified, and could not use it until the next round.
-func (r *Replica) Compact() error {
-	if !r.IsCurrent() {
-		return nil
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.index.hasAppendix {
-		return nil
-	}
-	return r.save(r.index, r.index.version)
 }
 
 // IsCurrent reports whether the replica has a version, and can be used for another round instead of calling Open again.

@@ -3,7 +3,6 @@ package mirror
 import (
 	"bytes"
 	"errors"
-	"io"
 	"os"
 	"strings"
 	"testing"
@@ -130,26 +129,4 @@ func TestReceiverWithoutRoomForXattrs(t *testing.T) {
 	must(t, os.Remove(src+"/odd"))
 	p.write("odd", []byte("content"))
 	p.sync("3")
-}
-
-// TestReceiverOfEarlierRelease simulates a receiver on release 0.3.0 by ending the index of an empty
-// replica in that release's format.
-func TestReceiverOfEarlierRelease(t *testing.T) {
-	src := t.TempDir()
-	treetest.WriteLong(t, src, treetest.LongPath(25, "file"), "x")
-	send := func(o SendOptions) (Stats, error) {
-		var request bytes.Buffer
-		w := newFrameWriter(&request, 0)
-		w.frame(frameEnd, tree.AppendString(nil, ""))
-		must(t, w.Flush())
-		return Send(t.Context(), io.Discard, &request, src, o)
-	}
-	const want = "longer than 4095 bytes, which is the limit until shoal is upgraded"
-	if _, err := send(SendOptions{}); !errors.Is(err, tree.ErrUnsupported) || !strings.Contains(err.Error(), want) {
-		t.Errorf("a move: %v", err)
-	}
-	stats, err := send(SendOptions{SkipUnsupported: true})
-	if err != nil || stats.Files != 20 || len(stats.Warnings) != 1 || !strings.Contains(stats.Warnings[0], want) {
-		t.Errorf("a replica: %+v, %v", stats, err)
-	}
 }

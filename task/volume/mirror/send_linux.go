@@ -87,7 +87,7 @@ func (s *sender) capture(ctx context.Context, replica index, dir string, o SendO
 		Renames:         true,
 		SpoolDir:        o.SpoolDir,
 		SkipUnsupported: o.SkipUnsupported,
-		Limits:          replica.limits(),
+		Limits:          tree.Limits{Name: maxName},
 	}
 	if o.Pause != nil {
 		options.Pause = func(ctx context.Context) (func() error, error) {
@@ -101,7 +101,7 @@ func (s *sender) capture(ctx context.Context, replica index, dir string, o SendO
 }
 
 func (s *sender) send(ctx context.Context, replica index, dir string, o SendOptions) error {
-	isIncremental := o.History != nil && replica.knowsSum
+	isIncremental := o.History != nil
 	if o.History == nil {
 		o.History = new(History)
 	}

@@ -30,12 +30,9 @@ const maxWarnings = 10
 // size. See Options.SkipUnsupported.
 var ErrUnsupported = errors.New("not all files can be copied")
 
-// Limits holds stricter limits on path and file name length, for callers that need them. A zero field adds no limit.
+// Limits holds stricter limits, for callers that need them. A zero field adds no limit.
 type Limits struct {
-	Path int // maximum length of a path, in bytes
 	Name int // maximum length of one path component, in bytes
-	// Reason explains the Path limit. It is appended to the message about a path that exceeds Path but not MaxPath.
-	Reason string
 }
 
 // check returns a description of the limit that a file exceeds, or "" if the file is within all limits.
@@ -47,8 +44,6 @@ func (l Limits) check(path, name string, depth int, size uint64) string {
 		return fmt.Sprintf("it is more than %d levels deep", MaxDepth)
 	case size > maxSize:
 		return "its size is 4 EiB or more"
-	case l.Path > 0 && len(path) > l.Path:
-		return fmt.Sprintf("its path is longer than %d bytes, %s", l.Path, l.Reason)
 	case l.Name > 0 && len(name) > l.Name:
 		return fmt.Sprintf("its name is longer than %d bytes", l.Name)
 	}
