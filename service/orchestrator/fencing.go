@@ -21,35 +21,6 @@ func MayStillRun(t *api.Task) bool { return t.Leased }
 // sharesLease reports whether several tasks of a service may hold a lease at once. A sidecar has as many tasks as its owner.
 func sharesLease(spec *swarm.ServiceSpec) bool { return isSidecar(spec) || WhyConcurrent(spec) != "" }
 
-// NewerLeaseUse describes the use of a lease for which a spec needs api.Version06, or returns "". An older leader gives
-// a lease to only one task of a service, and an older node does not fence hooks.
-func NewerLeaseUse(spec *swarm.ServiceSpec) string {
-	var with string
-	switch {
-	case !api.NeedsLease(spec):
-		return ""
-	case spec.Labels[api.PreStartLabel] != "":
-		with = "pre_start hooks"
-	case spec.Labels[api.BeforeLabel] != "":
-		with = api.BeforeLabel
-	case sharesLease(spec):
-		with = "several replicas, start-first updates, a job or a sidecar"
-	default:
-		return ""
-	}
-	return fmt.Sprintf("the label %s together with %s", api.ExclusiveCause(spec), with)
-}
-
-// NewerLeaseUseOf is like NewerLeaseUse for a stored service and its one-off commands.
-func NewerLeaseUseOf(v *store.View, s *api.Service) string {
-	for _, r := range ClientRuns(v, s.ID) {
-		if api.NeedsLease(&r.Spec) {
-			return "a one-off command with the label " + api.ExclusiveCause(&r.Spec)
-		}
-	}
-	return NewerLeaseUse(&s.Spec)
-}
-
 func (p *serviceView) needsLease(t *task) bool { return api.NeedsLease(&p.revision(t).Spec) }
 
 // hasActiveSpec reports whether the service's spec matches, or the spec of a task that is wanted or holds a lease.
@@ -74,8 +45,7 @@ func (p *pin) awaitFormerHome(v *store.View, vol *api.Volume) {
 		return
 	}
 	for t := range v.Tasks.By(store.ByLeasedVolume, vol.Name) {
-		// A leader before api.Version06 may have left the lease with a task that it has only prepared for a move.
-		if t.NodeID == vol.Home || t.DesiredState == swarm.TaskStateReady {
+		if t.NodeID == vol.Home {
 			continue
 		}
 		if r, ok := v.Revisions.Get(t.Revision); ok && api.HAVolume(&r.Spec) != "" {

@@ -58,7 +58,7 @@ func TestWhichTasksGetAHostname(t *testing.T) {
 func TestHostnameFromBeforeTheUpgradeIsKept(t *testing.T) {
 	withOneWriter(t, "", "", func(w *world) {
 		old := api.Clone(w.tasks(isRunning)[0])
-		old.SetData(api.TaskData{}) // Release 0.4.0 has stored no hostname.
+		old.SetData(api.TaskData{}) // A stored task may have no hostname.
 		old.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: "0123456789abcdef"}
 		w.update(func(tx *store.Tx) error { return tx.Put(old) })
 		w.upgradeN1()

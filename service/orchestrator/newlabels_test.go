@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -12,8 +13,13 @@ import (
 // TestNewLabelPlacement checks that a service with a label that the previous shoal release does not support
 // only runs on nodes that support the label.
 func TestNewLabelPlacement(t *testing.T) {
+	known := api.KnownSettings
+	t.Cleanup(func() { api.KnownSettings = known })
+	api.KnownSettings = slices.Clone(known)
+	i := slices.IndexFunc(known, func(s api.Setting) bool { return s.Label == api.NoHomeLabel })
+	api.KnownSettings[i].Since = api.CurrentVersion
 	inWorld(t, 2, func(w *world) {
-		w.setNode("n1", func(n *api.Node) { n.Features = api.FeaturesOf(api.Version04) })
+		w.setNode("n1", func(n *api.Node) { n.Features = api.FeaturesOf(api.OldestVersion) })
 		w.setNode("n2", func(n *api.Node) { n.Features = api.Features() })
 		w.create(2, "v1", func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.NoHomeLabel: "/cache"} })
 		w.wait(2 * time.Second)

@@ -66,7 +66,7 @@ func (p *rolloutPlanner) routesServe(c swarm.UpdateConfig) (complete, tolerated 
 	status := routes.PortStatus()
 	switch {
 	case status == nil:
-		// The nodes need a moment to check a route that is new to running tasks. Older nodes never do.
+		// The nodes need a moment to check a route that is new to running tasks.
 		due, waits := p.periodEnd(p.rollout.StartedAt, c.Monitor)
 		if p.service.RouteChange != nil && routes.Unchecked() && waits {
 			p.replanAt(due)

@@ -101,8 +101,8 @@ func TestRouteChange(t *testing.T) {
 	}
 }
 
-// TestRouteChangeOnOlderNodes checks that an update does not wait for reports that never come.
-func TestRouteChangeOnOlderNodes(t *testing.T) {
+// TestRouteChangeWithoutReports checks that an update does not wait for reports that never come.
+func TestRouteChangeWithoutReports(t *testing.T) {
 	inWorld(t, 2, func(w *world) {
 		w.create(2, "v1", routedTo("80"))
 		w.wait(time.Minute)

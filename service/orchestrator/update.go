@@ -137,8 +137,7 @@ func (p *rolloutPlanner) begin(outdated bool) bool {
 const rolledBack = "update rolled back "
 
 // oldTaskKept is the suffix of the status message of an update that was paused only because new tasks could
-// not be prepared. Clients of the older release 0.3.0 search for this text to learn that the update can
-// safely be retried.
+// not be prepared. Such an update can safely be retried.
 const oldTaskKept = "; the old task was not stopped"
 
 // fail applies the update's failure action by pausing or rolling back. keptOld is true if the old tasks are

@@ -410,7 +410,7 @@ func (w *world) expectUpdate(state swarm.UpdateState, message string) {
 }
 
 // checkReasons checks that the reasons which the leader stores are those that follow from its texts. After a downgrade,
-// and for clients of release 0.3.0, only the texts are left.
+// and for Docker's clients, only the texts are left.
 func (w *world) checkReasons() {
 	w.t.Helper()
 	s := w.service()

@@ -92,8 +92,8 @@ func (p pin) mountsAbandonedFiles(t *api.Task) bool {
 	return slices.ContainsFunc(own, func(vol *api.Volume) bool { return vol.HasAbandonedFilesOf(t) })
 }
 
-// movesToFiles reports whether a task is replaced now to see what others have written to its project files. A task from
-// before the upgrade follows only when it is replaced for another reason.
+// movesToFiles reports whether a task is replaced now to see what others have written to its project files. A task
+// without api.TaskData.Files follows only when it is replaced for another reason.
 func (p *movePlanner) movesToFiles(t *task) bool {
 	return t.Data().Files != nil && !p.sidecar() && p.pin(t).awayFromFiles(t.Task) && p.mayStay(t)
 }

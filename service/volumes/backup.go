@@ -109,7 +109,6 @@ func (p *planner) backedUp(u *Use, op *api.VolumeOperation, r result) {
 	for _, warning := range ownWarnings {
 		text += "; but " + warning
 	}
-	// Older clients show only this text, so the text must say that old backups were not pruned.
 	if b.PruneProblem != "" || b.Shrunk != "" || !b.EarlierAt.IsZero() {
 		text += "; but old backups were not removed"
 	}
@@ -165,12 +164,9 @@ func withResult(b api.VolumeBackup, plan *api.BackupPlan, r result, nodeID strin
 	if report.Pruned || report.PruneProblem != "" || b.Plan.Keep == 0 {
 		b.PruneProblem = report.PruneProblem
 	}
-	if r.Repository == nil {
-		return b // A node with an older version neither compares backup sizes nor tries several spellings of the passphrase.
-	}
 	b.Shrunk = report.Shrunk
 	if report.Spelling >= 0 && report.Spelling < len(plan.Spellings) {
-		// Store the spelling that worked, because older nodes try only this field.
+		// Store the spelling that worked, so that Passphrase alone opens the repository.
 		b.Plan.Passphrase = plan.Spellings[report.Spelling]
 	}
 	return b

@@ -42,8 +42,7 @@ func TestRecordFollowsTheRepository(t *testing.T) {
 	}{
 		{"n1", &api.RepositoryReport{ID: "a", PruneProblem: "denied"}, "denied", "", []string{"n1"}},
 		{"n1", &api.RepositoryReport{ID: "a", Shrunk: "smaller"}, "denied", "smaller", []string{"n1"}},
-		// a node with an older shoal version sends no report
-		{"n2", nil, "denied", "smaller", []string{"n1", "n2"}},
+		{"n2", &api.RepositoryReport{Shrunk: "smaller"}, "denied", "smaller", []string{"n1", "n2"}},
 		{"n3", &api.RepositoryReport{ID: "a", Pruned: true}, "", "", []string{"n2", "n3"}}, // n3 shares its backup directory with n1
 	} {
 		op := api.VolumeOperation{Backup: &b.Plan, Scheduled: true}

@@ -68,7 +68,7 @@ func (d *dir) loss() string {
 		return api.VolumeHidden
 	}
 	if d != nil && d.hadData && d.data == nil {
-		return api.VolumeEmptied
+		return "the volume's directory was emptied"
 	}
 	return ""
 }

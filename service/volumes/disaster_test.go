@@ -26,8 +26,8 @@ func (w *world) saveCluster() []byte {
 	return saved.Bytes()
 }
 
-// restoreFrom03 is like restoreCluster, but the backup and all data come from release 0.3.0, which had no data identities.
-func (w *world) restoreFrom03(saved []byte) {
+// restoreWithoutIdentities is like restoreCluster, but neither the backup nor the data has data identities.
+func (w *world) restoreWithoutIdentities(saved []byte) {
 	old := store.New()
 	w.must(old.Restore(bytes.NewReader(saved)))
 	w.must(old.Update(w.ctx, func(tx *store.Tx) (err error) {

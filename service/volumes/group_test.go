@@ -140,7 +140,7 @@ func (w *world) shrink(name string) {
 		u := volumes.NewSurvey(&tx.View).Volume(name)
 		c := &u.Edit().Copies[0]
 		c.Shrunk, c.Frozen = true, true
-		c.Problem = "volume " + name + api.ShrunkMarker + "much to little"
+		c.Problem = "volume " + name + " has shrunk from much to little"
 		c.TriedAt = time.Now()
 		return tx.Put(u.Volume)
 	})

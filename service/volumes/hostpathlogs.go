@@ -46,7 +46,7 @@ func (p *planner) followLogWriters(u *Use) {
 			p.Locator.setHostHome(u, first.NodeID, false)
 		}
 	}
-	// Backups name these services, and a leader of release 0.5.0 leaves their tasks where they are.
+	// Backups name these services.
 	elsewhere := map[string]string{}
 	for _, svc := range u.Users {
 		if slices.ContainsFunc(u.Tasks, func(t *api.Task) bool { return t.ServiceID == svc.ID && placed(t) && !isAtHome(t) }) {

@@ -65,7 +65,7 @@ func TestLogsHoldNoServiceDown(t *testing.T) {
 			w.lose("n2")
 			w.runs("web", "n3")
 		},
-		"a record of release 0.5.0 restarts nothing": func(w *world) {
+		"a record that does not know of logs restarts nothing": func(w *world) {
 			w.deployLogger()
 			w.stopLeader()
 			vol, task := api.Clone(w.volume(shopPathName)), api.Clone(w.tasks("web")[0])

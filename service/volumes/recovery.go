@@ -158,7 +158,7 @@ func (l *Locator) assumedAtHome(u *Use, facts map[string]api.VolumeFacts, found 
 }
 
 // verifyWithoutIdentity locates the data of a volume when no data identity contradicts the record. Data
-// written by release 0.3.0 has no identity, and may still be newer than the data on the home node.
+// without an identity may still be newer than the data on the home node.
 func (l *Locator) verifyWithoutIdentity(u *Use, facts map[string]api.VolumeFacts) location {
 	home, answered := facts[u.Home]
 	if u.Home == "" || !u.Created && !home.HasData && home.Lost == "" {

@@ -208,7 +208,7 @@ func TestDivergedData(t *testing.T) {
 	all.run(t)
 }
 
-// TestClusterRestoreWithoutIdentities restores a backup of release 0.3.0. Its data has no identities, so only a user can
+// TestClusterRestoreWithoutIdentities restores a backup whose data has no identities, so only a user can
 // tell which of two volumes is newer.
 func TestClusterRestoreWithoutIdentities(t *testing.T) {
 	scenarios{
@@ -218,18 +218,18 @@ func TestClusterRestoreWithoutIdentities(t *testing.T) {
 			w.must(w.move("data", "n3"))
 			w.runs("db", "n3")
 			w.rest()
-			w.restoreFrom03(saved)
+			w.restoreWithoutIdentities(saved)
 			w.runs("db", "n3")
 		},
 		"after a failover": func(w *world) {
-			w.restoreFrom03(w.failedOverAfterSave())
+			w.restoreWithoutIdentities(w.failedOverAfterSave())
 			w.reconnect("n1")
 			w.waits("db", "it has data on n1 and n2: choose with")
 			w.never("db")
 		},
 		"with a later failover": func(w *world) {
 			w.withCopy(nil)
-			w.restoreFrom03(w.saveCluster())
+			w.restoreWithoutIdentities(w.saveCluster())
 			time.Sleep(10 * time.Minute)
 			saved := w.saveCluster()
 			w.must(w.failOver("data", "", true))

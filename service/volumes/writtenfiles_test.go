@@ -95,7 +95,7 @@ func TestFilesWrittenBeforeTheUpgradeRestartNothing(t *testing.T) {
 		w.edit(func(tx *store.Tx) (err error) {
 			for _, task := range slices.Collect(tx.Tasks.All()) {
 				task = api.Clone(task)
-				task.SetData(api.TaskData{}) // Release 0.4.0 stored none.
+				task.SetData(api.TaskData{}) // A stored task may have none.
 				err = errors.Join(err, tx.Put(task))
 			}
 			return err

@@ -23,16 +23,6 @@ func validateExclusive(s *swarm.ServiceSpec) error {
 	return nil
 }
 
-// requireLeaseVersion refuses a use of leases that an older node would mishandle. A use that the old spec already has
-// stays allowed, so that an older worker that has joined since does not block other changes.
-func requireLeaseVersion(v *store.View, spec, old *swarm.ServiceSpec) error {
-	use := orchestrator.NewerLeaseUse(spec)
-	if use == "" || old != nil && orchestrator.NewerLeaseUse(old) == use {
-		return nil
-	}
-	return v.RequireVersion(api.Version06, use)
-}
-
 // refuseExclusiveCanary rejects a canary for an exclusive service, because the canary is a separate service
 // and would run at the same time.
 func refuseExclusiveCanary(v *store.View, spec *swarm.ServiceSpec) error {

@@ -57,7 +57,7 @@ func (w *keptImageWorld) removeToken(of *control.Control) {
 	w.must(clusterapi.RemoveToken(w.T.Context(), w.Control, of.Caller().Name))
 }
 
-// dropRecord stores the service as a manager of release 0.3.0 would.
+// dropRecord stores the service without its record.
 func (w *keptImageWorld) dropRecord() {
 	s := api.Clone(w.Service(w.id))
 	s.Requester = api.Clone(s.Requester)

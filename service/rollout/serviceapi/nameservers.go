@@ -11,8 +11,8 @@ import (
 
 // validateNameservers rejects DNS servers that are not IP addresses. Containers cannot use such servers, and
 // clients with API version 1.52 or later cannot parse a service list that contains such a service. Invalid
-// servers that are already in old, the spec before the update, remain allowed because earlier shoal releases
-// accepted them.
+// servers that are already in old, the spec before the update, remain allowed, so that the service can
+// still be updated.
 func validateNameservers(s, old *swarm.ServiceSpec) error {
 	for _, server := range nameservers(s) {
 		if _, err := netip.ParseAddr(server); err != nil && (old == nil || !slices.Contains(nameservers(old), server)) {

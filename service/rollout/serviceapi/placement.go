@@ -112,8 +112,8 @@ func validatePlacement(p *swarm.Placement) error {
 }
 
 // misplacedSettings returns a warning for each shoal setting that is given as a container label instead of a
-// service label, where the setting has no effect. This is not an error, because earlier shoal versions
-// accepted such services. There is no warning if the service has the same label with the same value.
+// service label, where the setting has no effect. This is not an error, because stored services
+// may have such labels. There is no warning if the service has the same label with the same value.
 func misplacedSettings(s *api.Service) (out []string) {
 	c := s.Spec.TaskTemplate.ContainerSpec
 	if c == nil {

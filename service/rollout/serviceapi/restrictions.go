@@ -13,7 +13,7 @@ import (
 
 // keepRestrictions returns the exposure that a rollback to a revision restores. A rollback must not open a service to
 // more clients, so a restriction that the earlier exposure does not have stays as it is. The user may have added it
-// for every version, and a revision of an earlier release may have run with it without recording it.
+// for every version, and a revision may have run with it without recording it.
 func keepRestrictions(earlier, present specs.Exposure) specs.Exposure {
 	earlier.Labels = maps.Clone(earlier.Labels)
 	keepHostIPs(earlier, present)

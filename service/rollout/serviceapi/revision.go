@@ -140,7 +140,7 @@ func newRevision(tx *store.Tx, s *api.Service, found []api.NodeImage) (*api.Revi
 	if n := len(r.Changes); n > maxChanges {
 		r.Changes = append(r.Changes[:maxChanges:maxChanges], fmt.Sprintf("%d more", n-maxChanges))
 	}
-	// The first record tells this revision from one of release 0.4.0, whose settings may have changed unrecorded.
+	// The first record tells this revision from one without a record, whose settings may have changed unrecorded.
 	r.Adopted = new(specs.WorkloadOf(&s.Spec).Adopted())
 	if !fitsIn(r, MaxLeftRevision) {
 		r.Adopted = nil

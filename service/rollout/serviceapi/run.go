@@ -165,11 +165,6 @@ func mayRun(c *control.Control, v *store.View, s *api.Service, spec *swarm.Servi
 	if why := noOneOff(spec); why != "" {
 		return control.Invalid("service %s %s", s.Spec.Name, why)
 	}
-	if api.NeedsLease(spec) {
-		if err := v.RequireVersion(api.Version06, "a one-off command with the label "+api.ExclusiveCause(spec)); err != nil {
-			return err
-		}
-	}
 	if o.Dir != "" && !strings.HasPrefix(o.Dir, "/") {
 		return control.Invalid("working directory %q: must be an absolute path", o.Dir)
 	}

@@ -76,9 +76,6 @@ func TestCommandTakesNothingFromOthers(t *testing.T) {
 		_, err := serviceapi.NewRun(t.Context(), w.Control, s.ID, o)
 		controltest.WantError(t, err, errdefs.IsInvalidArgument, want)
 	}
-	w.Upgraded("node1", false)
-	_, err := serviceapi.NewRun(t.Context(), w.Control, s.ID, runWithPort(8081))
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "cluster version 0.6")
 }
 
 func TestContainerNames(t *testing.T) {

@@ -150,7 +150,7 @@ func (t Target) namedTasks(v *store.View) (named []*api.Task) {
 }
 
 // shortestTaskPrefix keeps a mistyped name such as "db" from selecting an unrelated task whose ID begins with these letters.
-// exec has no such limit, because scripts for earlier releases may use shorter prefixes.
+// exec has no such limit, because scripts may use shorter prefixes.
 const shortestTaskPrefix = 4
 
 func findTask(v *store.View, ref string) (*api.Task, error) {

@@ -329,7 +329,7 @@ func TestRollbackResolvesConflicts(t *testing.T) {
 	controltest.WantError(t, w.RollBackTo(db.ID, "1"), errdefs.IsInvalidArgument, "it asks for 3 replicas")
 }
 
-// TestRollbackToRevisionOfEarlierRelease removes the record that release 0.4.0 does not write.
+// TestRollbackToRevisionOfEarlierRelease covers a stored revision without a record.
 func TestRollbackToRevisionOfEarlierRelease(t *testing.T) {
 	w := controltest.New(t)
 	s := w.Create(controltest.Spec("web", withLabels(api.HTTPLabel, "first.test")))
@@ -441,7 +441,7 @@ func TestPromotionKeepsWhatAFileOmits(t *testing.T) {
 	}
 }
 
-// TestPromotionWithoutBaseLabels removes the labels that release 0.4.0 does not record in a canary.
+// TestPromotionWithoutBaseLabels covers a stored canary without base labels.
 func TestPromotionWithoutBaseLabels(t *testing.T) {
 	w := newWorkloadWorld(t)
 	web := w.Create(controltest.Spec("web", withLabels(api.SwappinessLabel, "7")))

@@ -43,7 +43,6 @@ func (q *Request) filters() (all []filter, own int) {
 	add(len(q.Plugins) > 0, pluginNames(q.Plugins))
 	needed := versionOf(q.Labels)
 	add(needed.since > 0, needed)
-	add(q.fencesHooks, version{since: api.Version06, label: api.PreStartLabel})
 	add(q.Networks, networks{})
 	add(q.Encrypted, encryption{})
 	add(len(q.On) > 0, freeRanges{q.On, q.Pools})

@@ -39,8 +39,6 @@ type Request struct {
 	// ForSidecars is the part of NanoCPUs and Memory that AddSidecar has added, and sidecars are the filters it has added.
 	ForSidecars api.Reservation
 	sidecars    []filter
-	// fencesHooks is true if pre_start hooks must stop with the lease, which nodes before api.Version06 do not ensure.
-	fencesHooks bool
 }
 
 // share returns how many of the service's tasks a node has, excluding tasks that are about to be replaced.
@@ -68,7 +66,6 @@ func NewRequest(r *api.Revision) (Request, error) {
 	}
 	q.NanoCPUs, q.Memory = reserved(r)
 	q.Plugins = plugins(&r.Spec)
-	q.fencesHooks = r.Spec.Labels[api.PreStartLabel] != "" && api.NeedsLease(&r.Spec)
 	if res := r.Spec.TaskTemplate.Resources; res != nil && res.Reservations != nil {
 		q.Generic = amounts(res.Reservations.GenericResources)
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
-	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
@@ -52,38 +51,6 @@ func TestHARefusals(t *testing.T) {
 		wantRefusal(t, volumeapi.Update(t.Context(), w.Control, "files", change), "set it in the stack file")
 	}
 	wantRefusal(t, w.updateError(db, mounts("files"), mounts("log", "shoal.pause=false")), "together with volume files")
-}
-
-func TestSharedLeaseNeedsItsClusterVersion(t *testing.T) {
-	label := func(name, value string) option {
-		return func(s *swarm.ServiceSpec) { s.Labels = map[string]string{name: value} }
-	}
-	for name, use := range map[string]option{
-		"replicas":    replicas(2),
-		"start-first": func(s *swarm.ServiceSpec) { s.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst} },
-		"migration":   label(api.BeforeLabel, "migrate"),
-		"sidecar":     label(api.SidecarOfLabel, "owner"),
-		"hook":        label(api.PreStartLabel, `[{"command":["migrate"]}]`),
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			w.editNode("node2", func(n *api.Node) { n.Features = api.FeaturesOf(api.Version05) })
-			w.Create(controltest.Spec("owner"))
-			db := w.Create(controltest.Spec("db", mounts("data", haLabel)))
-			if err := control.CheckManagerVersion(w.View(), api.Version05, ""); err != nil {
-				t.Errorf("a single writer keeps an older manager out: %v", err)
-			}
-			wantRefusal(t, w.updateError(db, mounts("data", haLabel), use), "needs cluster version 0.6")
-			_, err := serviceapi.NewRun(t.Context(), w.Control, "db", api.RunOptions{})
-			wantRefusal(t, err, "needs cluster version 0.6")
-
-			w.editNode("node2", func(n *api.Node) { n.Features = api.Features() })
-			if err := w.updateError(db, mounts("data", haLabel), use); err != nil {
-				t.Fatal(err)
-			}
-			wantRefusal(t, control.CheckManagerVersion(w.View(), api.Version05, ""), "service db has the label shoal.ha")
-		})
-	}
 }
 
 func TestHAWarnings(t *testing.T) {

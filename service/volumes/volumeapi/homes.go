@@ -23,8 +23,8 @@ import (
 )
 
 // Homes returns the volumes in a service's new spec that get a home node (primary), for the service's Homes
-// field. It returns an error if the labels of a volume are rejected. old is nil for a new service. Earlier
-// releases ignored these labels, so only labels that change can cause an error. For the same reason, an
+// field. It returns an error if the labels of a volume are rejected. old is nil for a new service. A stored
+// service may have invalid labels, so only labels that change can cause an error. For the same reason, an
 // unknown or invalid label on a volume without a home node only causes a warning; see Warnings.
 func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
 	var before []api.VolumeMount

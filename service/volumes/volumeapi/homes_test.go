@@ -15,7 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
-// TestIgnoredVolumeLabelsAreWarnings covers labels that release 0.2.0 accepted, as they meant nothing to it.
+// TestIgnoredVolumeLabelsAreWarnings covers invalid labels that a stored service may have.
 func TestIgnoredVolumeLabelsAreWarnings(t *testing.T) {
 	for _, labels := range [][]string{
 		{"shoal.team=x", "shoal.owner=y"}, {"shoal.copies=two"}, {"shoal.home=/srv"}, {"shoal.stopped=true"},
