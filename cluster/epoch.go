@@ -5,11 +5,11 @@ import "time"
 // Epoch numbers the successive raft groups of a cluster. A new epoch begins when a backup is restored, or
 // when a manager forces a new cluster without the other managers. Nodes use the highest epoch that they know
 // of, and managers reject raft messages from any other epoch. The epoch is stored in the upper bits of the
-// raft term, so every manager in the group has it, regardless of its release.
+// raft term, so every manager in the group has it.
 //
 // The value of an epoch is the time at which its raft group began, because time is the only thing that two
-// managers can compare without knowing about each other. Release 0.1.0 instead counted recoveries from
-// zero, and gave restored backups random epochs above that range. Clusters keep such epochs until their next
+// managers can compare without knowing about each other. A stored epoch can also be a count of
+// recoveries, or a random number above that range for a restored backup. Clusters keep such epochs until their next
 // recovery.
 type Epoch uint64
 
@@ -23,7 +23,7 @@ const (
 	// clock. The limit leaves room for later epochs even if the clock is set far into the future.
 	lastTime = 1<<timeBits - 1<<20
 
-	randomKind = 2 << timeBits // marks the random epochs of backups that were restored by release 0.1.0
+	randomKind = 2 << timeBits // marks the random epochs of restored backups, which are only read
 	timedKind  = 3 << timeBits
 )
 

@@ -90,20 +90,6 @@ func (n entry) httpBackends(e *api.Endpoint, ingress string, fit test) (out []HT
 	return out
 }
 
-// webPorts returns the reverse proxy's ports (80 and 443) that a service publishes itself. Leaders that run
-// release 0.2.0 report them only to the nodes that run the service's tasks.
-func webPorts(e *api.Endpoint) (out []WebPort) {
-	for _, p := range e.Ports {
-		if api.IsWebPort(p.Protocol, uint32(p.Published)) {
-			out = append(out, WebPort{p.Published, e.ServiceName})
-		}
-	}
-	for _, p := range e.WebPorts {
-		out = append(out, WebPort{p, e.ServiceName})
-	}
-	return out
-}
-
 func compareHTTP(a, b HTTPService) int { return strings.Compare(a.ID, b.ID) }
 
 func compareWebPorts(a, b WebPort) int {

@@ -240,7 +240,9 @@ func compile(state *api.NodeState, muted map[string]bool, v version) Table {
 			if len(e.HTTP) > 0 {
 				t.HTTP = append(t.HTTP, from.httpService(e, versions[e.ServiceName], ingress))
 			}
-			t.WebPorts = append(t.WebPorts, webPorts(e)...)
+			for _, p := range e.WebPorts {
+				t.WebPorts = append(t.WebPorts, WebPort{p, e.ServiceName})
+			}
 		}
 		own = append(own, v.hostPorts(state, e)...)
 		t.Hairpins = append(t.Hairpins, v.hairpins(e, state.Node)...)

@@ -182,8 +182,7 @@ func (m *Manager) due() []plan {
 }
 
 // attempts returns the recorded order attempts for a name. If a certificate was stored after the last
-// attempt, earlier failures are ignored, because the leader in between may have run an earlier release that
-// records no attempts.
+// attempt, earlier failures are ignored, because the certificate shows that an attempt has succeeded.
 func (m *Manager) attempts(name string, c *pair) attempts {
 	m.mu.Lock()
 	defer m.mu.Unlock()

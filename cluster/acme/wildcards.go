@@ -67,7 +67,7 @@ func wasIssued(v *store.View, s Settings, name string) bool {
 }
 
 // needsSetup reports whether a name is a wildcard that has no provider, and whose delegation has never worked. Its
-// users may be content with the cluster's own CA, which was the default for wildcards in release 0.3.0.
+// users may be content with the cluster's own CA.
 func (m *Manager) needsSetup(s Settings, name string) bool {
 	v := m.cfg.Store.View()
 	return providerFor(v, name).version == defaultVersion && !wasIssued(v, s, name) && m.attempts(name, nil).Failures == 0

@@ -55,8 +55,8 @@ func (g *Gossip) hasUnknownPeer() bool {
 }
 
 // pingMissed starts a probe if a memberlist message shows that a ping got no answer, which is earlier than
-// memberlist itself would suspect the node. It skips nodes with a long round-trip time, because they never
-// answer in time for the pings of nodes that run earlier releases.
+// memberlist itself would suspect the node. It skips nodes with a long round-trip time, because their
+// answers can arrive after memberlist's timeout.
 func (g *Gossip) pingMissed(msg []byte) {
 	id := missedPing(msg)
 	if id == "" {

@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"math/rand/v2"
 	"testing"
 	"time"
 )
@@ -88,31 +87,5 @@ func TestNodesFarAway(t *testing.T) {
 		w.hosts[3].kill()
 		w.await(5*time.Second, "all are sure", func() bool { _, sure := w.lost(w.hosts[3]); return sure == nodes-1 })
 		t.Logf("a lost host is found after %s", time.Since(began))
-	})
-}
-
-// TestWithEarlierReleases checks that nodes of earlier releases, which do not support the kindProbe and
-// kindAgree packets, still confirm failures and detect failed hosts.
-func TestWithEarlierReleases(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		const nodes = 8
-		w := newWorld(t, nodes)
-		r := ring(t, "c", w.keys...)
-		w.drop = func(from, to int, packet []byte) bool {
-			k, _, _, _ := r.open(packet)
-			return k > kindSuspect && (from > 0 || to > 0) // Only the first node runs the new release.
-		}
-		w.startAll()
-		defer w.stopAll()
-		for range 5 {
-			time.Sleep(time.Duration(rand.Int64N(int64(time.Second))))
-			victim := w.hosts[1+rand.IntN(nodes-1)]
-			began := time.Now()
-			victim.kill()
-			w.await(3*time.Second, "the new node is sure", func() bool { _, sure := w.hosts[0].g.Lost(victim.id); return sure })
-			t.Logf("after %s", time.Since(began))
-			victim.boot()
-			w.await(20*time.Second, "it is back", func() bool { return w.count(Alive) == nodes*(nodes-1) })
-		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/golden"
 )
 
-// released is a gossip packet that was recorded from the code at release 0.1.0.
+// released is a gossip packet in the recorded wire format.
 const released = "AVDwZVSGbrFeiWSINQYENZjdXXJMAaqeg8AZUJT3NseEGbWdCaAoIZ9HdeoGWzlrSEroaiw="
 
 func TestFormats(t *testing.T) {

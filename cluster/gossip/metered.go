@@ -4,7 +4,7 @@ import "time"
 
 // A node with a metered network link does not take part in routine probing. memberlist's packets to and from
 // that node are not sent, and memberlist's pings are answered locally (see outgoing). The metered node still
-// answers nodes that run earlier releases. Probes to and from a metered node are sent only for a specific
+// answers the pings that it gets. Probes to and from a metered node are sent only for a specific
 // reason: at startup, when the managers report a change in a node's state, and when the leader misses the
 // metered node's heartbeats.
 

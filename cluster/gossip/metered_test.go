@@ -56,29 +56,6 @@ func TestMeteredNode(t *testing.T) {
 	})
 }
 
-// TestMeteredNodeBesideEarlierRelease covers a node of an earlier release, which probes a metered node like
-// any other node. The older node must see the metered node as alive, and must detect when the metered node
-// fails.
-func TestMeteredNodeBesideEarlierRelease(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		w := newWorld(t, 4)
-		w.known = func(p *Peer, n int) { p.Metered = n == 3 }
-		w.hosts[0].earlier = true
-		w.startAll()
-		defer w.stopAll()
-		time.Sleep(time.Minute)
-		w.noFalseResults()
-		w.hosts[0].g.mu.Lock()
-		listed := w.hosts[0].g.peers[w.hosts[3].id].listed
-		w.hosts[0].g.mu.Unlock()
-		if !listed {
-			t.Error("memberlist of the earlier release does not list it, and would connect to it every second")
-		}
-		w.hosts[3].kill()
-		w.await(2*time.Second, "it is unreachable", func() bool { return w.hosts[0].g.Unreachable(w.hosts[3].id) })
-	})
-}
-
 // TestMeteredNodeIsCutOff covers a node on a metered connection during a network partition. When its session
 // with the managers ends, the node finds out which nodes it can still reach. When the next session starts,
 // the node finds out that the other nodes are reachable again.

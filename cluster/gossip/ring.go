@@ -12,7 +12,7 @@ import (
 // ring in the order of their IDs, each node pings the next one, and most of memberlist's pings are answered locally.
 // See DESIGN.md.
 
-// RingMeta is the Config.Meta of a node that can be part of a ring. Nodes of release 0.3.0 have no metadata.
+// RingMeta is the Config.Meta of a node that can be part of a ring.
 const RingMeta = "ring"
 
 const (

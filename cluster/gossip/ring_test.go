@@ -13,7 +13,7 @@ import (
 )
 
 // inWireGuard runs a test on a cluster in the WireGuard network. Only the first inRing nodes know the ring; the
-// others send all of memberlist's pings, as release 0.3.0 does.
+// others send all of memberlist's pings.
 func inWireGuard(t *testing.T, nodes, inRing int, test func(*testing.T, *world)) {
 	t.Run(fmt.Sprintf("%d of %d in the ring", inRing, nodes), func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
@@ -47,7 +47,7 @@ func TestRingSendsLittle(t *testing.T) {
 	})
 }
 
-func TestNoRingWithEarlierRelease(t *testing.T) {
+func TestRingNeedsAllNodes(t *testing.T) {
 	inWireGuard(t, 3, 2, func(t *testing.T, w *world) {
 		if w.hosts[0].g.currentRing().next != nil {
 			t.Error("there is a ring although one node does not support it")

@@ -56,7 +56,6 @@ type simHost struct {
 	id         string
 	addr       netip.AddrPort
 	elsewhere  bool       // The host is on another network segment, so broadcasts do not reach it.
-	earlier    bool       // The host runs an older release that does not support metered nodes.
 	underlay   bool       // The host's own IP address is inside the WireGuard network.
 	broadcasts int        // The number of broadcasts that the host has sent.
 	power      bool       // The host is powered on, so its kernel answers probes.
@@ -129,9 +128,7 @@ func (h *simHost) start() {
 			}
 			all := slices.Clone(peers)
 			for i := range all {
-				if !h.earlier {
-					h.w.known(&all[i], i)
-				}
+				h.w.known(&all[i], i)
 			}
 			return all
 		},

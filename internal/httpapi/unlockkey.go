@@ -17,7 +17,7 @@ import (
 const keyTime = 10 * time.Second
 
 // activateUnlockKey tells the leader that a client has read an unlock key. It is not in package endpoint, because only
-// managers need it. A leader of release 0.5.0 refuses the request, and the key stays pending until it is read again.
+// managers need it.
 var activateUnlockKey = endpoint.Endpoint[endpoint.None, swarm.UnlockRequest, endpoint.None]{Spec: &endpoint.Spec{
 	Method: http.MethodPost,
 	Path:   "/swarm/unlockkey",

@@ -129,11 +129,11 @@ var EpochCall = rpc.Call[EpochMessage, EpochMessage]{
 type EpochMessage struct {
 	Addr  string `json:",omitempty"` // Addr is the host:port of the sending manager, if that manager is the leader.
 	Claim []byte `json:",omitempty"`
-	Index uint64 `json:",omitempty"` // Index is the raft index of the leader's state. Release 0.3.0 does not send it.
+	Index uint64 `json:",omitempty"` // Index is the raft index of the leader's state.
 	// Endpoints are the external addresses of a manager in a WireGuard network. They are sent while nodes
 	// have not yet found that manager.
 	Endpoints []netip.AddrPort `json:",omitempty"`
-	// Leader is the manager with which the responding node has a session. Release 0.4.0 does not send it.
+	// Leader is the manager with which the responding node has a session.
 	Leader swarm.Peer `json:",omitzero"`
 }
 
@@ -187,7 +187,7 @@ func (a FollowedEpoch) isNewLeaderOfFirstEpoch(known *rpc.Managers, id ca.Identi
 	if isKnown || slices.Contains(known.Former(), id.NodeID) {
 		return false
 	}
-	// The node does not know all former managers: it may have been offline, or may have run release 0.3.0.
+	// The node does not know all former managers: it may have been offline, or its saved list may be incomplete.
 	return g.Index > a.appliedIndex() && a.hasLostManagers()
 }
 

@@ -23,7 +23,7 @@ const (
 
 // Hold runs the socket holder process. It keeps the daemon's API sockets open from the daemon's start, and
 // passes them to the next daemon. While no daemon is running, clients are refused immediately. Hold returns
-// when ctx is canceled, or when it has no sockets left, which happens if a daemon of an earlier release has
+// when ctx is canceled, or when it has no sockets left, which happens if another process has
 // replaced them with its own.
 //
 // Hold calls standIn whenever a daemon has exited, and calls the result before the next daemon gets the sockets.
@@ -97,8 +97,8 @@ func (s set) dropLost() {
 
 // refuse makes connections to a held socket fail immediately, so that clients do not wait for a daemon that
 // may never start. The kernel has no call for this, so refuse fills the socket's accept queue. Non-blocking
-// clients then get EAGAIN, although blocking clients still wait. Daemons of earlier releases treat such a
-// socket as stale and replace it.
+// clients then get EAGAIN, although blocking clients still wait. A daemon that does not know the holder
+// treats such a socket as stale and replaces it.
 func refuse(path string, l *net.UnixListener) {
 	fd, err := descriptor(l)
 	if err != nil || unix.Listen(fd, 0) != nil {

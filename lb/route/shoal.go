@@ -60,7 +60,7 @@ func readShoal(s *Service) ([]*Route, []Problem) {
 		case !api.IsAutoEntry(a):
 		case o.autoDomain != "":
 			addresses[i] = o.autoDomain + strings.TrimPrefix(a, api.AutoHost)
-		default: // Release 0.4.0 takes the word for a host name, so it stays valid.
+		default: // A stored service may use the word as a host name, so it stays valid.
 			problems = append(problems, Problem{Label: hostLabel, Ignored: true, Text: noClusterDomain})
 		}
 	}

@@ -2,7 +2,6 @@ package dns
 
 import (
 	"encoding/json"
-	"maps"
 	"net/netip"
 	"slices"
 	"testing"
@@ -100,19 +99,5 @@ func TestStackWithoutAddress(t *testing.T) {
 	z := Compile(s, nil)
 	if got, known := z.Lookup(z.Askers[netip.MustParseAddr("10.0.0.21")], "db"); len(got) > 0 || !known {
 		t.Errorf("db without tasks: %v, known: %v", got, known)
-	}
-}
-
-// TestOldManagers checks that DNS names still resolve if older managers do not send the stack of a service.
-func TestOldManagers(t *testing.T) {
-	s := twoStacks(func(own, shared api.Attachment) []api.Attachment { return []api.Attachment{own, shared} })
-	for id, e := range maps.Clone(s.Endpoints) {
-		old := *e
-		old.Stack = ""
-		s.Endpoints[id] = &old
-	}
-	z := Compile(s, nil)
-	if got, _ := z.Lookup(z.Askers[netip.MustParseAddr("10.0.0.21")], "db"); !slices.Equal(got, []netip.Addr{netip.MustParseAddr("10.0.2.2")}) {
-		t.Errorf("db: %v", got)
 	}
 }

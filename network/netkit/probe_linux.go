@@ -21,7 +21,7 @@ import (
 // without flags, and gossip drops packets that it cannot decrypt.
 //
 // A probe consists of zeros in place of the VXLAN header, a magic word, the probe ID, and one byte that
-// identifies the port. A large probe is padded with zeros. Release 0.3.0 ignores large probes.
+// identifies the port. A large probe is padded with zeros.
 const (
 	probeHeader = 8
 	probeSize   = probeHeader + 4 + probeID + 1

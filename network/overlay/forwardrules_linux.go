@@ -83,7 +83,7 @@ func forwardChanges(listing string, ifaces []string) [][]string {
 		}
 	}
 	forward.removeOursExcept(slices.Concat(cluster, jumps, accepts))
-	user.removeOursExcept(nil) // Release 0.3.0 put its rules in DOCKER-USER.
+	user.removeOursExcept(nil) // The host may still have rules of shoal in DOCKER-USER.
 	return append(forward.changes, user.changes...)
 }
 

@@ -121,7 +121,7 @@ func TestConverge(t *testing.T) {
 		"a reach more":     "nft add rule ip shoal_overlay begin_within return",
 		"forward flushed":  "iptables -F FORWARD; iptables -A FORWARD -j DOCKER-USER",
 		"a rule gone":      "iptables -D FORWARD 2",
-		"rules of 0.3.0":   "iptables -I DOCKER-USER -i shl+ -m comment --comment '" + comment + "' -j ACCEPT",
+		"in DOCKER-USER":   "iptables -I DOCKER-USER -i shl+ -m comment --comment '" + comment + "' -j ACCEPT",
 		"names closed":     "iptables -F INPUT",
 		"rules in FORWARD": "iptables -I FORWARD -i shl+ -m comment --comment '" + comment + "' -j ACCEPT",
 		"routes gone":      "ip route flush proto 83 table main",

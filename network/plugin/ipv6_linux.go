@@ -22,8 +22,8 @@ type pairs struct {
 	given map[pairKey]netip.Addr
 }
 
-// pairKey identifies a container while the engine creates its endpoint. An engine that first loaded the
-// driver of an older release sends no MAC address until the engine restarts. In that case the most recent
+// pairKey identifies a container while the engine creates its endpoint. An engine that first loaded a
+// driver that did not ask for MAC addresses sends no MAC address until the engine restarts. In that case the most recent
 // container is assumed, and createEndpoint rejects a mismatched pair of addresses.
 type pairKey struct{ networkID, mac string }
 

@@ -61,7 +61,7 @@ func (g *Attachments) retryStarts(ctx context.Context) bool {
 const noAddress = "no address for the container"
 
 // hadNoAddress reports whether a container failed to start because this daemon or the managers were
-// unavailable, or because no IP address was free. It also recognizes the error messages of earlier releases.
+// unavailable, or because no IP address was free. The engine stores the message, so it can have an outdated wording.
 func hadNoAddress(reason string) bool {
 	return slices.ContainsFunc([]string{noAddress, "no address can be had for the container", absentCA, Driver + ".sock"}, func(s string) bool {
 		return strings.Contains(reason, s)

@@ -111,7 +111,7 @@ func Size(text string) (int64, error) {
 }
 
 // BasicBool accepts only Go's syntax, without yes, no, on and off. It is for values whose syntax another program
-// defines, such as Traefik's labels, and for finding out what older nodes accept.
+// defines, such as Traefik's labels.
 func BasicBool(text string) (bool, error) {
 	on, err := strconv.ParseBool(text)
 	if err != nil {
@@ -121,7 +121,7 @@ func BasicBool(text string) (bool, error) {
 }
 
 // BasicDuration parses a duration in Go's syntax only, without days and weeks. It is for values whose syntax
-// another program defines, and for finding out which values older nodes accept.
+// another program defines.
 func BasicDuration(text string) (time.Duration, error) {
 	d, err := time.ParseDuration(text)
 	if err != nil {

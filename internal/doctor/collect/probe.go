@@ -69,8 +69,7 @@ type probeReply struct {
 	Back     string // why the answering node could not connect to the requesting node; "" if it could
 
 	// MTU is the size of the largest probes that the answering node sent, which is the smaller of the two
-	// nodes' tunnel packet sizes. Largest is the size of the largest probe that it received. Release 0.3.0
-	// sends neither field.
+	// nodes' tunnel packet sizes. Largest is the size of the largest probe that it received.
 	MTU     int `json:",omitempty"`
 	Largest int `json:",omitempty"`
 
