@@ -24,7 +24,7 @@ func PrintList(ctx context.Context, cli *command.CLI, in command.Input, listed [
 		overview, _ := cli.Cluster().Overview(ctx, endpoint.ServiceFilter{}) // Without an answer, the numbers stay.
 		idle := map[string]api.IdleState{}
 		for _, o := range overview.Services {
-			idle[o.ID] = health.IdleOf(o)
+			idle[o.ID] = o.Idle
 		}
 		for i, s := range services {
 			table.Rows[i]["Replicas"] = idleReplicas(s, idle[s.ID])

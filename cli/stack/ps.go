@@ -90,7 +90,7 @@ func healthRows(services []api.ServiceOverview, fromGit []api.GitStatus) []healt
 			ID: o.ID, Stack: o.Stack, Name: o.Name, Mode: o.Mode, Image: o.Image, Running: o.Running, Desired: o.Desired,
 			Replicas: "-", Endpoints: strings.Join(slices.Concat(o.Addresses, o.Ports), ", "), Summary: health.Summarize(o),
 		}
-		if health.IdleOf(o) == "" {
+		if o.Idle == "" {
 			row.Replicas = fmt.Sprintf("%d/%d", o.Running, o.Desired)
 		}
 		rows, hasServices[o.Stack] = append(rows, row), true

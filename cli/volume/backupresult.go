@@ -32,8 +32,8 @@ func awaitBackup(ctx context.Context, cli *command.CLI, started api.Started, res
 // describeBackup fills in a result from the status of a volume whose backup has just succeeded.
 func describeBackup(s *api.VolumeStatus, result *command.BackupResult) {
 	var newest api.BackupStatus
-	if all := s.AllBackups(); len(all) > 0 {
-		newest = slices.MaxFunc(all, func(a, b api.BackupStatus) int { return a.At.Compare(b.At) })
+	if len(s.Backups) > 0 {
+		newest = slices.MaxFunc(s.Backups, func(a, b api.BackupStatus) int { return a.At.Compare(b.At) })
 	}
 	var missing []string
 	if newest.Incomplete {

@@ -94,7 +94,7 @@ func hasNoManager(err error) bool {
 // in the parameter "listed". That parameter holds the backups found at the target with the given URL, or at
 // the default target if url is empty.
 func unlistedBackups(s api.VolumeStatus, url string, listed []api.VolumeSnapshot) (notes []string) {
-	for i, b := range s.AllBackups() {
+	for i, b := range s.Backups {
 		isListed := url == "" && i == 0 || url != "" && api.SameBackupURL(url, b.Target)
 		if !isListed {
 			if url == "" {

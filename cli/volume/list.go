@@ -187,7 +187,7 @@ func page(s api.VolumeStatus) *format.Page {
 	if !s.FullBackupAt.IsZero() {
 		line("Backup", backupAge(s.FullBackupAt)+`, with the whole cluster; see "shoal backup ls"`)
 	}
-	for _, b := range s.AllBackups() {
+	for _, b := range s.Backups {
 		line("Backup", backupAge(b.At)+"; "+schedule(&b))
 		for _, l := range b.Locations {
 			line("Stored on", location(l))

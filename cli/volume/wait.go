@@ -125,7 +125,7 @@ func (p *progress) showOutcome(s *api.VolumeStatus) {
 
 // showTargets prints a volume's backup schedules after a backup, and warns about problems with the backup targets.
 func (p *progress) showTargets(s *api.VolumeStatus) {
-	for _, b := range s.AllBackups() {
+	for _, b := range s.Backups {
 		if b.Every > 0 {
 			fmt.Fprintf(p.cli.Out, "%s: %s\n", p.names, schedule(&b))
 		}

@@ -15,10 +15,6 @@ const (
 	ScopeVolume BackupScope = "volume" // only the volume
 )
 
-// MemberClause starts the part of an outcome text that is about another member of the group. Programs use
-// VolumeStatus.AllOutcomeNotes.
-const MemberClause = "; volume "
-
 // Includes reports whether a volume's plan covers another member of the volume's group.
 func (p *BackupPlan) Includes(name string) bool {
 	return p.Scope == ScopeGroup && !slices.Contains(p.Exclude, name)

@@ -60,8 +60,8 @@ func parseClusterVersion(text string) (ClusterVersion, bool) {
 	return NewClusterVersion(int(major), int(minor)), true
 }
 
-// NewestSetting returns the setting among the labels that needs the highest cluster version. known is KnownSettings,
-// RouteSettings or ClusterSettings. The result is the zero Setting if none of the labels names a version.
+// NewestSetting returns the setting among the labels that needs the highest cluster version. known is KnownSettings
+// or ClusterSettings. The result is the zero Setting if none of the labels names a version.
 func NewestSetting(known []Setting, labels map[string]string) (newest Setting) {
 	for i := range known {
 		if s := &known[i]; s.Since > newest.Since {

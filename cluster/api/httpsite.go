@@ -28,18 +28,6 @@ const AutoHost = "auto"
 // DomainLabel is the cluster label with the domain below which services get a domain if they ask for one.
 const DomainLabel = HTTPLabel + ".domain"
 
-// RouteSettings lists the labels under HTTPLabel that not every supported release knows.
-var RouteSettings = []Setting{
-	{Label: CompressLabel, Since: Version05},
-	{Label: RedirectFromLabel, Since: Version05},
-	{Label: HSTSLabel, Since: Version05},
-	{Label: RateLimitLabel, Since: Version05},
-	{Label: ErrorPageLabel, Since: Version05},
-	{Label: MaintenancePageLabel, Since: Version05},
-	{Label: HeaderLabelPrefix, Since: Version05},
-	{Label: AutoDomainLabel, Since: Version05},
-}
-
 // AsksForDomain reports whether an entry of a service's HTTPLabel has the host AutoHost.
 func AsksForDomain(labels map[string]string) bool {
 	return slices.ContainsFunc(strings.Split(labels[HTTPLabel], ","), IsAutoEntry)

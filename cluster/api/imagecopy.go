@@ -22,10 +22,6 @@ type ImageInventory struct {
 	Store *ImageStore          `json:",omitempty"`
 	// Storing is true while the node copies images into its content store.
 	Storing bool `json:",omitempty"`
-	// Outdated was set for a node of a release before 0.4.0.
-	//
-	// Deprecated: It is always false.
-	Outdated bool `json:"-"`
 }
 
 // HeldImage is an image that a node has, in its engine or in its content store.
@@ -38,10 +34,7 @@ type HeldImage struct {
 
 // ImageStore describes where an engine keeps its images.
 type ImageStore struct {
-	// Manifests is true if the Docker engine uses the containerd image store, in which an image's ID is the
-	// digest of its manifest. Only leaders of release 0.4.0 use it.
-	Manifests bool       `json:",omitempty"`
-	Disk      FileSystem `json:",omitzero"` // Disk is zero if the filesystem cannot be measured.
+	Disk FileSystem `json:",omitzero"` // Disk is zero if the filesystem cannot be measured.
 }
 
 // ImageCopy tells a node to fetch a spare copy of an image from other nodes, although no task on that node

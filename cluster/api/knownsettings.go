@@ -16,8 +16,6 @@ const (
 	ProxyProtocolLabel = SettingPrefix + "proxy-protocol"
 )
 
-const revisionLabel = SettingPrefix + "revision"
-
 // Setting describes a service label that shoal interprets, in the same way that ServiceFields describes
 // Docker's service fields.
 type Setting struct {
@@ -40,10 +38,6 @@ type Setting struct {
 	Since ClusterVersion
 	// Flag is the flag of "swarm update" that sets a label of the cluster.
 	Flag string
-	// Older describes what a node that does not support the label would do. Only UnknownLabel sets it.
-	//
-	// Deprecated: Use Since.
-	Older string
 }
 
 // KnownSettings lists all service settings except the settings of the built-in reverse proxy, which package
@@ -60,7 +54,7 @@ var KnownSettings = []Setting{
 		read:    func(v string, s *Settings) (err error) { s.StartTimeout, err = settingDuration(v); return err },
 	},
 	{
-		Label: revisionLabel, Value: "a name, such as v1.4",
+		Label: "shoal.revision", Value: "a name, such as v1.4",
 		Meaning: "the name of the revision in service history and service rollback --to",
 		read:    func(v string, s *Settings) (err error) { s.RevisionName, err = settingName(v); return err },
 		Part:    PartTasks,
@@ -192,13 +186,13 @@ var KnownSettings = []Setting{
 		Meaning: "anti-affinity: the replicas of a stack's services with the same value run on different nodes, " +
 			"and updates, drains and reboots stop one of them at a time",
 		read: readPlacementName,
-		Log:  LogValue, Since: Version05,
+		Log:  LogValue,
 	},
 	{
 		Label: NearLabel, Value: "the name of a service in the same stack",
 		Meaning: "affinity: new tasks prefer the nodes on which the named service runs",
 		read:    readPlacementName,
-		Log:     LogValue, Since: Version05,
+		Log:     LogValue,
 	},
 	{
 		Label: PrivilegedLabel, Value: "true or false",
@@ -269,14 +263,14 @@ var KnownSettings = []Setting{
 		Label: OutboundLabel, Value: "true or false",
 		Meaning: "with false, tasks can open connections only to the tasks on their own networks",
 		read:    readOutbound,
-		Tasks:   Replaced, Log: LogValue, Since: Version05,
+		Tasks:   Replaced, Log: LogValue,
 	},
 	{
 		Label: RestorePointsLabel, Value: "auto, always or never",
 		Meaning: "whether deployments of the service's stack save its data before a migration or a new image; " +
 			"auto by default for Compose projects, and never for other stacks",
 		read: func(v string, _ *Settings) error { _, err := ParsePointPolicy(v); return err },
-		Log:  LogValue, Since: Version05,
+		Log:  LogValue,
 	},
 	{
 		Label: ProjectFilesLabel, Value: "a list of mounts in JSON, which shoal up writes",
@@ -288,8 +282,8 @@ var KnownSettings = []Setting{
 		Label: NoHomeLabel, Value: "paths in the container, such as /cache,/media",
 		Meaning: "the mounts at these paths are disposable or shared by all nodes, so they do not keep the service on a node",
 		read:    func(v string, _ *Settings) (err error) { _, err = parseNoHome(v); return err },
-		Log:     LogValue, Since: Version05,
-		Part: PartTasks,
+		Log:     LogValue,
+		Part:    PartTasks,
 	},
 	{
 		Label: RuntimeLabel, Value: "a container runtime of the Docker engine, such as runsc",

@@ -151,8 +151,7 @@ type Endpoint struct {
 	VIPs  []VIP
 	Ports []Port // Ports lists only ingress ports. Ports that are published in host mode are listed with the tasks.
 	// BoundPorts is the wire format for ingress ports that are open only on some of a node's IP addresses.
-	// These ports must not be sent in Ports, because nodes of earlier releases would open them on all
-	// addresses. See PutHostIPs.
+	// A node moves them to Ports when it fills in those addresses; see PutHostIPs.
 	BoundPorts []Port `json:",omitempty"`
 	// HostIP is the value of the service's HostIPLabel, which lists the node IP addresses to which published
 	// ports are bound.

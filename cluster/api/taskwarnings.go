@@ -63,9 +63,6 @@ func WithImageVolumes(message string, all []ImageVolume) string {
 	return message
 }
 
-// ImageVolumesOf returns the image volumes that a status without a reason warns about. See ImageVolumesIn.
-func ImageVolumesOf(s swarm.TaskStatus) []ImageVolume { return ImageVolumesIn(TaskWarnings(s, nil)) }
-
 // DataNotices returns the warnings in a status without a reason that say that the task started with an older version of
 // its volume's data.
 func DataNotices(s swarm.TaskStatus) []string {

@@ -133,7 +133,6 @@ const (
 	VolumeRecreated  = "it was removed from the engine, and an empty volume of the same name was created"
 	VolumeUnmounted  = "the disk that was mounted on its directory is not mounted"
 	VolumeHidden     = "the disk that was missing is mounted again, and hides newer data (a running task may have written to that disk since)"
-	VolumeEmptied    = "the volume's directory was emptied (if that is normal for this volume, give it the label " + ShrinkLabel + "=true)"
 	VolumeRolledBack = "the node has an older generation of the data, as after a rollback of its disk to a snapshot"
 )
 
@@ -378,12 +377,9 @@ type TaskVolume struct {
 	// the node has stored that identity. Both are copied from Volume.
 	Data       DataIdentity `json:",omitzero"`
 	Identified bool         `json:",omitempty"`
-	// MayShrink is true if the volume is allowed to become empty after it has held data; see ShrinkLabel.
-	// The leader no longer sets MayShrink and Valued, which only nodes of release 0.4.0 read.
+	// MayShrink and Valued are neither set nor read. Stored tasks may have them.
 	MayShrink bool `json:",omitempty"`
-	// Valued is true if the volume has volume replicas or backups. Such a volume must not be emptied, even by
-	// its own task.
-	Valued bool `json:",omitempty"`
+	Valued    bool `json:",omitempty"`
 	// OneWriter is true if the task must not start while the task that it replaces may still be writing to
 	// the volume.
 	OneWriter bool `json:",omitempty"`

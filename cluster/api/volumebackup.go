@@ -13,8 +13,8 @@ type BackupPlan struct {
 	Target     BackupTarget
 	Passphrase secret.Value
 	// Spellings is set if the passphrase was entered with leading or trailing white space. Its first entry is
-	// the passphrase to use for a new repository, followed by the variants that earlier releases may have
-	// used. Older nodes use only Passphrase.
+	// the passphrase to use for a new repository, followed by the variants that an existing repository
+	// may have.
 	Spellings []secret.Value `json:",omitempty"`
 	Every     time.Duration  `json:",omitempty"` // Every is the backup interval. 0 means that backups run only on request.
 	Keep      int            `json:",omitempty"` // Keep is the number of backups to retain. 0 retains all backups.
@@ -75,7 +75,7 @@ type BackupLocation struct {
 	NodeID string
 	At     time.Time `json:",omitzero"` // At is the time of the node's last backup.
 	// Repository identifies the backup repository, and is the same for all nodes that share the directory.
-	// Older nodes do not report it.
+	// It is empty if it is unknown.
 	Repository string        `json:",omitempty"`
 	Storage    BackupStorage `json:",omitempty"`
 }
@@ -106,16 +106,6 @@ func (v *Volume) BackupTo(plan *BackupPlan) *VolumeBackup {
 		}
 	}
 	return nil
-}
-
-// BackupSchedules returns the number of the volume's backup targets that have a schedule.
-func (v *Volume) BackupSchedules() (n int) {
-	for _, b := range v.Backups() {
-		if b.Plan.Every > 0 {
-			n++
-		}
-	}
-	return n
 }
 
 // BackupStatus is the status of a volume's backups at one target, as returned to API clients.
@@ -152,19 +142,10 @@ type BackupLocationStatus struct {
 // RecentBackup is how long a backup without a schedule counts as recent.
 const RecentBackup = 7 * 24 * time.Hour
 
-// AllBackups returns the backup status for each target, with the default target first. Older managers report
-// only the default target.
-func (s *VolumeStatus) AllBackups() []BackupStatus {
-	if len(s.Backups) == 0 && s.Backup != nil {
-		return []BackupStatus{*s.Backup}
-	}
-	return s.Backups
-}
-
 // BackupsInUse returns the volume's backup status for the default target, and for each additional target that
 // has a schedule or a recent backup.
 func (s *VolumeStatus) BackupsInUse(now time.Time) (used []BackupStatus) {
-	for i, b := range s.AllBackups() {
+	for i, b := range s.Backups {
 		if i == 0 || b.Every > 0 || now.Sub(b.At) <= RecentBackup {
 			used = append(used, b)
 		}
@@ -174,7 +155,7 @@ func (s *VolumeStatus) BackupsInUse(now time.Time) (used []BackupStatus) {
 
 // LastBackup returns the time of the newest backup at any target, or zero if there is none.
 func (s *VolumeStatus) LastBackup() (last time.Time) {
-	for _, b := range s.AllBackups() {
+	for _, b := range s.Backups {
 		if b.At.After(last) {
 			last = b.At
 		}

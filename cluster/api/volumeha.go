@@ -15,9 +15,6 @@ import (
 // its home node renews their leases, and it fails over when these leases have expired.
 const HALabel = SettingPrefix + "ha"
 
-// HASince is the first cluster version that supports HALabel.
-const HASince = Version05
-
 const (
 	// HAFailover is the default time that the home node of a highly available volume must be down before a failover.
 	// The lease of a running task lasts longer, so this time matters only if no task runs or the lease is short.

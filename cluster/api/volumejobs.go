@@ -207,10 +207,6 @@ const (
 	JobAwaitLastRound JobKind = "await-last-round" // wait for the last round to the job's node, if the engine has stopped
 )
 
-// ShrunkMarker is part of the error with which release 0.4.0 refuses the transfer of a volume that has shrunk.
-// Programs use ReasonVolumeShrunk.
-const ShrunkMarker = " has shrunk from "
-
 // CopyPermission is a node's request to the leader to confirm that another node, From, may write to the
 // requesting node's replica of a volume.
 type CopyPermission struct{ Volume, From string }

@@ -36,7 +36,7 @@ type VolumeStatus struct {
 	Outcome      *VolumeOutcome   `json:",omitempty"`
 	OutcomeNotes []Note           `json:",omitempty"` // Use AllOutcomeNotes to read this field.
 	Backup       *BackupStatus    `json:",omitempty"`
-	Backups      []BackupStatus   `json:",omitempty"` // Use AllBackups to read this field.
+	Backups      []BackupStatus   `json:",omitempty"` // Backups has all targets, starting with Backup.
 	// FullBackupAt is the time of the volume's newest snapshot in a full backup.
 	FullBackupAt time.Time `json:",omitzero"`
 	// Starting is set from the end of a move, failover or restore until a task runs with the data.

@@ -122,7 +122,7 @@ func serviceBox(s serviceRow, dependencies []string) diagramBox {
 		Name: strings.TrimPrefix(s.Name, s.Stack+"_"), Detail: s.Health, Icon: "registries", Color: s.Color(),
 		Link: "services/" + url.PathEscape(s.Name), Description: "Service " + s.Name + ": " + s.Health,
 	}
-	if health.IdleOf(s.ServiceOverview) == "" {
+	if s.Idle == "" {
 		box.Detail += fmt.Sprintf(" · %d/%d", s.Running, s.Desired)
 	}
 	if len(dependencies) > 0 {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // functions returns the functions that the HTML templates can call.
@@ -21,7 +20,6 @@ func (s *console) functions() template.FuncMap {
 		"date":        func(t time.Time) string { return t.UTC().Format("2 Jan 2006") },
 		"differences": readableDifferences,
 		"do":          s.do,
-		"idle":        health.IdleOf,
 		"image":       withoutDigest,
 		"brief":       withoutRegistry,
 		"joined":      strings.Join,

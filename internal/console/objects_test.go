@@ -28,7 +28,8 @@ type cannedAPI struct {
 func newCannedAPI() *cannedAPI {
 	const volume = `{"Name": "data", "Node": "h1", "NodeID": "n1", "State": "ready", "Services": ["db"], "WantedCopies": 2,
 		"Bytes": 2048, "Copies": [{"Node": "h2", "At": "2026-01-02T03:04:05Z", "Problem": "MARKUP"}],
-		"Backup": {"Target": "/MARKUP", "Every": 3600000000000}, "Former": [{"Volume": "data.until-1"}],
+		"Backup": {"Target": "/MARKUP", "Every": 3600000000000}, "Backups": [{"Target": "/MARKUP", "Every": 3600000000000}],
+		"Former": [{"Volume": "data.until-1"}],
 		"Outcome": {"Kind": "move", "Failed": true, "Text": "MARKUP"}}`
 	return &cannedAPI{answers: map[string]string{
 		"/shoal/rights":               `{"All": true}`,

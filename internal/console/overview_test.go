@@ -63,7 +63,7 @@ func TestJobsAndLoopbackPorts(t *testing.T) {
 		Nodes: []api.NodeOverview{{Addr: "192.0.2.1", Condition: api.Healthy}},
 		Services: []api.ServiceOverview{
 			{ID: f.web.ID, Condition: api.Healthy, Ports: []string{"5432/tcp", "8080/tcp"}},
-			{Mode: "replicated job", Condition: api.Healthy, Desired: 1, Schedule: "next run at noon", Changed: time.Now()},
+			{Mode: "replicated job", Condition: api.Healthy, Desired: 1, Idle: api.IdleBetweenRuns, Schedule: "next run at noon", Changed: time.Now()},
 		},
 	}
 	page := f.open("", "", "127.0.0.1:5432", `href="http://192.0.2.1:8080"`, ">idle<", "next run at noon")

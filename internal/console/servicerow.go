@@ -35,7 +35,7 @@ func (r serviceRow) Color() api.Condition {
 	switch {
 	case r.NeedsAttention && !health.NeedsAttention(r.Condition):
 		return api.Failing
-	case r.Condition == api.Healthy && health.IdleOf(r.ServiceOverview) != "":
+	case r.Condition == api.Healthy && r.Idle != "":
 		return api.Stopped
 	}
 	return r.Condition

@@ -24,7 +24,7 @@ func TestVolumes(t *testing.T) {
 		}
 	}
 	alsoTo := func(b api.BackupStatus) func(*status) {
-		return func(v *status) { v.Backups = []api.BackupStatus{*v.Backup, b} }
+		return func(v *status) { v.Backups = []api.BackupStatus{b} }
 	}
 	for _, c := range []struct {
 		change func(*status)
@@ -73,6 +73,9 @@ func TestVolumes(t *testing.T) {
 			Copies: []api.CopyStatus{{Node: "n2", At: ago(time.Minute)}}, Backup: &api.BackupStatus{Every: day, At: ago(time.Hour)},
 		}
 		c.change(&v)
+		if v.Backup != nil {
+			v.Backups = append([]api.BackupStatus{*v.Backup}, v.Backups...)
+		}
 		var f findings
 		f.volumes([]status{v}, Backup{}, now)
 		if c.want == "" && len(f) == 0 {
@@ -99,8 +102,8 @@ func TestPrunableVolumes(t *testing.T) {
 	backup := &api.BackupStatus{At: now}
 	var f findings
 	f.volumes([]api.VolumeStatus{
-		{Name: "guarded", Node: "n1", Backup: backup},
-		{Name: "older", Node: "n1", Backup: backup, Prunable: true},
+		{Name: "guarded", Node: "n1", Backup: backup, Backups: []api.BackupStatus{*backup}},
+		{Name: "older", Node: "n1", Backup: backup, Backups: []api.BackupStatus{*backup}, Prunable: true},
 	}, Backup{}, now)
 	if len(f) == 0 || f[0].Level == OK || !strings.Contains(f[0].Text, "can delete older while no task is using the volume") {
 		t.Errorf("%+v", f)

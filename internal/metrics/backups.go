@@ -45,7 +45,7 @@ func (s sink) backupTarget(t api.FullBackupStatus) {
 // backupsOf returns the status of each target that has a volume's own backups, or full backups with the volume. If a
 // target has both, the volume's own schedule counts.
 func backupsOf(v api.VolumeStatus, targets []*api.FullBackupTarget) []api.BackupStatus {
-	all := slices.Clone(v.AllBackups())
+	all := slices.Clone(v.Backups)
 	for _, t := range targets {
 		at, isSaved := t.Data[v.Name]
 		if !isSaved {

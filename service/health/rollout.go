@@ -32,7 +32,7 @@ type Change struct {
 	// Rollout is the ID of the rollout that the deployment waits for, or "" if the leader has not sent one.
 	Rollout string
 	// Before is the status of the service's last update before the deployment, or nil. It matters only if the service
-	// does not have the rollout with that ID.
+	// does not have the rollout with that ID, as after a retry.
 	Before *swarm.UpdateStatus
 	// FailedBefore has the IDs of the tasks that had failed before the deployment.
 	FailedBefore map[string]bool

@@ -2,7 +2,6 @@ package health
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
@@ -17,7 +16,7 @@ type Summary struct {
 	NeedsAttention bool
 }
 
-// Summarize returns the health of a service. It also accepts an overview from release 0.3.0, which has only a condition.
+// Summarize returns the health of a service.
 func Summarize(o api.ServiceOverview) Summary {
 	p, has := ProblemOf(o, Update{})
 	if o.Problem != nil {
@@ -31,7 +30,7 @@ func Summarize(o api.ServiceOverview) Summary {
 	case o.Condition == api.Updating:
 		return Summary{Health: string(api.ServiceStarting), Reason: cmp.Or(o.Schedule, o.Why)}
 	}
-	return Summary{Health: cmp.Or(string(IdleOf(o)), string(o.Condition)), Reason: o.Schedule}
+	return Summary{Health: cmp.Or(string(o.Idle), string(o.Condition)), Reason: o.Schedule}
 }
 
 // SummarizeStack returns the health of a stack in one word: "unhealthy", "warning", "updating", "healthy" or "stopped".
@@ -49,19 +48,6 @@ func SummarizeStack(services []api.ServiceOverview) string {
 		}
 	}
 	return string(worst)
-}
-
-// IdleOf says why a service runs no task on purpose, or returns "". It also accepts an overview from release 0.3.0.
-func IdleOf(o api.ServiceOverview) api.IdleState {
-	switch {
-	case o.Idle != "" || o.Running > 0 || o.Problem != nil:
-		return o.Idle
-	case o.Condition == api.Stopped:
-		return api.IdleStopped
-	case o.Condition == api.Healthy && strings.HasSuffix(o.Mode, "job"):
-		return api.IdleBetweenRuns
-	}
-	return ""
 }
 
 // ExitProblem returns the problem of a service whose tasks were meant to keep running, but have exited with code 0.

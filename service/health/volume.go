@@ -10,7 +10,7 @@ import (
 
 // OfVolume returns the condition of a volume, including its replicas and backups.
 func OfVolume(s api.VolumeStatus, now time.Time) api.Condition {
-	overdue := slices.ContainsFunc(s.AllBackups(), func(b api.BackupStatus) bool { return b.Overdue(now) })
+	overdue := slices.ContainsFunc(s.Backups, func(b api.BackupStatus) bool { return b.Overdue(now) })
 	busy := s.Operation != nil || s.State == string(api.VolumeLocating) || s.State == string(api.VolumeRemoving)
 	switch {
 	case !VolumeAvailable(s):
@@ -58,7 +58,7 @@ func VolumeProblems(s api.VolumeStatus) (out []string) {
 	if lag := LagProblem(s); lag != "" {
 		out = append(out, lag)
 	}
-	for _, b := range s.AllBackups() {
+	for _, b := range s.Backups {
 		switch {
 		case b.Problem == "" && b.Warning != "":
 			out = append(out, "the last backup to "+b.Target+" had a warning: "+b.Warning)

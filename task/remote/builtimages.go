@@ -12,7 +12,7 @@ import (
 // builtImage is one platform's image of a build.
 type builtImage struct{ Name, ID string }
 
-// imageNameCall gives an image a further name, and imageExportCall returns its archive. Both need api.Version06.
+// imageNameCall gives an image a further name, and imageExportCall returns its archive.
 var (
 	imageNameCall   = session.Output[builtImage]{Name: "image-name"}
 	imageExportCall = session.Output[builtImage]{Name: "image-export"}

@@ -53,11 +53,7 @@ func (n *Node) imageInventory(ctx context.Context, q api.ImageQuestion) (api.Ima
 		maps.Copy(held, n.StoredImages.Held(q.IDs))
 	}
 	if q.Store {
-		_, manifests, err := n.Engine.Images.ImageHost(ctx)
-		if err != nil {
-			return api.ImageInventory{}, err
-		}
-		out.Store = &api.ImageStore{Manifests: manifests}
+		out.Store = &api.ImageStore{}
 		// If the disk cannot be measured, copying the image will show whether there is enough space.
 		if disk, err := n.FileSystem(ctx); err == nil {
 			out.Store.Disk = disk

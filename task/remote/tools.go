@@ -26,8 +26,6 @@ func OpenTool(ctx context.Context, s *session.Server, nodeID string, r api.ToolR
 	return toolCall.Open(ctx, s, nodeID, r)
 }
 
-var errOlderNode = errdefs.ErrNotImplemented.WithMessage("the node runs an older version of shoal that does not support this command: upgrade the node")
-
 // tool runs a tool on a task of this node. If it fails before its first write, the leader can still try another task.
 func (n *Node) tool(ctx context.Context, r api.ToolRequest, in io.ReadCloser, w io.Writer) error {
 	if r.Import != nil {
@@ -67,7 +65,7 @@ func (n *Node) tool(ctx context.Context, r api.ToolRequest, in io.ReadCloser, w 
 	case r.Debug != nil:
 		return run.stream.Finish(run.debug(ctx, r))
 	}
-	return errOlderNode
+	return errdefs.ErrNotImplemented.WithMessage("the node does not support this command")
 }
 
 // toolRun is one use of a tool on this node.

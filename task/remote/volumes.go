@@ -40,8 +40,6 @@ type Volumes interface {
 type volumesArgs struct {
 	Names   []string
 	Measure bool `json:",omitempty"`
-	// KnowsHung is always set. Without it, a node of 0.5.0 answers with an error instead of api.VolumeFacts.Hung.
-	KnowsHung bool `json:",omitempty"`
 }
 
 func (n *Node) volumes(ctx context.Context, a volumesArgs) (api.NodeVolumes, error) {
@@ -51,7 +49,7 @@ func (n *Node) volumes(ctx context.Context, a volumesArgs) (api.NodeVolumes, err
 // InspectVolumes implements control.VolumeNodes.
 func (n *Nodes) InspectVolumes(ctx context.Context, names []string, measure bool, only ...string) api.VolumeAnswers {
 	// Ask only fails if the arguments cannot be encoded, and volume names always can.
-	found, _ := volumesCall.Ask(ctx, n.Sessions, volumesArgs{Names: names, Measure: measure, KnowsHung: true}, only...)
+	found, _ := volumesCall.Ask(ctx, n.Sessions, volumesArgs{Names: names, Measure: measure}, only...)
 	answers := api.VolumeAnswers{}
 	for nodeID, a := range found {
 		if a.Err == nil {
@@ -102,12 +100,7 @@ func withHistory(job api.VolumeJob, v *store.View) (api.VolumeJob, error) {
 	if job.Backup == nil || job.Backup.IsForPoints() {
 		return job, nil
 	}
-	history := backuprules.HistoryOf(v.Cluster())
-	// The backups of an older node count as those of the original cluster, so a restored cluster would overlook them.
-	if len(history.RestoredAt) > 0 && v.ClusterVersion() < api.Version06 {
-		return job, nil
-	}
-	raw, err := json.Marshal(history)
+	raw, err := json.Marshal(backuprules.HistoryOf(v.Cluster()))
 	job.History = string(raw)
 	return job, err
 }

@@ -131,10 +131,7 @@ func TestWhichNodeGetsTheCopy(t *testing.T) {
 		"another zone":     {prepare: func(w *world) { w.label("c", api.ZoneLabel, "far") }, want: []string{"x>c"}},
 		"a permanent node": {prepare: func(w *world) { w.label("b", api.RemoveAfterLabel, "1h") }, want: []string{"x>c"}},
 		"most free space":  {prepare: func(w *world) { w.editEngine("c", func(e *engine) { e.store.Disk.Free *= 2 }) }, want: []string{"x>c"}},
-		"metered, and another image store": {prepare: func(w *world) {
-			w.label("b", api.MeteredLabel, "true")
-			w.editEngine("c", func(e *engine) { e.store.Manifests = true })
-		}, want: []string{"x>c"}},
+		"metered":          {prepare: func(w *world) { w.label("b", api.MeteredLabel, "true") }, want: []string{"x>c"}},
 		"all nodes are full": {prepare: func(w *world) {
 			w.editEngine("b", full)
 			w.editEngine("c", full)

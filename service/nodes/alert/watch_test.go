@@ -300,7 +300,7 @@ func TestVolumeInDanger(t *testing.T) {
 			{"volume", time.Minute, func(v *api.Volume) { v.Lost = api.VolumeRemoved }},
 			{"volume", time.Minute, func(v *api.Volume) { v.State, v.Conflict = api.VolumeLocating, []api.FoundData{{NodeID: "node2"}} }},
 			{"copy", time.Minute, func(v *api.Volume) {
-				v.Copies[0].Shrunk, v.Copies[0].Problem = true, "volume data"+api.ShrunkMarker+"much to little"
+				v.Copies[0].Shrunk, v.Copies[0].Problem = true, "volume data has shrunk from much to little"
 			}},
 			{"volume", 22 * time.Minute, func(v *api.Volume) { v.Labels, v.Copies = map[string]string{api.CopiesLabel: "2"}, nil }},
 			{"volume", 22 * time.Minute, func(v *api.Volume) {

@@ -59,7 +59,7 @@ func holdsFloatingIP(n *api.Node, a netip.Addr) (held bool, problem string) {
 	if i < 0 {
 		return false, "" // The node is about to bring up the floating IP.
 	}
-	return n.HeldAddrs[i].Problem == "", n.HeldAddrs[i].PublicProblem()
+	return n.HeldAddrs[i].Problem == "", n.HeldAddrs[i].Problem
 }
 
 // checkAddresses rejects new floating IPs that are already in use in the cluster, or that no node can hold.

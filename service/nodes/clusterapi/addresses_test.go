@@ -79,8 +79,6 @@ func TestAddresses(t *testing.T) {
 	}
 	node("node2", "n2", "192.0.2.2/24", held("another machine has it"))
 	shows("taken", api.AddressStatus{NodeID: "node2", Node: "n2", Problem: "another machine has it"})
-	node("node2", "n2", "192.0.2.2/24", held("/etc/shoal/move: exit status 3: bad token hunter2"))
-	shows("the command of an older node", api.AddressStatus{NodeID: "node2", Node: "n2", Problem: api.AddressCommandProblem("exit status 3")})
 	node("node2", "n2", "192.0.2.2/24", held(""))
 	shows("held", api.AddressStatus{NodeID: "node2", Node: "n2", Held: true})
 

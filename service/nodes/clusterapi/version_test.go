@@ -1,6 +1,7 @@
 package clusterapi_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -62,4 +63,18 @@ func TestNewerSettingWaitsForTheClusterVersion(t *testing.T) {
 	if err := control.RequireSettings(v, known, labels, labels); err != nil {
 		t.Errorf("a label that does not change is refused: %v", err)
 	}
+}
+
+func TestNewerLabelKeepsOlderManagersOut(t *testing.T) {
+	known := api.KnownSettings
+	t.Cleanup(func() { api.KnownSettings = known })
+	api.KnownSettings = slices.Clone(known)
+	i := slices.IndexFunc(known, func(s api.Setting) bool { return s.Label == api.NoHomeLabel })
+	api.KnownSettings[i].Since = api.CurrentVersion
+
+	w := controltest.New(t)
+	w.Upgraded("node1", true)
+	w.Create(controltest.Spec("web", func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.NoHomeLabel: "/cache"} }))
+	err := control.CheckManagerVersion(w.View(), api.OldestVersion, "upgrade")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "service web has the label shoal.no-home")
 }
