@@ -1,15 +1,17 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/Masterminds/semver/v3"
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
@@ -53,110 +55,49 @@ func readFollowEvery(value string, _ *Settings) error {
 	return nil
 }
 
-// version has the major, minor and patch number.
-type version [3]uint64
-
-func (v version) compare(o version) int { return slices.Compare(v[:], o[:]) }
-
-// after returns the lowest version that is higher than every version with the same first n numbers as v.
-func (v version) after(n int) (next version) {
-	copy(next[:n], v[:n])
-	next[n-1]++
-	return next
-}
-
-// parseVersion parses a version of up to three dot-separated numbers, and also returns how many numbers it found.
-func parseVersion(text string) (v version, n int, ok bool) {
-	parts := strings.Split(text, ".")
-	for i, part := range parts {
-		number, err := strconv.ParseUint(part, 10, 48)
-		if err != nil || i == len(v) {
-			return v, 0, false
-		}
-		v[i] = number
-	}
-	return v, len(parts), true
-}
-
-// VersionRange is a range of versions with an inclusive lower bound and an exclusive upper bound. It is
-// implemented here because the well-known library for version ranges would add a millisecond and 200 kB to
-// every start of the program.
-type VersionRange struct{ from, below version }
+// VersionRange is a range of versions, such as ^1.4.
+type VersionRange struct{ constraints *semver.Constraints }
 
 var errRange = errors.New("must be digest, or a range of versions such as v1.*, ^1.4, ~1.4.2 or >=1.4 <3")
+
+// versionCondition matches the first condition of a range, and captures its operator and version. Package semver
+// accepts more than the documented syntax, and would take the variant in 1.4-alpine for a prerelease.
+var versionCondition = lazyregexp.New(`^(?:([<>] ?=|[<>=^~])? ?v?(\d+(?:\.\d+){0,2})|v?\*)(?:\.[*x])*(?: |$)`)
 
 // ParseVersionRange parses a list of version conditions that must all hold. The conditions have the same
 // meaning as in npm.
 func ParseVersionRange(text string) (VersionRange, error) {
-	all := VersionRange{below: version{1 << 48}}
-	terms := strings.Fields(strings.ReplaceAll(text, ",", " "))
-	for i := 0; i < len(terms); i++ {
-		term := terms[i]
-		// The operator is followed by a space, so join it with the next term.
-		if strings.Trim(term, "<>=^~") == "" && i+1 < len(terms) {
-			i++
-			term += terms[i]
+	var conditions []string
+	// If any version is in the range, then the lowest one is among these.
+	lowest := []semver.Version{{}}
+	for rest := strings.Join(strings.Fields(strings.ReplaceAll(text, ",", " ")), " "); rest != ""; {
+		match := versionCondition().FindStringSubmatch(rest)
+		if match == nil {
+			return VersionRange{}, errRange
 		}
-		r, ok := parseTerm(term, all)
-		if !ok {
-			return all, errRange
+		rest = rest[len(match[0]):]
+		operator, number := strings.ReplaceAll(match[1], " ", ""), cmp.Or(match[2], "*")
+		if v, err := semver.NewVersion(number); err == nil {
+			lowest = append(lowest, *v, v.IncPatch(), v.IncMinor(), v.IncMajor())
 		}
-		all.from = slices.MaxFunc([]version{all.from, r.from}, version.compare)
-		all.below = slices.MinFunc([]version{all.below, r.below}, version.compare)
-	}
-	switch {
-	case len(terms) == 0:
-		return all, errRange
-	case all.from.compare(all.below) >= 0:
-		return all, errors.New("no version is in this range")
-	}
-	return all, nil
-}
-
-// parseTerm applies one version condition to a range and returns the resulting range.
-func parseTerm(term string, r VersionRange) (_ VersionRange, ok bool) {
-	number := strings.TrimLeft(term, "<>=^~")
-	operator := strings.TrimSuffix(term, number)
-	number = strings.TrimPrefix(number, "v")
-	for trimmed := ""; trimmed != number; {
-		trimmed = number
-		number = strings.TrimSuffix(strings.TrimSuffix(number, ".*"), ".x")
-	}
-	if number == "*" {
-		return r, operator == ""
-	}
-	v, n, ok := parseVersion(number)
-	if !ok {
-		return r, false
-	}
-	switch operator {
-	case "", "=":
-		r = VersionRange{v, v.after(n)}
-	case "~":
-		r = VersionRange{v, v.after(min(n, 2))}
-	case "^": // The first nonzero number of the version must not change.
-		first := slices.IndexFunc(v[:n], func(part uint64) bool { return part > 0 })
-		if first < 0 {
-			first = n - 1
+		if operator+number == "~0.0.0" {
+			number = "0.0" // Unlike npm, package semver takes ~0.0.0 for any version.
 		}
-		r = VersionRange{v, v.after(first + 1)}
-	case ">=":
-		r.from = v
-	case ">":
-		r.from = v.after(n)
-	case "<":
-		r.below = v
-	case "<=":
-		r.below = v.after(n)
-	default:
-		return r, false
+		conditions = append(conditions, operator+number)
 	}
-	return r, true
+	constraints, err := semver.NewConstraint(strings.Join(conditions, " "))
+	if err != nil {
+		return VersionRange{}, errRange
+	}
+	if !slices.ContainsFunc(lowest, func(v semver.Version) bool { return constraints.Check(&v) }) {
+		return VersionRange{}, errors.New("no version is in this range")
+	}
+	return VersionRange{constraints}, nil
 }
 
 // VersionTag is a tag with a version, such as v1.4.2-alpine.
 type VersionTag struct {
-	version version
+	version *semver.Version
 	// form is the tag with its version numbers replaced by zeros. Only tags of the same form are treated as
 	// versions of each other. For example, the tag 1.4 is a moving alias for 1.4.2, and a service that runs
 	// 1.4.2 should not be updated to 1.5.0-rc1.
@@ -165,31 +106,34 @@ type VersionTag struct {
 
 // ParseVersionTag parses an image tag. ok is false if the tag does not contain a version.
 func ParseVersionTag(tag string) (t VersionTag, ok bool) {
-	rest, hasV := strings.CutPrefix(tag, "v")
-	number, variant, _ := strings.Cut(rest, "-")
-	v, n, ok := parseVersion(number)
-	if t = (VersionTag{v, strings.Repeat("0.", n) + variant}); hasV {
-		t.form = "v" + t.form
+	number, variant, _ := strings.Cut(tag, "-")
+	version, err := semver.NewVersion(number)
+	if err != nil {
+		return VersionTag{}, false
 	}
-	return t, ok
+	form := strings.Repeat("0.", strings.Count(number, ".")+1) + variant
+	if strings.HasPrefix(tag, "v") {
+		form = "v" + form
+	}
+	return VersionTag{version, form}, true
 }
 
 // Has reports whether the version of a tag is in the range.
 func (r VersionRange) Has(t VersionTag) bool {
-	return t.version.compare(r.from) >= 0 && t.version.compare(r.below) < 0
+	return r.constraints != nil && t.version != nil && r.constraints.Check(t.version)
 }
 
 // Newer returns the image tags whose version is within the range and is higher than the version of the given
 // current tag (the parameter "than"). The highest version comes first.
 func (r VersionRange) Newer(than string, tags []string) (out []string) {
 	now, _ := ParseVersionTag(than)
-	versions := map[string]version{}
+	versions := map[string]*semver.Version{}
 	for _, tag := range tags {
-		if t, ok := ParseVersionTag(tag); ok && t.form == now.form && r.Has(t) && t.version.compare(now.version) > 0 {
+		if t, ok := ParseVersionTag(tag); ok && t.form == now.form && r.Has(t) && t.version.GreaterThan(now.version) {
 			out, versions[tag] = append(out, tag), t.version
 		}
 	}
-	slices.SortFunc(out, func(a, b string) int { return versions[b].compare(versions[a]) })
+	slices.SortFunc(out, func(a, b string) int { return versions[b].Compare(versions[a]) })
 	return out
 }
 
