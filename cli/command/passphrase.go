@@ -19,9 +19,6 @@ import (
 // passphraseVariable is the environment variable in which scripts can pass the backup passphrase.
 const passphraseVariable = "SHOAL_BACKUP_PASSPHRASE"
 
-// byteOrderMark is the Unicode byte order mark, which editors on Windows write at the start of a text file.
-const byteOrderMark = "\uFEFF"
-
 // PassphraseFlag returns the --passphrase-file flag, which CLI.Passphrase reads.
 func PassphraseFlag() *flags.Flag {
 	return flags.Text("passphrase-file", "", "File with the passphrase; by default the passphrase is read from "+passphraseVariable+
@@ -53,7 +50,8 @@ func (p Passphrase) Text() string { return p.Spellings[0].Reveal() }
 // newPassphrase extracts the passphrase from the input text. A backup may be encrypted with the text of a file
 // without its line ending, or with the text of the environment variable without surrounding white space.
 func newPassphrase(text string) (p Passphrase) {
-	unmarked := strings.TrimPrefix(text, byteOrderMark)
+	decoded, _ := userfile.Text("the passphrase", []byte(text)) // Only a file must be valid text.
+	unmarked := string(decoded)
 	asFile := strings.TrimRight(unmarked, "\r\n")
 	asVariable := strings.TrimSpace(text)
 	for _, spelling := range []string{strings.TrimSpace(unmarked), asFile, asVariable} {
@@ -99,12 +97,8 @@ func passphraseFrom(path string) (Passphrase, error) {
 	if len(bytes.TrimRight(text, "\r\n")) == 0 {
 		return Passphrase{}, fmt.Errorf("--passphrase-file %s is empty", path)
 	}
-	// userfile.Text removes the byte order mark. Keep the mark here, because an environment variable that was
-	// set from this file would contain it.
-	if bytes.HasPrefix(raw, []byte(byteOrderMark)) {
-		text = raw
-	}
-	return newPassphrase(string(text)), nil
+	// One spelling keeps the byte order mark, as an environment variable that was set from this file would.
+	return newPassphrase(string(raw)), nil
 }
 
 // readHidden reads a passphrase from the terminal.

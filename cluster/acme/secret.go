@@ -4,14 +4,14 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/x509"
-	"encoding/binary"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf16"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // CheckSecret validates a certificate that a user stored as a secret. It returns nil if the certificate can
@@ -140,15 +140,8 @@ func parseBlocks(data []byte) (certs []*x509.Certificate, keys []crypto.Signer, 
 // plainText cleans up PEM data for the decoder. It removes byte order marks and spaces at the ends of lines,
 // and converts UTF-16, which PowerShell writes.
 func plainText(data []byte) []byte {
-	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
-		if rest, ok := bytes.CutPrefix(data, []byte(mark)); ok {
-			units := make([]uint16, len(rest)/2)
-			for i := range units {
-				units[i] = order.Uint16(rest[2*i:])
-			}
-			data = []byte(string(utf16.Decode(units)))
-		}
-	}
+	data, _ = userfile.Text("the secret", data) // Any bytes may stand between PEM blocks.
+	// Each of several concatenated files can begin with a byte order mark.
 	data = bytes.ReplaceAll(data, []byte("\ufeff"), nil)
 	data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n")) // the empty lines that this creates from CRLF are harmless
 	// Separate PEM files that were concatenated without a newline between them.

@@ -115,7 +115,11 @@ RUN --mount=type=bind,from=e.example/x,target=/x echo --from=no.example/x
 	if want := "a.example/frontend:1 b.example/go:1 c.example/base d.example:5000/files e.example/x"; strings.Join(got, " ") != want {
 		t.Errorf("got %v", got)
 	}
-	if got := BaseImages("\ufeffFROM a.example/x\r\n", nil); strings.Join(got, " ") != "a.example/x" {
+	marked, err := Text("Dockerfile", []byte("\ufeffFROM a.example/x\r\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := BaseImages(string(marked), nil); strings.Join(got, " ") != "a.example/x" {
 		t.Errorf("after a byte order mark, got %v", got)
 	}
 }

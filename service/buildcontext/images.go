@@ -27,7 +27,6 @@ func BaseImages(dockerfile string, args map[string]string) []string {
 			byHost[host] = image
 		}
 	}
-	dockerfile = strings.TrimPrefix(dockerfile, "\ufeff") // Remove the byte order mark that editors on Windows write.
 	for line := range strings.Lines(strings.NewReplacer("\\\r\n", " ", "\\\n", " ").Replace(dockerfile)) {
 		if comment, ok := strings.CutPrefix(strings.TrimSpace(line), "#"); ok {
 			if key, value, _ := strings.Cut(comment, "="); strings.EqualFold(strings.TrimSpace(key), "syntax") {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // This file applies the line endings that .gitattributes asks for. On Linux, git changes a file during a checkout only
@@ -43,7 +45,8 @@ func (a attributes) with(dir, text string) attributes {
 		prefix = ""
 		a.macros = map[string]map[string]string{}
 	}
-	for line := range strings.Lines(strings.TrimPrefix(text, "\uFEFF")) {
+	decoded, _ := userfile.Text(".gitattributes", []byte(text)) // git accepts any bytes.
+	for line := range strings.Lines(string(decoded)) {
 		pattern, words := cutPattern(strings.TrimSpace(line))
 		values := a.parseValues(words)
 		macro, isMacro := strings.CutPrefix(pattern, "[attr]")

@@ -145,10 +145,8 @@ func Token(credentials []byte) (user, token string, err error) {
 // plainText converts credentials to UTF-8, and removes the surrounding whitespace that editors and shells add to a
 // file. It keeps data that is not text, which the callers refuse without quoting it.
 func plainText(data []byte) []byte {
-	if text, err := userfile.Text("the secret", data); err == nil {
-		data = text
-	}
-	return bytes.TrimSpace(data)
+	text, _ := userfile.Text("the secret", data)
+	return bytes.TrimSpace(text)
 }
 
 // explain converts a go-git error into an error that tells the user what to do. It omits the server's

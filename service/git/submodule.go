@@ -17,6 +17,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/format/config"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 	"github.com/shoal-cluster/shoal/service/git/placeholder"
 )
 
@@ -35,8 +36,9 @@ type submodule struct {
 
 // parseConfig parses a file in the format of git's configuration.
 func parseConfig(name string, data []byte) (*config.Config, error) {
+	text, _ := userfile.Text(name, data) // The decoder reports invalid bytes.
 	c := config.New()
-	if err := config.NewDecoder(bytes.NewReader(bytes.TrimPrefix(data, []byte("\uFEFF")))).Decode(c); err != nil {
+	if err := config.NewDecoder(bytes.NewReader(text)).Decode(c); err != nil {
 		return nil, fmt.Errorf("%s is malformed: %w", name, err)
 	}
 	return c, nil

@@ -5,6 +5,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
+	"errors"
 	"strings"
 	"testing"
 )
@@ -19,6 +20,15 @@ func TestText(t *testing.T) {
 	sequence := "0\"A " + strings.Repeat("x", 32)
 	if text, err := Text("file", []byte(sequence)); err != nil || string(text) != sequence {
 		t.Errorf("got %q, %v", text, err)
+	}
+}
+
+func TestTextReturnsTheContentWithAnError(t *testing.T) {
+	for content, isText := range map[string]bool{"# caf\xe9\n": true, "a\x00b\x00": false, "\xe9\x00b\x00": false} {
+		text, err := Text("file", []byte("\ufeff"+content))
+		if err == nil || string(text) != content || errors.Is(err, ErrNotUTF8) != isText {
+			t.Errorf("%q: got %q, %v", content, text, err)
+		}
 	}
 }
 

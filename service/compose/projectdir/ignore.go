@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // ignoreRule is one pattern of a .gitignore file.
@@ -48,7 +49,8 @@ func (rules ignoreRules) with(dir, file string) ignoreRules {
 		return rules
 	}
 	rules = slices.Clip(rules)
-	for line := range strings.Lines(strings.TrimPrefix(string(data), "\ufeff")) {
+	text, _ := userfile.Text(file, data) // git accepts any bytes.
+	for line := range strings.Lines(string(text)) {
 		if r, ok := parseRule(line); ok {
 			r.dir = strings.TrimSuffix(dir, string(filepath.Separator)) + string(filepath.Separator)
 			rules = append(rules, r)

@@ -5,6 +5,8 @@ package yamlcount
 import (
 	"fmt"
 	"strings"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
 // Max limits the number of entries in a YAML file. Each key, value, mapping and list is one entry.
@@ -13,9 +15,10 @@ const Max = 200_000
 // ErrTooMany means that a text has more than Max entries.
 var ErrTooMany = fmt.Errorf("more than %d entries: remove entries, or split the file", Max)
 
-// Check returns ErrTooMany if a UTF-8 text has more than Max entries, not counting those that its aliases add.
+// Check returns ErrTooMany if a text has more than Max entries, not counting those that its aliases add.
 // A valid text that passes has at most four times as many entries.
 func Check(text []byte) error {
+	text, _ = userfile.Text("", text) // The parser reports invalid bytes.
 	if atLeast(string(text)) > Max {
 		return ErrTooMany
 	}
@@ -26,7 +29,7 @@ func Check(text []byte) error {
 // does not matter, because the parser stops there.
 func atLeast(text string) int {
 	lineBreaks := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\u0085", "\n", "\u2028", "\n", "\u2029", "\n")
-	s := scanner{text: lineBreaks.Replace(strings.TrimPrefix(text, "\ufeff")), indent: -1, keyColumn: -1}
+	s := scanner{text: lineBreaks.Replace(text), indent: -1, keyColumn: -1}
 	for s.skipSpace(); s.at < len(s.text); s.skipSpace() {
 		s.token()
 	}
