@@ -3,6 +3,9 @@ package build
 
 import (
 	"runtime/debug"
+	"time"
+
+	"golang.org/x/mod/module"
 )
 
 // Info describes the build of this program. Values that are uncertain stay empty, because a wrong commit is
@@ -15,15 +18,24 @@ type Info struct {
 
 // Of returns the build information that the linker set. Missing values are filled in from the information
 // that the go command embedded.
-func Of(version, commit, time string) Info {
+func Of(version, commit, builtAt string) Info {
 	noted, _ := debug.ReadBuildInfo()
-	return Info{version, commit, time}.with(noted)
+	return Info{version, commit, builtAt}.with(noted)
 }
 
 // with fills in the version control information that the go command embedded. There is no such information in
-// a build with -buildvcs=false or outside of a repository.
+// a build with -buildvcs=false, outside of a repository, or of a downloaded module whose version is a tag.
 func (i Info) with(noted *debug.BuildInfo) Info {
 	if i.Commit != "" || noted == nil {
+		return i
+	}
+	// Only a downloaded module, as in "go install MODULE@BRANCH", has a checksum. Its pseudo-version names the commit.
+	if downloaded := noted.Main; downloaded.Sum != "" {
+		commit, commitErr := module.PseudoVersionRev(downloaded.Version)
+		committedAt, timeErr := module.PseudoVersionTime(downloaded.Version)
+		if commitErr == nil && timeErr == nil {
+			i.Commit, i.Time = short(commit), committedAt.Format(time.RFC3339)
+		}
 		return i
 	}
 	said := map[string]string{}
