@@ -256,7 +256,7 @@ func Binary(t testing.TB) string {
 	path := filepath.Join(t.TempDir(), "shoal")
 	root, err := moduleRoot(t.Context())
 	if err == nil {
-		err = goBuild(t.Context(), root, path, "shoal")
+		err = goBuild(t.Context(), root, path, ".")
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -134,7 +134,7 @@ func checkCheckout(ctx context.Context) error {
 	if errors.Is(err, exec.ErrNotFound) {
 		return fmt.Errorf("cannot build the test images: %w; install Go, or use --images=false", err)
 	}
-	if err == nil && slices.Contains(strings.Fields(string(out)), "shoal") {
+	if err == nil && slices.Contains(strings.Fields(string(out)), "github.com/shoal-cluster/shoal") {
 		return nil
 	}
 	var exit *exec.ExitError
