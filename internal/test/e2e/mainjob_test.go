@@ -24,21 +24,28 @@ func TestMainJob(t *testing.T) {
 	t.Parallel()
 	bed := testbed.Start(t, 3)
 	manager, worker, lost := bed.Host(0), bed.Host(1), bed.Host(2)
+	testbed.Must(t, manager.Shoal("swarm", "init"))
+	join(t, manager, worker, "worker")
+	join(t, manager, lost, "worker")
+	runMainJob(t, bed, bed.Hosts(), t.TempDir())
+}
+
+// runMainJob needs a manager and two workers, in this order, which run on the hosts of the bed. The manager must be
+// able to read dir.
+func runMainJob(t *testing.T, bed *testbed.Bed, nodes []*testbed.Host, dir string) {
+	manager, worker, lost := nodes[0], nodes[1], nodes[2]
 	step := func(name string, test func(t *testing.T)) {
 		if !t.Run(name, test) {
 			t.FailNow() // Each step builds on the previous one.
 		}
 	}
-	step("init and join", func(t *testing.T) {
-		testbed.Must(t, manager.Shoal("swarm", "init"))
-		join(t, manager, worker, "worker")
-		join(t, manager, lost, "worker")
+	step("list nodes", func(t *testing.T) {
 		listsRoles(t, manager, map[string]string{manager.Name: "Ready Leader", worker.Name: "Ready", lost.Name: "Ready"})
 	})
 	step("create", func(t *testing.T) {
 		args := append([]string{"--name", "web", "--publish", "8080:80"}, checkedAtStart...)
 		create(t, manager, append(args, testbed.WebV1)...)
-		for _, h := range bed.Hosts() {
+		for _, h := range nodes {
 			awaitReplicasOfVersion(t, bed.Client(), url(h, "8080"), 1, "v1")
 		}
 	})
@@ -53,7 +60,7 @@ func TestMainJob(t *testing.T) {
 		requests.unharmed(t)
 	})
 	step("stack file", func(t *testing.T) {
-		file := filepath.Join(t.TempDir(), "stack.yml")
+		file := filepath.Join(dir, "stack.yml")
 		if err := os.WriteFile(file, []byte(mainJobStack), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +74,7 @@ func TestMainJob(t *testing.T) {
 		if err := lost.LinkDown(); err != nil {
 			t.Fatal(err)
 		}
-		do(t, lost.Crash)
+		do(t, bed.Host(2).Crash)
 		listsRoles(t, manager, map[string]string{manager.Name: "Ready Leader", worker.Name: "Ready", lost.Name: "Down"})
 		awaitReplicasOfVersion(t, bed.Client(), url(worker, "8080"), 3, "v2")
 		awaitReplicasOfVersion(t, bed.Client(), url(worker, "8081"), 3, "v3")
