@@ -62,7 +62,7 @@ var errRange = errors.New("must be digest, or a range of versions such as v1.*, 
 
 // versionCondition matches the first condition of a range, and captures its operator and version. Package semver
 // accepts more than the documented syntax, and would take the variant in 1.4-alpine for a prerelease.
-var versionCondition = lazyregexp.New(`^(?:([<>] ?=|[<>=^~])? ?v?(\d+(?:\.\d+){0,2})|v?\*)(?:\.[*x])*(?: |$)`)
+var versionCondition = lazyregexp.New(`^(?:([<>] =|[<>]=? ?|[=^~] ?)?v?(\d+(?:\.\d+){0,2})|v?\*)(?:\.[*x])*(?: |$)`)
 
 // ParseVersionRange parses a list of version conditions that must all hold. The conditions have the same
 // meaning as in npm.
