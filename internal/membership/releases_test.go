@@ -47,6 +47,9 @@ var recordings = map[string]struct {
 	"4af6d0c":           {format: 4, backup: true, kinds: append([]api.Kind{api.KindRelease, api.KindDeployment}, featureKinds...)},
 	"4af6d0c-wireguard": {format: 3, backup: true},
 	"4af6d0c-project":   {format: 4, backup: true, kinds: projectKinds, absent: []api.Kind{api.KindConfig, api.KindContainerAttachment}},
+	"55738a4":           {format: 4, backup: true, kinds: append([]api.Kind{api.KindRelease, api.KindDeployment}, featureKinds...)},
+	"55738a4-wireguard": {format: 3, backup: true},
+	"55738a4-project":   {format: 4, backup: true, kinds: projectKinds, absent: []api.Kind{api.KindConfig, api.KindContainerAttachment}},
 }
 
 // projectKinds are the object kinds that release 0.5.0 introduced for a Compose project and its backups.

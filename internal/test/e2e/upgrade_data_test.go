@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	shoalrelease "github.com/shoal-cluster/shoal/cluster/lib/release"
 	"github.com/shoal-cluster/shoal/internal/test/datadir"
 	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
@@ -19,7 +20,9 @@ func TestUpgradeFromStoredData(t *testing.T) {
 	bed := testbed.Start(t, 2)
 	h, worker, client := bed.Host(0), bed.Host(1), bed.Client()
 	isUsed := false
-	for _, release := range []string{"51ccca4", "fffd74c", "fffd74c-wireguard", "1ebd528", "1ebd528-wireguard", "4af6d0c", "4af6d0c-wireguard"} {
+	for _, release := range []string{
+		"51ccca4", "fffd74c", "fffd74c-wireguard", "1ebd528", "1ebd528-wireguard", "4af6d0c", "4af6d0c-wireguard", "55738a4", "55738a4-wireguard",
+	} {
 		passed := t.Run(release, func(t *testing.T) {
 			if isUsed {
 				testbed.Must(t, worker.Shoal("swarm", "leave"))
@@ -34,10 +37,10 @@ func TestUpgradeFromStoredData(t *testing.T) {
 				if strings.Contains(rules, "10.55.255.") != strings.HasPrefix(release, "fffd74c") {
 					t.Errorf("the reverse proxy must have a private source in exactly the clusters of 0.3.0:\n%s", rules)
 				}
-				if release == "fffd74c" || release == "1ebd528" || release == "4af6d0c" {
+				if release != "51ccca4" && !strings.HasSuffix(release, "-wireguard") {
 					hasRecordedObjects(t, h)
 					// The record of the old worker, which never returns, must not hold the migration back.
-					testbed.Eventually(t, patience, func() error { return hasDataFormat(h, 4) })
+					testbed.Eventually(t, patience, func() error { return hasDataFormat(h, shoalrelease.DataFormat) })
 				}
 			}
 

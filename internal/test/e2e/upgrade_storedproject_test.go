@@ -10,11 +10,17 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
-// TestUpgradeFromStoredProject runs a Compose project that release 0.5.0 has stored, with its variable, image, project
+// TestUpgradeFromStoredProject runs the Compose project that each release has stored, with its variable, image, project
 // files and data; see datadir.TestRecord. The engines do not have the image, so it must come from the recording, too.
 func TestUpgradeFromStoredProject(t *testing.T) {
 	t.Parallel()
-	recording := filepath.Join(checkout(t), "internal/membership/testdata/releases/4af6d0c-project")
+	for _, release := range []string{"4af6d0c", "55738a4"} {
+		recording := filepath.Join(checkout(t), "internal/membership/testdata/releases", release+"-project")
+		t.Run(release, func(t *testing.T) { runsStoredProject(t, recording) })
+	}
+}
+
+func runsStoredProject(t *testing.T, recording string) {
 	const (
 		first  = "image-one page-one sent state-one row-one password-one"
 		second = "image-two page-two sent state-two row-two password-two"
