@@ -10,7 +10,6 @@ import (
 
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/flags"
-	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 	"github.com/shoal-cluster/shoal/internal/doctor"
@@ -73,8 +72,7 @@ func forecast(ctx context.Context, cli *command.CLI) []doctor.Finding {
 	ctx, cancel := context.WithTimeout(ctx, forecastTimeout)
 	defer cancel()
 	all, err := cli.Cluster().Forecasts(ctx, endpoint.ForecastParams{})
-	// A leader before api.Version06 does not have the endpoint.
-	if client.IsUnknownEndpoint(err) || errdefs.IsPermissionDenied(err) {
+	if errdefs.IsPermissionDenied(err) {
 		return nil
 	}
 	return doctor.OfForecasts(all, err)
@@ -88,10 +86,7 @@ func checkServices(ctx context.Context, cli *command.CLI, earlier []doctor.Findi
 	if err != nil {
 		return nil
 	}
-	warnings, err := cli.Cluster().StandingWarnings(ctx, endpoint.WarningParams{})
-	if err != nil {
-		warnings = nil // A leader before api.Version06 does not have the endpoint.
-	}
+	warnings, _ := cli.Cluster().StandingWarnings(ctx, endpoint.WarningParams{}) // The other findings do not depend on the warnings.
 	return doctor.OfServices(overview.Services, warnings, earlier)
 }
 

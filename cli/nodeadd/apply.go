@@ -97,11 +97,7 @@ func (o *operation) upload(h *host) (err error) {
 func (o *operation) install(h *host) error {
 	o.report(h, "installing shoal %s", o.source.Version)
 	prefix, _ := h.facts.prefix()
-	script := installScript
-	if isOlder(o.source.Version, firstSelfInstall) {
-		script = dataScript + install04Script
-	}
-	if _, err := h.shell.run(script, h.staged, string(h.plan.file.Kind), prefix); err != nil {
+	if _, err := h.shell.run(installScript, h.staged, string(h.plan.file.Kind), prefix); err != nil {
 		return fmt.Errorf("install shoal %s: %w", o.source.Version, err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cli/command"
@@ -40,7 +41,7 @@ func (c *cluster) listNodes(ctx context.Context) ([]swarm.Node, error) {
 func (c *cluster) checkNoMaintenance(ctx context.Context) error {
 	status, err := c.manager.Maintenance(ctx)
 	switch {
-	case client.IsUnknownEndpoint(err): // A single server of 0.3.0, which is upgraded directly, has no such runs.
+	case errdefs.IsNotFound(err): // A single server that is upgraded directly may be too old to have such runs.
 	case err != nil:
 		return fmt.Errorf("check for a running upgrade or reboot: %w", err)
 	case status.Run.IsRunning():

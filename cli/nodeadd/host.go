@@ -59,7 +59,7 @@ func (h *host) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // inspect collects the host's facts.
 func (h *host) inspect(ctx context.Context) error {
-	output, err := h.shell.run(dataScript + inspectScript)
+	output, err := h.shell.run(inspectScript)
 	if err != nil {
 		return fmt.Errorf("inspect the host: %w", err)
 	}

@@ -114,44 +114,17 @@ func (pl planner) plan(f facts, isFirst bool) hostPlan {
 	return p
 }
 
-// firstSelfInstall is the first release that has "shoal system install".
-const firstSelfInstall = "0.5.0"
-
 // canUpgradeItself reports whether the daemon can take part in the cluster's upgrade. That upgrade goes back to the
 // binary on the disk after a failure, so the daemon must be running that binary.
 func (f facts) canUpgradeItself() bool {
 	return isSameVersion(f.running, f.installed) && !release.IsTooOld(f.running) && !f.cannotUnpack
 }
 
-// oldestPeer returns the oldest release whose nodes work in one cluster with nodes of a given release.
-func oldestPeer(version string) string {
-	if isOlder(version, "0.5.0") {
-		return "0.3.0"
-	}
-	if isOlder(version, "0.6.0") {
-		return "0.4.0"
-	}
-	return release.OldestPeer
-}
-
-// compareVersions compares two reported versions. ok is false for a build that has no release number.
-func compareVersions(a, b string) (order int, ok bool) {
+// isSameVersion reports whether two reported versions have the same release number. A build without a number has none.
+func isSameVersion(a, b string) bool {
 	first, firstErr := release.ParseVersion(a)
 	second, secondErr := release.ParseVersion(b)
-	if firstErr != nil || secondErr != nil {
-		return 0, false
-	}
-	return first.Compare(second), true
-}
-
-func isSameVersion(a, b string) bool {
-	order, ok := compareVersions(a, b)
-	return ok && order == 0
-}
-
-func isOlder(a, b string) bool {
-	order, _ := compareVersions(a, b)
-	return order < 0
+	return firstErr == nil && secondErr == nil && first == second
 }
 
 // binaryPath returns where the host has shoal, or will have it.
@@ -170,16 +143,18 @@ func (pl planner) planVersion(p *hostPlan, f facts) {
 	isComplete := f.running != "" || f.packageKind != "" && pl.source.release == nil
 	switch {
 	case isComplete && isSameVersion(current, wanted) && isSameVersion(f.installed, wanted):
-	case isOlder(wanted, current) && pl.source.release == nil:
+	case release.IsOlder(wanted, current) && pl.source.release == nil:
 		p.warn("shoal %s is newer than this client, and stays installed", current)
 	case f.dataFormat > pl.source.DataFormat:
 		p.refuse("cannot downgrade from %s to %s: the node has data format %d, and that release reads data formats up to %d",
 			current, wanted, f.dataFormat, pl.source.DataFormat)
-	case isOlder(wanted, current):
+	case release.IsOlder(wanted, current):
 		p.refuse("the host has shoal %s, and this command does not downgrade to %s", current, wanted)
-	case f.isMember() && len(pl.nodes) > 1 && isOlder(current, oldestPeer(wanted)):
-		p.refuse("nodes of %s and %s do not work in one cluster: upgrade all nodes to %s first, with --release and the files of that release",
-			current, wanted, oldestPeer(wanted))
+	case release.IsTooOld(wanted):
+		p.refuse("this client cannot install shoal %s: use the client of that release", wanted)
+	case f.isMember() && len(pl.nodes) > 1 && release.IsTooOld(current):
+		p.refuse("nodes of %s are too old for a rolling upgrade with this client: upgrade all nodes to %s first, with the client of %[2]s",
+			current, release.OldestPeer)
 	case f.isHeld:
 		p.refuse(`the package shoal is held: run "apt-mark unhold shoal" there`)
 	case !hasUsualPrefix:

@@ -42,7 +42,7 @@ func nodesOf(kinds string) (nodes []swarm.Node) {
 }
 
 func testSources() (own, published source) {
-	own.Manifest, own.client = release.Manifest{Version: "0.4.0", DataFormat: 3}, release.Platform{OS: "linux", Arch: "amd64"}
+	own.Manifest, own.client = release.Manifest{Version: "0.7.0", DataFormat: 3}, release.Platform{OS: "linux", Arch: "amd64"}
 	published = source{Manifest: own.Manifest, release: &release.Release{}}
 	for _, kind := range []release.Kind{release.Archive, release.Deb, release.RPM} {
 		published.release.Files = append(published.release.Files, release.File{Name: "file", Platform: own.client, Kind: kind})
@@ -63,15 +63,15 @@ func TestPlan(t *testing.T) {
 		"Debian":                {published, "L", factsWith(""), joinAsWorker, release.Deb},
 		"Fedora":                {published, "L", factsWith("packages=dnf machine=x86_64"), joinAsWorker, release.RPM},
 		"no package manager":    {published, "L", factsWith("packages= engine=27.1.0"), joinAsWorker, release.Archive},
-		"installed, not joined": {published, "L", nodeFacts("", "0.4.0", "format= tcp="), joinAsWorker, ""},
-		"stopped package":       {own, "L", factsWith("binary=/usr/bin/shoal installed=0.4.0 package=deb"), joinAsWorker, ""},
-		"only a client":         {own, "L", factsWith("binary=/usr/local/bin/shoal installed=0.4.0"), joinAsWorker, release.Archive},
-		"up to date":            {own, "L", nodeFacts("n0", "0.4.0+abc", "package=deb"), keep, ""},
+		"installed, not joined": {published, "L", nodeFacts("", "0.7.0", "format= tcp="), joinAsWorker, ""},
+		"stopped package":       {own, "L", factsWith("binary=/usr/bin/shoal installed=0.7.0 package=deb"), joinAsWorker, ""},
+		"only a client":         {own, "L", factsWith("binary=/usr/local/bin/shoal installed=0.7.0"), joinAsWorker, release.Archive},
+		"up to date":            {own, "L", nodeFacts("n0", "0.7.0+abc", "package=deb"), keep, ""},
 		"newer than the client": {own, "L", nodeFacts("n0", "0.10.0", ""), keep, ""},
 		"old package":           {published, "L", nodeFacts("n0", "fffd74c", "package=rpm"), upgrade, release.RPM},
 		"make install":          {published, "L", nodeFacts("n0", "dev", "binary=/usr/local/bin/shoal"), upgrade, release.Archive},
 		"single old node":       {own, "L", nodeFacts("n0", "51ccca4", ""), upgrade, release.Archive},
-		"not restarted":         {own, "L", nodeFacts("n0", "fffd74c", "installed=0.4.0"), upgrade, release.Archive},
+		"not restarted":         {own, "L", nodeFacts("n0", "fffd74c", "installed=0.7.0"), upgrade, release.Archive},
 	} {
 		p := planner{source: c.source, nodes: nodesOf(c.nodes)}.plan(c.facts, true)
 		if p.action != c.action || p.file.Kind != c.kind || len(p.problems) > 0 {
@@ -82,10 +82,10 @@ func TestPlan(t *testing.T) {
 
 func TestPlanRefuses(t *testing.T) {
 	own, published := testSources()
-	mac, late, locked := own, factsWith(""), nodeFacts("", "0.4.0", "")
+	mac, late, locked := own, factsWith(""), nodeFacts("", "0.7.0", "")
 	mac.client.OS = "darwin"
-	next := own
-	next.Version = "0.5.0"
+	earlier := published
+	earlier.Version = "0.5.0"
 	now := time.Now()
 	late.clockAhead = clockOffset(now, now.Add(-2*time.Minute), now.Add(time.Minute))
 	locked.swarm.LocalNodeState = swarm.LocalNodeStateLocked
@@ -109,18 +109,18 @@ func TestPlanRefuses(t *testing.T) {
 		"the architecture linux/armv7": {published, "", factsWith("machine=armhf")},
 		"is not supported":             {published, "", factsWith("machine=s390x")},
 		"needs a package":              {own, "L", nodeFacts("n0", "fffd74c", "package=deb")},
-		"has data format 4":            {published, "L", nodeFacts("n0", "0.5.0", "format=4")},
+		"has data format 4":            {published, "L", nodeFacts("n0", "0.8.0", "format=4")},
 		"apt-mark unhold":              {published, "L", nodeFacts("n0", "fffd74c", "package=deb held=yes")},
-		"does not downgrade":           {published, "L", nodeFacts("n0", "0.5.0", "")},
-		"to 0.3.0 first":               {own, "LMM", nodeFacts("n0", "51ccca4", "")},
-		"to 0.4.0 first":               {next, "LMM", nodeFacts("n0", "fffd74c", "")},
+		"does not downgrade":           {published, "L", nodeFacts("n0", "0.8.0", "")},
+		"to 0.6.0 first":               {own, "LMM", nodeFacts("n0", "51ccca4", "")},
+		"cannot install shoal 0.5.0":   {earlier, "", factsWith("")},
 		"installed as /opt/shoal":      {own, "L", nodeFacts("n0", "fffd74c", "binary=/opt/shoal")},
 		"outside of systemd":           {own, "L", nodeFacts("n0", "fffd74c", "unit=inactive")},
 		"daemon does not run":          {own, "", nodeFacts("", "", "unit=inactive")},
 		"is locked":                    {own, "", locked},
-		"worker of an existing":        {own, "", nodeFacts("n0", "0.4.0", "")},
-		"another cluster":              {own, "L", nodeFacts("other", "0.4.0", "")},
-		"first bring back n2":          {own, "LMm", nodeFacts("n1", "fffd74c", "")},
+		"worker of an existing":        {own, "", nodeFacts("n0", "0.7.0", "")},
+		"another cluster":              {own, "L", nodeFacts("other", "0.7.0", "")},
+		"first bring back n2":          {own, "LMm", nodeFacts("n1", "0.6.0", "")},
 	} {
 		p := planner{source: c.source, nodes: nodesOf(c.nodes)}.plan(c.facts, true)
 		if len(p.problems) != 1 || !strings.Contains(p.problems[0], want) {
@@ -131,16 +131,16 @@ func TestPlanRefuses(t *testing.T) {
 
 func TestWhoUpgrades(t *testing.T) {
 	_, next := testSources()
-	next.Version, next.DataFormat = "0.6.0", 5
+	next.Version, next.DataFormat = "0.7.0", 5
 	for name, c := range map[string]struct {
 		facts     facts
 		byCluster bool
 	}{
-		"last release":     {nodeFacts("n0", "0.5.0", "package=deb"), true},
-		"before 0.5.0":     {nodeFacts("n0", "0.4.0", ""), false},
+		"last release":     {nodeFacts("n0", "0.6.0", "package=deb"), true},
+		"too old":          {nodeFacts("n0", "0.5.0", ""), false},
 		"without a number": {nodeFacts("n0", "dev", ""), false},
-		"not restarted":    {nodeFacts("n0", "0.5.0", "installed=0.6.0"), false},
-		"no rpm2archive":   {nodeFacts("n0", "0.5.0", "package=rpm rpm2archive=no"), false},
+		"not restarted":    {nodeFacts("n0", "0.6.0", "installed=0.7.0"), false},
+		"no rpm2archive":   {nodeFacts("n0", "0.6.0", "package=rpm rpm2archive=no"), false},
 	} {
 		h := &host{facts: c.facts, nodeID: "n0"}
 		h.plan = planner{source: next, nodes: nodesOf("L")}.plan(c.facts, true)

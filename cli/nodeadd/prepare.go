@@ -66,10 +66,9 @@ func (o *operation) checkCluster(ctx context.Context) error {
 	switch version = release.Name(version); {
 	case err != nil:
 		return fmt.Errorf("read the version of %s: %w", o.cluster.name, err)
-	case isOlder(version, oldestPeer(o.source.Version)) && !o.upgradesOnlyNode():
-		return fmt.Errorf("%s runs shoal %s: upgrade all nodes to %s first, with --release and the files of that release",
-			o.cluster.name, version, oldestPeer(o.source.Version))
-	case isOlder(o.source.Version, version):
+	case release.IsTooOld(version) && !o.upgradesOnlyNode():
+		return fmt.Errorf("%s runs shoal %s: upgrade all nodes to %s first, with the client of %[3]s", o.cluster.name, version, release.OldestPeer)
+	case release.IsOlder(o.source.Version, version):
 		o.cli.Warnf("%s runs shoal %s, but new nodes get %s: see --release", o.cluster.name, version, o.source.Version)
 	}
 	return nil

@@ -32,7 +32,7 @@ func TestPublicAddrOf(t *testing.T) {
 
 func TestPlanKeepsThePublicAddrOfTheUser(t *testing.T) {
 	own, _ := testSources()
-	pl, f := planner{source: own, nodes: nodesOf("L")}, nodeFacts("n0", "0.4.0", "")
+	pl, f := planner{source: own, nodes: nodesOf("L")}, nodeFacts("n0", "0.7.0", "")
 	f.publicAddr = netip.MustParseAddr("203.0.113.7")
 	if p := pl.plan(f, true); p.publicAddr != f.publicAddr {
 		t.Errorf("without a label: %+v", p)

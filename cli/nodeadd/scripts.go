@@ -2,10 +2,8 @@ package nodeadd
 
 import _ "embed"
 
-// The scripts that run on hosts, as root. inspectScript and install04Script need dataScript before them.
+// The scripts that run on hosts, as root.
 var (
-	//go:embed scripts/data.sh
-	dataScript string
 	//go:embed scripts/inspect.sh
 	inspectScript string
 	//go:embed scripts/docker.sh
@@ -14,8 +12,6 @@ var (
 	stageScript string
 	//go:embed scripts/install.sh
 	installScript string
-	//go:embed scripts/install04.sh
-	install04Script string
 )
 
 // startScript starts both daemons, now and at each boot. An engine that has no such unit is left alone.

@@ -64,25 +64,6 @@ func (e *Error) Unwrap() error {
 	return api.WithSentReason(kind, e.Reason)
 }
 
-// IsUnknownEndpoint reports whether a request failed because the daemon or the leader is too old to have the endpoint.
-func IsUnknownEndpoint(err error) bool {
-	e, ok := errors.AsType[*Error](err)
-	if ok && e.Status == http.StatusForbidden {
-		// An older leader refuses an unknown path in this way if another manager has forwarded the request.
-		return api.ReasonOf(e).Code == api.ReasonConnectionNotAllowed
-	}
-	return ok && e.Status == http.StatusNotFound && api.ReasonOf(e).Code == api.ReasonUnknownEndpoint
-}
-
-// ExplainUnknownEndpoint replaces the error for an endpoint that an older manager does not have with an error that
-// says what to do. It returns other errors unchanged.
-func ExplainUnknownEndpoint(err error) error {
-	if IsUnknownEndpoint(err) {
-		return errors.New("a manager runs an older version of shoal, which does not support this: upgrade the managers first")
-	}
-	return err
-}
-
 // Call sends a request to an endpoint and decodes the response. ref is the value of the variable in the path, if there
 // is one. The methods of Client are more convenient, unless the endpoint is chosen at run time.
 func Call[Params, Request, Response any](

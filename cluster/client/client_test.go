@@ -60,17 +60,6 @@ func TestErrorsKeepTheirKind(t *testing.T) {
 		if !is(err) || err.Error() != "Error response from daemon: page not found" {
 			t.Errorf("status %d: %v", status, err)
 		}
-		if got := IsUnknownEndpoint(err); got != (status == http.StatusNotFound) {
-			t.Errorf("status %d: IsUnknownEndpoint is %v", status, got)
-		}
-	}
-}
-
-func TestUnknownEndpointBehindFollower(t *testing.T) {
-	for message, want := range map[string]bool{"this connection is not allowed to use the API": true, "token ci may not exec service": false} {
-		if got := IsUnknownEndpoint(&Error{Status: http.StatusForbidden, Message: message}); got != want {
-			t.Errorf("%q: IsUnknownEndpoint is %v", message, got)
-		}
 	}
 }
 

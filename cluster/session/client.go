@@ -262,7 +262,8 @@ func (c *Client) read(
 	c.removed.Store(false)
 	connected()
 	if api.VersionOf(f.Welcome.Features) < api.OldestVersion {
-		c.log.Error("the leader runs a version of shoal before 0.5.0, which this version does not support; upgrade all nodes to 0.5.0 first")
+		c.log.Error("the leader runs a version of shoal that is too old; upgrade all nodes to the oldest supported version first",
+			zap.Stringer("oldest", api.OldestVersion))
 	}
 	r = timing{period: f.Welcome.Heartbeat, longer: f.Welcome.Interval, metered: f.Welcome.Metered}
 	c.metered = r.metered

@@ -32,5 +32,5 @@ func (o *oldNodes) check(nodeID string, h *Hello) error {
 // refuses reports whether a request for a session must be answered with errTooOld.
 func (o *oldNodes) refuses(nodeID string, r *http.Request) bool {
 	_, isUninformed := o.uninformed.LoadAndDelete(nodeID)
-	return isUninformed || r.Header.Get(candidateHeader) == "" // Releases before 0.4.0 do not send the header.
+	return isUninformed || r.Header.Get(candidateHeader) == "" // Every supported node sends the header.
 }

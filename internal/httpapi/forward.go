@@ -71,7 +71,6 @@ func Proxy(transport http.RoundTripper, base string) http.Handler {
 		// Proxy errors are not logged, because the client notices an interrupted stream itself.
 		ErrorLog: log.New(io.Discard, "", 0),
 		Rewrite: func(r *httputil.ProxyRequest) {
-			r.Out.Header.Del(versionHeader) // The leader trusts this header, so a client must not set it.
 			if body, ok := r.In.Body.(*io.PipeReader); ok && r.Out.Body != nil {
 				// Restore the original body, because ReverseProxy hides its Close method from the transport;
 				// see interruptibleBody.

@@ -58,6 +58,3 @@ func (v version) check() error {
 	}
 	return nil
 }
-
-// versionHeader must not be forwarded, because a leader of 0.5.0 takes it for the API version of the client.
-const versionHeader = "Shoal-Api-Version"

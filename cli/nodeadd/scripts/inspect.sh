@@ -64,8 +64,11 @@ if [ -n "$binary" ]; then
 fi
 echo "unit=$(systemctl is-active shoal)"
 
+data=$(sed -n 's/^[[:space:]]*SHOAL_DATA_DIR=//p' /etc/default/shoal 2>/dev/null | tail -n 1 | tr -d "\"'\r")
+data=${data:-/var/lib/shoal}
 if [ -e "$data/node.json" ]; then
-	echo "format=$(data_format)"
+	format=$(sed -n 's/.*"Format": *\([0-9][0-9]*\).*/\1/p' "$data/node.json" 2>/dev/null || :)
+	echo "format=${format:-1}"
 fi
 [ -d "$data" ] || data=/var/lib
 echo "datadir=$data"

@@ -24,22 +24,7 @@ const Number = "0.7.0"
 // DataFormat is the highest format of a node's data directory that this version reads.
 const DataFormat = 5
 
-// KnownDataFormat returns the highest data format that a daemon is known to read, for the version that it reports.
-func KnownDataFormat(reported string) int {
-	version, _ := ParseVersion(reported) // A build without a number counts as the oldest.
-	own, _ := ParseVersion(Number)
-	switch {
-	case version.Compare(own) >= 0:
-		return DataFormat
-	case version.Compare(Version{Minor: 5}) >= 0:
-		return 4
-	case version.Compare(Version{Minor: 3}) >= 0:
-		return 3
-	}
-	return 1
-}
-
-// Version is a release number, such as 0.4.0.
+// Version is a release number, such as 1.2.3.
 type Version struct {
 	Major, Minor, Patch int
 }
@@ -64,24 +49,6 @@ func ParseVersion(text string) (Version, error) {
 	return Version{Major: values[0], Minor: values[1], Patch: values[2]}, nil
 }
 
-// Name returns the release number for the version that a daemon reports. Releases before 0.4.0 report their commit,
-// abbreviated to seven or more digits. Any other text is returned unchanged.
-func Name(reported string) string {
-	const abbreviated = 7
-	if len(reported) < abbreviated || strings.Trim(reported, "0123456789abcdef") != "" {
-		return reported
-	}
-	switch reported[:abbreviated] {
-	case "b284747":
-		return "0.1.0"
-	case "51ccca4":
-		return "0.2.0"
-	case "fffd74c":
-		return "0.3.0"
-	}
-	return reported
-}
-
 // Compare returns -1 if v is older than other, 1 if it is newer, and 0 if both are the same.
 func (v Version) Compare(other Version) int {
 	return cmp.Or(cmp.Compare(v.Major, other.Major), cmp.Compare(v.Minor, other.Minor), cmp.Compare(v.Patch, other.Patch))
@@ -91,12 +58,10 @@ func (v Version) String() string {
 	return fmt.Sprintf("%d.%d.%d", v.Major, v.Minor, v.Patch)
 }
 
-// OldestPeer is the oldest release whose nodes share a cluster with this version, and whose managers its client can use.
-const OldestPeer = "0.6.0"
-
-// IsTooOld reports whether the version that a daemon reports is older than OldestPeer. A build without a number is not.
-func IsTooOld(reported string) bool {
-	version, err := ParseVersion(reported)
-	oldest, _ := ParseVersion(OldestPeer)
-	return err == nil && version.Compare(oldest) < 0
+// IsOlder reports whether the first of two reported versions is older than the second. It returns false if one of them
+// belongs to a build without a release number.
+func IsOlder(reported, than string) bool {
+	first, firstErr := ParseVersion(reported)
+	second, secondErr := ParseVersion(than)
+	return firstErr == nil && secondErr == nil && first.Compare(second) < 0
 }

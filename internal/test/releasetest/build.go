@@ -8,8 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-
-	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
 
 // ErrNoCommit means that git is not installed, or that the clone does not have the commit.
@@ -40,9 +38,6 @@ func Build(ctx context.Context, root, commit string) (binary string, err error) 
 	// An interrupted build must not leave a partial file under the final name.
 	partial := fmt.Sprintf("%s.%d", binary, os.Getpid())
 	stamp := "main.commit=" + commit[:7]
-	if release.Name(commit) != commit { // Releases before 0.4.0 report their commit as their version.
-		stamp = "main.version=" + commit[:7]
-	}
 	if err := runIn(ctx, dir, "go", "build", "-buildvcs=false", "-trimpath", "-ldflags=-s -w -X "+stamp, "-o", partial, "."); err != nil {
 		return "", err
 	}
