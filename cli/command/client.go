@@ -187,7 +187,7 @@ func (c *CLI) API() (*client.Client, error) {
 	} else {
 		opts = append(opts, client.WithHost(host))
 	}
-	opts = append(opts, client.WithAPIVersionNegotiation(), client.WithUserAgent("shoal/"+c.Build.Version), client.WithHTTPHeaders(c.headers))
+	opts = append(opts, client.WithAPIVersionNegotiation(), client.WithUserAgent(c.userAgent()), client.WithHTTPHeaders(c.headers))
 	conn, err := c.newDockerClient(opts)
 	if err != nil {
 		return nil, fmt.Errorf("address of the daemon %q: %w", host, err)
@@ -195,6 +195,9 @@ func (c *CLI) API() (*client.Client, error) {
 	c.Client = conn
 	return conn, nil
 }
+
+// userAgent names this client's version, so that a daemon can refuse a client that is too old for a command.
+func (c *CLI) userAgent() string { return "shoal/" + c.Build.Version }
 
 // certFiles returns the paths of the CA, certificate and key for a connection over the network; ok is false if none are
 // configured. The daemon rejects network clients without a certificate.

@@ -80,6 +80,9 @@ func (c *CLI) newTransport() (http.RoundTripper, error) {
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.URL.Scheme, r.URL.Host, r.Host = t.scheme, t.host, t.host
+	if r.UserAgent() == "" { // "shoal ui" passes on the header of the browser.
+		r.Header.Set("User-Agent", t.cli.userAgent())
+	}
 	for name, value := range t.cli.headers {
 		r.Header.Set(name, value)
 	}

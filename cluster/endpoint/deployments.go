@@ -44,6 +44,11 @@ var (
 	})
 )
 
+// oldestDeployer is the oldest client that may deploy Compose files. The client converts the files, and decides which ports
+// and networks are safe. Before a deployment changes anything, it begins its preview environment, plans or promotes an
+// image, or checks its objects.
+const oldestDeployer = api.Version07
+
 // DeploymentEventsParams are the parameters of DeploymentEvents.
 type DeploymentEventsParams struct {
 	// After leaves out the events up to this position.

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Endpoint declares an HTTP API endpoint together with its Go types. Params is a struct whose fields have the
@@ -45,6 +46,9 @@ type Spec struct {
 	// Repeatable lets the next leader run a request again after the former leader has applied a part of it. The
 	// handler must reach the same state as without the leader change.
 	Repeatable bool
+	// OldestClient makes the daemon refuse earlier releases of the shoal command, which would do harm with the response.
+	// A command must call such an endpoint before its first change. Other programs are not refused.
+	OldestClient api.ClusterVersion
 	// Status is the HTTP status of a successful response. The default is 200, or 204 if the response is None.
 	Status int
 	// RequestMedia and ResponseMedia are the media types of bodies of type Stream.

@@ -26,12 +26,13 @@ var (
 		RunsOn:  Leader,
 	})
 	PromoteImage = declare[None, Promotion, ReleasedBuild](Spec{
-		Name:    "PromoteImage",
-		Summary: "gives a built image of one stack a name in another stack",
-		Method:  http.MethodPost,
-		Path:    "/shoal/builds/promote",
-		Rights:  May(access.Update, access.Services),
-		RunsOn:  Leader,
+		Name:         "PromoteImage",
+		Summary:      "gives a built image of one stack a name in another stack",
+		Method:       http.MethodPost,
+		Path:         "/shoal/builds/promote",
+		Rights:       May(access.Update, access.Services),
+		RunsOn:       Leader,
+		OldestClient: oldestDeployer,
 	})
 )
 

@@ -12,12 +12,13 @@ import (
 // The endpoints for deploying stacks.
 var (
 	PlanBuild = declare[None, api.BuildQuestion, api.BuildPlan](Spec{
-		Name:    "PlanBuild",
-		Summary: "reports whether an image must be built, and for which platforms",
-		Method:  http.MethodPost,
-		Path:    "/shoal/builds/plan",
-		Rights:  May(access.Read, access.Services),
-		RunsOn:  Leader,
+		Name:         "PlanBuild",
+		Summary:      "reports whether an image must be built, and for which platforms",
+		Method:       http.MethodPost,
+		Path:         "/shoal/builds/plan",
+		Rights:       May(access.Read, access.Services),
+		RunsOn:       Leader,
+		OldestClient: oldestDeployer,
 	})
 	Build = declare[None, Stream, Stream](Spec{
 		Name:          "Build",
@@ -117,12 +118,13 @@ var (
 		AllowsStale: true,
 	})
 	BeginStackPreview = declare[None, api.StackPreviewRequest, api.StackPreview](Spec{
-		Name:    "BeginStackPreview",
-		Summary: "creates or renews a preview environment",
-		Method:  http.MethodPost,
-		Path:    "/shoal/stack-previews",
-		Rights:  May(access.Create, access.Services),
-		RunsOn:  Leader,
+		Name:         "BeginStackPreview",
+		Summary:      "creates or renews a preview environment",
+		Method:       http.MethodPost,
+		Path:         "/shoal/stack-previews",
+		Rights:       May(access.Create, access.Services),
+		RunsOn:       Leader,
+		OldestClient: oldestDeployer,
 	})
 	GitStacks = declare[None, None, []api.GitStatus](Spec{
 		Name:        "GitStacks",
@@ -183,12 +185,13 @@ var (
 		RunsOn:  Leader,
 	})
 	DryRunObjects = declare[None, api.NewObjects, []api.Refusal](Spec{
-		Name:    "DryRunObjects",
-		Summary: "reports which new networks, secrets and configs would be refused, without changing anything",
-		Method:  http.MethodPost,
-		Path:    "/shoal/objects/preview",
-		Rights:  May(access.Read, access.Services),
-		RunsOn:  Leader,
+		Name:         "DryRunObjects",
+		Summary:      "reports which new networks, secrets and configs would be refused, without changing anything",
+		Method:       http.MethodPost,
+		Path:         "/shoal/objects/preview",
+		Rights:       May(access.Read, access.Services),
+		RunsOn:       Leader,
+		OldestClient: oldestDeployer,
 	})
 	ImageVolumes = declare[ImageVolumesParams, None, ImageVolumePaths](Spec{
 		Name:    "ImageVolumes",

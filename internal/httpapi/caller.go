@@ -34,6 +34,8 @@ const (
 type caller struct {
 	access.Caller
 	way way
+	// pid is the ID of the process at the other end of the Unix socket, or 0.
+	pid int32
 	// welcome lifts the limits for unauthenticated connections. It is called once a client without a
 	// certificate has presented a valid token.
 	welcome func()
@@ -68,7 +70,8 @@ func identify(ctx context.Context, conn net.Conn) context.Context {
 	switch conn := conn.(type) {
 	case *net.UnixConn:
 		c := administrator()
-		c.Name, c.Node = peerName(conn), hostname()
+		c.Name, c.pid = peerOf(conn)
+		c.Node = hostname()
 		return withCaller(ctx, c)
 	case *tls.Conn:
 		if under, ok := conn.NetConn().(*clientConn); ok {

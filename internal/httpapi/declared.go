@@ -61,7 +61,7 @@ func (s *server) serverRoutes() routeTable {
 
 // bindRaw returns the route of an endpoint whose handler reads the request and writes the response itself.
 func bindRaw(e *endpoint.Spec, h handler) route {
-	where := placement{runsOn: e.RunsOn, allowsStale: e.AllowsStale, repeatable: e.Repeatable}
+	where := placement{runsOn: e.RunsOn, allowsStale: e.AllowsStale, repeatable: e.Repeatable, oldestClient: e.OldestClient}
 	return routes.On(e.Method, e.Path, e.Rights, where, h)
 }
 

@@ -75,6 +75,9 @@ func (s *server) dispatch(w http.ResponseWriter, hr *http.Request) (err error) {
 			return err
 		}
 	}
+	if err := s.checkClientVersion(route, r); err != nil {
+		return err
+	}
 	if err := s.admit(route, r); err != nil {
 		return err
 	}

@@ -164,6 +164,7 @@ type server struct {
 
 	loggedTasks loggedTasks
 	forwards    auditedForwards
+	oldClients  oldClients
 }
 
 // New returns the API's handler. It only serves connections that Serve has

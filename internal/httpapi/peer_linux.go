@@ -8,19 +8,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// peerName returns the name of the user at the other end of a unix socket, or "" if the user is unknown.
-func peerName(conn *net.UnixConn) string {
+// peerOf returns the name of the user and the ID of the process at the other end of a unix socket, or zero values.
+func peerOf(conn *net.UnixConn) (name string, pid int32) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
-		return ""
+		return "", 0
 	}
 	var peer *unix.Ucred
 	if err := raw.Control(func(fd uintptr) { peer, _ = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); err != nil || peer == nil {
-		return ""
+		return "", 0
 	}
 	id := strconv.FormatUint(uint64(peer.Uid), 10)
 	if u, err := user.LookupId(id); err == nil {
-		return u.Username
+		return u.Username, peer.Pid
 	}
-	return "uid " + id
+	return "uid " + id, peer.Pid
 }

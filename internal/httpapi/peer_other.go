@@ -4,4 +4,4 @@ package httpapi
 
 import "net"
 
-func peerName(*net.UnixConn) string { return "" }
+func peerOf(*net.UnixConn) (name string, pid int32) { return "", 0 }

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/shoal-cluster/shoal/cluster"
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/parse"
@@ -22,6 +23,8 @@ type placement struct {
 	runsOn      endpoint.Placement
 	allowsStale bool
 	repeatable  bool
+	// oldestClient is endpoint.Spec.OldestClient.
+	oldestClient api.ClusterVersion
 }
 
 // acceptsStale reports whether both the endpoint and the client accept stale state.

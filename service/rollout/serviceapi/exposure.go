@@ -27,7 +27,6 @@ func (ch *change) checkExposure(v *store.View, s, old *api.Service) error {
 // checkPreviewAccess refuses new published ports and external networks that the owner of the original stack has not allowed
 // a preview environment. The client leaves them out of a deployment, so this stops other clients and commands.
 func checkPreviewAccess(v *store.View, s, old *api.Service) error {
-	const needsClient = " (needs the client of 0.7.0 or later)" // A client before api.Version07 leaves nothing out.
 	stored, isPreview := v.StackPreviews.One(store.ByName, orchestrator.StackOf(v, s.Spec.Labels))
 	if !isPreview {
 		return nil
@@ -38,14 +37,14 @@ func checkPreviewAccess(v *store.View, s, old *api.Service) error {
 	}
 	for _, p := range api.PortsOf(&s.Spec) {
 		if !preview.MayPublish() && !slices.Contains(api.PortsOf(had), p) {
-			return control.Invalid("preview %s may not publish %s: %s%s", preview.Stack, portName(p), preview.HowToAllowPorts(), needsClient)
+			return control.Invalid("preview %s may not publish %s: %s", preview.Stack, portName(p), preview.HowToAllowPorts())
 		}
 	}
 	for _, n := range slices.Concat(networksNamed(v, s), api.PredefinedOf(&s.Spec.TaskTemplate)) {
 		isAttached := slices.ContainsFunc(had.TaskTemplate.Networks, func(a swarm.NetworkAttachmentConfig) bool { return a.Target == n.ID })
 		if !isAttached && n.Spec.Labels[api.StackLabel] != preview.Stack && !preview.MayJoin(n.Spec.Name) {
-			return control.Invalid("preview %s may not use the external network %s: %s%s",
-				preview.Stack, n.Spec.Name, preview.HowToAllowNetwork(n.Spec.Name), needsClient)
+			return control.Invalid("preview %s may not use the external network %s: %s",
+				preview.Stack, n.Spec.Name, preview.HowToAllowNetwork(n.Spec.Name))
 		}
 	}
 	return nil
