@@ -33,7 +33,7 @@ func (c *CLI) newDockerClient(opts []dockerclient.Opt) (*dockerclient.Client, er
 	if err != nil {
 		return nil, err
 	}
-	shared.Transport = &versionCheck{next: shared.Transport}
+	shared.Transport = &versionCheck{next: shared.Transport, cluster: c.Cluster()}
 	if c.bypassesDaemon {
 		shared.Transport = beforeChange{next: shared.Transport, call: func() { c.announceLogin(c.Login()) }}
 	}

@@ -52,7 +52,7 @@ func awaitData(ctx context.Context, cli *command.CLI, node swarm.Node) (staying 
 		case err == nil:
 			answered = time.Now()
 		case ctx.Err() != nil:
-		case errdefs.IsNotFound(err), errdefs.IsPermissionDenied(err), time.Since(answered) > command.UnreachableFor:
+		case errdefs.IsNotFound(err), errdefs.IsNotImplemented(err), errdefs.IsPermissionDenied(err), time.Since(answered) > command.UnreachableFor:
 			return nil, err
 		}
 		if !notify.Sleep(ctx, dataPollEvery) {
@@ -104,9 +104,8 @@ func failedTransfer(node swarm.Node, staying []api.HeldData) error {
 // awaitDrainedData is the last step of a drain that moves volumes. Data that no other node can take is no error.
 func awaitDrainedData(ctx context.Context, cli *command.CLI, node swarm.Node) error {
 	staying, err := awaitData(ctx, cli, node)
-	if errdefs.IsNotFound(err) && isBeforeVersion07(ctx, cli) {
-		cli.Warnf(`cannot wait for the volume replicas of node %s while nodes run a version before %s: check them with "shoal volume ls"`,
-			node.Description.Hostname, api.Version07)
+	if errdefs.IsNotImplemented(err) { // The drain itself has succeeded.
+		cli.Warnf(`cannot wait for the volume replicas of node %s, so check them with "shoal volume ls": %v`, node.Description.Hostname, err)
 		return nil
 	}
 	if err != nil {
@@ -121,10 +120,4 @@ func awaitDrainedData(ctx context.Context, cli *command.CLI, node swarm.Node) er
 		}
 	}
 	return failedTransfer(node, staying)
-}
-
-// isBeforeVersion07 reports whether the leader may not have the endpoints for a node's data.
-func isBeforeVersion07(ctx context.Context, cli *command.CLI) bool {
-	status, err := cli.Cluster().Maintenance(ctx)
-	return err == nil && status.ClusterVersion < api.Version07
 }

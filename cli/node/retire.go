@@ -56,9 +56,6 @@ func retire(ctx context.Context, cli *command.CLI, name string, force bool) erro
 
 func (r retirement) run(ctx context.Context) error {
 	held, err := r.cli.Cluster().RetireNode(ctx, r.node.ID, api.RetireRequest{DryRun: true, Force: r.force})
-	if errdefs.IsNotFound(err) && isBeforeVersion07(ctx, r.cli) {
-		return fmt.Errorf("--drain needs release %s on all nodes: upgrade them, or drain the node, make it leave and remove it in single steps", api.Version07)
-	}
 	if err != nil {
 		return err
 	}
