@@ -208,6 +208,13 @@ func (p *planner) previews(ctx context.Context, wishes []api.PreviewRequest) (pr
 		return nil, err
 	}
 	previews, err = p.cluster.DryRunServices(ctx, wishes)
+	if errdefs.IsNotImplemented(err) {
+		// A leader before api.Version07 has neither this field nor the checks that the field turns off.
+		for i := range wishes {
+			wishes[i].Restores = false
+		}
+		previews, err = p.cluster.DryRunServices(ctx, wishes)
+	}
 	if err == nil && len(previews) != len(wishes) {
 		err = fmt.Errorf("requested a dry run for %d services, but the cluster returned %d results", len(wishes), len(previews))
 	}
