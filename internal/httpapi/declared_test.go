@@ -20,7 +20,7 @@ func TestEachDeclarationHasOneHandler(t *testing.T) {
 		}
 		// The order of the features must not matter, so no other route may match first.
 		found, _ := table.Find(e.Method, e.PathTo("x"))
-		if found == nil || found.Pattern != e.Path || found.Who != e.Rights || found.Where != (placement{e.RunsOn, e.AllowsStale, e.Repeatable}) {
+		if found == nil || found.Pattern != e.Path || found.Who != e.Rights || found.Where != (placement{e.RunsOn, e.AllowsStale, e.Repeatable, e.OldestClient}) {
 			t.Errorf("a request to endpoint.%s gets the route %+v", e.Name, found)
 		}
 	}

@@ -19,29 +19,22 @@ const (
 	release04 = "1ebd5283021cb5e94966dbd11f40193f49e4fa22"
 )
 
+// building makes parallel tests wait for one build instead of starting their own.
+var building sync.Mutex
+
 // buildReleased returns the path of the last release's binary. It uses SHOAL_RELEASED_BIN if that is set, and
-// otherwise builds the binary from this repository's history.
+// otherwise builds the binary from this repository's history. The binary stays in bin/releases for later runs.
 func buildReleased(t *testing.T) string {
 	t.Helper()
 	if path := os.Getenv("SHOAL_RELEASED_BIN"); path != "" {
 		return path
 	}
-	return buildCommit(t, released)
-}
-
-// building makes parallel tests wait for one build instead of starting their own.
-var building sync.Mutex
-
-// buildCommit returns the path of a binary that is built from a commit in this repository's history. The
-// binary stays in bin/releases for other tests and later runs.
-func buildCommit(t *testing.T, commit string) string {
-	t.Helper()
 	testenv.Need(t, testenv.Request, testenv.Root)
 	building.Lock()
 	defer building.Unlock()
-	binary, err := releasetest.Build(t.Context(), checkout(t), commit)
+	binary, err := releasetest.Build(t.Context(), checkout(t), released)
 	if errors.Is(err, releasetest.ErrNoCommit) {
-		testenv.Need(t, testenv.Available("git and a full clone with release "+commit, err))
+		testenv.Need(t, testenv.Available("git and a full clone with release "+released, err))
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -8,7 +8,9 @@ import (
 	"sync"
 	"testing"
 
+	shoalrelease "github.com/shoal-cluster/shoal/cluster/lib/release"
 	"github.com/shoal-cluster/shoal/internal/test/datadir"
+	"github.com/shoal-cluster/shoal/internal/test/releasetest"
 	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
@@ -18,6 +20,40 @@ func runClient(t *testing.T, binary string, h *testbed.Host, args ...string) str
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	return testbed.Must(t, h.Run(ctx, append([]string{binary}, args...)...))
+}
+
+// isTooOldToDeploy reports whether a client is of the last release, and the host's daemon of this version.
+func isTooOldToDeploy(t *testing.T, binary string, h *testbed.Host) bool {
+	return binary == buildReleased(t) && h.ShoalBinary() != binary
+}
+
+// refusesDeployments checks that each way to deploy a project gives an old client one error, and changes nothing.
+func refusesDeployments(t *testing.T, binary string, h *testbed.Host, name string) {
+	files := stack{dir: t.TempDir()}
+	files.write(t, "password", "sesame")
+	files.write(t, "Dockerfile", "FROM "+testbed.WebV1+"\n")
+	files.write(t, "stack.yml", fmt.Sprintf(clientStack, "one", 1))
+	files.write(t, "files.yml", `services: {web: {image: "`+testbed.WebV1+`", volumes: ["./password:/password:ro"]}}`)
+	files.write(t, "compose.yml", "services: {web: {build: .}, worker: {build: .}}")
+	for _, command := range []string{
+		"stack deploy --resolve-image never -c $0/stack.yml $1",
+		"stack deploy --resolve-image never -c $0/stack.yml --preview draft $1",
+		"up -f $0/compose.yml -p $1",
+		"up -f $0/files.yml -p $1 --pull never",
+		"compose -f $0/compose.yml -p $1 run web true",
+		"deploy --name $1 $0",
+	} {
+		r := h.Run(t.Context(), "sh", "-c", `"$2" `+command, files.dir, name, binary)
+		refused(t, r, "install shoal "+shoalrelease.Number)
+		if output := r.Stdout + r.Stderr; strings.Count(output, "too old") != 1 {
+			t.Errorf("%s does not print the error once:\n%s", command, output)
+		}
+	}
+	for _, list := range []string{"stack ls", "network ls", "secret ls", "image ls"} {
+		if got := testbed.Must(t, h.Docker(strings.Fields(list)...)); strings.Contains(got, name) {
+			t.Errorf("a refused deployment has changed %s:\n%s", list, got)
+		}
+	}
 }
 
 const clientStack = `
@@ -68,6 +104,7 @@ func useCluster(t *testing.T, binary string, h *testbed.Host, name string) {
 	contains(t, shoal("node", "inspect", "--pretty", h.Name), h.Name, "Ready")
 	createWithClient(t, binary, h, name+"-alone")
 	contains(t, shoal("df"), h.Name)
+	contains(t, shoal("swarm", "maintenance"), "Cluster version")
 	shoal("notify", "add", "--no-test", "--name", name, "webhook", "http://127.0.0.1:9/")
 	contains(t, shoal("notify", "ls"), name, "webhook")
 	shoal("notify", "rm", name)
@@ -78,7 +115,8 @@ func useCluster(t *testing.T, binary string, h *testbed.Host, name string) {
 }
 
 // deployWithClient plans, deploys, updates and rolls back a stack, and updates its service. It returns the name of
-// the service. The first release has the given number of replicas, and the second release has one.
+// the service. The first release has the given number of replicas, and the second release has one. If the client is too
+// old to plan and deploy, the host's own client does that.
 func deployWithClient(t *testing.T, binary string, h *testbed.Host, name string, replicas int) string {
 	shoal := func(args ...string) string {
 		t.Helper()
@@ -91,17 +129,25 @@ func deployWithClient(t *testing.T, binary string, h *testbed.Host, name string,
 		contains(t, fmt.Sprint(service(t, h, web).Spec.TaskTemplate.ContainerSpec.Env), "SETTING="+value)
 	}
 	files.write(t, "password", "sesame")
+	deployer := binary
+	if isTooOldToDeploy(t, binary, h) {
+		refusesDeployments(t, binary, h, name+"-refused")
+		deployer = h.ShoalBinary()
+	}
 	for _, setting := range []string{"one", "two"} {
 		files.write(t, "stack.yml", fmt.Sprintf(clientStack, setting, replicas))
 		replicas = 1
-		contains(t, shoal("stack", "plan", "--resolve-image", "never", "-c", path, name), web)
-		shoal("stack", "deploy", "--resolve-image", "never", "-c", path, name)
+		contains(t, runClient(t, deployer, h, "stack", "plan", "--resolve-image", "never", "-c", path, name), web)
+		runClient(t, deployer, h, "stack", "deploy", "--resolve-image", "never", "-c", path, name)
 	}
 	contains(t, shoal("stack", "ls"), name)
 	hasSetting("two")
 	contains(t, shoal("stack", "rollback", name), "Release 3 of stack "+name+": succeeded")
 	hasSetting("one")
 	contains(t, shoal("stack", "history", name), "rollback to 1")
+	shoal("service", "update", "--detach", "--no-resolve-image", "--env-add", "SETTING=four", web)
+	shoal("service", "rollback", "--detach", web)
+	hasSetting("one")
 	shoal("service", "update", "--no-resolve-image", "--env-add", "SETTING=three", web)
 	contains(t, shoal("service", "inspect", web), "SETTING=three")
 	return web
@@ -138,6 +184,13 @@ func useAllClients(t *testing.T, name string, leader, follower *testbed.Host) {
 	running.Go(func() {
 		t.Run("other client at the leader with the cluster", func(t *testing.T) { useCluster(t, other, leader, name+"-all") })
 	})
+	if same == buildReleased(t) {
+		// The daemon does not know the request, or forwards it to a leader that does not.
+		for _, h := range []*testbed.Host{leader, follower} {
+			r := h.Run(t.Context(), other, "node", "rm", "--drain", follower.Name)
+			refused(t, r, "node "+leader.Name+" still runs "+releasetest.LastNumber, "shoal swarm upgrade")
+		}
+	}
 	for i, c := range []struct {
 		title, binary string
 		host          *testbed.Host

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -21,9 +20,10 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
-// TestUpgrade upgrades a cluster from the last release to the current version, node by node, managers first.
-// Before the last node is upgraded, the worker and one manager are downgraded and upgraded again. No request may fail and no
-// container may be affected. With each mix of versions, user operations must work with the clients of both versions.
+// TestUpgrade upgrades a cluster from the last release to the current version, node by node. While a manager runs the last
+// release, the leader changes in both directions, and the other nodes are downgraded and upgraded again. Afterwards, only
+// the worker can go back. No request may fail and no container may be affected. With each mix of versions, user operations
+// must work with the clients of both versions.
 func TestUpgrade(t *testing.T) {
 	before, now := buildReleased(t), testbed.Binary(t)
 	bed := swarmOf(t, 3, 1, testbed.WithBinary(before))
@@ -68,49 +68,68 @@ func TestUpgrade(t *testing.T) {
 		u.restart(t, before, leaderAmong(t, managers))
 	}
 	useClients("new leader", "newleader", first, old)
-	u.restart(t, before, worker)
-	u.restart(t, now, followers[1])
-	u.works(t, worker, followers[1])
-	u.restart(t, now, old)
-	if leaderAmong(t, managers) != first {
-		t.Error("the leader changed while the others were upgraded")
+
+	// The leadership returns to the last release. That leader is the last manager to be upgraded.
+	u.restart(t, now, first)
+	last := leaderAmong(t, managers)
+	if last == first {
+		t.Fatalf("%s is still the leader after its restart", first.Name)
 	}
-	t.Run("later format", func(t *testing.T) { u.refusesLaterFormat(t, old) })
+	second := another(managers, first, last)
+	u.to(t, now, second)
+	project.isUnchanged(t, last, before, now)
+	u.restart(t, before, last)
+	leader := leaderAmong(t, managers)
+	if leader == last {
+		t.Fatalf("%s is still the leader after its restart", last.Name)
+	}
 
 	// A manager can be downgraded and keep its data.
-	u.restart(t, before, old)
+	other := another(managers, leader, last)
+	u.restart(t, before, other)
 	u.restart(t, now, worker)
-	u.works(t, old, worker)
+	u.works(t, other, worker)
 	u.restart(t, before, worker)
-	u.to(t, now, old)
+	u.restart(t, now, other)
 
 	// A manager can also be demoted to a worker, downgraded like any other worker, and promoted again.
-	u.managers = slices.DeleteFunc(slices.Clone(managers), func(h *testbed.Host) bool { return h == old })
-	testbed.Must(t, first.Shoal("node", "demote", old.Name))
+	u.managers = []*testbed.Host{leader, last}
+	testbed.Must(t, leader.Shoal("node", "demote", other.Name))
 	u.ready(t)
-	u.restart(t, before, old)
-	u.works(t, old, worker)
-	testbed.Must(t, first.Shoal("node", "promote", old.Name))
+	u.restart(t, before, other)
+	u.works(t, other, worker)
+	testbed.Must(t, leader.Shoal("node", "promote", other.Name))
 	u.managers = managers
 	u.ready(t)
-	u.to(t, now, old, worker)
-	t.Run("labels", func(t *testing.T) { acceptsLabels(t, first) })
+	u.restart(t, now, other)
+	backup := saveBackup(t, before, leader)
 
+	// The old worker does not hold back the conversion of the data.
+	u.to(t, now, last)
+	if leaderAmong(t, managers) != leader {
+		t.Error("the leader changed while the others were upgraded")
+	}
 	for _, m := range managers {
 		testbed.Eventually(t, patience, func() error { return hasDataFormat(m, shoalrelease.DataFormat) })
 	}
-	// Both versions have the same data format, so a manager can also go back after the whole cluster was upgraded.
-	u.restart(t, before, old)
-	u.untouched(t)
-	project.isUnchanged(t, first, before, now)
+	t.Run("later format", func(t *testing.T) { u.refusesLaterFormat(t, last) })
+	u.restart(t, now, worker)
+	t.Run("labels", func(t *testing.T) { acceptsLabels(t, leader) })
+	u.to(t, before, worker)
+	project.isUnchanged(t, leader, before, now)
 	t.Run("project", func(t *testing.T) { project.finishesAndRollsBack(t, before) })
-	backup := saveBackup(t, before, first)
+	saveBackup(t, before, leader)
 
 	u.request(t, bed.Client()) // Without URLs, this only stops and checks the earlier requests.
-	if err := sameOnDisk(t, u.managers, old); err != nil {
+	if err := sameOnDisk(t, u.managers); err != nil {
 		t.Error(err)
 	}
 	t.Run("backup", func(t *testing.T) { restoresBackup(t, before, worker, backup) })
+}
+
+// another returns the first host that is neither a nor b.
+func another(hosts []*testbed.Host, a, b *testbed.Host) *testbed.Host {
+	return hosts[slices.IndexFunc(hosts, func(h *testbed.Host) bool { return h != a && h != b })]
 }
 
 func hasDataFormat(h *testbed.Host, want int) error {
@@ -130,7 +149,8 @@ func saveBackup(t *testing.T, client string, m *testbed.Host) (args []string) {
 	return args
 }
 
-// restoresBackup takes a host out of its cluster, and checks that an older daemon there restores a backup of this version.
+// restoresBackup takes a host out of its cluster, and checks that an older daemon there restores a backup that a leader of
+// this version has saved before the data was converted.
 func restoresBackup(t *testing.T, binary string, h *testbed.Host, backup []string) {
 	do(t, h.StopShoal)
 	run(t, h.DataDir(), "find", ".", "-mindepth", "1", "-delete")
@@ -419,9 +439,8 @@ func checksums(t *testing.T, h *testbed.Host) string {
 	return run(t, h.DataDir(), "sh", "-c", "find node.json raft tls -type f | sort | xargs sha256sum")
 }
 
-// sameOnDisk kills all managers at once, and returns an error if their stored objects differ. older is a manager that runs
-// the last release, or nil. Its snapshots cannot have the fields that were added since.
-func sameOnDisk(t *testing.T, managers []*testbed.Host, older *testbed.Host) error {
+// sameOnDisk kills all managers at once, and returns an error if their stored objects differ.
+func sameOnDisk(t *testing.T, managers []*testbed.Host) error {
 	t.Helper()
 	var all sync.WaitGroup
 	for _, h := range managers {
@@ -443,25 +462,12 @@ func sameOnDisk(t *testing.T, managers []*testbed.Host, older *testbed.Host) err
 	for i, a := range managers {
 		for _, b := range managers[:i] {
 			inA, inB := stored[a], stored[b]
-			if a == older || b == older {
-				inA, inB = withoutNewFields(inA), withoutNewFields(inB)
-			}
 			if !slices.Equal(inA, inB) {
 				return fmt.Errorf("only %s has:\n%s\nonly %s has:\n%s", a.Name, linesNotIn(inB, inA), b.Name, linesNotIn(inA, inB))
 			}
 		}
 	}
 	return nil
-}
-
-// withoutNewFields removes from the JSON of objects the fields that the last release does not know. Losing one of them must
-// be safe: without ReadySince, a volume waits for the user instead of failing over automatically.
-func withoutNewFields(objects []string) (known []string) {
-	newField := regexp.MustCompile(`,"ReadySince":"[^"]*"`)
-	for _, object := range objects {
-		known = append(known, newField.ReplaceAllString(object, ""))
-	}
-	return known
 }
 
 // linesNotIn joins the lines that are not among the others.

@@ -65,7 +65,7 @@ func TestMoveToWireGuard(t *testing.T) {
 
 	// The comparison is repeated if a write was on its way when the daemons were killed.
 	testbed.Eventually(t, patience, func() error {
-		err := sameOnDisk(t, []*testbed.Host{h1, h2}, nil)
+		err := sameOnDisk(t, []*testbed.Host{h1, h2})
 		do(t, startShoal(h1))
 		do(t, startShoal(h2))
 		leaderAmong(t, []*testbed.Host{h1, h2})
