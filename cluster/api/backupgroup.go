@@ -6,7 +6,7 @@ import "slices"
 // of the group keeps its own repository, so that every release can restore it.
 
 // BackupScope says which data a backup or restore covers. In a request, the default is ScopeGroup. A stored schedule
-// without a scope is from release 0.4.0 or earlier, and covers only its volume.
+// without a scope covers only its volume.
 type BackupScope string
 
 // These are the scopes of backups and restores.

@@ -87,7 +87,6 @@ type BuildPlan struct {
 	// Skipped lists the requested platforms that do not match any node.
 	Skipped []string `json:",omitempty"`
 	// Image is the name of the built image that the service currently uses, and IDs lists its image IDs.
-	// Leaders that run earlier releases do not send Image.
 	Image string   `json:",omitempty"`
 	IDs   []string `json:",omitempty"`
 	// Held is set if the nodes have the service's current image (one of IDs) for each platform, and the hash
@@ -97,7 +96,7 @@ type BuildPlan struct {
 	// proven by the leader's signed build receipts. It is "" if the service has no such proof.
 	Inputs   string         `json:",omitempty"`
 	Receipts []BuildReceipt `json:",omitempty"`
-	// SupportsBases is set if the leader understands BuildRequest.Bases and BuildOptions.AdditionalContexts.
+	// SupportsBases is always true.
 	SupportsBases bool `json:",omitempty"`
 }
 
@@ -128,7 +127,7 @@ type BuildRequest struct {
 	BuildOptions
 	Tag string // twelve hexadecimal digits; see NewBuildTag
 	// NewTag asks the leader to choose the image tag. Clients set it for a service's first platform, and send
-	// the resulting tag for the other platforms. Leaders that run earlier releases ignore NewTag and use Tag.
+	// the resulting tag for the other platforms.
 	NewTag   bool `json:",omitempty"`
 	Platform string
 	// Platforms repeats the target platforms that the client sent when it asked the leader to plan the build.
@@ -179,13 +178,13 @@ type BuildFile struct {
 // BuildResult is the outcome of an image build.
 type BuildResult struct {
 	ID string `json:",omitempty"` // the ID of the built image
-	// Tag is the tag of the built image. The leader sets it, unless the leader runs an earlier release.
+	// Tag is the tag of the built image. The leader sets it.
 	Tag string `json:",omitempty"`
 	// Inputs is the BuildInputs hash of the data that the building node received. Nodes that run earlier
 	// releases do not set it.
 	Inputs string `json:",omitempty"`
 	// Receipt is the leader's confirmation that a node built this image from certain inputs. The leader sets
-	// this field, unless the leader runs an earlier release.
+	// this field.
 	Receipt BuildReceipt `json:",omitzero"`
 	Error   string       `json:",omitempty"`
 	// Retry is set if the error was not caused by the build itself, so another attempt may succeed.

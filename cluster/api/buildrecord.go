@@ -50,7 +50,7 @@ type BuildRecord struct {
 	// different image since that build.
 	Tag      string
 	Receipts []BuildReceipt
-	// Options is a hash of the Dockerfile, the build arguments and the target. Releases before 0.6.0 did not record it.
+	// Options is a hash of the Dockerfile, the build arguments and the target. A stored record may not have it.
 	Options string
 }
 
@@ -74,7 +74,7 @@ func BuildRecordOf(labels map[string]string) (r BuildRecord) {
 }
 
 // String returns the value for BuildInputsLabel. The value begins with the hash of the inputs, which is the
-// only part that earlier releases understand.
+// only part that every stored label has.
 func (r BuildRecord) String() string {
 	if len(r.Receipts) == 0 {
 		return r.Inputs

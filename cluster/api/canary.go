@@ -24,7 +24,7 @@ const (
 )
 
 // CanaryCopyLabel marks a canary that was created as a copy of its service. Only such a canary has removed the networks
-// and labels that it does not have. Managers of release 0.4.0 keep this label like any other.
+// and labels that it does not have.
 const CanaryCopyLabel = "com.shoal.canary-copy"
 
 // Canary selects which clients of the original service are routed to a canary service.

@@ -17,9 +17,6 @@ const minorsPerMajor = 1000
 
 // A release that adds a setting, a stored kind or a message that earlier nodes would mishandle adds a version here.
 const (
-	Version04 ClusterVersion = 4
-	Version05 ClusterVersion = 5
-	Version06 ClusterVersion = 6
 	Version07 ClusterVersion = 7
 
 	// OldestVersion is the version of the last release, whose nodes can share a cluster with this release.

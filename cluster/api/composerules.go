@@ -2,8 +2,7 @@ package api
 
 import "time"
 
-// A deployment of a Compose project marks its services with these labels, if the cluster has version 0.5. The labels are
-// no settings, so a service that has them works with release 0.4.0, too.
+// A deployment of a Compose project marks its services with these labels. The labels are not settings.
 const (
 	// ComposeLabel makes the managers and the nodes apply the rules for Compose projects: a task gets time to become
 	// healthy, a server must not exit, and a published port that was served must stay open.

@@ -10,7 +10,7 @@ import (
 //
 // The leader starts a new generation whenever it decides which copy of the data is the volume: when the
 // volume is moved, at a failover, when the volume or the cluster is restored, and when a user chooses a copy.
-// The zero value means that the data has no identity, for example because release 0.3.0 wrote it.
+// The zero value means that the data has no identity.
 type DataIdentity struct {
 	ID         string    `json:",omitempty"`
 	Generation uint64    `json:",omitempty"` // Generation numbers start at 1.

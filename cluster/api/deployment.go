@@ -62,7 +62,7 @@ type DeploymentOptions struct {
 	// CopyData makes a preview environment start from a copy of the data of its original stack.
 	CopyData bool `json:",omitempty"`
 	// Partial makes the leader refuse the deployment with ReasonStackBusy while another deployment is in progress, instead of
-	// superseding that deployment. It needs Version06.
+	// superseding that deployment.
 	Partial bool `json:",omitempty"`
 }
 
@@ -150,7 +150,7 @@ const (
 	DeploymentFinished    DeploymentPhase = "finished"
 )
 
-// These results exist since cluster version 0.5. No stored release has the last two.
+// No stored release has the last two of these results.
 const (
 	ReleaseCanceled ReleaseResult = "canceled"
 	// ReleaseRollbackFailed means that a deployment has failed, and so has the return to the previous release.

@@ -7,11 +7,10 @@ import "maps"
 // submitted. From then on, the leader refuses the requests of deployments with lower numbers.
 
 // DeploymentHeader is the HTTP header that has the stack and the number of a deployment, in the form STACK=NUMBER.
-// Release 0.3.0 ignores the header.
 const DeploymentHeader = "Shoal-Deployment"
 
 // A client reports one of these results to get a deployment number, which is the field Number of the response. No stored
-// release has these results, and release 0.3.0 refuses them.
+// release has these results.
 const (
 	// ReleasePreparing announces a deployment or rollback that has yet to be built and checked.
 	ReleasePreparing ReleaseResult = "preparing"

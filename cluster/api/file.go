@@ -23,7 +23,7 @@ type File struct {
 	Retired bool `json:",omitempty"`
 	Size    int
 	Pieces  []string // IDs of the Chunks, in order
-	// Content is set instead of Pieces for project files, once the cluster has version 0.5.
+	// Content is set instead of Pieces for project files.
 	Content *Content `json:",omitempty"`
 }
 

@@ -9,7 +9,7 @@ import (
 
 // FixedAddressOption is the driver option with which a service asks for an IPv4 address on one of its networks. On an
 // overlay network, that address becomes the service's virtual IP as soon as it is free, so it outlasts updates and moves.
-// On a node-local network, the task in the first slot gets it. Release 0.4.0 ignores the option.
+// On a node-local network, the task in the first slot gets it.
 const FixedAddressOption = "com.shoal.ipv4-address"
 
 // FixedAddressesLabel is the network label that lists, separated by commas, the addresses that services will ask for with

@@ -30,7 +30,7 @@ type Hook struct {
 	Given map[string]string `json:",omitempty"`
 	// Rollouts holds the IDs of the rollouts that the last round has started, by service ID.
 	Rollouts map[string]string `json:",omitempty"`
-	// Before tells what has happened since the last round began. It is nil if a leader of release 0.4.0 began that round.
+	// Before tells what has happened since the last round began. It may be nil.
 	Before *HookBaseline `json:",omitempty"`
 }
 

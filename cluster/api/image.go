@@ -18,7 +18,7 @@ import (
 // the images that nodes pulled from a registry. It is empty if the spec has a digest, or if no node had the
 // image.
 type ImageSet struct {
-	// IDs are the Docker image IDs. In revisions from earlier releases, the list contains all images that any
+	// IDs are the Docker image IDs. In old revisions, the list may contain all images that any
 	// node had under the name.
 	IDs []string `json:",omitempty"`
 	// Since is the creation time of the last service revision before the image was rebuilt. A node's image is

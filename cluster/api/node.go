@@ -36,13 +36,11 @@ type Node struct {
 	Networkless string `json:",omitempty"`
 	// NetworklessCode is the code of Networkless, if it has one. Read it with HasNetworkFailure.
 	NetworklessCode ReasonCode `json:",omitempty"`
-	// Ranges lists the IP ranges that the node's host uses for purposes other than cluster networks. Nodes
-	// that run older versions report no ranges.
+	// Ranges lists the IP ranges that the node's host uses for purposes other than cluster networks.
 	Ranges   []Range   `json:",omitempty"`
 	Features []Feature `json:",omitempty"`
 	// HostAddrs lists the IP addresses of the node's interfaces that are up. HeldAddrs lists the floating IPs
-	// that the node was told to hold. Nodes that run older versions report neither, and are not assigned
-	// floating IPs.
+	// that the node was told to hold.
 	HostAddrs []HostAddr `json:",omitempty"`
 	HeldAddrs []HeldAddr `json:",omitempty"`
 	// WireGuard holds the node's keys for encrypted networks. WireGuardSince is when the node began to use
@@ -58,8 +56,7 @@ type Node struct {
 	Retiring bool `json:",omitempty"`
 	// Outages records the node's recent network outages, and whether the node is flapping.
 	Outages Outages `json:",omitzero"`
-	// Machine identifies the host that most recently had a session with this node's identity. Nodes that run
-	// older versions do not report it.
+	// Machine identifies the host that most recently had a session with this node's identity.
 	Machine Machine `json:",omitzero"`
 	// Fenced lists the IDs of tasks that may still be running on another machine that used this node's
 	// identity before the current machine did. Only tasks of exclusive services, which must never run two

@@ -60,8 +60,8 @@ func NodeSettingLabels() (labels []string) {
 	return labels
 }
 
-// CheckNodeSettings returns an error if a node label that shoal interprets has an invalid value. As in
-// earlier releases, a node may still have a label with an invalid value, but the label has no effect.
+// CheckNodeSettings returns an error if a node label that shoal interprets has an invalid value. A
+// node may still have a label with an invalid value, but the label has no effect.
 func CheckNodeSettings(labels map[string]string) error {
 	for _, s := range nodeSettings {
 		if value, ok := labels[s.label]; ok && !s.valid(value) {
@@ -72,7 +72,7 @@ func CheckNodeSettings(labels map[string]string) error {
 }
 
 // UnknownNodeSetting returns an error for a node label that starts with SettingPrefix but is not a known node
-// setting. Such labels are still allowed on nodes, as in earlier releases, but most of them are typos.
+// setting. Such labels are still allowed on nodes, but most of them are typos.
 func UnknownNodeSetting(labels map[string]string) error {
 	known := NodeSettingLabels()
 	for _, label := range slices.Sorted(maps.Keys(labels)) {

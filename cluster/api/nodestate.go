@@ -57,8 +57,7 @@ type NodeState struct {
 	LogLimits LogLimits      `json:",omitzero"`
 	// OfflineSecrets is true if the cluster has OfflineSecretsLabel.
 	OfflineSecrets bool `json:",omitempty"`
-	// CertificateVersion is the TLSCertificates.Version of all routes, or CertificatesPending. A leader of release 0.4.0
-	// leaves it empty.
+	// CertificateVersion is the TLSCertificates.Version of all routes, or CertificatesPending.
 	CertificateVersion string `json:",omitempty"`
 }
 
@@ -97,8 +96,8 @@ type TaskReport struct {
 	TaskID string
 	Status swarm.TaskStatus
 	Reason *Reason `json:",omitempty"` // Reason is the machine-readable reason for the task's status.
-	// Warnings has the warnings in the status message, with their codes. They are not part of Reason here, because a
-	// leader of release 0.4.0 derives the code of an error from its text only if there is no Reason.
+	// Warnings has the warnings in the status message, with their codes. They are not part of Reason here, because the
+	// code of an error is derived from its text only if there is no Reason.
 	Warnings []Note `json:",omitempty"`
 	// Unhealthy is true if the task is running but unhealthy, and its node is about to stop it.
 	Unhealthy bool   `json:",omitempty"`

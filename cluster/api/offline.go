@@ -11,8 +11,7 @@ func (c *Cluster) OfflineSecrets() bool {
 	return c != nil && parse.IsTrue(c.Spec.Labels[OfflineSecretsLabel])
 }
 
-// DataLocation says which nodes have a task's data. It is empty for a task without data, and if the leader runs release
-// 0.4.0.
+// DataLocation says which nodes have a task's data. It is empty for a task without data.
 type DataLocation string
 
 // The values of DataLocation.

@@ -130,8 +130,7 @@ func readBeforeTimeout(v string, _ *Settings) error {
 	return err
 }
 
-// Clients of release 0.3.0 search the update status message for these strings to learn the state of the
-// pre-update command.
+// These strings describe the pre-update command in the message of an update's status.
 const (
 	// BeforeWaits is the prefix of the update status message while the pre-update command has not finished.
 	BeforeWaits = "update waits for " + BeforeLabel

@@ -31,7 +31,7 @@ type ServiceOverview struct {
 	Condition       Condition
 	// Why describes the problem and, if known, how to fix it. It is empty for healthy services.
 	Why string `json:",omitempty"`
-	// Cause says in a few words what Why describes. It is empty if the cause is unknown, and in release 0.3.0.
+	// Cause says in a few words what Why describes. It is empty if the cause is unknown.
 	Cause string `json:",omitempty"`
 	// Task is the name of the task that Why refers to, and Node is the node of that task.
 	Task string `json:",omitempty"`
@@ -43,7 +43,7 @@ type ServiceOverview struct {
 	// Canary is the name of the canary that runs alongside the service. It is empty if there is no canary.
 	Canary  string `json:",omitempty"`
 	Changed time.Time
-	// Problem is set if the service does not run as it was deployed. Release 0.3.0 does not send it, Idle or Schedule.
+	// Problem is set if the service does not run as it was deployed.
 	Problem *ServiceProblem `json:",omitempty"`
 	// Idle is set if the service runs no task on purpose.
 	Idle IdleState `json:",omitempty"`

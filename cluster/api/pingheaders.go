@@ -1,6 +1,6 @@
 package api
 
-// Since release 0.6.0, a daemon adds these headers to the response of /_ping on its socket. The command line uses them to
+// A daemon adds these headers to the response of /_ping on its socket. The command line uses them to
 // choose a daemon.
 const (
 	// ManagerOfHeader has the ID of the cluster, if the node is a manager.

@@ -13,7 +13,7 @@ import (
 // The files that a Compose project mounts by a relative path are stored as a gzip-compressed tar archive. The archive
 // is split into parts, which are blobs in the managers' content store. A secret lists the blobs (File.Content), and a
 // service refers to it in the usual way, so versions, rollbacks and access control apply. The node unpacks the archive
-// instead of mounting the secret. Release 0.4.0 makes one secret for each part, with the part as its data.
+// instead of mounting the secret. A stored service may have one secret for each part.
 const (
 	// ProjectFilesLabel is the service label that lists the service's ProjectMounts as JSON.
 	ProjectFilesLabel = SettingPrefix + "project-files"

@@ -50,7 +50,7 @@ const (
 
 // The status of a service's routes.
 //
-// See RouteStatus. If a route fails an update, the update has ReasonTaskFailed, as clients of release 0.3.0 expect.
+// See RouteStatus. If a route fails an update, the update has ReasonTaskFailed.
 const (
 	ReasonRouteStarting ReasonCode = "RouteStarting" // No task accepts connections yet, but the tasks still have time.
 	ReasonRouteRefused  ReasonCode = "RouteRefused"  // No task accepts connections on the port of a route.
@@ -80,7 +80,6 @@ const (
 	ReasonOutOfSequence        ReasonCode = "OutOfSequence"        // The object has changed since the caller read it: read it again, and retry.
 	ReasonNetworkInUse         ReasonCode = "NetworkInUse"         // The network cannot be removed. Kind says what uses it. Fields: Kind.
 	ReasonVolumeInUse          ReasonCode = "VolumeInUse"          // A container on the node uses the volume. Fields: Name.
-	ReasonVolumeShrunk         ReasonCode = "VolumeShrunk"         // A node that is not upgraded yet refuses to replicate a volume that has shrunk. Fields: Name.
 	ReasonTargetFull           ReasonCode = "TargetFull"           // A backup target has refused a write, probably because it is full.
 	ReasonClusterEmpty         ReasonCode = "ClusterEmpty"         // The cluster has no content, so a restore can replace it once it has only one node.
 	ReasonNotManager           ReasonCode = "NotManager"           // The node is not a manager, or cannot serve as one at the moment.

@@ -49,7 +49,7 @@ type Preview struct {
 	// Starts is set if the service is a job that the request does not start immediately, and describes when
 	// the job will start. Until then, the job's existing tasks are unaffected.
 	Starts string `json:",omitempty"`
-	// ResolvesSecrets is true if variables of the service get their values from secrets. Older leaders never set it.
+	// ResolvesSecrets is true if variables of the service get their values from secrets.
 	ResolvesSecrets bool `json:",omitempty"`
 	// Volumes describes what would happen to each named volume.
 	Volumes []string `json:",omitempty"`
@@ -137,7 +137,7 @@ type RevisionSummary struct {
 	Image     string
 	Tasks     int // Tasks is the number of running tasks that use this revision.
 	CreatedAt time.Time
-	// Failed is true if the last update to this revision was paused or rolled back. Release 0.3.0 does not send it.
+	// Failed is true if the last update to this revision was paused or rolled back.
 	Failed bool `json:",omitempty"`
 }
 
@@ -159,7 +159,6 @@ type ClientCert struct {
 	CA      string
 	Expires time.Time
 	// Name is the name to pass to "token rm". It has a suffix if the requested name was already in use.
-	// Managers running release 0.3.0 do not send this field.
 	Name string `json:",omitempty"`
 }
 

@@ -133,9 +133,9 @@ const (
 	PointForDeployment PointPurpose = ""
 	PointForUndo       PointPurpose = "undo"    // The point has the data that the deployment is about to replace.
 	PointForPreview    PointPurpose = "preview" // The point has data of the original stack, and only fills the preview.
-	PointForOneOff     PointPurpose = "one-off" // A one-off command runs a new image. It needs Version06, and no Deployment.
+	PointForOneOff     PointPurpose = "one-off" // A one-off command runs a new image. It needs no Deployment.
 	// PointForBuild makes no point. The nodes begin to read the data during a build, so that the deployment's point takes
-	// less time. It needs Version06, and no Deployment.
+	// less time. It needs no Deployment.
 	PointForBuild PointPurpose = "build"
 )
 

@@ -10,8 +10,7 @@ func (t *Task) MayResume() bool {
 }
 
 // ForNode returns the task as it should be sent to its node. A task that may resume is sent with the desired
-// state "running", so that it keeps running even on nodes of older releases that do not know the Resumable
-// field.
+// state "running", so that it keeps running.
 func (t *Task) ForNode() *Task {
 	if !t.MayResume() {
 		return t

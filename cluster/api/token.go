@@ -137,8 +137,8 @@ type Requester struct {
 	// network (PrivilegeHostNetwork). Connections to those registries are then blocked from reaching
 	// node-local IP addresses; see OutboundLimit.
 	GuardedImages bool `json:",omitempty"`
-	// ImageAuthor is the caller who chose the spec's image, who may be an earlier requester. It is nil if an
-	// earlier release stored the spec.
+	// ImageAuthor is the caller who chose the spec's image, who may be an earlier requester. It is nil if that
+	// caller is unknown.
 	ImageAuthor *ImageAuthor `json:",omitempty"`
 }
 

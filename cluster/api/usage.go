@@ -156,7 +156,7 @@ type NodeDisk struct {
 	Volumes    *DiskPart `json:",omitempty"`
 	BuildCache *DiskPart `json:",omitempty"`
 	Logs       uint64
-	// Content is the size of shoal's content store, which is in its data directory. Nodes of 0.4.0 have none.
+	// Content is the size of shoal's content store, which is in its data directory.
 	Content uint64 `json:",omitempty"`
 	// Age is how long ago the oldest of these values was measured.
 	Age      time.Duration `json:",omitempty"`

@@ -9,7 +9,7 @@ import (
 // name of the original stack.
 const VerificationLabel = "com.shoal.verification"
 
-// VerifyRequest is a request to rehearse the restore of the newest full backup at a target. It needs Version06.
+// VerifyRequest is a request to rehearse the restore of the newest full backup at a target.
 type VerifyRequest struct {
 	// FullBackupAccess needs only the URL if the target has a schedule, whose credentials are then used.
 	FullBackupAccess

@@ -87,7 +87,6 @@ type VolumeJob struct {
 	Pause  bool   `json:",omitempty"` // if true, containers are paused while the last changes are read
 	Final  bool   `json:",omitempty"` // if true, no container may be using the volumes
 	// Continuous makes a JobSend repeat its transfer for about this long, as often as the limits for pauses allow.
-	// A node with release 0.4.0 makes one transfer, and returns no JobResult.Replication.
 	Continuous time.Duration `json:",omitempty"`
 	// Guarded is set for a transfer that must keep the data of a volume replica in the trash if the source has
 	// much less data than the replica.
@@ -117,7 +116,7 @@ type VolumeJob struct {
 	Source    string      `json:",omitempty"` // the name that the volume had when it was backed up
 	Snapshot  string      `json:",omitempty"`
 	TakeOver  bool        `json:",omitempty"`
-	// History describes the cluster's history of backups. It is empty below Version06.
+	// History describes the cluster's history of backups.
 	History string `json:",omitempty"`
 	// ConfirmPrune confirms that the volume is meant to have less data or different data than in earlier
 	// backups. Partial allows a restore to skip damaged files.
@@ -195,7 +194,7 @@ const (
 	JobBackUpImage  JobKind = "backup-image"  // back up the image whose ID is the volume's name
 	JobRestoreImage JobKind = "restore-image" // put an image from a backup into the node's content store
 	JobListPoints   JobKind = "list-points"   // list the restore points of volumes, after the job's Point was stored or has failed
-	JobPreparePoint JobKind = "prepare-point" // start the first pass of the next restore point; needs Version06
+	JobPreparePoint JobKind = "prepare-point" // start the first pass of the next restore point
 	JobPauseStep    JobKind = "pause-step"    // take a step of a joint pause together with the node's backup; needs Version07
 	JobRemovePoint  JobKind = "remove-point"  // remove the job's Point of the volumes
 	JobSendPoint    JobKind = "send-point"    // copy the job's Point of a volume to another node; needs Version07
@@ -230,8 +229,7 @@ type JobResult struct {
 	Warnings []string `json:",omitempty"`
 	// SSHHostKey is the SSH host key of the backup target. Later connections to the target must see the same key.
 	SSHHostKey string `json:",omitempty"`
-	// Repository is set by a job that changed the backups at a backup target. Nodes that run older releases
-	// do not set it.
+	// Repository is set by a job that changed the backups at a backup target.
 	Repository *RepositoryReport `json:",omitempty"`
 	// Missing says what a partial restore could not restore.
 	Missing string `json:",omitempty"`

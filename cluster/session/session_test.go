@@ -466,7 +466,7 @@ func TestNodeBefore04IsRefused(t *testing.T) {
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != http.StatusPreconditionFailed || !strings.Contains(string(text), "upgrade it to 0.5.0") {
+	if err != nil || resp.StatusCode != http.StatusPreconditionFailed || !strings.Contains(string(text), api.TooOld) {
 		t.Errorf("got status %d with %q, %v", resp.StatusCode, text, err)
 	}
 }
@@ -493,10 +493,10 @@ func TestNodeOf04GetsAReasonAndNoState(t *testing.T) {
 		line, _ := bufio.NewReader(resp.Body).ReadString('\n')
 		return line
 	}
-	if got := connect(api.Version04); got != "" {
+	if got := connect(api.OldestVersion - 1); got != "" {
 		t.Errorf("the node has received %q", got)
 	}
-	if got := connect(api.Version04); !strings.Contains(got, "upgrade it to 0.5.0") {
+	if got := connect(api.OldestVersion - 1); !strings.Contains(got, "upgrade it to 0.5.0") {
 		t.Errorf("the second attempt has received %q", got)
 	}
 	if got := connect(api.OldestVersion); !strings.Contains(got, "Welcome") {

@@ -1,16 +1,13 @@
 package httpapi
 
 import (
-	"context"
 	"io"
 	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -18,11 +15,10 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/seal"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/secrets"
+	"github.com/shoal-cluster/shoal/service/migration"
 	"github.com/shoal-cluster/shoal/service/stacks/contentapi"
 )
 
@@ -104,8 +100,18 @@ func (p *filesProject) deployInlineParts(parts int) {
 		stack.Secrets[slices.Index(upload.Blobs(), blob)].Data = data
 		return nil
 	}))
-	stack.Uploads, p.node.control.Content = nil, nil
+	stack.Uploads = nil
 	p.must(p.deployer.Deploy(p.t.Context(), stack, p.options))
+	for _, part := range stack.Secrets {
+		stored, _ := p.node.store.View().Secrets.One(store.ByName, part.Name)
+		inline := api.Clone(stored)
+		chunks, pieces := api.SplitChunks(inline.ID, part.Data)
+		inline.Content, inline.Pieces = nil, pieces
+		for _, chunk := range chunks {
+			p.must(p.node.store.Update(p.t.Context(), func(tx *store.Tx) error { return tx.Put(chunk) }))
+		}
+		p.must(p.node.store.Update(p.t.Context(), func(tx *store.Tx) error { return tx.Put(inline) }))
+	}
 }
 
 func TestProjectWithASecretForEachPartStaysUnchanged(t *testing.T) {
@@ -114,24 +120,17 @@ func TestProjectWithASecretForEachPartStaysUnchanged(t *testing.T) {
 	p.deployInlineParts(3)
 	before, _ := p.node.store.View().Services.One(store.ByName, "site_web")
 	if n := len(before.Spec.TaskTemplate.ContainerSpec.Secrets); n != 3 {
-		t.Fatalf("without a content store, the service has %d secrets", n)
+		t.Fatalf("the service has %d secrets", n)
 	}
 	p.node.addContentStore(t)
 	if plan := p.plan(); !plan.Empty() {
 		t.Errorf("before the move to the content store, the plan is %+v", plan.Changes)
 	}
 
-	moving, stop := context.WithTimeout(ctx, 20*time.Second)
-	var job sync.WaitGroup
-	job.Go(func() { _ = secrets.MoveProjectFiles(moving, p.node.control) })
-	isMoved := func() bool {
-		isInline := func(f *api.File) bool { return f.Spec.Labels[api.ProjectPathLabel] != "" && f.Content == nil }
-		return !slices.ContainsFunc(slices.Collect(p.node.store.View().Secrets.All()), isInline)
-	}
-	notify.Until(moving, 5*time.Millisecond, isMoved)
-	stop()
-	job.Wait()
-	if !isMoved() {
+	p.must(p.node.store.Update(ctx, func(tx *store.Tx) error { return tx.Delete(api.KindDataVersion, api.DataVersionID) }))
+	p.must(migration.Complete(ctx, p.node.control))
+	isInline := func(f *api.File) bool { return f.Spec.Labels[api.ProjectPathLabel] != "" && f.Content == nil }
+	if slices.ContainsFunc(slices.Collect(p.node.store.View().Secrets.All()), isInline) {
 		t.Fatal("the files were not moved to the content store")
 	}
 	p.must(p.deployer.Deploy(ctx, p.load("site"), p.options))

@@ -141,7 +141,7 @@ func TestJoinThroughAWorker(t *testing.T) {
 func TestFollowerRefusesEarlierRelease(t *testing.T) {
 	c := newBehindWorker(t)
 	follower := c.manager("m2", false)
-	for want, features := range map[string][]api.Feature{"upgrade it to 0.5.0": api.FeaturesOf(api.Version04), "this manager is not the leader": api.Features()} {
+	for want, features := range map[string][]api.Feature{api.TooOld: api.FeaturesOf(api.OldestVersion - 1), "this manager is not the leader": api.Features()} {
 		if _, _, err := c.apply(follower, features...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("features %v: %v", features, err)
 		}

@@ -2,6 +2,7 @@ package migration
 
 import (
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -15,6 +16,19 @@ func codeNetworkProblem(n *api.Node) bool {
 	}
 	n.NetworklessCode = api.ReasonNetworkFailed
 	return true
+}
+
+// redactAddressProblems removes the output of the --address-command, which nodes of release 0.3.0 report in the form
+// "/PATH: exit status N: OUTPUT".
+func redactAddressProblems(n *api.Node) (changed bool) {
+	n.HeldAddrs = slices.Clone(n.HeldAddrs)
+	for i, held := range n.HeldAddrs {
+		if strings.HasPrefix(held.Problem, "/") {
+			n.HeldAddrs[i].Problem = api.AddressCommandProblem("no exit status")
+			changed = true
+		}
+	}
+	return changed
 }
 
 // redactedProblem replaces the errors that release 0.3.0 has stored. They may quote the answer of a server that has got

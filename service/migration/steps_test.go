@@ -84,6 +84,7 @@ func TestRolledBackServiceWithOneCredential(t *testing.T) {
 
 func TestVolumeIsConverted(t *testing.T) {
 	inDirectory := api.VolumeBackup{Plan: api.BackupPlan{Target: api.BackupTarget{URL: "/backups"}}, At: time.Now()}
+	inDirectory.Plan.Passphrase = secret.New("open sesame ")
 	v := prepared(t, volumes, &api.Volume{
 		Home:         "n1",
 		Backup:       &api.VolumeBackup{Plan: api.BackupPlan{Target: api.BackupTarget{URL: "s3://bucket"}}, At: time.Now()},
@@ -96,6 +97,9 @@ func TestVolumeIsConverted(t *testing.T) {
 	})
 	if got := v.OtherBackups[0].Locations; len(got) != 1 || got[0].NodeID != "n1" || len(v.Backup.Locations) > 0 {
 		t.Errorf("the backups are %+v", v.Backups())
+	}
+	if got := v.OtherBackups[0].Plan.Spellings; !slices.Equal(got, secret.NewAll([]string{"open sesame ", "open sesame"})) {
+		t.Errorf("the passphrase has %d spellings", len(got))
 	}
 	if v.Operation.NoticeCode() != api.ReasonPartialRestore {
 		t.Errorf("the operation is %+v", v.Operation)
@@ -113,6 +117,10 @@ func TestStoredAnswersOfServersAreRemoved(t *testing.T) {
 	}
 	if r := prepared(t, receivers, &api.Receiver{Problem: "status 403", ProblemIsPublic: true}); r.Problem != "status 403" {
 		t.Errorf("a safe text became %q", r.Problem)
+	}
+	n := prepared(t, nodes, &api.Node{HeldAddrs: []api.HeldAddr{{Problem: "/bin/move: exit status 1: hunter2"}, {}}})
+	if want := []api.HeldAddr{{Problem: api.AddressCommandProblem("no exit status")}, {}}; !slices.Equal(n.HeldAddrs, want) {
+		t.Errorf("the floating IPs are %+v", n.HeldAddrs)
 	}
 	if d := prepared(t, auditDeliveries, &api.AuditDelivery{Problem: leak}); d.Problem != redactedProblem {
 		t.Errorf("the delivery is %+v", d)

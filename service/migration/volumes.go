@@ -5,17 +5,40 @@ import (
 	"strings"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // locateBackups records the home node as the place of the backups in a directory, which release 0.3.0 does not do. They
 // could not be found after the volume has moved.
-func locateBackups(v *api.Volume) (changed bool) {
-	all := v.Backups()
-	for i, b := range all {
-		if v.Home != "" && b.Plan.IsDirectory() && len(b.Locations) == 0 && !b.At.IsZero() {
-			all[i].Locations = []api.BackupLocation{{NodeID: v.Home, At: b.At}}
-			changed = true
+func locateBackups(v *api.Volume) bool {
+	return eachBackup(v, func(b *api.VolumeBackup) bool {
+		if v.Home == "" || !b.Plan.IsDirectory() || len(b.Locations) > 0 || b.At.IsZero() {
+			return false
 		}
+		b.Locations = []api.BackupLocation{{NodeID: v.Home, At: b.At}}
+		return true
+	})
+}
+
+// addTrimmedPassphrases lets a schedule of release 0.3.0, which keeps the white space around a passphrase, also open a
+// repository that a later client has created without it.
+func addTrimmedPassphrases(v *api.Volume) bool {
+	return eachBackup(v, func(b *api.VolumeBackup) bool {
+		given := b.Plan.Passphrase.Reveal()
+		trimmed := strings.TrimSpace(given)
+		if len(b.Plan.Spellings) > 0 || trimmed == given || trimmed == "" {
+			return false
+		}
+		b.Plan.Spellings = secret.NewAll([]string{given, trimmed})
+		return true
+	})
+}
+
+// eachBackup converts copies of a volume's backup records, and reports whether one of them has changed.
+func eachBackup(v *api.Volume, convert func(*api.VolumeBackup) bool) (changed bool) {
+	all := v.Backups()
+	for i := range all {
+		changed = convert(&all[i]) || changed
 	}
 	if changed {
 		v.Backup, v.OtherBackups = &all[0], all[1:]

@@ -32,10 +32,13 @@ func blobsOf(data []byte) ([]api.Blob, error) {
 
 // hasData reports whether a secret or config has the given data, in whichever form.
 func hasData(v *store.View, f *api.File, data []byte) bool {
-	if f.Content == nil {
+	if f.Content == nil && !(isProjectFiles(f.Of, &f.Spec) && api.IsBlobList(data)) {
 		return bytes.Equal(fileData(v, f), data)
 	}
 	wanted, err := blobsOf(data)
+	if f.Content == nil { // The migration has not moved the secret yet.
+		return err == nil && slices.Equal(wanted, []api.Blob{api.BlobOf(fileData(v, f))})
+	}
 	return err == nil && slices.Equal(wanted, f.Content.Blobs)
 }
 

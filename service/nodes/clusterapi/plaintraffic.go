@@ -12,7 +12,7 @@ import (
 )
 
 // checkPlainTraffic rejects a node that joins a cluster without WireGuard if either end of one of its tunnels would be
-// a public IP address. Clusters from before release 0.7.0, and clusters that decline WireGuard, accept such a node.
+// a public IP address. Clusters without ProtectsPublicTraffic, and clusters that decline WireGuard, accept such a node.
 func checkPlainTraffic(v *store.View, joining api.NodeAddrs) error {
 	if cl := v.Cluster(); !cl.ProtectsPublicTraffic || api.DeclinesWireGuard(cl.Spec.Labels) {
 		return nil

@@ -50,8 +50,8 @@ type Service struct {
 	Followed bool `json:",omitempty"`
 	// Rollout is the ID of the service's last rollout when the release was saved.
 	Rollout string `json:",omitempty"`
-	// Requester is the user who submitted the spec. A rollback keeps that user's restrictions. Releases
-	// recorded by shoal version 0.3.0 have no Requester.
+	// Requester is the user who submitted the spec. A rollback keeps that user's restrictions. It is nil
+	// if that user is unknown.
 	Requester *api.Requester `json:",omitempty"`
 	// RanBeside is set by DownServices; see writers.RanBesideLabel.
 	RanBeside []string `json:"-"`
