@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 	"github.com/shoal-cluster/shoal/cluster/lib/release"
 )
@@ -66,7 +67,7 @@ func (c *versionCheck) explainOldNode(r *http.Request, response *http.Response) 
 	if !release.IsOlder(version, release.Number) {
 		return response, nil
 	}
-	body, err := io.ReadAll(response.Body)
+	body, err := bounded.Read("the daemon's error", response.Body, api.MaxBody)
 	_ = response.Body.Close()
 	if err != nil {
 		return nil, err
