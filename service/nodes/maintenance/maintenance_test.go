@@ -68,7 +68,7 @@ func TestUpgradeRefusals(t *testing.T) {
 		"no systemd":                         func(w *world, _ *request) { w.hosts["node4"].Unsupported = "no systemd" },
 		"--allow-downgrade":                  func(w *world, _ *request) { w.hosts["node4"].Version = "2.1.0" },
 		"reads only formats up to 1":         func(_ *world, r *request) { r.DataFormat = 1 },
-		"go back to 0.5.0 first":             func(_ *world, r *request) { r.Version = "0.4.0" },
+		"go back to 0.6.0 first":             func(_ *world, r *request) { r.Version = "0.5.0" },
 		`"../x" is not a release number`:     func(_ *world, r *request) { r.Version = "../x" },
 		"--parallelism -1":                   func(_ *world, r *request) { r.Parallelism = -1 },
 		"--timeout 1s: must be at least 10s": func(_ *world, r *request) { r.Timeout = time.Second },
