@@ -39,9 +39,9 @@ func TestUpgradeFromStoredData(t *testing.T) {
 				}
 				if release != "51ccca4" && !strings.HasSuffix(release, "-wireguard") {
 					hasRecordedObjects(t, h)
-					// The record of the old worker, which never returns, must not hold the migration back.
-					testbed.Eventually(t, patience, func() error { return hasDataFormat(h, shoalrelease.DataFormat) })
 				}
+				// The record of the old worker, which never returns, must not hold the migration back.
+				testbed.Eventually(t, patience, func() error { return hasDataFormat(h, shoalrelease.DataFormat) })
 			}
 
 			do(t, h.StopShoal)

@@ -103,6 +103,11 @@ func TestUpgrade(t *testing.T) {
 	u.ready(t)
 	u.restart(t, now, other)
 	backup := saveBackup(t, before, leader)
+	for _, m := range managers {
+		if err := hasDataFormat(m, releasedDataFormat); err != nil {
+			t.Errorf("while a manager runs the last release: %v", err)
+		}
+	}
 
 	// The old worker does not hold back the conversion of the data.
 	u.to(t, now, last)
@@ -112,7 +117,7 @@ func TestUpgrade(t *testing.T) {
 	for _, m := range managers {
 		testbed.Eventually(t, patience, func() error { return hasDataFormat(m, shoalrelease.DataFormat) })
 	}
-	t.Run("later format", func(t *testing.T) { u.refusesLaterFormat(t, last) })
+	t.Run("later format", func(t *testing.T) { u.refusesLaterFormat(t, last, before) })
 	u.restart(t, now, worker)
 	t.Run("labels", func(t *testing.T) { acceptsLabels(t, leader) })
 	u.to(t, before, worker)
@@ -126,6 +131,9 @@ func TestUpgrade(t *testing.T) {
 	}
 	t.Run("backup", func(t *testing.T) { restoresBackup(t, before, worker, backup) })
 }
+
+// releasedDataFormat is the highest data format that the last release reads.
+const releasedDataFormat = 4
 
 // another returns the first host that is neither a nor b.
 func another(hosts []*testbed.Host, a, b *testbed.Host) *testbed.Host {
@@ -384,10 +392,16 @@ func (u *upgrade) untouched(t *testing.T) {
 // writtenByNewer is part of the error that a daemon prints when its data was written by a later release.
 const writtenByNewer = "run the release that wrote it, or a later one"
 
-// refusesLaterFormat marks a manager's data directory with a later format version, which the current version must refuse.
-func (u *upgrade) refusesLaterFormat(t *testing.T, h *testbed.Host) {
+// refusesLaterFormat checks that the last release refuses a manager's converted data. It then marks the data directory with
+// a later format version, which the current version must refuse.
+func (u *upgrade) refusesLaterFormat(t *testing.T, h *testbed.Host, lastRelease string) {
 	t.Helper()
 	do(t, h.StopShoal)
+	current := h.ShoalBinary()
+	h.Install(lastRelease)
+	refusesData(t, h)
+	h.Install(current)
+
 	path := filepath.Join(h.DataDir(), "node.json")
 	identity, err := os.ReadFile(path)
 	if err != nil {
