@@ -192,7 +192,7 @@ read_release() {
 # is_older reports whether the first version is lower than the second.
 is_older() { [ "$(printf '%s\n' "$1" "$2" | sort -t . -k 1,1n -k 2,2n -k 3,3n | tail -n 1)" != "$1" ]; }
 
-# Versions before 0.4.0 print a commit, not a number, and are older than any release that this script installs.
+# A version that prints a commit instead of a number is older than any release that this script installs.
 check_downgrade() {
 	installed=$("$target" --version 2>/dev/null | sed -n 's/^shoal version \([0-9]*\.[0-9]*\.[0-9]*\).*/\1/p')
 	! is_older "$version" "$installed" || $allow_downgrade ||
@@ -258,15 +258,6 @@ install_node() {
 	have dockerd || have docker || warn "a node needs Docker Engine, which is not installed. On Debian and Ubuntu: apt install docker.io"
 }
 
-# The binary of release 0.4.0 cannot install itself, so the script of that release installs it.
-install_old_node() {
-	fetch install.sh
-	set -- "$from"
-	[ -z "$key" ] || set -- --key "$work/key" "$@"
-	! $allow_downgrade || set -- --allow-downgrade "$@"
-	sh "$work/install.sh" "$@"
-}
-
 check_path() {
 	if ! have shoal; then
 		warn "${target%/*} is not in PATH"
@@ -288,10 +279,6 @@ main() {
 	trap 'rm -rf "$work" ${staged:+"$staged"}' EXIT
 	trap 'exit 1' HUP INT TERM
 	read_release
-	if ! $client && is_older "$version" 0.5.0; then
-		install_old_node
-		return
-	fi
 	check_downgrade
 	if $client; then install_client; else install_node; fi
 	check_path

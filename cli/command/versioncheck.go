@@ -56,11 +56,13 @@ func (c *versionCheck) RoundTrip(r *http.Request) (*http.Response, error) {
 	return c.explainOldNode(r, response)
 }
 
-// explainOldNode replaces the response of an older node that does not have an endpoint or a field of shoal's own API. The
-// new response is an errdefs.ErrNotImplemented.
+// explainOldNode replaces the response of an older node that does not have an endpoint, a field or a setting of shoal's own
+// API. The new response is an errdefs.ErrNotImplemented.
 func (c *versionCheck) explainOldNode(r *http.Request, response *http.Response) (*http.Response, error) {
 	versions := serverVersions(response.Header)
-	if response.StatusCode < http.StatusBadRequest || !strings.HasPrefix(r.URL.Path, "/shoal/") || len(versions) == 0 {
+	isSetting := strings.HasSuffix(r.URL.Path, "/swarm/update")
+	isOwnAPI := isSetting || strings.HasPrefix(r.URL.Path, "/shoal/")
+	if response.StatusCode < http.StatusBadRequest || !isOwnAPI || len(versions) == 0 {
 		return response, nil
 	}
 	version, isForwarded := versions[len(versions)-1], len(versions) > 1
@@ -77,7 +79,8 @@ func (c *versionCheck) explainOldNode(r *http.Request, response *http.Response) 
 	_ = json.Unmarshal(body, &refusal) // Any other body is passed on unchanged.
 	isUnknownPath := refusal.Code == api.ReasonUnknownEndpoint || isForwarded && refusal.Code == api.ReasonConnectionNotAllowed
 	isUnknownField := response.StatusCode == http.StatusNotImplemented && strings.HasPrefix(refusal.Message, "field ")
-	if !isUnknownPath && !isUnknownField {
+	isUnknownSetting := isSetting && strings.Contains(refusal.Message, api.WireGuardLabel)
+	if !isUnknownPath && !isUnknownField && !isUnknownSetting {
 		return response, nil
 	}
 	return errorResponse(r, http.StatusNotImplemented, fmt.Sprintf(

@@ -15,10 +15,11 @@ func TestIdleReplicas(t *testing.T) {
 		JobStatus:     &swarm.JobStatus{},
 		UpdateStatus:  &swarm.UpdateStatus{State: swarm.UpdateStateCompleted, Message: "next run at 2027-01-02 03:30:00 UTC"},
 	}
+	reason := &api.Reason{Code: api.ReasonScheduled, Run: &api.RunStatus{Next: time.Date(2027, 1, 2, 3, 30, 0, 0, time.UTC), Zone: "UTC"}}
 	for idle, want := range map[api.IdleState]string{
 		"": "0/1 (due Jan 2 03:30 UTC)", api.IdleBetweenRuns: "idle (due Jan 2 03:30 UTC)", api.IdleStopped: "stopped",
 	} {
-		if got := idleReplicas(api.ServiceWithReason{Service: job}, idle); got != want {
+		if got := idleReplicas(api.ServiceWithReason{Service: job, Reason: reason}, idle); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -180,8 +180,7 @@ type BuildResult struct {
 	ID string `json:",omitempty"` // the ID of the built image
 	// Tag is the tag of the built image. The leader sets it.
 	Tag string `json:",omitempty"`
-	// Inputs is the BuildInputs hash of the data that the building node received. Nodes that run earlier
-	// releases do not set it.
+	// Inputs is the BuildInputs hash of the data that the building node received.
 	Inputs string `json:",omitempty"`
 	// Receipt is the leader's confirmation that a node built this image from certain inputs. The leader sets
 	// this field.

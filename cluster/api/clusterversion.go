@@ -9,7 +9,7 @@ import (
 // ClusterVersion is the major and minor number of a release, as a value that can be compared with < and >. Each node
 // supports the versions up to that of its own release, and a cluster uses only what all its nodes support.
 //
-// The zero value is older than every version. In a field named Since, it means that every node supports the thing.
+// The zero value is older than every version.
 type ClusterVersion int
 
 // minorsPerMajor is the factor of the major number in a ClusterVersion.
@@ -55,47 +55,4 @@ func parseClusterVersion(text string) (ClusterVersion, bool) {
 		return 0, false
 	}
 	return NewClusterVersion(int(major), int(minor)), true
-}
-
-// NewestSetting returns the setting among the labels that needs the highest cluster version. known is KnownSettings
-// or ClusterSettings. The result is the zero Setting if none of the labels names a version.
-func NewestSetting(known []Setting, labels map[string]string) (newest Setting) {
-	for i := range known {
-		if s := &known[i]; s.Since > newest.Since {
-			if label := s.usedLabel(labels); label != "" {
-				newest = *s
-				newest.Label = label
-			}
-		}
-	}
-	return newest
-}
-
-// usedLabel returns the label that sets the setting, or "". A Label that ends with a dot is a prefix.
-func (s *Setting) usedLabel(labels map[string]string) (used string) {
-	if labels[s.Label] != "" {
-		return s.Label
-	}
-	if !strings.HasSuffix(s.Label, ".") {
-		return ""
-	}
-	for label := range labels {
-		if strings.HasPrefix(label, s.Label) {
-			used = max(used, label)
-		}
-	}
-	return used
-}
-
-// ClusterSettings lists the labels of the cluster that name their first cluster version.
-var ClusterSettings = []Setting{
-	{Label: WireGuardLabel, Flag: "--wireguard=false", Since: Version07},
-}
-
-// Name returns what messages call the setting.
-func (s Setting) Name() string {
-	if s.Flag != "" {
-		return "the setting " + s.Flag
-	}
-	return "the label " + s.Label
 }

@@ -12,9 +12,6 @@ var errorTexts = []struct {
 	kind    Kind
 	pattern string
 }{
-	{ReasonUnknownEndpoint, "", `^(?:Error response from daemon: )?page not found$`},
-	{ReasonConnectionNotAllowed, "", `this connection is not allowed to use the API$`},
-	{ReasonUnknownMethod, "", `does not know the method "(?P<name>[^"]*)"`},
 	{ReasonOutOfSequence, "", `update out of sequence`},
 	{ReasonNotManager, "", `This node is not a swarm manager`},
 	{ReasonNoAdvertiseAddress, "", `could not choose an IP address to advertise|could not find the system's IP address`},
@@ -22,8 +19,6 @@ var errorTexts = []struct {
 	{ReasonNodeNotConnected, "", `node (?P<name>\S+) is not connected`},
 	{ReasonVolumeInUse, "", `volume (?P<name>\S+) is in use by container`},
 	{ReasonNetworkInUse, "", `network \S+ is in use by (?P<kind>service|task)`},
-	{ReasonNoReleases, "", `\bstack (?P<name>\S+) has no releases`},
-	{ReasonNotFromGit, "", `\bstack (?P<name>\S+) does not deploy from`},
 	{ReasonNotFound, KindService, `no service or task (?P<name>\S+)$`},
 	{ReasonNotFound, "", `\b(?P<kind>service|task|stack|quota|node|network|volume|secret|config) (?P<name>\S+) not found`},
 }

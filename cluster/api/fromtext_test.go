@@ -59,18 +59,12 @@ func TestReasonFromText(t *testing.T) {
 func TestErrorReasonFromText(t *testing.T) {
 	const daemon = "Error response from daemon: "
 	for text, want := range map[string]Reason{
-		daemon + "page not found":                                                                             {Code: ReasonUnknownEndpoint},
-		daemon + "the registry answered 404: page not found":                                                  {},
-		daemon + "this connection is not allowed to use the API":                                              {Code: ReasonConnectionNotAllowed},
 		daemon + "rpc error: code = Unknown desc = update out of sequence":                                    {Code: ReasonOutOfSequence},
 		daemon + "This node is not a swarm manager. Worker nodes can't be used":                               {Code: ReasonNotManager},
 		daemon + "could not find the system's IP address":                                                     {Code: ReasonNoAdvertiseAddress},
 		daemon + "network shop_default is in use by task shop_web.1.t1":                                       {Code: ReasonNetworkInUse, Kind: KindTask},
-		daemon + "stack shop has no releases: see 'shoal stack ls'":                                           {Code: ReasonNoReleases, Name: "shop"},
-		daemon + "stack shop does not deploy from a git repository":                                           {Code: ReasonNotFromGit, Name: "shop"},
 		daemon + "no service or task web":                                                                     NotFound(KindService, "web"),
 		daemon + "quota shop not found":                                                                       NotFound(KindQuota, "shop"),
-		`this node does not know the method "usage"`:                                                          {Code: ReasonUnknownMethod, Name: "usage"},
 		"the manager refused the session: node n1 is not allowed to connect: it was removed from the cluster": {Code: ReasonNodeRemoved},
 		"node n1 is not connected: try again":                                                                 {Code: ReasonNodeNotConnected, Name: "n1"},
 		"volume data is in use by container shell":                                                            {Code: ReasonVolumeInUse, Name: "data"},

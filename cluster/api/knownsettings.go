@@ -34,10 +34,6 @@ type Setting struct {
 	Needs func(*Settings) (p Privilege, needed bool)
 	// Guarded is true if the setting also requires "swarm update --allow-privileged".
 	Guarded bool
-	// Since is the first cluster version that has the setting. It is 0 if every supported release has it.
-	Since ClusterVersion
-	// Flag is the flag of "swarm update" that sets a label of the cluster.
-	Flag string
 }
 
 // KnownSettings lists all service settings except the settings of the built-in reverse proxy, which package

@@ -7,9 +7,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// TestRolloutSurvivesOlderManager checks what Docker clients see of each rollout, and that the rollout's kind, phase and
-// result can be recovered from that after a manager of release 0.4.0 has dropped the record.
-func TestRolloutSurvivesOlderManager(t *testing.T) {
+// TestRolloutAsUpdateStatus checks what Docker clients see of each rollout.
+func TestRolloutAsUpdateStatus(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
 	for _, c := range []struct {
 		kind   RolloutKind

@@ -81,12 +81,10 @@ const (
 type CopyStatus struct {
 	Node string
 	// when the home node (primary) had the data that this volume replica holds; zero until the replica is complete
-	At   time.Time `json:",omitzero"`
-	Down bool      `json:",omitempty"`
-	// true if the replica's node rejected the last transfer because the volume has become empty or much smaller
-	Shrunk  bool   `json:",omitempty"`
-	Warning string `json:",omitempty"` // what the last completed transfer to the volume replica skipped
-	Problem string `json:",omitempty"`
+	At      time.Time `json:",omitzero"`
+	Down    bool      `json:",omitempty"`
+	Warning string    `json:",omitempty"` // what the last completed transfer to the volume replica skipped
+	Problem string    `json:",omitempty"`
 	// Lag is the span of writes that a failover to this volume replica may lose. Slow explains a large lag, if the reason
 	// is known. Both are set only for a complete replica of a highly available volume.
 	Lag  time.Duration `json:",omitempty"`

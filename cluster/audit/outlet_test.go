@@ -38,14 +38,14 @@ func TestEndpointErrorsHaveNoTextOfTheReceiver(t *testing.T) {
 	}
 }
 
-func TestDeliveryOfAnEarlierRelease(t *testing.T) {
+func TestDeliveryHidesThePathOfItsURL(t *testing.T) {
 	s := newStore(t, map[string]string{LabelTo: "https://ann:hunter2@logs.example.com/hunter2?key=hunter2"})
-	stored := &api.AuditDelivery{Meta: api.Meta{ID: deliveryID}, To: "https://logs.example.com/hunter2", Sent: 7, Problem: "it answered 403 hunter2"}
+	stored := &api.AuditDelivery{Meta: api.Meta{ID: deliveryID}, To: "https://logs.example.com/hunter2", Sent: 7}
 	if err := s.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(stored) }); err != nil {
 		t.Fatal(err)
 	}
 	d, _ := Waiting(s.View())
-	if d.Sent != 7 || d.To != "https://logs.example.com" || d.Problem != "the server answered with status 403" {
+	if d.Sent != 7 || d.To != "https://logs.example.com" {
 		t.Errorf("%+v", d)
 	}
 }

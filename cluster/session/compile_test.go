@@ -24,9 +24,8 @@ func TestTasksGetTheirRegistrysLogin(t *testing.T) {
 		logins   map[string]string
 		old, now string
 	}{
-		"by registry":                  {"b", map[string]string{"old.example": "a", "now.example": "b"}, "a", "b"},
-		"none for the present image":   {"", map[string]string{"old.example": "a"}, "a", ""},
-		"stored by an earlier release": {"b", nil, "", "b"},
+		"by registry":                {"b", map[string]string{"old.example": "a", "now.example": "b"}, "a", "b"},
+		"none for the present image": {"", map[string]string{"old.example": "a"}, "a", ""},
 	} {
 		s := store.New()
 		err := s.Update(context.Background(), func(tx *store.Tx) error {

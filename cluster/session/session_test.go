@@ -471,7 +471,7 @@ func TestNodeBefore04IsRefused(t *testing.T) {
 	}
 }
 
-func TestNodeOf04GetsAReasonAndNoState(t *testing.T) {
+func TestTooOldNodeGetsAReasonAndNoState(t *testing.T) {
 	r := newRig(t, nil)
 	r.lead(t)
 	// connect returns the first line that a node of a version receives.
@@ -496,7 +496,7 @@ func TestNodeOf04GetsAReasonAndNoState(t *testing.T) {
 	if got := connect(api.OldestVersion - 1); got != "" {
 		t.Errorf("the node has received %q", got)
 	}
-	if got := connect(api.OldestVersion - 1); !strings.Contains(got, "upgrade it to 0.5.0") {
+	if got := connect(api.OldestVersion - 1); !strings.Contains(got, api.TooOld) {
 		t.Errorf("the second attempt has received %q", got)
 	}
 	if got := connect(api.OldestVersion); !strings.Contains(got, "Welcome") {

@@ -119,11 +119,11 @@ func limitsVersion(n *api.Node) bool {
 	return isManager(n) || n.Supports(api.OldestVersion)
 }
 
-// HasTooOldNode reports whether a node has not connected since it ran a release before api.OldestVersion. Its record
-// may not have what later releases report, such as written project files. The call reads every node.
-func (v *View) HasTooOldNode() bool {
+// HasUnversionedNode reports whether a node has not connected since it ran a release without cluster versions. Its record
+// does not list its written project files. The call reads every node.
+func (v *View) HasUnversionedNode() bool {
 	for n := range v.Only(nil).Nodes.All() {
-		if n.IsTooOld() && !n.HasLeft() {
+		if len(n.Features) > 0 && api.VersionOf(n.Features) == 0 && !n.HasLeft() {
 			return true
 		}
 	}

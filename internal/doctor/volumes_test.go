@@ -43,7 +43,6 @@ func TestVolumes(t *testing.T) {
 		{func(v *status) { v.Copies[0].At = ago(time.Hour) }, "the volume's replica on n2 is "},
 		{func(v *status) { v.Copies[0].At = time.Time{} }, "the volume should be on 2 nodes, but is available on only 1"},
 		{func(v *status) { v.Former = []api.FormerStatus{{Node: "n3", Volume: "data.until-1", Until: now}} }, "node n3 has old data of this volume that the swarm has not used since 2026-01-02 03:04:05 UTC"},
-		{func(v *status) { v.Copies[0].Problem, v.Copies[0].Shrunk = "it is empty", true }, "the volume is no longer replicated to n2: it is empty"},
 		{func(v *status) { v.Copies[0].Warning = "a path is too long" }, "the volume's replica on n2 is not complete: a path is too long"},
 		{func(v *status) { v.Backup.Warning = "a path is too long" }, "had a warning: a path is too long"},
 		{func(v *status) { v.Copies[0].Down = true }, "the volume should be on 2 nodes, but is available on only 1"},

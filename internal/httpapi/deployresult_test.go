@@ -15,6 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
 )
@@ -83,7 +84,7 @@ func (s shop) rollBack(key string, why api.ReasonCode) {
 	s.edit(key, func(n *api.Service) {
 		tried := n.Spec
 		n.Spec, n.Previous, n.Revision, n.PreviousRevision, n.Hold = *n.Previous, &tried, n.PreviousRevision, n.Revision, nil
-		n.UpdateStatus, n.UpdateReason = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted, StartedAt: new(time.Now())}, &api.Reason{Code: why}
+		rollouttest.SetStatus(n, &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted, StartedAt: new(time.Now())}, &api.Reason{Code: why})
 	})
 }
 

@@ -17,11 +17,14 @@ const formatRetry = 10 * time.Second
 func (m *Manager) KeepDataFormat(ctx context.Context) error {
 	return m.cfg.Store.RunOnChange(ctx, func() (again time.Duration) {
 		record := m.cfg.Record
-		isSaved := record.Get().Format >= convertedFormat && !record.HasUnsavedChange()
-		if isSaved || m.cfg.Store.View().DataVersion() < api.CurrentVersion {
+		version, format := m.cfg.Store.View().DataVersion(), versionedFormat
+		if version >= api.CurrentVersion {
+			format = convertedFormat
+		}
+		if version == 0 || record.Get().Format >= format && !record.HasUnsavedChange() {
 			return 0
 		}
-		if err := record.Change(func(id *Identity) { id.Format = convertedFormat }); err != nil {
+		if err := record.Change(func(id *Identity) { id.Format = max(id.Format, format) }); err != nil {
 			m.cfg.Log.Warn("cannot save the new format of the data directory; retrying", zap.Error(err))
 			return formatRetry
 		}

@@ -65,6 +65,9 @@ const dataFormat = 2
 // would not bring up that network.
 const underlayFormat = 3
 
+// versionedFormat is the data directory format version of a manager whose cluster state has any api.DataVersion.
+const versionedFormat = 4
+
 // convertedFormat is the data directory format version of a manager whose cluster state has api.CurrentVersion. It is the
 // highest format. See Manager.KeepDataFormat.
 const convertedFormat = 5
@@ -75,7 +78,7 @@ func (id Identity) format(dir string) int {
 	_, err := os.Lstat(cluster.RaftDir(dir))
 	isManager := err == nil || id.Joining
 	switch {
-	case isManager && id.Format > underlayFormat:
+	case isManager && id.Format >= versionedFormat:
 		return id.Format // The higher formats describe the cluster state, which is never converted back.
 	case id.Underlay.On():
 		return underlayFormat

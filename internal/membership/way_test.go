@@ -138,7 +138,7 @@ func TestJoinThroughAWorker(t *testing.T) {
 	}
 }
 
-func TestFollowerRefusesEarlierRelease(t *testing.T) {
+func TestFollowerRefusesTooOldNode(t *testing.T) {
 	c := newBehindWorker(t)
 	follower := c.manager("m2", false)
 	for want, features := range map[string][]api.Feature{api.TooOld: api.FeaturesOf(api.OldestVersion - 1), "this manager is not the leader": api.Features()} {

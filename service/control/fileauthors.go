@@ -74,7 +74,7 @@ func (f *fileAuthors) namesOf(stack string) []string {
 func (f *fileAuthors) mayBeWritten(name string) bool {
 	_, isStored := f.after.Volumes.One(store.ByName, name)
 	_, isReported := f.after.Nodes.One(store.ByVolume, f.records[name].Folder)
-	return isStored || isReported || f.after.HasTooOldNode()
+	return isStored || isReported || f.after.HasUnversionedNode()
 }
 
 // pastAuthors returns the limited callers who are known to have chosen the code of a service.

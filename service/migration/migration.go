@@ -1,5 +1,5 @@
-// Package migration converts the cluster state that earlier releases have stored, so that all other code reads only the
-// current form. It is the only package that knows what those releases wrote. DESIGN.md says when the steps run.
+// Package migration converts the cluster state that earlier releases have stored.
+// DESIGN.md says when the steps run.
 package migration
 
 import (
@@ -27,6 +27,7 @@ type step struct {
 
 // steps has the early steps first. A step may rely on the steps before it.
 var steps = []step{
+	{name: "first data version", early: recordFirstDataVersion},
 	{name: "source address of the reverse proxy", early: recordProxySource},
 	{name: "IPv6 prefixes", early: restoreIPv6},
 	{name: "network problems of nodes", early: each(nodes, codeNetworkProblem)},
@@ -88,6 +89,16 @@ func Complete(ctx context.Context, c *control.Control) error {
 	}
 	c.Log.Info("converted the cluster state", zap.Stringer("version", api.CurrentVersion))
 	return nil
+}
+
+// recordFirstDataVersion marks the data of releases before 0.5.0, which cannot read the kinds that a leader stores from now on.
+func recordFirstDataVersion(ctx context.Context, s *store.Store) error {
+	return s.Update(ctx, func(tx *store.Tx) error {
+		if tx.Cluster() == nil || tx.DataVersion() > 0 {
+			return nil
+		}
+		return tx.Put(&api.DataVersion{Meta: api.Meta{ID: api.DataVersionID}, Since: api.NewClusterVersion(0, 5)})
+	})
 }
 
 // awaitDataVersion raises the data version as soon as that is safe. It rises before the final steps, because it keeps

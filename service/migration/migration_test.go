@@ -162,11 +162,10 @@ func TestEarlyStepsWriteOnlyOnce(t *testing.T) {
 	must(t, err)
 	for _, entry := range entries {
 		s := recorded(t, entry.Name())
-		version := s.View().DataVersion()
 		must(t, Prepare(t.Context(), s))
 		index := s.View().Index
 		must(t, Prepare(t.Context(), s))
-		if v := s.View(); v.Index != index || v.DataVersion() != version {
+		if v := s.View(); v.Index != index || v.DataVersion() != api.NewClusterVersion(0, 5) {
 			t.Errorf("%s: %d more transactions, and data version %s", entry.Name(), v.Index-index, v.DataVersion())
 		}
 	}
@@ -211,7 +210,7 @@ func TestConversionWaitsOnlyForManagers(t *testing.T) {
 		} {
 			put(t, s, step.objects...)
 			synctest.Wait()
-			if got := s.View().DataVersion(); got != 0 {
+			if got := s.View().DataVersion(); got >= api.CurrentVersion {
 				t.Fatalf("%s, but the data has version %s", step.what, got)
 			}
 		}

@@ -3,6 +3,7 @@ package migration
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
@@ -63,6 +64,7 @@ func retryRefusedTransfers(v *api.Volume) (changed bool) {
 	for i := range v.Copies {
 		if c := &v.Copies[i]; c.Shrunk || strings.Contains(c.Problem, " has shrunk from ") {
 			c.Shrunk, c.Problem, c.Failures = false, "", 0
+			c.TriedAt = time.Time{} // The next transfer starts at once.
 			changed = true
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 )
 
 // clockStep is a value of the leader's clock, with the job runs that are expected afterwards.
@@ -177,7 +178,7 @@ func TestUpdateStartClock(t *testing.T) {
 			w.update(func(tx *store.Tx) error {
 				s := api.Clone(w.service())
 				status := &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(time.Now().Add(ahead)), Message: "update in progress"}
-				s.UpdateStatus, s.UpdateReason = status, &api.Reason{Code: api.ReasonUpdating}
+				rollouttest.SetStatus(s, status, &api.Reason{Code: api.ReasonUpdating})
 				return tx.Put(s)
 			})
 			w.lead()
@@ -219,7 +220,7 @@ func TestEarlierRestartClock(t *testing.T) {
 		w.depose()
 		w.editService(func(s *api.Service) {
 			status := &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: new(time.Now()), Message: "rollback in progress"}
-			s.UpdateStatus, s.UpdateReason = status, &api.Reason{Code: api.ReasonUpdating}
+			rollouttest.SetStatus(s, status, &api.Reason{Code: api.ReasonUpdating})
 		})
 		w.leadBehind(2 * time.Hour)(10 * time.Second)
 		w.expectUpdate(swarm.UpdateStateRollbackCompleted, "")

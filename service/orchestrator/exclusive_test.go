@@ -12,6 +12,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 )
 
 func exclusive(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.ExclusiveLabel: "true"} }
@@ -130,7 +131,7 @@ func TestExclusiveLostNode(t *testing.T) {
 			w.setState(node, swarm.NodeStateDown)
 			s := api.Clone(w.service())
 			s.Meta, s.Revision, s.Spec.Labels = api.Meta{ID: "web2"}, "web2-1", nil
-			s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(time.Now())}
+			rollouttest.SetStatus(s, &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: new(time.Now())}, nil)
 			w.replaceService(s)
 		}, "of the removed service"},
 	} {

@@ -49,7 +49,7 @@ func (p *historyPlanner) markOrphaned(slots ...*slot) {
 // orphanedFrom returns the time at which the tasks of a node that is down are marked as orphaned.
 func orphanedFrom(n *api.Node) time.Time {
 	since := n.DownSince
-	if since.IsZero() { // older shoal versions did not record when a node went down
+	if since.IsZero() { // A stored node may not have that time.
 		since = n.UpdatedAt
 	}
 	return since.Add(orphanAfter)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 )
 
 // TestEarlyCrashLeavesAnOldTask updates to a version that crashes after three seconds, in which time an update could
@@ -50,7 +51,7 @@ func TestEarlyCrashLeavesAnOldTask(t *testing.T) {
 					}
 					w.update(func(tx *store.Tx) error {
 						s := api.Clone(w.service())
-						s.UpdateStatus, s.UpdateReason = nil, nil
+						rollouttest.SetStatus(s, nil, nil)
 						return tx.Put(s)
 					})
 				}

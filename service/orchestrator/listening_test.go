@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 )
 
 // These timeouts mirror the ones that a node uses; see package task/docker.
@@ -152,7 +153,7 @@ func TestNeverListens(t *testing.T) {
 					w.update(func(tx *store.Tx) error {
 						old, _ := tx.Services.Get("web")
 						s := api.Clone(old)
-						s.UpdateStatus = nil
+						rollouttest.SetStatus(s, nil, nil)
 						return tx.Put(s)
 					})
 					w.wait(listenWithin - time.Second)

@@ -19,6 +19,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/repeat"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 )
 
 // comparePlans watches the test cluster until ctx is canceled, and checks that each incremental plan equals
@@ -294,7 +295,7 @@ func (w *world) history(rnd *rand.Rand) {
 				failed, now := s.Spec, time.Now()
 				s.Spec, s.Previous = *s.Previous, &failed
 				s.Revision, s.PreviousRevision = s.PreviousRevision, s.Revision
-				s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now}
+				rollouttest.SetStatus(s, &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now}, nil)
 				return tx.Put(s)
 			})
 		case 11:

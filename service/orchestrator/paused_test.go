@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 )
 
 // TestAddWhilePaused checks that replicas added after failed updates use the revision that is currently serving.
@@ -69,7 +70,7 @@ func TestAddWhileRollbackPaused(t *testing.T) {
 			s := api.Clone(old)
 			s.Spec, s.Previous = *old.Previous, &old.Spec
 			s.Revision, s.PreviousRevision = old.PreviousRevision, old.Revision
-			s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: new(time.Now())}
+			rollouttest.SetStatus(s, &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: new(time.Now())}, nil)
 			return tx.Put(s)
 		})
 		w.wait(time.Minute)

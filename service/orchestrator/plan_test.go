@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 )
 
 var t0 = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
@@ -49,7 +50,8 @@ func (m *model) revise() {
 	r := &api.Revision{Meta: api.Meta{ID: fmt.Sprint("r", n), CreatedAt: m.now}, ServiceID: "web", Number: n, Spec: m.service.Spec}
 	m.revs[r.ID] = r
 	m.service = api.Clone(m.service)
-	m.service.PreviousRevision, m.service.Revision, m.service.UpdateStatus = m.service.Revision, r.ID, nil
+	m.service.PreviousRevision, m.service.Revision = m.service.Revision, r.ID
+	rollouttest.SetStatus(m.service, nil, nil)
 }
 
 func (m *model) plan() *planner {
@@ -238,7 +240,7 @@ func TestConvergesFromAnyState(t *testing.T) {
 			}
 			if st := m.service.UpdateStatus; st != nil && strings.HasSuffix(st.Message, oldTaskKept) {
 				m.service = api.Clone(m.service) // Simulate the user retrying the update after a task was rejected.
-				m.service.UpdateStatus = nil
+				rollouttest.SetStatus(m.service, nil, nil)
 			}
 			switch tick {
 			case 5:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 )
 
 func onHostPort(s *swarm.ServiceSpec) {
@@ -207,7 +208,7 @@ func TestPausedPreparationIsTriedAgain(t *testing.T) {
 		w.expectRunning("1:1")
 		w.update(func(tx *store.Tx) error {
 			s := api.Clone(w.service())
-			s.UpdateStatus = nil
+			rollouttest.SetStatus(s, nil, nil)
 			return tx.Put(s)
 		})
 		w.wait(2 * time.Second)

@@ -15,11 +15,10 @@ import (
 )
 
 // TestRollbackHasItsLogins covers a failed update to an image from a different registry. The rollback must
-// use the registry credentials of the previous image, even if an earlier shoal release stored these
-// credentials.
+// use the registry credentials of the previous image.
 func TestRollbackHasItsLogins(t *testing.T) {
 	for name, logins := range map[string]map[string]string{
-		"by registry": {"old.example.com": "a", "new.example.com": "b"}, "of an earlier release": nil,
+		"by registry": {"old.example.com": "a", "new.example.com": "b"},
 	} {
 		inWorld(t, 1, func(w *world) {
 			const v1, v2 = "old.example.com/web", "new.example.com/web"

@@ -100,31 +100,6 @@ func TestUnneededRollout(t *testing.T) {
 	})
 }
 
-// TestRolloutAfterOlderLeader checks that a rollout goes on with the same tasks after a leader of release 0.4.0 has
-// dropped its record, and that it still notices the failure of a task that it had created before.
-func TestRolloutAfterOlderLeader(t *testing.T) {
-	for image, want := range map[string]string{"v2": "update finished succeeded", "bad": "update paused failed"} {
-		inWorld(t, 2, func(w *world) {
-			w.fate = crashesAfter(3 * time.Second)
-			w.create(2, "v1")
-			w.wait(time.Second)
-			w.change(image)
-			w.wait(2 * time.Second)
-			w.expectRunning("1:2 2:1")
-			w.depose()
-			w.editService(func(s *api.Service) { s.Rollouts = nil })
-			w.lead()
-			w.wait(0)
-			w.expectRollouts("update running")
-			if n := len(w.tasks(nil)); n != 3 {
-				t.Fatalf("there are %d tasks, want the same 3%s", n, w.dump())
-			}
-			w.wait(time.Minute)
-			w.expectRollouts(want)
-		})
-	}
-}
-
 // TestAbortedCanaryIsNoRollback checks that only Docker's status shows the end of a canary as a rollback.
 func TestAbortedCanaryIsNoRollback(t *testing.T) {
 	inWorld(t, 1, func(w *world) {

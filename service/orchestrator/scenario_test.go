@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
@@ -624,7 +625,7 @@ func TestPlacementMovesWhatMustMove(t *testing.T) {
 					s = api.Clone(s)
 					s.Spec, s.Previous = *s.Previous, &s.Spec
 					s.Revision, s.PreviousRevision = s.PreviousRevision, s.Revision
-					s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: new(time.Now())}
+					rollouttest.SetStatus(s, &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: new(time.Now())}, nil)
 					return tx.Put(s)
 				})
 				w.wait(10 * time.Second)

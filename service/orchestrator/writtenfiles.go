@@ -32,7 +32,7 @@ func UnwrittenFiles(v *store.View, spec *swarm.ServiceSpec) (paths []string) {
 	for _, m := range api.ProjectFileMounts(spec) {
 		_, isReported := v.Nodes.One(store.ByVolume, m.Folder)
 		_, isVolume := v.Volumes.One(store.ByName, m.Name)
-		if !isReported && !isVolume && !v.HasTooOldNode() {
+		if !isReported && !isVolume && !v.HasUnversionedNode() {
 			paths = append(paths, m.Labels[api.ProjectPathLabel])
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/migration"
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
@@ -196,6 +198,10 @@ func TestLostData(t *testing.T) {
 			w.withCopy(nil)
 			w.shrink("data")
 			w.failJobs("", false)
+			w.edit(func(tx *store.Tx) error { return tx.Delete(api.KindDataVersion, api.DataVersionID) })
+			if err := migration.Prepare(w.t.Context(), w.Store); err != nil {
+				w.t.Fatal(err)
+			}
 			time.Sleep(30 * time.Second)
 			if c := w.volume("data").Copies[0]; c.Frozen || c.Shrunk || c.Problem != "" {
 				w.t.Fatalf("%+v", c)

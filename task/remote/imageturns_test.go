@@ -172,7 +172,8 @@ func nodesWith(t *testing.T, registry Manifests) (*Nodes, func(node string, r ap
 	r := &api.Revision{Meta: api.Meta{ID: "r"}}
 	r.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: pinnedImage}
 	service := func(id, auth string) *api.Service {
-		out := &api.Service{Meta: api.Meta{ID: id}, Spec: r.Spec, RegistryAuth: secret.New(auth)}
+		out := &api.Service{Meta: api.Meta{ID: id}, Spec: r.Spec}
+		out.SetRegistryAuths(map[string]secret.Value{api.ImageHost(r.Spec.TaskTemplate.ContainerSpec.Image): secret.New(auth)})
 		out.Spec.Name = id
 		return out
 	}

@@ -32,10 +32,7 @@ chmod +x /usr/local/bin/rpm`
 		{"archive", withoutDpkg, "! grep -q 'Package: shoal' /var/lib/dpkg/status && shoal --version"},
 	} {
 		t.Run(system.name, func(t *testing.T) {
-			// A release whose binary cannot install itself is installed by its own script.
-			older := t.TempDir()
-			run(t, checkout(t), "sh", "-c", "git show "+release04+":install.sh >"+older+"/install.sh")
-			releasetest.Write(t, releasetest.Options{Version: "0.2.0", DataFormat: 1, Dir: older})
+			older := releasetest.Write(t, releasetest.Options{Binary: buildReleased(t), Version: releasetest.LastNumber, DataFormat: 4})
 			m := newMachine(t, newDebian(t), dir, older)
 			m.sh(t, system.prepare)
 			install := "umask 077; PATH=/usr/local/bin:$PATH sh " + dir + "/install.sh "
@@ -53,7 +50,9 @@ chmod +x /usr/local/bin/rpm`
 			before, pid := m.deploy(t), m.daemon(t)
 
 			contains(t, m.sh(t, install), "already installed")
-			refused(t, m.try(install+"--allow-downgrade "+older), "has data format 2, but shoal 0.2.0 reads formats up to 1")
+			if system.name == "archive" { // The older release has no packages.
+				refused(t, m.try(install+"--allow-downgrade "+older), "has data format 5, but shoal "+releasetest.LastNumber+" reads formats up to 4")
+			}
 			refused(t, m.try("runuser -u nobody -- sh -s / <"+dir+"/install.sh"), "requires root")
 			if m.daemon(t) != pid {
 				t.Error("the daemon was restarted without a change")

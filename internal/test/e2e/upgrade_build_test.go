@@ -12,12 +12,8 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
-const (
-	// released is the commit of the last release.
-	released = releasetest.LastCommit
-	// release04 is the commit of release 0.4.0.
-	release04 = "1ebd5283021cb5e94966dbd11f40193f49e4fa22"
-)
+// released is the commit of the last release.
+const released = releasetest.LastCommit
 
 // building makes parallel tests wait for one build instead of starting their own.
 var building sync.Mutex

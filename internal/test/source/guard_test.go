@@ -113,7 +113,6 @@ var unguardedWriters = map[string]string{
 	"service/stacks/releaseapi.removeUnusedInputs":  mayRemove,
 	"service/stacks/releaseapi.removeUnusedOrigins": unusedData,
 	"service/stacks/releaseapi.numberDeployment":    mayDeploy,
-	"service/stacks/releaseapi.takeOver":            mayDeploy,
 	"service/stacks/releaseapi.update":              mayDeploy,
 	"service/stacks/releaseapi.withOrigin":          mayDeploy,
 	"service/stacks/releaseapi.write":               mayDeploy,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/networks/routeapi"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
@@ -138,7 +139,7 @@ func TestErrorsOfReplacedTasks(t *testing.T) {
 		check(api.ReasonRouteErrors)
 		s, now := api.Clone(w.Service(id)), w.Now()
 		status := &swarm.UpdateStatus{State: swarm.UpdateStateCompleted, StartedAt: &now, CompletedAt: &now}
-		s.UpdateStatus, s.UpdateReason = status, &api.Reason{Code: api.ReasonUpdateCompleted}
+		rollouttest.SetStatus(s, status, &api.Reason{Code: api.ReasonUpdateCompleted})
 		w.Put(s)
 		check(want)
 	}

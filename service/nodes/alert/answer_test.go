@@ -2,7 +2,6 @@ package alert
 
 import (
 	"encoding/base32"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -75,18 +74,6 @@ func TestAdministratorSeesAnswersWithoutSecrets(t *testing.T) {
 	} {
 		if got := withAnswer(&statusError{text: "403", body: secret.New(body)}, r); (got != "403") != shown {
 			t.Errorf("%q: %s", body, got)
-		}
-	}
-}
-
-func TestProblemsOfEarlierReleases(t *testing.T) {
-	for stored, want := range map[string]string{
-		`{"Problem": "example.com: 403 Forbidden: no /?key=hunter2"}`: "the server answered with status 403",
-		`{"Refused": {"a@a.test": "550 5.1.1 hunter2"}}`:              "the mail server refused recipient a@a.test: 550 5.1.1",
-	} {
-		var r api.Receiver
-		if err := json.Unmarshal([]byte(stored), &r); err != nil || summary(&r).Problem != want {
-			t.Errorf("%s: %q, %v", stored, summary(&r).Problem, err)
 		}
 	}
 }

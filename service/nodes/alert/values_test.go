@@ -10,6 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 )
 
 func TestUpdateAlertHasNoVariables(t *testing.T) {
@@ -17,7 +18,7 @@ func TestUpdateAlertHasNoVariables(t *testing.T) {
 	service := &api.Service{Meta: api.Meta{ID: "s1"}}
 	service.Spec.Annotations = swarm.Annotations{Name: "shop_web", Labels: map[string]string{api.StackLabel: "shop"}}
 	service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
-	service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, StartedAt: &now, Message: "denied: stored-value, file-value"}
+	rollouttest.SetStatus(service, &swarm.UpdateStatus{State: swarm.UpdateStatePaused, StartedAt: &now, Message: "denied: stored-value, file-value"}, nil)
 	variables := &api.StackVariables{Meta: api.Meta{ID: "v1"}, Stack: "shop"}
 	variables.Variables = []api.Variable{{Name: "A", Value: secret.New("stored-value")}}
 	sources := &api.StackSources{Meta: api.Meta{ID: "o1"}, Stack: "shop"}

@@ -18,6 +18,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 )
 
 // world is a cluster in simulated time with one alert receiver.
@@ -208,7 +209,7 @@ func TestUpdates(t *testing.T) {
 		s := w.Create(controltest.Spec("web"))
 		status := func(state swarm.UpdateState, message string, began time.Time) {
 			s = api.Clone(s)
-			s.UpdateStatus = &swarm.UpdateStatus{State: state, Message: message, StartedAt: &began}
+			rollouttest.SetStatus(s, &swarm.UpdateStatus{State: state, Message: message, StartedAt: &began}, nil)
 			w.Put(s)
 		}
 		status(swarm.UpdateStateRollbackCompleted, "update rolled back before there was a receiver", time.Now().Add(-time.Hour))
@@ -299,9 +300,6 @@ func TestVolumeInDanger(t *testing.T) {
 		}{
 			{"volume", time.Minute, func(v *api.Volume) { v.Lost = api.VolumeRemoved }},
 			{"volume", time.Minute, func(v *api.Volume) { v.State, v.Conflict = api.VolumeLocating, []api.FoundData{{NodeID: "node2"}} }},
-			{"copy", time.Minute, func(v *api.Volume) {
-				v.Copies[0].Shrunk, v.Copies[0].Problem = true, "volume data has shrunk from much to little"
-			}},
 			{"volume", 22 * time.Minute, func(v *api.Volume) { v.Labels, v.Copies = map[string]string{api.CopiesLabel: "2"}, nil }},
 			{"volume", 22 * time.Minute, func(v *api.Volume) {
 				v.Labels = map[string]string{api.CopiesLabel: "2"}

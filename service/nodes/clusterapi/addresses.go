@@ -203,7 +203,7 @@ func subnetsOf(n *api.Node, four bool) string {
 	}
 	switch {
 	case len(n.HostAddrs) == 0:
-		return "reports no IP addresses (the node has just joined, runs an older version, or does not have CAP_NET_ADMIN or CAP_NET_RAW)"
+		return "reports no IP addresses (the node has just joined, or does not have CAP_NET_ADMIN or CAP_NET_RAW)"
 	case len(all) == 0:
 		return "has no address of this IP version"
 	}

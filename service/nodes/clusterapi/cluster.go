@@ -99,8 +99,10 @@ func Update(ctx context.Context, c *control.Control, version uint64, spec swarm.
 		if version > cl.Version || version < cl.Version && (cl.Since == 0 || version < cl.Since) {
 			return control.ErrOutOfSequence
 		}
-		if err := control.RequireSettings(&tx.View, api.ClusterSettings, spec.Labels, cl.Spec.Labels); err != nil {
-			return err
+		if api.DeclinesWireGuard(spec.Labels) && !api.DeclinesWireGuard(cl.Spec.Labels) {
+			if err := tx.RequireVersion(api.Version07, "the setting --wireguard=false"); err != nil {
+				return err
+			}
 		}
 		if err := control.CheckIssuers(&tx.View, &cl.Spec, &spec); err != nil {
 			return err

@@ -1,7 +1,6 @@
 package clusterapi_test
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -10,7 +9,6 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
-	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
@@ -54,27 +52,20 @@ func TestNodesOfEarlierReleases(t *testing.T) {
 	}
 }
 
-func TestNewerSettingWaitsForTheClusterVersion(t *testing.T) {
-	v := controltest.New(t).View()
-	known := []api.Setting{{Label: "shoal.next.", Since: api.CurrentVersion + 1}}
-	labels := map[string]string{"shoal.next.a": "b"}
-	err := control.RequireSettings(v, known, labels, nil)
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "the label shoal.next.a needs cluster version")
-	if err := control.RequireSettings(v, known, labels, labels); err != nil {
-		t.Errorf("a label that does not change is refused: %v", err)
-	}
-}
-
-func TestNewerLabelKeepsOlderManagersOut(t *testing.T) {
-	known := api.KnownSettings
-	t.Cleanup(func() { api.KnownSettings = known })
-	api.KnownSettings = slices.Clone(known)
-	i := slices.IndexFunc(known, func(s api.Setting) bool { return s.Label == api.NoHomeLabel })
-	api.KnownSettings[i].Since = api.CurrentVersion
-
+func TestNewerSettingWaitsForAllNodes(t *testing.T) {
 	w := controltest.New(t)
-	w.Upgraded("node1", true)
-	w.Create(controltest.Spec("web", func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.NoHomeLabel: "/cache"} }))
-	err := control.CheckManagerVersion(w.View(), api.OldestVersion, "upgrade")
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "service web has the label shoal.no-home")
+	decline := func() error {
+		cl := w.View().Cluster()
+		spec := cl.Spec
+		spec.Labels = map[string]string{api.WireGuardLabel: "false"}
+		return clusterapi.Update(t.Context(), w.Control, cl.Version, spec, swarm.UpdateFlags{})
+	}
+	w.Upgraded("node1", false)
+	controltest.WantError(t, decline(), errdefs.IsFailedPrecondition, `node n1 runs an older version of shoal: upgrade it with "shoal swarm upgrade"`)
+	for _, isUpgraded := range []bool{true, false} { // An older node that joins later does not block other changes.
+		w.Upgraded("node1", isUpgraded)
+		if err := decline(); err != nil {
+			t.Error(err)
+		}
+	}
 }

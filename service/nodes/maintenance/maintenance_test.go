@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/release"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
 	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
@@ -61,14 +62,14 @@ func TestUpgradeRefusals(t *testing.T) {
 	old := func(n *api.Node) { n.Features = []api.Feature{"labels"} }
 	for want, prepare := range map[string]func(*world, *request){
 		"node n4: the node is unreachable":   func(w *world, _ *request) { w.editNode("n4", down) },
-		"upgrade it to 0.5.0":                func(w *world, _ *request) { w.editNode("n4", old) },
+		api.TooOld:                           func(w *world, _ *request) { w.editNode("n4", old) },
 		"node n2: the quorum needs 2 of":     func(w *world, _ *request) { w.editNode("n3", down) },
 		"need shoal_2.0.0_arm64.deb":         func(w *world, _ *request) { w.hosts["node4"].Installation.Arch = "arm64" },
 		"has not received":                   func(w *world, _ *request) { w.hosts["node4"].Installation.Staged.SHA256 = "x" },
 		"no systemd":                         func(w *world, _ *request) { w.hosts["node4"].Unsupported = "no systemd" },
 		"--allow-downgrade":                  func(w *world, _ *request) { w.hosts["node4"].Version = "2.1.0" },
 		"reads only formats up to 1":         func(_ *world, r *request) { r.DataFormat = 1 },
-		"go back to 0.6.0 first":             func(_ *world, r *request) { r.Version = "0.5.0" },
+		"go back to 0.6.0 first":             func(w *world, r *request) { r.Version, r.Skip = "0.5.0", []string{"n1", "n2", "n3"} },
 		`"../x" is not a release number`:     func(_ *world, r *request) { r.Version = "../x" },
 		"--parallelism -1":                   func(_ *world, r *request) { r.Parallelism = -1 },
 		"--timeout 1s: must be at least 10s": func(_ *world, r *request) { r.Timeout = time.Second },
@@ -294,10 +295,13 @@ func TestClusterVersionWaitsForTheUpgrade(t *testing.T) {
 
 func TestManagersCannotGoBackBehindTheState(t *testing.T) {
 	w := newWorld(t, 1, 1)
-	w.editCluster(func(s *swarm.Spec) { s.Labels = map[string]string{api.OfflineSecretsLabel: "true"} })
-	r := api.UpgradeRequest{Version: "0.4.0", DataFormat: 3, AllowDowngrade: true, Checksums: map[string]string{"shoal_0.4.0_amd64.deb": "sum"}}
-	r.DryRun = true
-	if _, err := upgrade(t.Context(), w.Control, r); !strings.Contains(controltest.ErrorText(err), "the setting --offline-secrets") {
+	r := api.UpgradeRequest{Version: release.OldestPeer, DataFormat: 4, AllowDowngrade: true}
+	r.Checksums, r.DryRun = map[string]string{"shoal_" + release.OldestPeer + "_amd64.deb": "sum"}, true
+	if _, err := upgrade(t.Context(), w.Control, r); !strings.Contains(controltest.ErrorText(err), "data in a newer format") {
 		t.Errorf("a downgrade of the manager: %v", err)
+	}
+	w.Unconverted()
+	if _, err := upgrade(t.Context(), w.Control, r); err != nil {
+		t.Errorf("before the data is converted: %v", err)
 	}
 }

@@ -192,6 +192,9 @@ func (p *proposal) start(ctx context.Context, c *control.Control) (api.Maintenan
 		if err := checkIdle(&tx.View); err != nil {
 			return err
 		}
+		if p.run.Kind == api.MaintenanceUpgrade && tx.DataVersion() != p.view.DataVersion() {
+			return refusal("the managers have just converted their data: repeat the command")
+		}
 		return storeRun(tx, &p.run, entry)
 	})
 }

@@ -135,6 +135,7 @@ func TestLoginsOfEarlierReleases(t *testing.T) {
 	s := api.Clone(w.Create(controltest.Spec("web", controltest.Image("private.example.com/web"))))
 	s.RegistryAuth, s.RegistryAuths = secret.New(auth), nil
 	w.Put(s)
+	w.Migrate()
 	w.Change(s.ID, controltest.Image("other.example.net/web"))
 	wantAuths(w, "another registry", s.ID, "", map[string]string{"private.example.com": auth})
 	if err := serviceapi.Update(t.Context(), w.Control, s.ID, serviceapi.UpdateRequest{Version: w.Service(s.ID).Version, Rollback: true}); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
@@ -48,7 +49,7 @@ func upgradedWorld(t *testing.T) *controltest.World {
 func succeed(w *controltest.World, id string) *api.Service {
 	s := api.Clone(w.Service(id))
 	orchestrator.EndHold(s, w.View().Revisions.By(store.ByService, id), s.Revision)
-	s.UpdateStatus = nil
+	rollouttest.SetStatus(s, nil, nil)
 	w.Put(s)
 	return w.Service(id)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/networks/networkapi"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
@@ -152,7 +153,7 @@ func TestExplainWhatRuns(t *testing.T) {
 	now, _ := w.View().Services.Get(s.ID)
 	now = api.Clone(now)
 	now.Revision = "another"
-	now.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackPaused, Message: "rollback paused due to x"}
+	rollouttest.SetStatus(now, &swarm.UpdateStatus{State: swarm.UpdateStateRollbackPaused, Message: "rollback paused due to x"}, nil)
 	w.Put(now)
 	if e, err = serviceapi.Explain(w.Control, "web"); err != nil || e.Outdated != 5 || len(e.Notes) != 1 ||
 		e.Notes[0] != "rollback paused: rollback paused due to x; continue with 'shoal service update web'" {

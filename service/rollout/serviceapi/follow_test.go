@@ -16,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
@@ -87,7 +88,7 @@ func (r *registry) rollBack(id string) {
 		r.T.Fatal(err)
 	}
 	s := api.Clone(r.Service(id))
-	s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
+	rollouttest.SetStatus(s, &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}, nil)
 	r.Put(s)
 }
 
@@ -259,7 +260,7 @@ func TestFollowAndUsers(t *testing.T) {
 		r.Change(id, controltest.Image("app:1.4.2"))
 		r.after(time.Minute, id, "1.4.2", "b")
 		broken := api.Clone(r.Change(id, func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Env = []string{"BROKEN=1"} }))
-		broken.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+		rollouttest.SetStatus(broken, &swarm.UpdateStatus{State: swarm.UpdateStatePaused}, nil)
 		r.Put(broken)
 		r.push("1.4.2", "c")
 		r.after(time.Hour, id, "1.4.2", "b")

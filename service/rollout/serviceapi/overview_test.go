@@ -10,6 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
@@ -41,7 +42,7 @@ func TestOverview(t *testing.T) {
 		{"sick", task(swarm.TaskStateRunning, "node1", "", func(t *api.Task) { t.Unhealthy = true }), nil, api.Failing, "its health check fails"},
 		{"old", task(swarm.TaskStateFailed, "node1", "task: non-zero exit (1)", func(t *api.Task) { t.DesiredState = swarm.TaskStateShutdown }), nil, api.Healthy, ""},
 		{"paused", task(swarm.TaskStateRunning, "node1", ""), func(s *api.Service) {
-			s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "task 1 failed"}
+			rollouttest.SetStatus(s, &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "task 1 failed"}, nil)
 		}, api.Waiting, "the update is paused: task 1 failed. Go on with another update, or back with a rollback"},
 		{"stopped", task(swarm.TaskStateShutdown, "node1", "", func(t *api.Task) { t.DesiredState = swarm.TaskStateShutdown }), func(s *api.Service) {
 			s.Spec.Labels = api.SetStopped(s.Spec.Labels, true)

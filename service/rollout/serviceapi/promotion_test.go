@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
@@ -211,8 +212,7 @@ func TestPromotionByItself(t *testing.T) {
 	}
 }
 
-// TestPromotionRolledBack checks that a canary is not promoted again after a leader of release 0.4.0 has rolled its
-// promotion back.
+// TestPromotionRolledBack checks that a canary is not promoted again after its promotion was rolled back.
 func TestPromotionRolledBack(t *testing.T) {
 	w := controltest.New(t)
 	web := w.Create(controltest.Spec("web", controltest.Image("app:1")))
@@ -220,7 +220,8 @@ func TestPromotionRolledBack(t *testing.T) {
 	follow := func(state swarm.UpdateState) {
 		t.Helper()
 		s, at := api.Clone(w.Service(web.ID)), w.Now()
-		s.UpdateStatus = &swarm.UpdateStatus{State: state, StartedAt: &at, Message: "it failed"}
+		rollouttest.SetStatus(s, &swarm.UpdateStatus{State: state, StartedAt: &at, Message: "it failed"}, nil)
+		s.PromotedCanary = canary.Revision
 		w.Put(s)
 		if err := serviceapi.FollowCanary(t.Context(), w.Control, w.View(), w.Service(web.ID), canary, &serviceapi.Trial{}); err != nil {
 			t.Fatal(err)
@@ -283,7 +284,7 @@ func TestAbortKeepsTheStatusOfAFailedUpdate(t *testing.T) {
 			status := &swarm.UpdateStatus{State: test.state, StartedAt: new(time.Unix(1, 0)), Message: "it failed"}
 			fail := func() {
 				failed := api.Clone(w.Service(web.ID))
-				failed.UpdateStatus, failed.UpdateReason = status, &api.Reason{Code: api.ReasonTaskFailed}
+				rollouttest.SetStatus(failed, status, &api.Reason{Code: api.ReasonTaskFailed})
 				w.Put(failed)
 			}
 			if test.isBeforeCanary {

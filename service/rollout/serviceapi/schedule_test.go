@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
@@ -276,7 +277,7 @@ func TestCronjobIsTakenOver(t *testing.T) {
 		// Simulate a run, which also increases the service's version. Otherwise the counter set by --force
 		// would equal the version, which is how the add-on's updates are recognized.
 		run := api.Clone(w.Service(s.ID))
-		run.UpdateStatus = nil
+		rollouttest.SetStatus(run, nil, nil)
 		w.Put(run)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
@@ -143,7 +144,7 @@ func TestUpdateBesideStatusChange(t *testing.T) {
 	w := controltest.New(t)
 	read := w.Create(controltest.Spec("web"))
 	completed := api.Clone(read)
-	completed.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateCompleted}
+	rollouttest.SetStatus(completed, &swarm.UpdateStatus{State: swarm.UpdateStateCompleted}, nil)
 	w.Put(completed)
 	if spec, err := serviceapi.SpecAt(w.Control, "web", read.Version); err != nil || !specs.Same(spec, read.Spec) {
 		t.Fatalf("the spec that was read: %+v, %v", spec, err)

@@ -445,13 +445,6 @@ func allowSettings(v *store.View, spec, old *swarm.ServiceSpec) error {
 	if err := refuseExclusiveCanary(v, spec); err != nil {
 		return err
 	}
-	var had map[string]string
-	if old != nil {
-		had = old.Labels
-	}
-	if err := control.RequireSettings(v, api.KnownSettings, spec.Labels, had); err != nil {
-		return err
-	}
 	guarded := func(s api.Setting) bool { return s.Guarded }
 	wanted := api.SelectSettings(spec.Labels, guarded)
 	if old != nil && reflect.DeepEqual(wanted, api.SelectSettings(old.Labels, guarded)) {

@@ -41,8 +41,6 @@ func (q *Request) filters() (all []filter, own int) {
 	add(len(q.Constraints) > 0, constraints(q.Constraints))
 	add(len(q.Platforms) > 0, platforms(q.Platforms))
 	add(len(q.Plugins) > 0, pluginNames(q.Plugins))
-	needed := versionOf(q.Labels)
-	add(needed.since > 0, needed)
 	add(q.Networks, networks{})
 	add(q.Encrypted, encryption{})
 	add(len(q.On) > 0, freeRanges{q.On, q.Pools})
@@ -180,24 +178,6 @@ func (platforms) refusal(r refused) string {
 		return "image does not run on its platform"
 	}
 	return "image does not run on the platform of " + r.count()
-}
-
-// version excludes nodes whose daemon is too old to support one of the service's labels. Such a node can have joined
-// after the label was set.
-type version struct {
-	since api.ClusterVersion
-	label string
-}
-
-func versionOf(labels map[string]string) version {
-	newest := api.NewestSetting(api.KnownSettings, labels)
-	return version{since: newest.Since, label: newest.Label}
-}
-
-func (f version) accepts(n *node) bool { return n.Supports(f.since) }
-
-func (f version) refusal(r refused) string {
-	return fmt.Sprintf("shoal is too old for label %s%s: upgrade it", f.label, r.on())
 }
 
 // networks excludes nodes that cannot use cluster networks.

@@ -20,7 +20,6 @@ type Request struct {
 	HostPorts   []Port
 	Generic     []Amount
 	Plugins     []Plugin
-	Labels      map[string]string
 	Volume      *Volume // nil if the task mounts no volume that has a home node
 	Networks    bool    // the task is attached to a cluster network
 	Encrypted   bool    // one of the task's networks is encrypted
@@ -60,7 +59,7 @@ type Port struct {
 
 // NewRequest derives the scheduling requirements from a revision's spec.
 func NewRequest(r *api.Revision) (Request, error) {
-	q := Request{ServiceID: r.ServiceID, Labels: r.Spec.Labels, HostPorts: hostPorts(r)}
+	q := Request{ServiceID: r.ServiceID, HostPorts: hostPorts(r)}
 	if r.OneOff != "" {
 		q.ServiceID = "" // A one-off task does not count as a replica; see SetTask.
 	}

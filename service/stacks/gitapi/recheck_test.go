@@ -245,7 +245,7 @@ func TestUnfetchedPathIsToleratedOnlyIfItWasNeverFetched(t *testing.T) {
 
 		g, _ := w.View().GitStacks.One(store.ByName, "shop")
 		g = api.Clone(g)
-		g.Live = &api.GitDeployment{Commit: "b", State: api.GitDeployed} // This record has no release.
+		g.Live = &api.GitDeployment{Commit: "b", State: api.GitDeployed, Tolerated: api.AllGitPaths}
 		w.Put(g)
 		deploys("c", true)
 		deploys("d", true)

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
@@ -49,7 +50,7 @@ func TestWebhookAndCLIAgree(t *testing.T) {
 					}
 
 					s := api.Clone(w.named("shop_web"))
-					s.UpdateStatus, s.UpdateReason = &swarm.UpdateStatus{State: c.state, Message: c.message}, reason
+					rollouttest.SetStatus(s, &swarm.UpdateStatus{State: c.state, Message: c.message}, reason)
 					w.Put(s)
 					w.Put(&api.Task{
 						Meta: api.Meta{ID: "t1"}, ServiceID: s.ID, Revision: s.Revision, Slot: 1, NodeID: "node1",

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
@@ -115,7 +116,7 @@ func (w *world) runs(name, letter string) {
 
 func (w *world) updateIs(name string, state swarm.UpdateState) {
 	s := api.Clone(w.named(name))
-	s.UpdateStatus, s.UpdateReason = &swarm.UpdateStatus{State: state, Message: string(state)}, &api.Reason{}
+	rollouttest.SetStatus(s, &swarm.UpdateStatus{State: state, Message: string(state)}, &api.Reason{})
 	w.Put(s)
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/secrets"
 	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
@@ -75,7 +76,7 @@ func (w *world) takeBack() {
 	was := w.named("web")
 	s := api.Clone(was)
 	s.Spec, s.Previous, s.Revision, s.PreviousRevision = *was.Previous, &was.Spec, was.PreviousRevision, was.Revision
-	s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted, StartedAt: new(w.now), Message: "update rolled back due to failure"}
+	rollouttest.SetStatus(s, &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted, StartedAt: new(w.now), Message: "update rolled back due to failure"}, nil)
 	w.Put(s)
 }
 
