@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -201,9 +200,6 @@ func TestPartitionAndHeal(t *testing.T) {
 						t.Fatal("a verdict did not last as long as the partition")
 					}
 				}
-				if name == "one out" && !w.hosts[0].g.Isolated() {
-					t.Error("the one that is out does not know it")
-				}
 				w.setCut(nil)
 				t.Logf("healed after %s", w.await(10*time.Second, "healed", func() bool { return w.count(Alive) == nodes*(nodes-1) }))
 			})
@@ -288,7 +284,7 @@ func TestHintIsNotBelieved(t *testing.T) {
 		w.startAll()
 		defer w.stopAll()
 		w.hosts[0].g.hint("node001", simAddr(999))
-		w.hosts[0].g.joined("node001", netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 9, 9, 9}), 1), "v1")
+		w.hosts[0].g.joined("node001", netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 9, 9, 9}), 1))
 		time.Sleep(5 * time.Second)
 		if m := w.hosts[0].of(w.hosts[1]); m.Reachability != Alive || m.Addr != w.hosts[1].addr {
 			t.Errorf("%+v", m)
@@ -388,19 +384,6 @@ func TestLeave(t *testing.T) {
 		}
 		if err := w.hosts[4].g.Leave(t.Context()); !errdefs.IsFailedPrecondition(err) {
 			t.Errorf("left twice: %v", err)
-		}
-	})
-}
-
-// TestMeta checks that gossip delivers a node's metadata to the other nodes.
-func TestMeta(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		w := newWorld(t, 3)
-		w.startAll()
-		defer w.stopAll()
-		w.await(time.Second, "the version of the others", func() bool { return w.hosts[0].of(w.hosts[2]).Meta == "v1" })
-		if err := New(Config{NodeID: "x", Meta: strings.Repeat("x", maxMeta+1)}).Run(t.Context(), nil); !errdefs.IsInvalidArgument(err) {
-			t.Errorf("too much: %v", err)
 		}
 	})
 }

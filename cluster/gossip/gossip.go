@@ -95,7 +95,6 @@ type Member struct {
 	Addr         netip.AddrPort // the node's current or last known address
 	Reachability Reachability
 	Since        time.Time // when Reachability last changed
-	Meta         string    // the node's own data, from its Config.Meta
 }
 
 // Config configures a Gossip.
@@ -119,20 +118,16 @@ type Config struct {
 	Reach func(nodeID string, addr netip.AddrPort) netip.AddrPort
 	// Underlay says that this node's own address is in the WireGuard network between nodes.
 	Underlay bool
-	// Meta is metadata that is sent to all other nodes, for example this node's version. It can be at most
-	// 256 bytes long.
-	Meta string
+	// Ring lets this node be part of a ring while gossip is idle; see ring.go.
+	Ring bool
 	// HasTraffic reports whether tasks may have recently exchanged packets with other nodes. It is
-	// called regularly from one goroutine while this node is part of a ring; see RingMeta.
+	// called regularly from one goroutine while this node is part of a ring.
 	HasTraffic func() bool
 
 	// Network carries gossip's packets and TCP probes. It is nil for the operating system's network.
 	Network hostnet.Network
 	Logger  *zap.Logger
 }
-
-// maxMeta limits the size of a node's metadata, so that a gossip message fits into one packet.
-const maxMeta = 256
 
 // Gossip is the gossip client of one node.
 type Gossip struct {
@@ -266,11 +261,8 @@ func (g *Gossip) loadKeys() {
 // node's containers keep running, and the other nodes will detect that only the daemon is down. See Leave for
 // leaving permanently. Gossip's UDP port has the same number as the given TCP port, and is opened after it.
 func (g *Gossip) Run(ctx context.Context, port Port) error {
-	switch {
-	case g.cfg.NodeID == "" || len(g.cfg.NodeID) > maxSender:
+	if g.cfg.NodeID == "" || len(g.cfg.NodeID) > maxSender {
 		return fmt.Errorf("gossip: node ID %q: %w", g.cfg.NodeID, errdefs.ErrInvalidArgument)
-	case len(g.cfg.Meta) > maxMeta:
-		return fmt.Errorf("gossip: metadata has %d bytes, but at most %d are allowed: %w", len(g.cfg.Meta), maxMeta, errdefs.ErrInvalidArgument)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -367,19 +359,6 @@ func (g *Gossip) DaemonDown(nodeID string) bool { return g.Reachability(nodeID) 
 func (g *Gossip) Addr(nodeID string) (string, bool) {
 	m, _ := g.Lookup(nodeID)
 	return m.Addr.String(), m.Reachability == Alive && m.Addr.IsValid()
-}
-
-// Isolated reports whether the cluster has other nodes and all of them are unreachable. In that case, this
-// node has probably lost its own network connection.
-func (g *Gossip) Isolated() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, p := range g.peers {
-		if p.Reachability != Unreachable {
-			return false
-		}
-	}
-	return len(g.peers) > 0
 }
 
 // Refresh makes a change in the results of Config.Advertise, Config.Peers or Config.Admit take effect immediately.

@@ -124,7 +124,7 @@ func (e *events) NotifyAlive(n *memberlist.Node) error {
 
 func (e *events) NotifyJoin(n *memberlist.Node) {
 	if !e.over() && n.Name != e.g.cfg.NodeID {
-		e.g.joined(n.Name, e.g.reach(n.Name, nodeAddr(n)), string(n.Meta))
+		e.g.joined(n.Name, e.g.reach(n.Name, nodeAddr(n)))
 	}
 }
 
@@ -136,7 +136,14 @@ func (e *events) NotifyLeave(n *memberlist.Node) {
 	}
 }
 
-func (e *events) NodeMeta(int) []byte                 { return []byte(e.g.cfg.Meta) }
+// NodeMeta announces that this node can be part of a ring. Nodes before api.Version07 form a ring only if all nodes do that.
+func (e *events) NodeMeta(int) []byte {
+	if e.g.cfg.Ring {
+		return []byte("ring")
+	}
+	return nil
+}
+
 func (e *events) NotifyMsg([]byte)                    {}
 func (e *events) GetBroadcasts(int, int) [][]byte     { return nil }
 func (e *events) LocalState(bool) []byte              { return nil }

@@ -220,15 +220,11 @@ func (g *Gossip) setReachability(p *peer, v Reachability, addr netip.AddrPort) {
 
 // joined handles memberlist's report that a node is alive. The report is trusted if the node's reachability
 // is still unknown. A node that was found to be down must first answer a probe from this node.
-func (g *Gossip) joined(id string, addr netip.AddrPort, meta string) {
+func (g *Gossip) joined(id string, addr netip.AddrPort) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p := g.peer(id)
 	p.listed, p.tried = true, true
-	if p.Meta != meta {
-		p.Meta = meta
-		g.changed()
-	}
 	if p.Reachability == Unknown {
 		p.direct = time.Now()
 		g.setReachability(p, Alive, addr)

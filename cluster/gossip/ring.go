@@ -12,9 +12,6 @@ import (
 // ring in the order of their IDs, each node pings the next one, and most of memberlist's pings are answered locally.
 // See DESIGN.md.
 
-// RingMeta is the Config.Meta of a node that can be part of a ring.
-const RingMeta = "ring"
-
 const (
 	// ringInterval is the time between two pings to the next node of the ring.
 	ringInterval = 500 * time.Millisecond
@@ -74,23 +71,22 @@ func (g *Gossip) skipsPing(p *peer) bool {
 // updateRing finds this node's neighbors among the nodes that are alive. Gossip stays active until the managers
 // have declared each of the other nodes DOWN. The caller holds g.mu.
 func (g *Gossip) updateRing() {
-	if g.cfg.Meta != RingMeta {
+	if !g.cfg.Ring {
 		return
 	}
 	before := g.ring
 	g.ring = ringPosition{}
-	ids, supported := []string{g.cfg.NodeID}, true
+	ids := []string{g.cfg.NodeID}
 	for id, p := range g.peers {
 		switch {
 		case g.isMeteredPath(p):
 		case p.Reachability == Alive && p.underlay:
 			ids = append(ids, id)
-			supported = supported && p.Meta == RingMeta
 		case !p.down:
 			g.activate()
 		}
 	}
-	if n := len(ids); supported && n > 1 && n <= maxRingNodes {
+	if n := len(ids); n > 1 && n <= maxRingNodes {
 		slices.Sort(ids)
 		own := slices.Index(ids, g.cfg.NodeID)
 		g.ring = ringPosition{

@@ -23,7 +23,7 @@ func inWireGuard(t *testing.T, nodes, inRing int, test func(*testing.T, *world))
 				h.underlay = true
 			}
 			for _, h := range w.hosts[:inRing] {
-				h.meta = RingMeta
+				h.ring = true
 			}
 			w.startAll()
 			defer w.stopAll()
@@ -43,14 +43,6 @@ func TestRingSendsLittle(t *testing.T) {
 	inWireGuard(t, 3, 3, func(t *testing.T, w *world) {
 		if bytes := w.traffic(0, time.Minute); bytes > 900 {
 			t.Errorf("a node sends and receives %d bytes per second", bytes)
-		}
-	})
-}
-
-func TestRingNeedsAllNodes(t *testing.T) {
-	inWireGuard(t, 3, 2, func(t *testing.T, w *world) {
-		if w.hosts[0].g.currentRing().next != nil {
-			t.Error("there is a ring although one node does not support it")
 		}
 	})
 }
@@ -151,4 +143,14 @@ func TestRingForwardsIndirectPings(t *testing.T) {
 			t.Error("the ping was answered locally")
 		}
 	})
+}
+
+// Nodes of the last release form a ring only if all other nodes send this metadata.
+func TestRingIsAnnounced(t *testing.T) {
+	for ring, want := range map[bool]string{true: "ring", false: ""} {
+		e := &events{g: &Gossip{cfg: Config{Ring: ring}}}
+		if got := string(e.NodeMeta(0)); got != want {
+			t.Errorf("Ring is %v: got %q, want %q", ring, got, want)
+		}
+	}
 }

@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +60,7 @@ type simHost struct {
 	power      bool       // The host is powered on, so its kernel answers probes.
 	sock       *simSocket // The socket of the running daemon.
 
-	meta       string
+	ring       bool
 	hasTraffic atomic.Bool
 
 	g      *Gossip
@@ -134,7 +133,7 @@ func (h *simHost) start() {
 		},
 		Underlay:   h.underlay,
 		Admit:      h.w.admit,
-		Meta:       cmp.Or(h.meta, "v1"),
+		Ring:       h.ring,
 		HasTraffic: h.hasTraffic.Load,
 		Logger:     zap.NewNop(),
 	})

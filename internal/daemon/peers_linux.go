@@ -59,7 +59,7 @@ func newPeers(
 		Logger:    log,
 	}
 	if id.Underlay.On() {
-		hosts.Meta, hosts.HasTraffic = gossip.RingMeta, new(netkit.TunnelTraffic).IsRecent
+		hosts.Ring, hosts.HasTraffic = true, new(netkit.TunnelTraffic).IsRecent
 	}
 	p.hosts = gossip.New(hosts)
 	conf := cluster.NodeConfig{
