@@ -143,7 +143,7 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), got *
 // update receives the changes of a replica, and commits them.
 func (a *Agent) update(ctx context.Context, replica *mirror.Replica, to local, o offer, body io.Reader, permission api.CopyPermission) error {
 	stream := a.guardSpace(ctx, body, to, replica.State().Version != "")
-	stats, err := replica.Receive(ctx, stream, mirror.ReceiveOptions{})
+	stats, err := replica.Receive(ctx, stream)
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func round(b *testing.B, p *pair) {
 	must(b, err)
 	defer conn.Close()
 	must(b, p.WriteIndex(b.Context(), conn))
-	stats, err := p.Receive(b.Context(), conn, ReceiveOptions{})
+	stats, err := p.Receive(b.Context(), conn)
 	must(b, err, p.Commit("v"), group.Wait())
 	b.ReportMetric(float64(stats.Sent)/1e6, "MB-sent")
 	b.ReportMetric(stats.Pause.Seconds()*1000, "ms-paused")

@@ -169,7 +169,7 @@ func (r *Replica) readJournal(w *fileWriter) (*update, error) {
 	var u *update
 	frames, err := newFrameReader(file)
 	if err == nil {
-		u, err = readUpdate(context.Background(), frames, r.index.files, w, nil)
+		u, err = readUpdate(context.Background(), frames, r.index.files, w)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("apply %s: %w", file.Name(), err)

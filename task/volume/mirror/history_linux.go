@@ -35,5 +35,5 @@ func (h *History) adopt(replica *index) (wasCurrent bool) {
 
 // Unchanged reports whether dir still has the content that was last sent. It needs neither a pause nor the replica.
 func (h *History) Unchanged(ctx context.Context, dir string) (bool, error) {
-	return tree.Unchanged(ctx, dir, tree.Options{Baseline: &h.Baseline, Hashes: h.Hashes, SkipUnsupported: true, Limits: tree.Limits{Name: maxName}})
+	return tree.Unchanged(ctx, dir, tree.Options{Baseline: &h.Baseline, Hashes: h.Hashes, SkipUnsupported: true, MaxName: maxName})
 }

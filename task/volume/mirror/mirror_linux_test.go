@@ -55,7 +55,7 @@ func (p *pair) answer(o SendOptions) []byte {
 }
 
 func (p *pair) accept(answer []byte, version string) (Stats, error) {
-	stats, err := p.Receive(context.Background(), bytes.NewReader(answer), ReceiveOptions{})
+	stats, err := p.Receive(context.Background(), bytes.NewReader(answer))
 	if err != nil {
 		return stats, err
 	}

@@ -43,25 +43,19 @@ func (r *Replica) WriteIndexUnless(ctx context.Context, w io.Writer, senderHas u
 	return err
 }
 
-// ReceiveOptions are the options of Receive.
-type ReceiveOptions struct {
-	// Progress, if set, is called with the current value of Stats.Sent. It is called often and must return quickly.
-	Progress func(received int64)
-}
-
 // Receive reads the sender's response to the last WriteIndex call, which may still be running. It returns
 // when the response is on disk. The tree and the version of the replica do not change until Commit, except
 // that a replica without a version has its file content written immediately. Canceling ctx does not interrupt
 // a blocked read.
-func (r *Replica) Receive(ctx context.Context, stream io.Reader, o ReceiveOptions) (Stats, error) {
-	u, err := r.receive(ctx, stream, o)
+func (r *Replica) Receive(ctx context.Context, stream io.Reader) (Stats, error) {
+	u, err := r.receive(ctx, stream)
 	if err != nil {
 		return Stats{}, fmt.Errorf("receive a copy into %s: %w", r.dir, err)
 	}
 	return u.stats, nil
 }
 
-func (r *Replica) receive(ctx context.Context, stream io.Reader, o ReceiveOptions) (*update, error) {
+func (r *Replica) receive(ctx context.Context, stream io.Reader) (*update, error) {
 	// The response only starts after the sender has read the whole index, so WriteIndex has acquired the lock
 	// by then.
 	var head bytes.Buffer
@@ -79,7 +73,7 @@ func (r *Replica) receive(ctx context.Context, stream io.Reader, o ReceiveOption
 	r.offered = 0
 	if r.index.version == "" {
 		tee.Writer = io.Discard
-		return r.receiveDirectly(ctx, frames, o)
+		return r.receiveDirectly(ctx, frames)
 	}
 	file, err := os.OpenFile(r.path(journalName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -88,7 +82,7 @@ func (r *Replica) receive(ctx context.Context, stream io.Reader, o ReceiveOption
 	journal := bufio.NewWriterSize(&appender{fileWriter: fileWriter{file: file, step: r.step}}, maxData)
 	tee.Writer = journal
 	_, _ = head.WriteTo(journal) // Flush reports errors
-	u, err := readUpdate(ctx, frames, r.index.files, new(fileWriter), o.Progress)
+	u, err := readUpdate(ctx, frames, r.index.files, new(fileWriter))
 	if err == nil {
 		err = errors.Join(journal.Flush(), file.Sync())
 	}
@@ -101,7 +95,7 @@ func (r *Replica) receive(ctx context.Context, stream io.Reader, o ReceiveOption
 
 // receiveDirectly writes the received data straight into the tree, without a journal. It is used when the
 // replica has no committed version to protect.
-func (r *Replica) receiveDirectly(ctx context.Context, frames *frameReader, o ReceiveOptions) (*update, error) {
+func (r *Replica) receiveDirectly(ctx context.Context, frames *frameReader) (*update, error) {
 	defer r.setIndex(index{}) // the old index no longer describes the tree
 	if err := os.MkdirAll(r.path(dataName), 0o700); err != nil {
 		return nil, err
@@ -111,7 +105,7 @@ func (r *Replica) receiveDirectly(ctx context.Context, frames *frameReader, o Re
 		return nil, err
 	}
 	defer dir.Close()
-	u, err := readUpdate(ctx, frames, r.index.files, &fileWriter{dir: dir, step: r.step, want: func(string) bool { return true }}, o.Progress)
+	u, err := readUpdate(ctx, frames, r.index.files, &fileWriter{dir: dir, step: r.step, want: func(string) bool { return true }})
 	if err != nil {
 		return nil, err
 	}

@@ -87,7 +87,7 @@ func (s *sender) capture(ctx context.Context, replica index, dir string, o SendO
 		Renames:         true,
 		SpoolDir:        o.SpoolDir,
 		SkipUnsupported: o.SkipUnsupported,
-		Limits:          tree.Limits{Name: maxName},
+		MaxName:         maxName,
 	}
 	if o.Pause != nil {
 		options.Pause = func(ctx context.Context) (func() error, error) {

@@ -13,7 +13,7 @@ import (
 func (p *pair) receiveOnly() {
 	p.t.Helper()
 	answer := bytes.NewReader(p.answer(SendOptions{}))
-	_, err := p.Receive(context.Background(), answer, ReceiveOptions{})
+	_, err := p.Receive(context.Background(), answer)
 	must(p.t, err)
 }
 

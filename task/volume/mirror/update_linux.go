@@ -32,13 +32,13 @@ type update struct {
 }
 
 // readUpdate reads and validates the sender's response, and passes file content on to w.
-func readUpdate(ctx context.Context, r *frameReader, base tree.Catalog, w *fileWriter, progress func(int64)) (u *update, err error) {
+func readUpdate(ctx context.Context, r *frameReader, base tree.Catalog, w *fileWriter) (u *update, err error) {
 	defer func() { err = errors.Join(err, w.close()) }()
 	u = &update{base: base, renamed: map[string]string{}, written: map[string][]tree.Extent{}}
 	kind, err := r.next()
 	for err == nil && (kind == frameFile || kind == frameRename) {
 		if kind == frameFile {
-			kind, err = u.readFile(ctx, r, w, progress)
+			kind, err = u.readFile(ctx, r, w)
 		} else {
 			kind, err = u.readRename(r, w)
 		}
@@ -147,7 +147,7 @@ func (u *update) content(path string) ([]tree.Extent, bool) {
 }
 
 // readFile reads a frameFile with its holes and data, and returns the kind of the next frame.
-func (u *update) readFile(ctx context.Context, r *frameReader, w *fileWriter, progress func(int64)) (kind byte, err error) {
+func (u *update) readFile(ctx context.Context, r *frameReader, w *fileWriter) (kind byte, err error) {
 	path, size, fresh := r.Path(), r.Size("size"), r.Uint("a flag", 1) == 1
 	if r.Err != nil {
 		return 0, r.Err
@@ -175,9 +175,7 @@ func (u *update) readFile(ctx context.Context, r *frameReader, w *fileWriter, pr
 				err = w.punch(hole)
 			}
 		case kind == frameData:
-			if added, err = u.readData(r, w, added, size); progress != nil {
-				progress(u.stats.Sent)
-			}
+			added, err = u.readData(r, w, added, size)
 		default:
 			untouched := tree.Subtract(tree.Subtract([]tree.Range{{Length: size}}, tree.Ranges(holes)), tree.Ranges(added))
 			u.written[path] = tree.Merge(tree.Within(kept, untouched), added)

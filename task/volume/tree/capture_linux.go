@@ -60,7 +60,8 @@ type Options struct {
 	// Snapshot.Warnings. Without this option, the capture fails with ErrUnsupported. It must not be set if
 	// the copy is going to replace the directory.
 	SkipUnsupported bool
-	Limits          Limits
+	// MaxName, if set, is the maximum length of one path component, in bytes.
+	MaxName int
 	// File limits the capture to the entry of this name. The rest of the directory may change at any time.
 	File string
 }
@@ -235,7 +236,7 @@ func (c *capture) pass(ctx context.Context, take contentFunc) error {
 // passOverAll is a pass that walks the whole tree.
 func (c *capture) passOverAll(ctx context.Context, take contentFunc) error {
 	start := time.Now()
-	found, err := c.dir.walk(ctx, c.Limits, c.skipped)
+	found, err := c.dir.walk(ctx, c.MaxName, c.skipped)
 	if err != nil {
 		return err
 	}

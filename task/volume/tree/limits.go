@@ -30,13 +30,8 @@ const maxWarnings = 10
 // size. See Options.SkipUnsupported.
 var ErrUnsupported = errors.New("not all files can be copied")
 
-// Limits holds stricter limits, for callers that need them. A zero field adds no limit.
-type Limits struct {
-	Name int // maximum length of one path component, in bytes
-}
-
-// check returns a description of the limit that a file exceeds, or "" if the file is within all limits.
-func (l Limits) check(path, name string, depth int, size uint64) string {
+// exceededLimit returns a description of the limit that a file exceeds, or "" if the file is within all limits.
+func exceededLimit(path, name string, depth int, size uint64, maxName int) string {
 	switch {
 	case len(path) > MaxPath:
 		return fmt.Sprintf("its path is longer than %d bytes", MaxPath)
@@ -44,8 +39,8 @@ func (l Limits) check(path, name string, depth int, size uint64) string {
 		return fmt.Sprintf("it is more than %d levels deep", MaxDepth)
 	case size > maxSize:
 		return "its size is 4 EiB or more"
-	case l.Name > 0 && len(name) > l.Name:
-		return fmt.Sprintf("its name is longer than %d bytes", l.Name)
+	case maxName > 0 && len(name) > maxName:
+		return fmt.Sprintf("its name is longer than %d bytes", maxName)
 	}
 	return ""
 }

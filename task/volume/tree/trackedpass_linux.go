@@ -80,7 +80,7 @@ func (c *capture) stat(entry string, firstNames map[[2]uint64]string) (*File, er
 			return nil, c.dir.fail("stat", entry, err)
 		}
 	}
-	if reason := c.Limits.check(entry, path.Base(entry), strings.Count(entry, "/")+1, st.Size); reason != "" {
+	if reason := exceededLimit(entry, path.Base(entry), strings.Count(entry, "/")+1, st.Size, c.MaxName); reason != "" {
 		c.skip(entry, "is not copied: "+reason)
 		return nil, nil
 	}

@@ -33,18 +33,18 @@ func nodeFromStatx(path string, st *unix.Statx_t) node {
 // is listed as empty, and a file that is a mount point is omitted. Files that exceed the limits on path
 // length, depth or size are also omitted, and only Capture reports them.
 func (d *Dir) Walk(ctx context.Context) ([]File, error) {
-	return d.walk(ctx, Limits{}, new(Warnings))
+	return d.walk(ctx, 0, new(Warnings))
 }
 
 // walker holds the state shared by the goroutines that walk one directory tree.
 type walker struct {
 	*Dir
 	group   *errgroup.Group
-	limits  Limits
+	maxName int
 	skipped *Warnings
 }
 
-func (d *Dir) walk(ctx context.Context, limits Limits, skipped *Warnings) ([]File, error) {
+func (d *Dir) walk(ctx context.Context, maxName int, skipped *Warnings) ([]File, error) {
 	d.closeDirsBelow(0) // The cached open directories may have been renamed since they were last used.
 	var st unix.Statx_t
 	if err := statx(d.fds[0], "", &st); err != nil {
@@ -58,7 +58,7 @@ func (d *Dir) walk(ctx context.Context, limits Limits, skipped *Warnings) ([]Fil
 		if err != nil {
 			return d.fail("open", Root, err)
 		}
-		w := walker{Dir: d, group: group, limits: limits, skipped: skipped}
+		w := walker{Dir: d, group: group, maxName: maxName, skipped: skipped}
 		return w.list(ctx, fd, "", 1, &root)
 	})
 	if err := group.Wait(); err != nil {
@@ -95,7 +95,7 @@ func (w *walker) list(ctx context.Context, fd int, prefix string, depth int, dir
 		case err != nil:
 			return w.fail("stat", path, err)
 		}
-		if reason := w.limits.check(path, name, depth, st.Size); reason != "" {
+		if reason := exceededLimit(path, name, depth, st.Size, w.maxName); reason != "" {
 			w.skipped.Add(path, "is not copied: "+reason)
 			continue
 		}
