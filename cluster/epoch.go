@@ -47,11 +47,3 @@ func (e Epoch) term() uint64 { return uint64(e) << electionBits }
 // ReplacedBy reports whether the other epoch supersedes this epoch. A randomly chosen epoch is never
 // superseded, because its position in time is unknown and it may be the epoch of the only remaining managers.
 func (e Epoch) ReplacedBy(other Epoch) bool { return e < other && e&timedKind != randomKind }
-
-// Began returns when the epoch began, or the zero time if that is unknown.
-func (e Epoch) Began() time.Time {
-	if e < timedKind {
-		return time.Time{}
-	}
-	return firstEpoch.Add(time.Duration(e-timedKind) * timeUnit)
-}

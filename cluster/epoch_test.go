@@ -42,14 +42,6 @@ func TestEpochs(t *testing.T) {
 			t.Errorf("%s: %x replaced by %x: %v", c.name, c.is, c.next, got)
 		}
 	}
-	if at := restored.Began(); !at.Equal(now) {
-		t.Errorf("an epoch of %s began %s", now, at)
-	}
-	for _, e := range []Epoch{first, forced, random} {
-		if at := e.Began(); !at.IsZero() {
-			t.Errorf("epoch %x began %s", e, at)
-		}
-	}
 	if term := restored.term() + 1<<electionBits - 1; EpochOf(term) != restored {
 		t.Errorf("elections end epoch %x", restored)
 	}

@@ -569,7 +569,7 @@ func TestRaftOverThePort(t *testing.T) {
 			n.stop()
 		}
 	}()
-	if _, err := nodes["m1"].Raft.WaitLeader(deadline(t)); err != nil {
+	if _, err := nodes["m1"].Raft.NextLeader(deadline(t), ""); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range []string{"m2", "m3"} {

@@ -154,7 +154,7 @@ func NewRaft(cfg RaftConfig) *Raft {
 
 // Ready returns a channel that is closed when the raft files are open and raft accepts calls. At that point
 // the state machine contains the newest snapshot. Raft applies the later log entries once a leader reports
-// how many of them are committed. Use WaitLeader to wait for a leader.
+// how many of them are committed. Use NextLeader to wait for a leader.
 func (r *Raft) Ready() <-chan struct{} { return r.ready }
 
 // begin returns the running raft instance. The caller must have acquired part of the pending semaphore,
@@ -320,9 +320,6 @@ func (r *Raft) Leader() (nodeID string, self bool) {
 	_, id := r.raft.LeaderWithID()
 	return string(id), string(id) == r.nodeID
 }
-
-// WaitLeader waits until a leader is known and returns its node ID.
-func (r *Raft) WaitLeader(ctx context.Context) (string, error) { return r.NextLeader(ctx, "") }
 
 // NextLeader waits until a leader other than the given one is known, and returns
 // its node ID.

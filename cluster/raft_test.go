@@ -154,7 +154,7 @@ func (m *member) stop(t testing.TB) {
 
 func (m *member) waitLeader(t testing.TB) {
 	t.Helper()
-	if _, err := m.WaitLeader(deadline(t)); err != nil {
+	if _, err := m.NextLeader(deadline(t), ""); err != nil {
 		t.Fatalf("no leader: %v", err)
 	}
 }

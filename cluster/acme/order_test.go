@@ -99,7 +99,7 @@ func TestRefusal(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	a, err := m.Certificate(t.Context(), "blocked.test", "")
-	if err != nil || a.Again != againSoon || CheckSecret([]byte(a.Key.Reveal()+a.Chain), "blocked.test", time.Now()) != nil {
+	if err != nil || a.Again != againSoon || checkSecret([]byte(a.Key.Reveal()+a.Chain), "blocked.test", time.Now()) != nil {
 		t.Errorf("%+v, %v", a, err)
 	}
 }

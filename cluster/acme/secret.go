@@ -14,16 +14,6 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 )
 
-// CheckSecret validates a certificate that a user stored as a secret. It returns nil if the certificate can
-// be served for the given host name of a route.
-func CheckSecret(data []byte, name string, now time.Time) error {
-	p, err := parsePair(data)
-	if err != nil {
-		return err
-	}
-	return p.check(canonical(name), now)
-}
-
 // check returns an error if a certificate cannot be served for a name.
 func (p *pair) check(name string, now time.Time) error {
 	c := p.leaf()

@@ -87,6 +87,15 @@ func TestSecretForms(t *testing.T) {
 	}
 }
 
+// checkSecret returns an error if the certificate in a secret cannot be served for a host name.
+func checkSecret(data []byte, name string, now time.Time) error {
+	p, err := parsePair(data)
+	if err != nil {
+		return err
+	}
+	return p.check(canonical(name), now)
+}
+
 func TestRSAKey(t *testing.T) {
 	now := time.Now()
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -98,7 +107,7 @@ func TestRSAKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := CheckSecret([]byte(block("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(key))+block("CERTIFICATE", der)), "A.shoal.dev.", now.Add(time.Second)); err != nil {
+	if err := checkSecret([]byte(block("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(key))+block("CERTIFICATE", der)), "A.shoal.dev.", now.Add(time.Second)); err != nil {
 		t.Error(err)
 	}
 }
@@ -128,7 +137,7 @@ func TestBadSecrets(t *testing.T) {
 		"damaged key":   {f.leaf + damagedKey, "www.shoal.dev", "private key is damaged"},
 		"common name":   {f.middle + f.key, "a", "does not belong"},
 	} {
-		err := CheckSecret([]byte(c.data), c.name, now)
+		err := checkSecret([]byte(c.data), c.name, now)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v, want %q", what, err, c.want)
 		}

@@ -221,15 +221,6 @@ type ServiceNames struct {
 	Aliases   []string `json:",omitempty"`
 }
 
-// Serves reports whether a task is a backend of the endpoint. The backends must be sorted by task ID.
-func (e *Endpoint) Serves(taskID string) bool {
-	if e == nil {
-		return false
-	}
-	_, ok := slices.BinarySearchFunc(e.Backends, taskID, func(b Backend, id string) int { return strings.Compare(b.TaskID, id) })
-	return ok
-}
-
 // VIP is a service's virtual address on one network.
 type VIP struct {
 	NetworkID string

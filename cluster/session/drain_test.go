@@ -59,7 +59,7 @@ func stoppingAs(id string, draining bool) func(*api.NodeState) bool {
 // TestDrain checks connection draining: a node is told to delay stopping a task until all other nodes have
 // acknowledged that they no longer send new connections to the task.
 func TestDrain(t *testing.T) {
-	lists := func(s *api.NodeState, task string) bool { return s.Endpoints["s1"].Serves(task) }
+	lists := func(s *api.NodeState, task string) bool { return hasBackend(s.Endpoints["s1"], task) }
 	begin := func(t *testing.T, period time.Duration) (r *rig, stopLeader, stopOther func(), applies chan error, hangs chan struct{}) {
 		r = newRig(t, nil)
 		cl := api.Clone(r.store.View().Cluster())

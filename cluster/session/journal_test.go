@@ -237,11 +237,11 @@ func inSubsets(t *rapid.T, v *store.View, want, got, last *api.NodeState, read t
 		knew := same && last.Endpoints[id] != nil && !near(last, on(last.Endpoints[id])) && !before.reachable(id)
 		e.Backends = slices.DeleteFunc(e.Backends, func(b api.Backend) bool {
 			switch {
-			case got.Endpoints[id].Serves(b.TaskID):
+			case hasBackend(got.Endpoints[id], b.TaskID):
 				return false
 			case b.NodeID == want.Node.ID:
 				t.Fatalf("the node does not know its own backend %s", b.TaskID)
-			case knew && last.Endpoints[id].Serves(b.TaskID) && !paused[b.TaskID]:
+			case knew && hasBackend(last.Endpoints[id], b.TaskID) && !paused[b.TaskID]:
 				t.Fatalf("the node has lost backend %s", b.TaskID)
 			}
 			return true
@@ -249,7 +249,7 @@ func inSubsets(t *rapid.T, v *store.View, want, got, last *api.NodeState, read t
 	}
 	by := func(s *api.NodeState, id string) *api.Endpoint { // by returns the endpoint that has the given task as a backend.
 		for _, e := range s.Endpoints {
-			if e.Serves(id) {
+			if hasBackend(e, id) {
 				return e
 			}
 		}
@@ -279,7 +279,7 @@ func notePauses(v *store.View, state *api.NodeState, paused map[string]bool) {
 	for id, e := range state.Endpoints {
 		svc, ok := v.Services.Get(id)
 		for _, b := range e.Backends {
-			if !ok || !wholeEndpoint(svc, v).Serves(b.TaskID) {
+			if !ok || !hasBackend(wholeEndpoint(svc, v), b.TaskID) {
 				paused[b.TaskID] = true
 			}
 		}
@@ -407,4 +407,9 @@ func TestJournal(t *testing.T) {
 	if !resumed {
 		t.Error("every node that connected again got its whole state again")
 	}
+}
+
+// hasBackend reports whether a task is a backend of an endpoint, which may be nil.
+func hasBackend(e *api.Endpoint, taskID string) bool {
+	return e != nil && slices.ContainsFunc(e.Backends, func(b api.Backend) bool { return b.TaskID == taskID })
 }

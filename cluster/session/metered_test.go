@@ -114,7 +114,7 @@ func TestMeteredSession(t *testing.T) {
 	c.Hello(Hello{Addr: "192.0.2.9:1", Features: api.Features()})
 	background(t, c.Run)
 	serves := func(task string, yes bool) func(*api.NodeState) bool {
-		return func(s *api.NodeState) bool { return s.Endpoints["s1"].Serves(task) == yes }
+		return func(s *api.NodeState) bool { return hasBackend(s.Endpoints["s1"], task) == yes }
 	}
 	r.state(t, "the others know that it is metered", func(s *api.NodeState) bool { return s.Peers["n2"].Metered })
 	far.state(t, "it has the whole state", func(s *api.NodeState) bool {

@@ -24,7 +24,7 @@ func TestResumableTask(t *testing.T) {
 	background(t, r.client.Run)
 
 	s := r.state(t, "the task is sent", func(s *api.NodeState) bool { return s.Tasks["t1"] != nil })
-	if a := s.Tasks["t1"]; a.Task.DesiredState != swarm.TaskStateRunning || a.Draining || s.Endpoints["s1"].Serves("t1") {
+	if a := s.Tasks["t1"]; a.Task.DesiredState != swarm.TaskStateRunning || a.Draining || hasBackend(s.Endpoints["s1"], "t1") {
 		t.Errorf("desired state %s, draining %t, backends %v", a.Task.DesiredState, a.Draining, s.Endpoints["s1"].Backends)
 	}
 	r.eventually(t, "the report confirms it", func(v *store.View) bool {

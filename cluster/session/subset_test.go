@@ -104,7 +104,7 @@ func TestLoadIsEven(t *testing.T) {
 			c.setClients([]string{"web"})
 			s := read()
 			for _, b := range before.Endpoints["web"].Backends {
-				if !s.Endpoints["web"].Serves(b.TaskID) {
+				if !hasBackend(s.Endpoints["web"], b.TaskID) {
 					t.Fatalf("the first clients were sent to %s, which the node has forgotten", b.TaskID)
 				}
 			}

@@ -211,7 +211,7 @@ func (w *simWorld) found(n int) {
 	raft := first.m.raft
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if _, err := raft.WaitLeader(ctx); err != nil {
+	if _, err := raft.NextLeader(ctx, ""); err != nil {
 		w.t.Fatal(err)
 	}
 	for _, h := range w.order[1:] {

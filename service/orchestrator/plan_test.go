@@ -462,7 +462,7 @@ func TestCompletedAttemptsAreNoFailures(t *testing.T) {
 		return restarted
 	}
 	for range 5 {
-		if task := end(swarm.TaskStateComplete); task.Failures != 0 || task.NotBefore.Sub(m.now.Add(-time.Hour)) != DefaultDelay {
+		if task := end(swarm.TaskStateComplete); task.Failures != 0 || task.NotBefore.Sub(m.now.Add(-time.Hour)) != api.DefaultRestartDelay {
 			t.Fatalf("after completing: %d failures, waits until %s, %s", task.Failures, task.NotBefore, m)
 		}
 	}

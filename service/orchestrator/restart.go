@@ -14,10 +14,6 @@ import (
 )
 
 const (
-	// DefaultDelay is the delay before the first restart of a task if the service spec sets no delay. Swarm
-	// always waits 5 s, because it has no other way to slow down a crash loop. shoal uses exponential backoff
-	// for crash loops, so it can restart a task quickly after a single crash.
-	DefaultDelay = api.DefaultRestartDelay
 	// maxBackOff caps the restart backoff, so that a service recovers within minutes once the cause of its
 	// failures is fixed. A longer restart delay in the service spec still applies.
 	maxBackOff = 5 * time.Minute

@@ -125,7 +125,7 @@ func TestCrashLoopBacksOff(t *testing.T) {
 		w.expectRunning("1:1 2:1 3:1")
 		cured := w.tasks(func(t *api.Task) bool { return t.Slot == 2 && isRunning(t) })[0]
 		w.report(cured.ID, swarm.TaskStateFailed, "killed")
-		w.wait(DefaultDelay + starts)
+		w.wait(api.DefaultRestartDelay + starts)
 		w.expectRunning("1:1 2:1 3:1")
 	})
 }

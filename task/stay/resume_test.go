@@ -34,7 +34,7 @@ func TestOnlyConfirmedTasksGetTraffic(t *testing.T) {
 		}
 		s = n.after(time.Minute)
 		expectKeys(t, "tasks", n.startedState().Tasks, "till@here", "web@here")
-		if web := s.Endpoints["web"]; !web.Serves("web@here") || web.Serves("web@peer") || s.Remotes["web@peer"] != nil {
+		if web := s.Endpoints["web"]; !hasBackend(web, "web@here") || hasBackend(web, "web@peer") || s.Remotes["web@peer"] != nil {
 			t.Errorf("backends while the peer is silent: %+v", web.Backends)
 		}
 		n.answer(Answer{Tasks: []string{"web@peer", "new@peer", "web@third"}}, nil)
@@ -147,4 +147,9 @@ func TestLargeStateIsWrittenRarely(t *testing.T) {
 			t.Errorf("%d writes of %d bytes in a minute", writes, len(last))
 		}
 	})
+}
+
+// hasBackend reports whether a task is a backend of an endpoint, which may be nil.
+func hasBackend(e *api.Endpoint, taskID string) bool {
+	return e != nil && slices.ContainsFunc(e.Backends, func(b api.Backend) bool { return b.TaskID == taskID })
 }
