@@ -50,7 +50,7 @@ func stackDeployments(ctx context.Context, cli *command.CLI, in command.Input) (
 		return nil, err
 	}
 	name := in.Args[0]
-	all, err := deploy.Deployer{Cluster: cli.Cluster()}.Deployments(ctx, name)
+	all, err := cli.Cluster().Deployments(ctx, name)
 	if err == nil && len(all) == 0 {
 		err = suggest.UnknownStack(name, fmt.Errorf("stack %s has no stored deployments: see 'shoal stack ls' and 'shoal stack history %[1]s'", name))
 	}

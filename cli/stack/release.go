@@ -17,7 +17,6 @@ import (
 	"github.com/shoal-cluster/shoal/cli/suggest"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
-	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 func releaseCommands() []command.Spec {
@@ -96,7 +95,7 @@ func runHistory(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err := validStacks(in.Args); err != nil {
 		return err
 	}
-	releases, err := deploy.Deployer{Cluster: cli.Cluster()}.History(ctx, in.Args[0])
+	releases, err := cli.Cluster().Releases(ctx, in.Args[0])
 	if err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ func TestApplyDoesWhatThePlanSays(t *testing.T) {
 				t.Fatalf("the plan after the deployment is %+v, with the error %v", again, err)
 			}
 		}
-		releases, err := deployer.History(ctx, name)
+		releases, err := deployer.Cluster.Releases(ctx, name)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -102,7 +102,7 @@ func (s shop) wantImages(want string) {
 }
 
 func (s shop) history() []api.Release {
-	releases, err := s.deployer.History(s.t.Context(), "shop")
+	releases, err := s.deployer.Cluster.Releases(s.t.Context(), "shop")
 	s.must(err)
 	return releases
 }

@@ -38,11 +38,6 @@ type watcher struct {
 	after string
 }
 
-// Deployments returns the last deployments of a stack, the newest first.
-func (d Deployer) Deployments(ctx context.Context, stack string) ([]api.DeploymentStatus, error) {
-	return d.Cluster.Deployments(ctx, stack)
-}
-
 // Watch reports the log of a deployment as events, from its start. It returns when the deployment has ended, with the
 // same errors as Deploy.
 func (d Deployer) Watch(ctx context.Context, deployment api.DeploymentStatus) error {

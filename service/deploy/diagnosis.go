@@ -11,7 +11,6 @@ import (
 	dockerclient "github.com/docker/docker/client"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
@@ -77,9 +76,3 @@ func taskOutcome(s swarm.TaskStatus) string {
 
 // FolderLabel marks a service that "shoal deploy" created from a folder, without a stack file.
 const FolderLabel = "com.shoal.build.folder"
-
-// MemoryStep returns the next step for a task that the kernel has killed for lack of memory, and "" for other tasks or nil.
-// inStackFile says whether the service's limit is set in a stack file, or with a flag.
-func MemoryStep(service string, t *swarm.Task, inStackFile bool) string {
-	return decide.MemoryStep(service, t, inStackFile)
-}

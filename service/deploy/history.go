@@ -27,8 +27,3 @@ func (d Deployer) RecordRefusal(ctx context.Context, stack string, err error) er
 	}
 	return err
 }
-
-// History returns the releases of a stack, the newest first.
-func (d Deployer) History(ctx context.Context, stack string) ([]api.Release, error) {
-	return d.Cluster.Releases(ctx, stack)
-}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
@@ -161,11 +160,6 @@ func (d *execution) knownReleases(ctx context.Context) []api.Release {
 		return nil // The target is then named by its own number.
 	}
 	return history
-}
-
-// RollsBack reports whether a policy returns a stack to the previous release if the service with this spec fails.
-func RollsBack(policy api.RollbackPolicy, failed *swarm.ServiceSpec) bool {
-	return decide.RollsBack(policy, failed)
 }
 
 // findRevertTarget returns the release that a failed deployment returns to.

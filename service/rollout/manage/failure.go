@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
@@ -59,7 +60,7 @@ func (c Client) culprit(ctx context.Context, seen health.Observation, err error)
 
 // nextStep returns the one thing to do about a failure, or "" if the error itself says it.
 func nextStep(name string, seen health.Observation, culprit *swarm.Task, err error) string {
-	u, memory := seen.Update(), deploy.MemoryStep(name, culprit, false)
+	u, memory := seen.Update(), decide.MemoryStep(name, culprit, false)
 	switch {
 	case errors.As(err, new(UnplaceableError)):
 		return ""

@@ -10,7 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 )
@@ -132,5 +132,5 @@ func failLater(ctx context.Context, c *control.Control, id, release string, cras
 // rollsBackAfterCrash reports whether the policy of a deployment reverts it for the service that has crashed.
 func rollsBackAfterCrash(v *store.View, d *api.StoredDeployment) bool {
 	s, ok := v.Services.One(store.ByName, d.Crash.Services[0].Name)
-	return ok && deploy.RollsBack(d.Rollback, &s.Spec)
+	return ok && decide.RollsBack(d.Rollback, &s.Spec)
 }
