@@ -18,7 +18,7 @@ func TestWatchWaitsForBefore(t *testing.T) {
 		var o health.Observation
 		o.Service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64)}
 		o.Service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, Message: api.BeforeWaits}
-		w, now := health.NewWatch("web"), time.Now()
+		w, now := health.WatchRollout("web", ""), time.Now()
 		for _, at := range []time.Time{now, now.Add(time.Hour)} {
 			if _, done, err := w.Observe(o, at); done || err != nil || w.Converged() {
 				t.Fatalf("while the command runs: done %v, %v", done, err)

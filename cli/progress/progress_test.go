@@ -85,7 +85,7 @@ func TestReplicatedFrames(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			f, done, err := health.NewWatch("web").Observe(health.Observation{Service: replicatedService(3, 0), Tasks: test.tasks, Down: test.down}, start)
+			f, done, err := health.WatchRollout("web", "").Observe(health.Observation{Service: replicatedService(3, 0), Tasks: test.tasks, Down: test.down}, start)
 			if done || err != nil {
 				t.Fatalf("ended: %v", err)
 			}
@@ -107,13 +107,13 @@ func plain(lines []string) []string {
 
 func TestGlobalFrames(t *testing.T) {
 	service := swarm.Service{Spec: swarm.ServiceSpec{Mode: swarm.ServiceMode{Global: &swarm.GlobalService{}}}}
-	f, _, _ := health.NewWatch("g").Observe(health.Observation{Service: service}, start)
+	f, _, _ := health.WatchRollout("g", "").Observe(health.Observation{Service: service}, start)
 	if got := f.Overall[0]; got != "overall progress: waiting for new tasks" {
 		t.Error(got)
 	}
 	a, b := task(0, running, running), task(0, preparing, running)
 	a.NodeID, b.NodeID = "bbbbbbbbbbbbbbbb", "aaaaaaaaaaaaaaaa"
-	f, _, _ = health.NewWatch("g").Observe(health.Observation{Service: service, Tasks: []swarm.Task{a, b}}, start)
+	f, _, _ = health.WatchRollout("g", "").Observe(health.Observation{Service: service, Tasks: []swarm.Task{a, b}}, start)
 	want := []string{"overall progress: 1 out of 2 tasks", "aaaaaaaaaaaa: preparing", "bbbbbbbbbbbb: running"}
 	if diff := cmp.Diff(want, plain(Screen(f, 40, 24))); diff != "" {
 		t.Error(diff)
@@ -131,7 +131,7 @@ func TestJobFrames(t *testing.T) {
 		tk.JobIteration = &swarm.Version{Index: iteration}
 		return tk
 	}
-	w := health.NewWatch("j")
+	w := health.WatchRollout("j", "")
 	f, done, err := w.Observe(health.Observation{Service: service, Tasks: []swarm.Task{
 		job(0, swarm.TaskStateComplete, 9), job(1, running, 9), job(2, swarm.TaskStateComplete, 8),
 	}}, start)
@@ -211,7 +211,7 @@ func TestConvergence(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			w := health.NewWatch("web")
+			w := health.WatchRollout("web", "")
 			for i, l := range test.looks {
 				o := health.Observation{Service: replicatedService(2, test.monitor)}
 				if l.update != "" {
@@ -301,7 +301,7 @@ func TestBars(t *testing.T) {
 func TestChangesSaysOnlyWhatIsNew(t *testing.T) {
 	var out bytes.Buffer
 	d := NewDisplay(&out)
-	w := health.NewWatch("web")
+	w := health.WatchRollout("web", "")
 	service := replicatedService(2, time.Second)
 	for _, step := range []struct {
 		after time.Duration
@@ -427,7 +427,7 @@ func TestEndOfWaiting(t *testing.T) {
 			if c.update != "" {
 				service.UpdateStatus = &swarm.UpdateStatus{State: c.update}
 			}
-			w, got := health.NewWatch("web"), ""
+			w, got := health.WatchRollout("web", ""), ""
 			for second := range 60 {
 				f, done, err := w.Observe(health.Observation{Service: service, Tasks: c.tasks}, start.Add(time.Duration(second)*time.Second))
 				if err != nil {
@@ -452,7 +452,7 @@ func TestUnstable(t *testing.T) {
 		failed:                  "Detected task failure",
 		swarm.TaskStateComplete: "A task completed and will be restarted",
 	} {
-		w := health.NewWatch("web")
+		w := health.WatchRollout("web", "")
 		service := replicatedService(1, 0)
 		if _, _, err := w.Observe(health.Observation{Service: service, Tasks: []swarm.Task{task(1, running, running)}}, start); err != nil {
 			t.Fatal(err)

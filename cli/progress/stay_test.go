@@ -17,7 +17,7 @@ func TestStayingTaskIsNotAwaited(t *testing.T) {
 		Service: replicatedService(2, time.Second),
 		Tasks:   []swarm.Task{task(1, running, running, api.StayingError), task(2, swarm.TaskStateStarting, running)},
 	}
-	w := health.NewWatch("web")
+	w := health.WatchRollout("web", "")
 	if _, _, err := w.Observe(o, start); err != nil || w.Converged() {
 		t.Fatalf("converged while a task starts: %v", err)
 	}

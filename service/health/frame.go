@@ -338,7 +338,8 @@ func job(o Observation) Frame {
 		}
 	}
 	complete, active, lost := 0, 0, 0
-	for _, key := range sortedKeys(tasks) {
+	shorterFirst := func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }
+	for _, key := range slices.SortedFunc(maps.Keys(tasks), shorterFirst) {
 		a := tasks[key]
 		switch {
 		case a.current.Status.State == swarm.TaskStateComplete:
@@ -417,13 +418,4 @@ func stopping(o Observation) Frame {
 		f.Overall[0] = "overall progress: 1 task still to stop"
 	}
 	return f
-}
-
-func sortedKeys(m map[string]*attempts) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.SortFunc(keys, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
-	return keys
 }

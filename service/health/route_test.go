@@ -116,7 +116,7 @@ func observeFor(update *swarm.UpdateStatus, reason *api.Reason, routes *api.Rout
 	o := health.Observation{UpdateReason: reason, Routes: routes}
 	o.Service.Spec.Labels, o.Service.UpdateStatus = map[string]string{"shoal.http": "web.test"}, update
 	o.Tasks = []swarm.Task{{Slot: 1, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}
-	watch, rollout := health.NewWatch("web"), health.NewRollout("web", health.Change{Changed: true})
+	watch, rollout := health.WatchRollout("web", ""), health.NewRollout("web", health.Change{Changed: true})
 	for second := range int64(60) {
 		_, done, err = watch.Observe(o, time.Unix(second, 0))
 		rollout.Observe(o, time.Unix(second, 0))

@@ -33,16 +33,13 @@ type Watch struct {
 // need a moment to create or replace a task.
 const lostAfter = 3 * time.Second
 
-// NewWatch returns a Watch for one service. name is the service name as the user typed it.
-func NewWatch(name string) *Watch { return &Watch{name: name} }
+// WatchRollout returns a Watch for one service. name is the service name as the user typed it. The result is that of the
+// rollout with the given ID, even if a newer one has begun by the next observation. The ID may be "".
+func WatchRollout(name, id string) *Watch { return &Watch{name: name, rollout: id} }
 
-// WatchUpdate is like NewWatch, for a caller who knows that the service's last update is the one to wait for, even if
+// WatchUpdate is like WatchRollout, for a caller who knows that the service's last update is the one to wait for, even if
 // that update has already completed.
 func WatchUpdate(name string) *Watch { return &Watch{name: name, updating: true} }
-
-// WatchRollout is like NewWatch, for a caller who knows the ID of the rollout to wait for. The result is that of this
-// rollout, even if a newer one has begun by the next observation. The ID may be "".
-func WatchRollout(name, id string) *Watch { return &Watch{name: name, rollout: id} }
 
 // Own returns an observation as the Watch evaluates it; see Observation.Of.
 func (w *Watch) Own(o Observation) Observation { return o.Of(w.rollout) }

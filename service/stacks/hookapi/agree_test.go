@@ -43,7 +43,7 @@ func TestWebhookAndCLIAgree(t *testing.T) {
 					w.ends(hook, api.HookSucceeded, "")
 
 					w.updateIs("shop_web", swarm.UpdateStateUpdating)
-					rollout, watch := health.NewRollout("shop_web", health.Change{Changed: true}), health.NewWatch("shop_web")
+					rollout, watch := health.NewRollout("shop_web", health.Change{Changed: true}), health.WatchRollout("shop_web", "")
 					rollout.Observe(w.observe("shop_web"), time.Now())
 					if _, done, _ := watch.Observe(w.observe("shop_web"), time.Now()); done || rollout.Done() {
 						t.Fatal("the CLI did not wait for the update")
