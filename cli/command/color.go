@@ -15,12 +15,10 @@ type Color string
 
 // These are the colors of the terminal's own palette, so they suit both dark and light themes.
 const (
-	Red     Color = "31"
-	Green   Color = "32"
-	Yellow  Color = "33"
-	Blue    Color = "34"
-	Magenta Color = "35"
-	Cyan    Color = "36"
+	Red    Color = "31"
+	Green  Color = "32"
+	Yellow Color = "33"
+	Cyan   Color = "36"
 )
 
 // Bold returns the bold variant of the color.

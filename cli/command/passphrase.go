@@ -35,17 +35,13 @@ func (c *CLI) ReadsTerminal() bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// Passphrase is a backup passphrase. Surrounding white space and a byte order mark are not part of the
-// passphrase, regardless of its source.
-type Passphrase struct {
-	// Spellings lists the passphrases to try when a backup is decrypted. The first entry is the passphrase
-	// itself. Any further entries keep white space or a byte order mark of the input, because a backup may be
-	// encrypted with such a variant.
-	Spellings []secret.Value
-}
+// Passphrase lists the spellings of a backup passphrase to try when a backup is decrypted. The first entry is the
+// passphrase itself, without surrounding white space and a byte order mark, regardless of its source. Any further
+// entries keep these, because a backup may be encrypted with such a variant.
+type Passphrase []secret.Value
 
 // Text returns the passphrase for a new backup.
-func (p Passphrase) Text() string { return p.Spellings[0].Reveal() }
+func (p Passphrase) Text() string { return p[0].Reveal() }
 
 // newPassphrase extracts the passphrase from the input text. A backup may be encrypted with the text of a file
 // without its line ending, or with the text of the environment variable without surrounding white space.
@@ -55,8 +51,8 @@ func newPassphrase(text string) (p Passphrase) {
 	asFile := strings.TrimRight(unmarked, "\r\n")
 	asVariable := strings.TrimSpace(text)
 	for _, spelling := range []string{strings.TrimSpace(unmarked), asFile, asVariable} {
-		if spelling != "" && !slices.Contains(p.Spellings, secret.New(spelling)) {
-			p.Spellings = append(p.Spellings, secret.New(spelling))
+		if spelling != "" && !slices.Contains(p, secret.New(spelling)) {
+			p = append(p, secret.New(spelling))
 		}
 	}
 	return p
@@ -72,7 +68,7 @@ func (c *CLI) Passphrase(in Input, isNew, inputBusy bool) (Passphrase, error) {
 		return newPassphrase(os.Getenv(passphraseVariable)), nil
 	}
 	if inputBusy || !c.ReadsTerminal() {
-		return Passphrase{}, errors.New("no passphrase given: use --passphrase-file, or set " + passphraseVariable)
+		return nil, errors.New("no passphrase given: use --passphrase-file, or set " + passphraseVariable)
 	}
 	text, err := c.readHidden("Passphrase: ")
 	if err != nil || !isNew {
@@ -88,14 +84,14 @@ func (c *CLI) Passphrase(in Input, isNew, inputBusy bool) (Passphrase, error) {
 func passphraseFrom(path string) (Passphrase, error) {
 	raw, err := bounded.ReadFile(path, bounded.MaxFile)
 	if err != nil {
-		return Passphrase{}, fmt.Errorf("--passphrase-file: %w", err)
+		return nil, fmt.Errorf("--passphrase-file: %w", err)
 	}
 	text, err := userfile.Text(path, raw)
 	if err != nil {
-		return Passphrase{}, fmt.Errorf("--passphrase-file: %w", err)
+		return nil, fmt.Errorf("--passphrase-file: %w", err)
 	}
 	if len(bytes.TrimRight(text, "\r\n")) == 0 {
-		return Passphrase{}, fmt.Errorf("--passphrase-file %s is empty", path)
+		return nil, fmt.Errorf("--passphrase-file %s is empty", path)
 	}
 	// One spelling keeps the byte order mark, as an environment variable that was set from this file would.
 	return newPassphrase(string(raw)), nil

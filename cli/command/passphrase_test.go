@@ -52,7 +52,7 @@ func TestPassphraseSources(t *testing.T) {
 			t.Errorf("%q: the file means %q, and the variable %q", c.text, file.Text(), variable.Text())
 		}
 		for _, p := range []Passphrase{file, variable} {
-			spellings := secret.RevealAll(p.Spellings)
+			spellings := secret.RevealAll(p)
 			if !slices.Contains(spellings, c.earlierFile) || !slices.Contains(spellings, c.earlierVariable) {
 				t.Errorf("%q: the spellings %q do not open all earlier backups", c.text, spellings)
 			}

@@ -49,9 +49,6 @@ func (f *Flag) Apply(set *flag.FlagSet) error {
 	return nil
 }
 
-// Err returns the error for the value that the user gave, if any.
-func (f *Flag) Err() error { return f.err }
-
 // WithDefault sets the default shown in help.
 func (f *Flag) WithDefault(text string) *Flag {
 	f.Default = text

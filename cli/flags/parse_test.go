@@ -82,7 +82,7 @@ func read(t *testing.T, f *Flag, values ...string) error {
 		args = append(args, "--"+f.Long+"="+v)
 	}
 	if set.Parse(args) != nil {
-		return f.Err()
+		return f.err
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func withBackup(cli *command.CLI, in command.Input, use func(plain *openedBackup
 	if err != nil {
 		return err
 	}
-	plain, err := unsealBackup(r, secret.RevealAll(passphrase.Spellings)...)
+	plain, err := unsealBackup(r, secret.RevealAll(passphrase)...)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}

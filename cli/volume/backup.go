@@ -153,9 +153,9 @@ func request(cli *command.CLI, in command.Input, isNew bool) (r api.BackupReques
 	if err != nil {
 		return r, err
 	}
-	r.Passphrase = passphrase.Spellings[0]
-	if len(passphrase.Spellings) > 1 {
-		r.Spellings = passphrase.Spellings
+	r.Passphrase = passphrase[0]
+	if len(passphrase) > 1 {
+		r.Spellings = passphrase
 	}
 	return r, nil
 }
