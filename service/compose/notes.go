@@ -85,8 +85,8 @@ func (c *checker) entries(s *source, list *yaml.Node, path, pattern string) {
 func (c *checker) port(s *source, n *yaml.Node, path, text string) {
 	if _, err := types.ParsePortConfig(text); err == nil || text == "" {
 		return
-	} else if before, protocol, ok := cutAtLast(text, ":"); ok && slices.Contains([]string{"tcp", "udp", "sctp"}, protocol) {
-		c.addValueFinding(s, n, path, Refused, "invalid port %q: put a slash before the protocol, as in %s/%s", text, before, protocol)
+	} else if i := strings.LastIndex(text, ":"); i >= 0 && slices.Contains([]string{"tcp", "udp", "sctp"}, text[i+1:]) {
+		c.addValueFinding(s, n, path, Refused, "invalid port %q: put a slash before the protocol, as in %s/%s", text, text[:i], text[i+1:])
 	} else {
 		c.addValueFinding(s, n, path, Refused, "%q: %v", text, PortError(err))
 	}
@@ -98,14 +98,6 @@ func PortError(err error) error {
 		return fmt.Errorf("%w: a port must be a number from 1 to 65535, or a range such as 8000-8010", err)
 	}
 	return err
-}
-
-func cutAtLast(text, sep string) (before, after string, ok bool) {
-	i := strings.LastIndex(text, sep)
-	if i < 0 {
-		return text, "", false
-	}
-	return text[:i], text[i+len(sep):], true
 }
 
 func (c *checker) variable(s *source, n *yaml.Node, path, text string) {

@@ -14,7 +14,6 @@ package release
 import (
 	"cmp"
 	"fmt"
-	"strconv"
 	"strings"
 )
 
@@ -33,20 +32,12 @@ type Version struct {
 // metadata after a "+".
 func ParseVersion(text string) (Version, error) {
 	number, _, _ := strings.Cut(strings.TrimPrefix(Name(text), "v"), "+")
-	invalid := fmt.Errorf("version %q is not a release number such as %s", text, Number)
-	parts := strings.Split(number, ".")
-	if len(parts) != 3 {
-		return Version{}, invalid
+	var v Version
+	_, err := fmt.Sscanf(number, "%d.%d.%d", &v.Major, &v.Minor, &v.Patch)
+	if err != nil || v.String() != number || min(v.Major, v.Minor, v.Patch) < 0 {
+		return Version{}, fmt.Errorf("version %q is not a release number such as %s", text, Number)
 	}
-	var values [3]int
-	for i, part := range parts {
-		value, err := strconv.Atoi(part)
-		if err != nil || value < 0 || strconv.Itoa(value) != part {
-			return Version{}, invalid
-		}
-		values[i] = value
-	}
-	return Version{Major: values[0], Minor: values[1], Patch: values[2]}, nil
+	return v, nil
 }
 
 // Compare returns -1 if v is older than other, 1 if it is newer, and 0 if both are the same.
