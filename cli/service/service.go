@@ -186,7 +186,7 @@ func briefRuns(job api.ServiceWithReason) string {
 		return "retrying"
 	case !run.Next.IsZero():
 		return "due " + run.Next.Format("Jan 2 15:04") + " " + run.Zone
-	case api.UpdateStatusReason(job.UpdateStatus, job.Reason).Code == api.ReasonNoSchedule:
+	case job.Reason != nil && job.Reason.Code == api.ReasonNoSchedule:
 		return "no schedule"
 	}
 	return format.Shorten(job.UpdateStatus.Message, 20)

@@ -5,13 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
-	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // inSync is the status of a stack that runs the newest commit of its repository.
@@ -19,28 +16,15 @@ const inSync = "in sync"
 
 // problemsByStack says which of the services do not run as they were deployed, keyed by stack. It returns nothing if the
 // leader does not show the health of services to this caller.
-func problemsByStack(ctx context.Context, cli *command.CLI, services []swarm.Service) map[string][]api.ServiceProblem {
+func problemsByStack(ctx context.Context, cli *command.CLI) map[string][]api.ServiceProblem {
 	overview, err := cli.Cluster().Overview(ctx, endpoint.ServiceFilter{})
 	if err != nil {
 		return nil
 	}
-	return problemsOf(overview.Services, services)
-}
-
-// problemsOf returns the problems that the overviews of the services show, keyed by stack.
-func problemsOf(overviews []api.ServiceOverview, services []swarm.Service) map[string][]api.ServiceProblem {
-	updates, scheduled := map[string]health.Update{}, map[string]bool{}
-	for _, s := range services {
-		updates[s.ID] = health.NewUpdate(s.UpdateStatus, nil)
-		scheduled[s.ID] = s.Spec.Labels[api.ScheduleLabel] != ""
-	}
 	problems := map[string][]api.ServiceProblem{}
-	for _, o := range overviews {
-		if scheduled[o.ID] && o.Task != "" {
-			continue // A failed run of a scheduled job has its own alert, and the job still runs on schedule.
-		}
-		if p, has := health.ProblemOf(o, updates[o.ID]); has && o.Stack != "" {
-			problems[o.Stack] = append(problems[o.Stack], p)
+	for _, o := range overview.Services {
+		if o.Problem != nil {
+			problems[o.Stack] = append(problems[o.Stack], *o.Problem)
 		}
 	}
 	return problems

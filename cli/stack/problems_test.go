@@ -28,18 +28,3 @@ func TestListShowsProblems(t *testing.T) {
 		}
 	}
 }
-
-func TestFailedRunOfAScheduledJobIsNoProblem(t *testing.T) {
-	var overviews []api.ServiceOverview
-	for _, name := range []string{"nightly", "migrate"} {
-		overviews = append(overviews, api.ServiceOverview{
-			ID: name, Name: name, Stack: "shop", Mode: "replicated job", Condition: api.Failing, Task: name + ".1",
-		})
-	}
-	nightly := swarm.Service{ID: "nightly"}
-	nightly.Spec.Labels = map[string]string{api.ScheduleLabel: "@daily"}
-	got := problemsOf(overviews, []swarm.Service{nightly, {ID: "migrate"}})["shop"]
-	if len(got) != 1 || got[0].Service != "migrate" {
-		t.Errorf("got %+v, want only the job without a schedule", got)
-	}
-}

@@ -128,7 +128,7 @@ func runList(ctx context.Context, cli *command.CLI, conn command.API, in command
 	previews, _ := cli.Cluster().StackPreviews(ctx) // The list is also useful without them.
 	stacks := table(services, fromGit, previews)
 	if len(fromGit)+len(previews) > 0 || strings.Contains(in.Text("format"), "Status") || strings.Contains(in.Text("format"), "json") {
-		addProblems(stacks, fromGit, previews, problemsByStack(ctx, cli, services))
+		addProblems(stacks, fromGit, previews, problemsByStack(ctx, cli))
 	}
 	return cli.PrintTable(stacks, in.Text("format"))
 }

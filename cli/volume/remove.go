@@ -84,7 +84,7 @@ func removeAndWait(ctx context.Context, cli *command.CLI, name string, how endpo
 			return true, nil
 		case s.Problem == "":
 			return false, nil
-		case s.ProblemCode() == api.ReasonVolumeInUse && time.Since(began) < stopWait:
+		case s.ProblemReason != nil && s.ProblemReason.Code == api.ReasonVolumeInUse && time.Since(began) < stopWait:
 			return false, nil
 		case how.Force:
 			return true, cli.Cluster().RemoveVolume(ctx, name, how)

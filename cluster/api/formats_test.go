@@ -25,7 +25,7 @@ func TestFormats(t *testing.T) {
 			string(OperationRestore), string(PhaseCopying), string(PhasePreparing), string(PhaseStopping), string(PhaseArriving),
 		},
 		"trash-entry": new(TrashEntry), "undelete": new(Undelete),
-		"data-words":     []string{TrashPrefix, PruneGuardOption, PruneGuardValue, string(JobIdentify), VolumeGoneMarker, VolumeStateMissing, VolumeStateConflict},
+		"data-words":     []string{TrashPrefix, PruneGuardOption, PruneGuardValue, string(JobIdentify), " is gone from its home ", VolumeStateMissing, VolumeStateConflict},
 		"receiver":       new(Receiver),
 		"receiver-words": []ReceiverType{ReceiverType(KindReceiver), ReceiverSlack, ReceiverMatrix, ReceiverNtfy, ReceiverEmail, ReceiverWebhook},
 		"git-stack":      new(GitStack), "hook": new(Hook),

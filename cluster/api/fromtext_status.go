@@ -10,129 +10,74 @@ import (
 // The files fromtext*.go are the only code that interprets shoal's messages. Docker's API and Docker's client pass on only
 // the text of a status or an error, so these files derive a Reason from it. Stored statuses may have these texts, too.
 
-// statusText identifies the status field, such as a task's error, from which a status message was taken.
-type statusText int
-
-const (
-	taskError statusText = iota
-	updateMessage
-	nodeMessage
-)
-
 var (
-	backoffText  = lazyregexp.New(`(?s)^restart (?:\d+ )?waits until \S+ UTC( after a failure| after (\d+) failures in a row)?(?:: (.*))?`)
-	portText     = lazyregexp.New(` is already in use on .*? by (.*)$`)
-	culpritText  = lazyregexp.New(`due to failure or early termination of task (\w+)`)
-	failuresText = lazyregexp.New(` with failures in (\d+) `)
+	backoffText = lazyregexp.New(`(?s)^restart (?:\d+ )?waits until \S+ UTC( after a failure| after (\d+) failures in a row)?(?:: (.*))?`)
+	portText    = lazyregexp.New(` is already in use on .*? by (.*)$`)
 )
 
-// reasonFromText derives a reason from the text of a status that has none.
-func reasonFromText(field statusText, text string) Reason {
-	var r Reason
+func taskReasonFromText(text string) (r Reason) {
 	begins := func(prefix string) bool { return strings.HasPrefix(text, prefix) }
 	contains := func(part string) bool { return strings.Contains(text, part) }
-	switch field {
-	case taskError:
-		switch {
-		case begins("restart "):
-			m := backoffText().FindStringSubmatch(text)
-			if m == nil {
-				break
-			}
-			r.Code, r.Cause = ReasonBackoff, m[3]
-			r.CauseCode = reasonFromText(taskError, r.Cause).Code
-			if m[1] != "" {
-				n, _ := strconv.Atoi(m[2]) // the text for a single failure has no number
-				r.Failures = max(n, 1)
-			}
-		case text == "its node is down (shoal.stay)":
-			r.Code = ReasonStaysOnNode
-		case text == "exclusive: stopped because its node did not renew the lease":
-			r.Code = ReasonLeaseExpired
-		case text == "exclusive: stopped because its node could not renew the lease with the managers":
-			r.Code = ReasonLeaseLost
-		case begins("exclusive: "):
-			r.Code = ReasonWaitsForLease
-		case begins("one writer: "):
-			r.Code = ReasonWaitsForWriter
-		case begins(WaitsForMemberPrefix):
-			r.Code = ReasonWaitsForMember
-		case begins("image: "):
-			r.Code = ReasonPulling
-		case contains("no suitable node"):
-			r.Code, r.Volume = ReasonNoSuitableNode, begins("no suitable node (volume ")
-		case contains(" is gone from its home "):
-			r.Code, r.Volume = ReasonVolumeMissing, true
-		case begins("starting container failed"):
-			r.Code = ReasonStartFailed
-		case contains("stopped outside of shoal"):
-			r.Code = ReasonStoppedOutside
-		case text == "stopped with its engine", text == "container was removed outside of shoal":
-			r.Code = ReasonInterrupted
-		case begins("task: non-zero exit (") && contains("): OOM killed"):
-			r.Code = ReasonOOMKilled
-		case contains("No such image"):
-			r.Code = ReasonNoImage
-		case begins("volume "):
-			r.Code, r.Volume = ReasonUnschedulable, true
-		case contains(" is already in use on "):
-			if m := portText().FindStringSubmatch(text); m != nil {
-				r.Code, r.Owner = ReasonPortInUse, m[1]
-			}
+	switch {
+	case begins("restart "):
+		m := backoffText().FindStringSubmatch(text)
+		if m == nil {
+			break
 		}
+		r.Code, r.Cause = ReasonBackoff, m[3]
+		r.CauseCode = taskReasonFromText(r.Cause).Code
+		if m[1] != "" {
+			n, _ := strconv.Atoi(m[2]) // the text for a single failure has no number
+			r.Failures = max(n, 1)
+		}
+	case text == "its node is down (shoal.stay)":
+		r.Code = ReasonStaysOnNode
+	case text == "exclusive: stopped because its node did not renew the lease":
+		r.Code = ReasonLeaseExpired
+	case text == "exclusive: stopped because its node could not renew the lease with the managers":
+		r.Code = ReasonLeaseLost
+	case begins("exclusive: "):
+		r.Code = ReasonWaitsForLease
+	case begins("one writer: "):
+		r.Code = ReasonWaitsForWriter
+	case begins(WaitsForMemberPrefix):
+		r.Code = ReasonWaitsForMember
+	case begins("image: "):
+		r.Code = ReasonPulling
+	case contains("no suitable node"):
+		r.Code, r.Volume = ReasonNoSuitableNode, begins("no suitable node (volume ")
+	case contains(" is gone from its home "):
+		r.Code, r.Volume = ReasonVolumeMissing, true
+	case begins("starting container failed"):
+		r.Code = ReasonStartFailed
+	case contains("stopped outside of shoal"):
+		r.Code = ReasonStoppedOutside
+	case text == "stopped with its engine", text == "container was removed outside of shoal":
+		r.Code = ReasonInterrupted
+	case begins("task: non-zero exit (") && contains("): OOM killed"):
+		r.Code = ReasonOOMKilled
+	case contains("No such image"):
+		r.Code = ReasonNoImage
+	case begins("volume "):
+		r.Code, r.Volume = ReasonUnschedulable, true
+	case contains(" is already in use on "):
+		if m := portText().FindStringSubmatch(text); m != nil {
+			r.Code, r.Owner = ReasonPortInUse, m[1]
+		}
+	}
+	return r
+}
 
-	case updateMessage:
-		text, r.NoNode, _ = strings.Cut(text, "; it waits for a node: ")
-		r.OldTaskKept = strings.HasSuffix(text, "; the old task was not stopped")
-		if m := culpritText().FindStringSubmatch(text); m != nil {
-			r.Task = m[1]
-		}
-		if m := failuresText().FindStringSubmatch(text); m != nil {
-			r.Failures, _ = strconv.Atoi(m[1]) // The error is ignored, because the matched text contains only digits.
-		}
-		head, cause, beforeFailed := strings.Cut(text, ": shoal.before failed: ")
-		switch {
-		case begins("update waits for shoal.before"):
-			r.Code = ReasonBeforeRunning
-		case beforeFailed:
-			r.Code, r.Task, r.Cause = ReasonBeforeFailed, head[strings.LastIndexByte(head, ' ')+1:], cause
-		case begins("new version ended: "):
-			r.Code = ReasonCanaryEnded
-		case r.Task != "", begins("update rolled back "):
-			r.Code = ReasonTaskFailed
-		case begins("update in progress"):
-			r.Code = ReasonUpdating
-		case begins("update completed"):
-			r.Code = ReasonUpdateCompleted
-		case begins("manually requested rollback"):
-			r.Code = ReasonRollbackRequested
-		case begins("rollback completed"):
-			r.Code = ReasonRollbackCompleted
-		case text == "service stopping":
-			r.Code = ReasonServiceStopping
-		case text == "service stopped":
-			r.Code = ReasonServiceStopped
-		case text == "service starting":
-			r.Code = ReasonServiceStarting
-		case begins("service started"):
-			r.Code = ReasonServiceStarted
-		case begins("next run at "):
-			r.Code = ReasonScheduled
-		case begins("no schedule"):
-			r.Code = ReasonNoSchedule
-		}
-
-	case nodeMessage:
-		switch {
-		case text == "the node left the swarm":
-			r.Code = ReasonNodeLeft
-		case begins("no heartbeat since "):
-			r.Code = ReasonNoHeartbeat
-		}
-		for _, word := range []string{WarningFlapping, WarningCloned, WarningNetworkless} {
-			if begins(word+": ") || contains("; "+word+": ") {
-				r.Warnings = append(r.Warnings, word)
-			}
+func nodeReasonFromText(text string) (r Reason) {
+	switch {
+	case text == "the node left the swarm":
+		r.Code = ReasonNodeLeft
+	case strings.HasPrefix(text, "no heartbeat since "):
+		r.Code = ReasonNoHeartbeat
+	}
+	for _, word := range []string{WarningFlapping, WarningCloned, WarningNetworkless} {
+		if strings.HasPrefix(text, word+": ") || strings.Contains(text, "; "+word+": ") {
+			r.Warnings = append(r.Warnings, word)
 		}
 	}
 	return r

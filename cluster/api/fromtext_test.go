@@ -6,52 +6,40 @@ import (
 	"testing"
 )
 
-// TestReasonFromText has texts as stored statuses have them. They must not change when shoal's messages do.
-func TestReasonFromText(t *testing.T) {
-	const culprit = " due to failure or early termination of task t1"
-	for field, cases := range map[statusText]map[string]Reason{
-		taskError: {
-			"task: non-zero exit (1)":                                        {},
-			"restart waits until 10:00:00 UTC":                               {Code: ReasonBackoff},
-			"restart waits until 10:00:00 UTC after a failure: exit 1\nmore": {Code: ReasonBackoff, Failures: 1, Cause: "exit 1\nmore"},
-			"restart 12 waits until 10:00:00 UTC after 12 failures in a row: No such image: x": {
-				Code: ReasonBackoff, Failures: 12, Cause: "No such image: x", CauseCode: ReasonNoImage,
-			},
-			"no suitable node (insufficient memory on 2 nodes)":            {Code: ReasonNoSuitableNode},
-			"no suitable node (volume data is on node n1: it is down)":     {Code: ReasonNoSuitableNode, Volume: true},
-			"volume data is being moved":                                   {Code: ReasonUnschedulable, Volume: true},
-			"volume data is gone from its home n1: it was removed":         {Code: ReasonVolumeMissing, Volume: true},
-			"one writer: waits until task t0 has stopped writing volume v": {Code: ReasonWaitsForWriter},
-			"exclusive: stopped because its node did not renew the lease":  {Code: ReasonLeaseExpired},
-			"task: non-zero exit (137): OOM killed":                        {Code: ReasonOOMKilled},
-			"starting container failed: no such file or directory":         {Code: ReasonStartFailed},
-			"port 80/tcp is already in use on n1 by container web.1.t0":    {Code: ReasonPortInUse, Owner: "container web.1.t0"},
-			"its node is down (shoal.stay)":                                {Code: ReasonStaysOnNode},
+// TestTaskReasonFromText has texts as stored statuses have them. They must not change when shoal's messages do.
+func TestTaskReasonFromText(t *testing.T) {
+	for text, want := range map[string]Reason{
+		"task: non-zero exit (1)":                                        {},
+		"restart waits until 10:00:00 UTC":                               {Code: ReasonBackoff},
+		"restart waits until 10:00:00 UTC after a failure: exit 1\nmore": {Code: ReasonBackoff, Failures: 1, Cause: "exit 1\nmore"},
+		"restart 12 waits until 10:00:00 UTC after 12 failures in a row: No such image: x": {
+			Code: ReasonBackoff, Failures: 12, Cause: "No such image: x", CauseCode: ReasonNoImage,
 		},
-		updateMessage: {
-			"update in progress; it waits for a node: no suitable node":    {Code: ReasonUpdating, NoNode: "no suitable node"},
-			"update completed; 1 task follows when its node is back":       {Code: ReasonUpdateCompleted},
-			"update completed with failures in 2 of 3 tasks":               {Code: ReasonUpdateCompleted, Failures: 2},
-			"update paused" + culprit + "; the old task was not stopped":   {Code: ReasonTaskFailed, Task: "t1", OldTaskKept: true},
-			"update rolled back" + culprit + ": exit 1":                    {Code: ReasonTaskFailed, Task: "t1"},
-			"update paused" + culprit + ": shoal.before failed: exit 1":    {Code: ReasonBeforeFailed, Task: "t1", Cause: "exit 1"},
-			"update waits for shoal.before; it waits for a node: too full": {Code: ReasonBeforeRunning, NoNode: "too full"},
-			"manually requested rollback to revision 2":                    {Code: ReasonRollbackRequested},
-			"rollback completed":                      {Code: ReasonRollbackCompleted},
-			"service starting":                        {Code: ReasonServiceStarting},
-			"service stopped":                         {Code: ReasonServiceStopped},
-			"no schedule; last run complete after 1s": {Code: ReasonNoSchedule},
-		},
-		nodeMessage: {
-			"the node left the swarm":                     {Code: ReasonNodeLeft},
-			"no heartbeat since 2026-01-01 10:00:00 UTC":  {Code: ReasonNoHeartbeat},
-			"flapping: it failed often; networkless: why": {Warnings: []string{WarningFlapping, WarningNetworkless}},
-		},
+		"no suitable node (insufficient memory on 2 nodes)":            {Code: ReasonNoSuitableNode},
+		"no suitable node (volume data is on node n1: it is down)":     {Code: ReasonNoSuitableNode, Volume: true},
+		"volume data is being moved":                                   {Code: ReasonUnschedulable, Volume: true},
+		"volume data is gone from its home n1: it was removed":         {Code: ReasonVolumeMissing, Volume: true},
+		"one writer: waits until task t0 has stopped writing volume v": {Code: ReasonWaitsForWriter},
+		"exclusive: stopped because its node did not renew the lease":  {Code: ReasonLeaseExpired},
+		"task: non-zero exit (137): OOM killed":                        {Code: ReasonOOMKilled},
+		"starting container failed: no such file or directory":         {Code: ReasonStartFailed},
+		"port 80/tcp is already in use on n1 by container web.1.t0":    {Code: ReasonPortInUse, Owner: "container web.1.t0"},
+		"its node is down (shoal.stay)":                                {Code: ReasonStaysOnNode},
 	} {
-		for text, want := range cases {
-			if got := reasonFromText(field, text); !reflect.DeepEqual(got, want) {
-				t.Errorf("%q: got %+v, want %+v", text, got, want)
-			}
+		if got := taskReasonFromText(text); !reflect.DeepEqual(got, want) {
+			t.Errorf("%q: got %+v, want %+v", text, got, want)
+		}
+	}
+}
+
+func TestNodeReasonFromText(t *testing.T) {
+	for text, want := range map[string]Reason{
+		"the node left the swarm":                     {Code: ReasonNodeLeft},
+		"no heartbeat since 2026-01-01 10:00:00 UTC":  {Code: ReasonNoHeartbeat},
+		"flapping: it failed often; networkless: why": {Warnings: []string{WarningFlapping, WarningNetworkless}},
+	} {
+		if got := nodeReasonFromText(text); !reflect.DeepEqual(got, want) {
+			t.Errorf("%q: got %+v, want %+v", text, got, want)
 		}
 	}
 }

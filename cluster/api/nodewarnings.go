@@ -65,9 +65,6 @@ func (n *Node) StatusWithWarnings() (swarm.NodeStatus, Reason) {
 	return status, reason
 }
 
-// NetworkProblemPrefix starts Node.Networkless for ReasonNetworkFailed. Programs use Node.HasNetworkFailure.
-const NetworkProblemPrefix = "its network cannot be set up: "
-
 // HasNetworkFailure reports whether a node is meant to support cluster networks, but currently cannot configure them.
 func (n *Node) HasNetworkFailure() bool { return n.NetworklessCode == ReasonNetworkFailed }
 

@@ -55,18 +55,7 @@ func TaskStatusReason(s swarm.TaskStatus, given *Reason) Reason {
 	case given != nil:
 		return *given
 	}
-	return reasonFromText(taskError, s.Err)
-}
-
-// UpdateStatusReason returns the reason for an update's status. given is the reason that came with the status, or nil.
-func UpdateStatusReason(u *swarm.UpdateStatus, given *Reason) Reason {
-	switch {
-	case u == nil:
-		return Reason{}
-	case given != nil:
-		return *given
-	}
-	return reasonFromText(updateMessage, u.Message)
+	return taskReasonFromText(s.Err)
 }
 
 // NodeStatusReason returns the reason for a node's status. given is the reason that came with the status, or nil.
@@ -77,14 +66,11 @@ func NodeStatusReason(s swarm.NodeStatus, given *Reason) Reason {
 	case given != nil:
 		return *given
 	}
-	return reasonFromText(nodeMessage, s.Message)
+	return nodeReasonFromText(s.Message)
 }
 
 // StatusReason returns the reason for the error in the task's status.
 func (t *Task) StatusReason() Reason { return TaskStatusReason(t.Status, t.Reason.WithoutLastLines()) }
-
-// StatusReason returns the reason for the status of the service's update.
-func (s *Service) StatusReason() Reason { return UpdateStatusReason(s.UpdateStatus, s.UpdateReason) }
 
 // StatusReason returns the reason for the node's status.
 func (n *Node) StatusReason() Reason { return NodeStatusReason(n.Status, n.Reason) }

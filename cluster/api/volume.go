@@ -136,12 +136,9 @@ const (
 	VolumeRolledBack = "the node has an older generation of the data, as after a rollback of its disk to a snapshot"
 )
 
-// VolumeGoneMarker is a substring of every message returned by VolumeMissing.
-const VolumeGoneMarker = " is gone from its home "
-
 // VolumeMissing returns the message that reports that a volume's home node has lost the data, including the reason.
 func VolumeMissing(name, node, why string) string {
-	return "volume " + name + VolumeGoneMarker + node + ": " + why
+	return "volume " + name + " is gone from its home " + node + ": " + why
 }
 
 // VolumeState says whether tasks can use a volume.

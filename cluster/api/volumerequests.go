@@ -18,7 +18,7 @@ type VolumeStatus struct {
 	// State is one word, such as "ready" or "moving". Problem describes what is wrong with the volume, if anything.
 	State   string
 	Problem string `json:",omitempty"`
-	// ProblemReason is the reason for Problem, if it has one. Read it with ProblemCode.
+	// ProblemReason is the reason for Problem, if it has one.
 	ProblemReason *Reason `json:",omitempty"`
 	// where the data came from, if a failover or restore reverted the volume to older data
 	Notice       string    `json:",omitempty"`
@@ -156,12 +156,4 @@ type VolumeReplacement struct {
 	With string
 	// OldNode is the name of the node that sets the present data aside. It is empty if the volume has no data.
 	OldNode string `json:",omitempty"`
-}
-
-// ProblemCode returns the code of the volume's problem.
-func (s VolumeStatus) ProblemCode() ReasonCode {
-	if s.ProblemReason != nil {
-		return s.ProblemReason.Code
-	}
-	return errorReasonFromText(s.Problem).Code
 }

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/shoal-cluster/shoal/internal/test/repeat"
 )
 
@@ -362,28 +360,6 @@ func TestOnlyMembersTakePart(t *testing.T) {
 		}
 		if !known("node004", 3)() { // The count excludes the removed node, which gets no replies.
 			t.Error("the others lost each other")
-		}
-	})
-}
-
-// TestLeave checks that all nodes are notified when a node leaves the gossip pool. They must report only that
-// the node's daemon is down, not that its host is unreachable.
-func TestLeave(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		w := newWorld(t, 5)
-		w.startAll()
-		defer w.stopAll()
-		w.forget()
-		if err := w.hosts[4].g.Leave(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		w.hosts[4].stop()
-		w.await(2*time.Second, "all know", func() bool { return w.count(DaemonDown) == 4 })
-		if n := w.convicted(Unreachable); n > 0 {
-			t.Errorf("held for gone %d times", n)
-		}
-		if err := w.hosts[4].g.Leave(t.Context()); !errdefs.IsFailedPrecondition(err) {
-			t.Errorf("left twice: %v", err)
 		}
 	})
 }

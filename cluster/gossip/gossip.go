@@ -258,8 +258,8 @@ func (g *Gossip) loadKeys() {
 
 // Run takes part in gossip until ctx is canceled. It starts as soon as keys are available, either saved by
 // the previous run or passed to SetKeys. Run does not notify the other nodes when it returns, because this
-// node's containers keep running, and the other nodes will detect that only the daemon is down. See Leave for
-// leaving permanently. Gossip's UDP port has the same number as the given TCP port, and is opened after it.
+// node's containers keep running, and the other nodes will detect that only the daemon is down.
+// Gossip's UDP port has the same number as the given TCP port, and is opened after it.
 func (g *Gossip) Run(ctx context.Context, port Port) error {
 	if g.cfg.NodeID == "" || len(g.cfg.NodeID) > maxSender {
 		return fmt.Errorf("gossip: node ID %q: %w", g.cfg.NodeID, errdefs.ErrInvalidArgument)
@@ -296,27 +296,6 @@ func (g *Gossip) Run(ctx context.Context, port Port) error {
 	list.stop()
 	g.wg.Wait()
 	return err
-}
-
-// Leave tells the other nodes that this node is leaving the cluster permanently. It works only while Run is running.
-func (g *Gossip) Leave(ctx context.Context) error {
-	g.mu.Lock()
-	list, alone := g.list, g.alone && !g.over
-	g.mu.Unlock()
-	if alone {
-		return nil
-	}
-	if list == nil {
-		return fmt.Errorf("leave gossip: not running: %w", errdefs.ErrFailedPrecondition)
-	}
-	patience := time.Second
-	if at, ok := ctx.Deadline(); ok {
-		patience = min(patience, time.Until(at))
-	}
-	if err := list.Leave(max(patience, time.Millisecond)); err != nil {
-		return fmt.Errorf("leave gossip: %w", err)
-	}
-	return nil
 }
 
 // Members returns all other known nodes, by node ID.

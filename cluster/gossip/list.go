@@ -68,7 +68,7 @@ func (g *Gossip) newMemberlistInstance(addr netip.AddrPort) (*memberlistInstance
 	cfg.PushPullInterval = pushPullInterval
 	cfg.TCPTimeout = streamTimeout
 	cfg.DisableTcpPings = true    // The TCP probes in probe.go replace memberlist's TCP pings.
-	cfg.EnableCompression = false // Compression is off so that packets can be validated; see wellFormed.
+	cfg.EnableCompression = false // Compression is off so that packets can be validated; see split.
 	cfg.DeadNodeReclaimTime = 1   // This lets a dead node rejoin immediately with a different address.
 	cfg.UDPBufferSize = maxPacket - sealedCost - maxSender
 	cfg.Events, cfg.Alive, cfg.Delegate = events, events, events

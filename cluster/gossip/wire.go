@@ -19,16 +19,12 @@ const (
 	msgPing         = 0
 )
 
-// wellFormed reports whether a packet matches the subset of memberlist's wire format that shoal uses: an
+// split reports whether a packet matches the subset of memberlist's wire format that shoal uses: an
 // optional checksum, followed by one message or a flat list of messages. Compression and user messages are
 // disabled, and memberlist never nests compound messages. Such packets are rejected because unpacking them
 // could use unlimited resources if a compromised node sent them.
-func wellFormed(packet []byte) bool {
-	_, ok := split(packet)
-	return ok
-}
-
-// split returns the first message of a well-formed packet. Any further messages are gossip updates that
+//
+// It also returns the first message. Any further messages are gossip updates that
 // memberlist appends when the packet has room.
 func split(packet []byte) (first []byte, ok bool) {
 	if len(packet) > 5 && packet[0] == msgCRC {

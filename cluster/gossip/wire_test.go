@@ -33,7 +33,7 @@ func TestWellFormed(t *testing.T) {
 		"compound, trailing":    {[]byte{msgCompound, 1, 0, 1, msgPing, 0}, false},
 		"compound, empty part":  {[]byte{msgCompound, 1, 0, 0}, false},
 	} {
-		if got := wellFormed(c.packet); got != c.want {
+		if _, got := split(c.packet); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
@@ -55,7 +55,7 @@ func TestGrammarFitsMemberlist(t *testing.T) {
 			if k != kindMember {
 				return
 			}
-			if !wellFormed(body) {
+			if _, ok := split(body); !ok {
 				t.Errorf("refused: %x", body)
 			}
 			if body[0] == msgCRC {

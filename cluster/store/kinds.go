@@ -134,10 +134,6 @@ type kindSet uint64
 // Kinds iterates over all kinds of stored objects.
 func Kinds() iter.Seq[Kind] { return slices.Values(kinds) }
 
-// Len returns the number of objects of this kind in a store snapshot (View), including the objects that the
-// View.Only filter hides.
-func (k Kind) Len(v *View) int { return k.slot(v).count() }
-
 // All iterates over the objects of this kind in a view, in order of ID.
 func (k Kind) All(v *View) iter.Seq[api.Object] {
 	return (&Table[api.Object]{*k.slot(v)}).All()

@@ -2,8 +2,6 @@
 // its table, and tests compare the manual and the uninstall scripts with it.
 package datalayout
 
-import "strings"
-
 // Class says what is lost with a path.
 type Class string
 
@@ -72,15 +70,4 @@ func Paths(class Class) (paths []string) {
 		}
 	}
 	return paths
-}
-
-// ClassOf returns the class of a path that is relative to the data directory, or "" if the table does not cover it.
-func ClassOf(path string) Class {
-	var nearest Entry
-	for _, e := range Entries() {
-		if strings.HasPrefix(path+"/", e.Path+"/") && len(e.Path) > len(nearest.Path) {
-			nearest = e
-		}
-	}
-	return nearest.Class
 }

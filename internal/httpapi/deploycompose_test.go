@@ -27,7 +27,9 @@ func newComposeProject(t *testing.T) composeProject {
 	return p
 }
 
-func (p composeProject) plan(services string) *deploy.Plan {
+var composeOptions = deploy.Options{Detach: true, ResolveImage: deploy.ResolveChanged}
+
+func (p composeProject) load(services string) *compose.Stack {
 	p.test.Helper()
 	project, err := compose.Load(p.test.Context(), compose.Input{
 		Name: "app", Semantics: compose.ComposeSemantics, Files: []string{"-"},
@@ -40,8 +42,12 @@ func (p composeProject) plan(services string) *deploy.Plan {
 	if err != nil {
 		p.test.Fatal(err)
 	}
-	options := deploy.Options{Detach: true, ResolveImage: deploy.ResolveChanged}
-	plan, err := deploy.Deployer{Cluster: client.NewUnix(p.socket)}.Plan(p.test.Context(), stack, options)
+	return stack
+}
+
+func (p composeProject) plan(services string) *deploy.Plan {
+	p.test.Helper()
+	plan, err := deploy.Deployer{Cluster: client.NewUnix(p.socket)}.Plan(p.test.Context(), p.load(services), composeOptions)
 	if err == nil {
 		err = plan.Refused()
 	}
@@ -53,7 +59,7 @@ func (p composeProject) plan(services string) *deploy.Plan {
 
 func (p composeProject) up(services string) {
 	p.test.Helper()
-	if err := (deploy.Deployer{Cluster: client.NewUnix(p.socket)}).Apply(p.test.Context(), p.plan(services)); err != nil {
+	if err := (deploy.Deployer{Cluster: client.NewUnix(p.socket)}).Deploy(p.test.Context(), p.load(services), composeOptions); err != nil {
 		p.test.Fatal(err)
 	}
 }

@@ -65,7 +65,7 @@ func TestDeploymentUploadsOnlyChangedParts(t *testing.T) {
 	if n := blobs.uploads.Load(); n > 0 {
 		t.Errorf("the plan has uploaded %d parts", n)
 	}
-	p.must(p.deployer.Apply(ctx, plan))
+	p.must(p.deployer.Deploy(ctx, p.load("site"), ifIndexOf(plan, p.options)))
 	first, _ := p.mounted("site_web")
 	if f, _ := p.node.store.View().Secrets.Get(first); f.Content == nil || len(f.Pieces) > 0 || blobs.uploads.Load() != 3 {
 		t.Fatalf("after %d uploads, the secret is %+v", blobs.uploads.Load(), f)

@@ -83,7 +83,7 @@ func (p *filesProject) mounted(service string) (files, volume string) {
 
 func TestProjectFilesAreVersioned(t *testing.T) {
 	p, ctx := newFilesProject(t), t.Context()
-	p.must(p.deployer.Apply(ctx, p.plan()))
+	p.must(p.deployer.Deploy(ctx, p.load("site"), p.options))
 	first, volume := p.mounted("site_web")
 
 	p.write("conf/a", "one")
@@ -100,7 +100,7 @@ func TestProjectFilesAreVersioned(t *testing.T) {
 
 	plan, err := p.deployer.PlanRollback(ctx, "site", 1, p.options)
 	p.must(err)
-	p.must(p.deployer.Apply(ctx, plan))
+	p.must(p.deployer.Rollback(ctx, "site", 1, ifIndexOf(plan, p.options)))
 	if back, _ := p.mounted("site_web"); back != first {
 		t.Errorf("after the rollback, the service has the files %s, want %s", back, first)
 	}

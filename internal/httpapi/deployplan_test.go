@@ -24,14 +24,14 @@ func TestApplyDoesWhatThePlanSays(t *testing.T) {
 	ctx, dir, stacks := t.Context(), t.TempDir(), 0
 	options := deploy.Options{ResolveImage: deploy.ResolveNever, Detach: true}
 
-	apply := func(t *rapid.T, plan *deploy.Plan, err error) {
+	apply := func(t *rapid.T, plan *deploy.Plan, err error, run func(deploy.Options) error) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		if writes := recorder.take(); len(writes) > 0 {
 			t.Fatalf("planning has written %v", writes)
 		}
-		if err := deployer.Apply(ctx, plan); err != nil {
+		if err := run(ifIndexOf(plan, options)); err != nil {
 			t.Fatal(err)
 		}
 		checkWrites(t, plan, recorder.take())
@@ -48,7 +48,7 @@ func TestApplyDoesWhatThePlanSays(t *testing.T) {
 			stack := drawStack(t, name, dir)
 			options.Prune = rapid.Bool().Draw(t, "prune")
 			plan, err := deployer.Plan(ctx, stack, options)
-			apply(t, plan, err)
+			apply(t, plan, err, func(o deploy.Options) error { return deployer.Deploy(ctx, stack, o) })
 			if first == nil {
 				first = stack
 			}
@@ -64,7 +64,7 @@ func TestApplyDoesWhatThePlanSays(t *testing.T) {
 		}
 		if len(releases) > 1 {
 			plan, err := deployer.PlanRollback(ctx, name, 1, options)
-			apply(t, plan, err)
+			apply(t, plan, err, func(o deploy.Options) error { return deployer.Rollback(ctx, name, 1, o) })
 			options.Prune = true
 			again, err := deployer.Plan(ctx, first, options)
 			if err != nil {
@@ -150,14 +150,21 @@ func TestApplyRejectsOutdatedPlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan, err := deployer.Plan(t.Context(), stack, deploy.Options{ResolveImage: deploy.ResolveNever, Detach: true})
+	options := deploy.Options{ResolveImage: deploy.ResolveNever, Detach: true}
+	plan, err := deployer.Plan(t.Context(), stack, options)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := deployer.Apply(t.Context(), plan); err != nil {
+	if err := deployer.Deploy(t.Context(), stack, ifIndexOf(plan, options)); err != nil {
 		t.Fatal(err)
 	}
-	if err := deployer.Apply(t.Context(), plan); err == nil || !strings.Contains(err.Error(), "the cluster has changed since the plan was made") {
+	if err := deployer.Deploy(t.Context(), stack, ifIndexOf(plan, options)); err == nil || !strings.Contains(err.Error(), "the cluster has changed since the plan was made") {
 		t.Errorf("applying the plan again: %v", err)
 	}
+}
+
+// ifIndexOf returns options with which a deployment applies exactly a plan.
+func ifIndexOf(plan *deploy.Plan, options deploy.Options) deploy.Options {
+	options.IfIndex = &plan.Index
+	return options
 }

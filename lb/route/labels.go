@@ -11,7 +11,6 @@ import (
 const (
 	hostLabel     = "shoal.http"
 	traefikPrefix = "traefik."
-	httpPrefix    = traefikPrefix + "http."
 )
 
 // Concerns reports whether a label configures routes of the built-in reverse proxy.

@@ -7,7 +7,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
@@ -16,7 +15,7 @@ import (
 // reported in this way: failures of IPv6, of encryption, of a single route, or of the host's own firewall.
 
 // ProblemPrefix is the prefix of every non-empty message that Problem returns.
-const ProblemPrefix = api.NetworkProblemPrefix
+const ProblemPrefix = "its network cannot be set up: "
 
 // unusableError is a failure that leaves new tasks without a working network.
 type unusableError struct{ error }

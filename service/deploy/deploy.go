@@ -1,7 +1,7 @@
 // Package deploy deploys stacks to a cluster, rolls them back and removes them.
 //
-// Plan compares a stack with the cluster and returns the operations that make the two equal. It changes nothing. Apply
-// submits a plan to the leader, which runs it, and waits until the services have converged. Deploy does both in one call.
+// Plan compares a stack with the cluster and returns the operations that make the two equal. It changes nothing. Deploy
+// also submits the plan to the leader, which runs it, and waits until the services have converged.
 // The package prints nothing: it reports its progress as events.
 //
 // A stack comes from package compose, which reads Compose files.
@@ -11,7 +11,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -157,38 +156,6 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 		return run.refuse(ctx, err)
 	}
 	return run.launch(ctx, func() (*Plan, error) { return run.planWithNetworks(ctx) })
-}
-
-// Apply has the leader run the operations of a plan with the options that the plan was made with, waits until the services
-// have converged, and records the release. It changes nothing if the cluster has changed since the plan was made.
-// It returns the same errors as Deploy.
-//
-// A plan cannot know the image that a build will produce, nor the quota of a new preview environment. For such a
-// plan, Apply first builds the images and creates the preview environment, and then plans again.
-func (d Deployer) Apply(ctx context.Context, plan *Plan) error {
-	if plan.stack == nil {
-		return errors.New("only a plan that Plan or PlanRollback has returned can be applied")
-	}
-	options := plan.options
-	options.IfIndex = &plan.Index
-	if plan.provisional {
-		return d.Deploy(ctx, plan.stack, options)
-	}
-	run, err := d.newSubmission(plan.stack, options)
-	if err != nil {
-		return err
-	}
-	if err := run.begin(ctx); err != nil {
-		return err
-	}
-	if err := run.refusePreview(ctx); err != nil && plan.release == 0 {
-		return d.RecordRefusal(ctx, plan.Stack, err)
-	}
-	run.isRollback = plan.release != 0
-	run.readKnownWarnings(ctx)
-	run.takeNumber(ctx, api.ReleasePreparing)
-	defer d.KeepAlive(ctx, run.stack.Name, run.Number)()
-	return run.launch(ctx, func() (*Plan, error) { return plan, nil })
 }
 
 // deployment is what the client's half (submission) and the leader's half (execution) of a deployment share: the stack, the

@@ -17,8 +17,8 @@ import (
 
 // Plan is what deploying a stack would do. Index identifies the cluster's state that it is based on.
 //
-// Changes describes the plan for people, and Operations lists the steps that Apply takes. Only the exported fields are
-// part of the plan's JSON, so a decoded plan cannot be applied: call Deploy with Options.IfIndex instead.
+// Changes describes the plan for people, and Operations lists the steps that the leader takes. Only the exported fields
+// are part of the plan's JSON. To apply exactly this plan, call Deploy with Options.IfIndex.
 type Plan struct {
 	Stack   string
 	Index   uint64
@@ -29,7 +29,6 @@ type Plan struct {
 	Notes []string `json:",omitempty"`
 
 	stack      *compose.Stack
-	options    Options
 	operations []Operation
 	// existing names the services that the stack had when the plan was made, and present has their specs.
 	existing []string
@@ -52,10 +51,6 @@ type Plan struct {
 	release uint64
 	// point is the ID of the restore point whose data a rollback restores, if any.
 	point string
-	// provisional is set if the planned service specs depend on an answer, on an image build or on a preview environment
-	// that does not exist yet. In that case the plan keeps the caller's original, unmodified stack
-	// definition.
-	provisional bool
 }
 
 // Change describes what a deployment would do to one service, network, secret or config.
@@ -149,7 +144,7 @@ func (p *Plan) Empty() bool {
 	return !slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Action != Unchanged })
 }
 
-// Refused returns the reasons why the cluster would refuse services of the plan, or nil. Apply rejects such a plan.
+// Refused returns the reasons why the cluster would refuse services of the plan, or nil. Deploy rejects such a plan.
 func (p *Plan) Refused() error {
 	err := errors.Join(p.refusals...)
 	if err != nil && p.release != 0 {

@@ -76,11 +76,7 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 			plan.Changes[i].Notes = append(c.Notes, note)
 		}
 	}
-	if len(builds) > 0 || len(open) > 0 || len(plan.bridges) > 0 || run.asPreview != nil {
-		plan.provisional = true
-		plan.stack, err = cloneStack(stack)
-	}
-	return plan, err
+	return plan, nil
 }
 
 // planInputs is what only one half of a deployment knows when it plans.
@@ -133,7 +129,7 @@ type planner struct {
 func (d *deployment) newPlanner(ctx context.Context) (*planner, error) {
 	p := &planner{
 		deployment:  d,
-		result:      &Plan{Stack: d.stack.Name, stack: d.stack, options: d.Options, ids: newObjectIDs()},
+		result:      &Plan{Stack: d.stack.Name, stack: d.stack, ids: newObjectIDs()},
 		had:         map[string]swarm.Service{},
 		updates:     map[string]health.Update{},
 		rolledBack:  map[string][]string{},

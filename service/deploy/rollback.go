@@ -52,7 +52,7 @@ func (d *deployment) planRollbackTo(ctx context.Context, to uint64) (*Plan, erro
 	return plan, nil
 }
 
-// PlanRollback returns what Rollback would do, as a plan for Apply.
+// PlanRollback returns what Rollback would do.
 func (d Deployer) PlanRollback(ctx context.Context, stack string, to uint64, options Options) (*Plan, error) {
 	run, err := d.newDeployment(&compose.Stack{Name: stack}, options)
 	if err != nil {

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -20,7 +21,7 @@ func NewUpdate(status *swarm.UpdateStatus, reason *api.Reason) Update {
 	if status == nil {
 		return Update{}
 	}
-	return Update{UpdateStatus: *status, Reason: api.UpdateStatusReason(status, reason)}
+	return Update{UpdateStatus: *status, Reason: *cmp.Or(reason, &api.Reason{})}
 }
 
 // StoredUpdate describes the update of a service as the managers store it.

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -16,7 +17,8 @@ func adoptRollout(s *api.Service) bool {
 	if status == nil || len(s.Rollouts) > 0 {
 		return false
 	}
-	r := api.Rollout{Kind: api.RolloutUpdate, Message: status.Message, Reason: s.StatusReason(), Remark: remarkOf(status.Message)}
+	reason := cmp.Or(s.UpdateReason, new(updateReason(status.Message)))
+	r := api.Rollout{Kind: api.RolloutUpdate, Message: status.Message, Reason: *reason, Remark: remarkOf(status.Message)}
 	if status.StartedAt != nil {
 		r.StartedAt = *status.StartedAt
 	}

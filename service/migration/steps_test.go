@@ -173,3 +173,24 @@ func TestDefaultProxySource(t *testing.T) {
 		}
 	}
 }
+
+func TestUpdateReason(t *testing.T) {
+	const culprit = " due to failure or early termination of task t1"
+	for text, want := range map[string]api.Reason{
+		"update in progress; it waits for a node: no suitable node":    {Code: api.ReasonUpdating, NoNode: "no suitable node"},
+		"update completed; 1 task follows when its node is back":       {Code: api.ReasonUpdateCompleted},
+		"update completed with failures in 2 of 3 tasks":               {Code: api.ReasonUpdateCompleted, Failures: 2},
+		"update paused" + culprit + "; the old task was not stopped":   {Code: api.ReasonTaskFailed, Task: "t1", OldTaskKept: true},
+		"update rolled back" + culprit + ": exit 1":                    {Code: api.ReasonTaskFailed, Task: "t1"},
+		"update paused" + culprit + ": shoal.before failed: exit 1":    {Code: api.ReasonBeforeFailed, Task: "t1", Cause: "exit 1"},
+		"update waits for shoal.before; it waits for a node: too full": {Code: api.ReasonBeforeRunning, NoNode: "too full"},
+		"manually requested rollback to revision 2":                    {Code: api.ReasonRollbackRequested},
+		"rollback completed": {Code: api.ReasonRollbackCompleted},
+		"service starting":   {Code: api.ReasonServiceStarting},
+		"service stopped":    {Code: api.ReasonServiceStopped},
+	} {
+		if got := updateReason(text); !reflect.DeepEqual(got, want) {
+			t.Errorf("%q: got %+v, want %+v", text, got, want)
+		}
+	}
+}

@@ -85,9 +85,9 @@ func TestRouteChange(t *testing.T) {
 				w.wait(time.Minute)
 				w.expectUpdate(c.state, "")
 				s := w.service()
-				failed := s.StatusReason().Code == api.ReasonTaskFailed || s.StatusReason().Failures > 0
+				failed := s.Rollout().Reason.Code == api.ReasonTaskFailed || s.Rollout().Reason.Failures > 0
 				if s.Spec.Labels["shoal.http.port"] != c.ends || failed != (c.port == "81") {
-					t.Errorf("labels %v, reason %+v", s.Spec.Labels, s.StatusReason())
+					t.Errorf("labels %v, reason %+v", s.Spec.Labels, s.Rollout().Reason)
 				}
 				if fallsBack := s.RouteChange != nil && *s.RouteChange.FormerPort == 80; fallsBack != (c.state == swarm.UpdateStatePaused) {
 					t.Errorf("route change %+v in state %s", s.RouteChange, c.state)
@@ -160,7 +160,7 @@ func TestUpdateWithRouteErrors(t *testing.T) {
 				w.wait(time.Minute)
 				w.expectUpdate(c.state, "")
 				w.expectRunning(c.running)
-				if why := w.service().StatusReason(); (why.Code == api.ReasonTaskFailed) != c.final {
+				if why := w.service().Rollout().Reason; (why.Code == api.ReasonTaskFailed) != c.final {
 					t.Errorf("reason %+v", why)
 				}
 			})

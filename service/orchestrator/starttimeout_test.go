@@ -91,7 +91,7 @@ func TestStartTimeoutAfterTheOldTaskHasStopped(t *testing.T) {
 			w.change("20s")
 			w.wait(time.Minute)
 			w.expectUpdate(swarm.UpdateStatePaused, "update paused")
-			if s := w.service(); s.StatusReason().OldTaskKept != wantKept {
+			if s := w.service(); s.Rollout().Reason.OldTaskKept != wantKept {
 				t.Errorf("%s: %s%s", order, s.UpdateStatus.Message, w.dump())
 			}
 		})

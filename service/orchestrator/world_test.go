@@ -409,14 +409,10 @@ func (w *world) expectUpdate(state swarm.UpdateState, message string) {
 	}
 }
 
-// checkReasons checks that the reasons which the leader stores are those that follow from its texts. After a downgrade,
-// and for Docker's clients, only the texts are left.
+// checkReasons checks that the reasons which the leader stores with tasks are those that follow from its texts, because
+// Docker's client passes on only the texts.
 func (w *world) checkReasons() {
 	w.t.Helper()
-	s := w.service()
-	if stored, derived := s.StatusReason(), api.UpdateStatusReason(s.UpdateStatus, nil); !reflect.DeepEqual(stored, derived) {
-		w.t.Errorf("update status %+v has the reason %+v, but its text means %+v", s.UpdateStatus, stored, derived)
-	}
 	for _, t := range w.tasks(nil) {
 		stored, derived := t.StatusReason(), api.TaskStatusReason(t.Status, nil)
 		if stored.Code != api.ReasonUnschedulable && !reflect.DeepEqual(stored, derived) {

@@ -117,7 +117,7 @@ func (a *Agent) receive(r *http.Request, index io.Writer, endIndex func(), got *
 	if o.Recheck {
 		replica.Recheck()
 	}
-	if err := replica.WriteIndexUnless(ctx, index, o.Index); err != nil {
+	if err := replica.WriteIndex(ctx, index, o.Index); err != nil {
 		return err
 	}
 	endIndex()

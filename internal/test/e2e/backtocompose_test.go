@@ -3,6 +3,7 @@ package e2e
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,7 +63,8 @@ func dataDirIsClassified(t *testing.T, h *testbed.Host) {
 	}
 	for _, e := range entries {
 		isTemporary := strings.HasPrefix(e.Name(), ".") || strings.Contains(e.Name(), ".tmp")
-		if datalayout.ClassOf(e.Name()) == "" && !isTemporary {
+		isKnown := slices.ContainsFunc(datalayout.Entries(), func(known datalayout.Entry) bool { return known.Path == e.Name() })
+		if !isKnown && !isTemporary {
 			t.Errorf("package datalayout does not know %s in the data directory", e.Name())
 		}
 	}

@@ -10,7 +10,6 @@ import (
 )
 
 // SetStatus replaces the rollouts of a service with one that has a status. A nil status removes a rollout that has begun.
-// Without a reason, the message decides.
 func SetStatus(s *api.Service, status *swarm.UpdateStatus, reason *api.Reason) {
 	if status == nil {
 		if s.Rollout().Begun() {
@@ -19,7 +18,9 @@ func SetStatus(s *api.Service, status *swarm.UpdateStatus, reason *api.Reason) {
 		return
 	}
 	r := api.Rollout{Kind: api.RolloutUpdate, Phase: api.RolloutRunning, Message: status.Message}
-	r.Reason = api.UpdateStatusReason(status, reason)
+	if reason != nil {
+		r.Reason = *reason
+	}
 	if status.StartedAt != nil {
 		r.StartedAt = *status.StartedAt
 	}

@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// statusTextReaders lists the functions that may take the text of a status apart, apart from api.reasonFromText, which
-// gets only the text.
+// statusTextReaders lists the functions that may take the text of a status apart, apart from those in cluster/api/fromtext_status.go,
+// which get only the text.
 var statusTextReaders = map[string]string{
 	"cluster/api.Warning":                  "it returns the part of a task's message with the warnings, for people and for the adapter",
 	"service/health.Split":                 "it moves the cause to the start of a report, and decides nothing",

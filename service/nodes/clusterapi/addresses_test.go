@@ -45,7 +45,7 @@ func TestAddresses(t *testing.T) {
 		"192.0.2.0/24":                           {errdefs.IsInvalidArgument, "label shoal.addresses (--address): 192.0.2.0/24 is the network address of its subnet"},
 		"192.0.2.3/24":                           {errdefs.IsAlreadyExists, "--address 192.0.2.3/24: the IP address is already configured on node n3, on interface eth0"},
 		"10.7.0.9/24":                            {errdefs.IsAlreadyExists, "--address 10.7.0.9/24: the IP address is in the subnet 10.7.0.0/24 of network "},
-		"198.51.100.9/24":                        {errdefs.IsFailedPrecondition, "no node has an interface in 198.51.100.0/24: n1 reports no IP addresses (the node has just joined, runs an older version, or does not have CAP_NET_ADMIN or CAP_NET_RAW), n2 is in 192.0.2.0/24, n3 is in 192.0.2.0/24"},
+		"198.51.100.9/24":                        {errdefs.IsFailedPrecondition, "no node has an interface in 198.51.100.0/24: n1 reports no IP addresses (the node has just joined, or does not have CAP_NET_ADMIN or CAP_NET_RAW), n2 is in 192.0.2.0/24, n3 is in 192.0.2.0/24"},
 		"2001:db8::9/64":                         {errdefs.IsFailedPrecondition, "n2 has no address of this IP version"},
 		"192.0.2.9/24,constraint=node.labels.x":  {errdefs.IsInvalidArgument, `--address 192.0.2.9/24: constraint "node.labels.x" is not of the form field==value`},
 		"192.0.2.9/24,constraint=node.id==node1": {errdefs.IsFailedPrecondition, "no node has an interface in 192.0.2.0/24: n1 "},

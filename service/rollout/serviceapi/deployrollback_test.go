@@ -1,7 +1,6 @@
 package serviceapi_test
 
 import (
-	"reflect"
 	"testing"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -28,9 +27,8 @@ func TestRollbackByADeploymentIsAutomatic(t *testing.T) {
 			t.Fatal(err)
 		}
 		s = w.Service(s.ID)
-		stored, fromText := s.StatusReason(), api.UpdateStatusReason(s.UpdateStatus, nil)
-		if stored.Code != want || !reflect.DeepEqual(stored, fromText) {
-			t.Errorf("stored %+v and derived %+v from the text, want %s", stored, fromText, want)
+		if got := s.UpdateReason; got.Code != want {
+			t.Errorf("stored %+v, want %s", got, want)
 		}
 	}
 }

@@ -295,8 +295,8 @@ func TestAbortKeepsTheStatusOfAFailedUpdate(t *testing.T) {
 			fail()
 
 			runs := followCanary(w, web, canary)
-			if got := w.Service(web.ID); runs || got.UpdateStatus.State != test.state || got.StatusReason().Code != test.want {
-				t.Errorf("the canary runs: %v; %+v, %+v", runs, got.UpdateStatus, got.StatusReason())
+			if got := w.Service(web.ID); runs || got.UpdateStatus.State != test.state || got.Rollout().Reason.Code != test.want {
+				t.Errorf("the canary runs: %v; %+v, %+v", runs, got.UpdateStatus, got.Rollout().Reason)
 			}
 		})
 	}

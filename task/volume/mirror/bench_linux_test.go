@@ -32,7 +32,7 @@ func round(b *testing.B, p *pair) {
 	conn, err := net.Dial("tcp", l.Addr().String())
 	must(b, err)
 	defer conn.Close()
-	must(b, p.WriteIndex(b.Context(), conn))
+	must(b, p.WriteIndex(b.Context(), conn, 0))
 	stats, err := p.Receive(b.Context(), conn)
 	must(b, err, p.Commit("v"), group.Wait())
 	b.ReportMetric(float64(stats.Sent)/1e6, "MB-sent")

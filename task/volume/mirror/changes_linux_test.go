@@ -172,7 +172,7 @@ func (s *changeStory) send(fault string) (answer []byte, want []string, err erro
 
 // indexOfRelease05 starts a round as a receiver that knows only the digest of the whole tree.
 func (p *pair) indexOfRelease05() io.Reader {
-	must(p.t, p.WriteIndex(context.Background(), io.Discard))
+	must(p.t, p.WriteIndex(context.Background(), io.Discard, 0))
 	var request bytes.Buffer
 	w := newFrameWriter(&request, 0)
 	for f := range p.index.files.From(tree.Root) {

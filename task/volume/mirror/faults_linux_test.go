@@ -70,16 +70,16 @@ func TestCutAndDamagedAnswers(t *testing.T) {
 		damaged := bytes.Clone(answer)
 		damaged[i] ^= 1 << (i % 8)
 		for _, bad := range [][]byte{answer[:i], damaged} {
-			must(t, p.WriteIndex(t.Context(), new(bytes.Buffer)))
+			must(t, p.WriteIndex(t.Context(), new(bytes.Buffer), 0))
 			if _, err := p.accept(bad, "new"); err == nil || p.Commit("new") == nil {
 				t.Fatalf("accepted with a fault at byte %d of %d", i, len(answer))
 			}
 		}
 	}
 	p.has("old", trees["old"])
-	must(t, p.WriteIndex(t.Context(), new(bytes.Buffer)))
+	must(t, p.WriteIndex(t.Context(), new(bytes.Buffer), 0))
 	_, err := p.accept(answer, "new")
-	must(t, err, p.WriteIndex(t.Context(), new(bytes.Buffer)))
+	must(t, err, p.WriteIndex(t.Context(), new(bytes.Buffer), 0))
 	if _, err := p.accept(answer, "again"); err == nil {
 		t.Fatal("accepted the answer to an earlier index")
 	}
@@ -124,7 +124,7 @@ func TestHostileAnswers(t *testing.T) {
 				p.reopen()
 			}
 			var answer bytes.Buffer
-			must(t, p.WriteIndex(t.Context(), new(bytes.Buffer)))
+			must(t, p.WriteIndex(t.Context(), new(bytes.Buffer), 0))
 			w := newFrameWriter(&answer, p.offered)
 			c.write(w)
 			w.frame(frameEnd, appendUints(nil, 0, 0))

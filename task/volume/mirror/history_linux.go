@@ -21,7 +21,7 @@ type History struct {
 	warnings []string
 }
 
-// Index returns the fingerprint for Replica.WriteIndexUnless.
+// Index returns the fingerprint for Replica.WriteIndex.
 func (h *History) Index() uint64 { return fingerprint(h.Baseline.Files()) }
 
 // adopt makes the history describe the files of a replica, and reports whether it has done so before.

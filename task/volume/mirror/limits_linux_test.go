@@ -18,7 +18,7 @@ import (
 func (p *pair) round(t *testing.T, version string, o SendOptions) (string, error) {
 	t.Helper()
 	var request, answer bytes.Buffer
-	must(t, p.WriteIndex(t.Context(), &request))
+	must(t, p.WriteIndex(t.Context(), &request, 0))
 	stats, sendErr := Send(t.Context(), &answer, &request, p.src, o)
 	if _, err := p.accept(answer.Bytes(), version); err != nil {
 		return "", errors.Join(sendErr, err)

@@ -48,7 +48,7 @@ func (p *pair) write(name string, data []byte) {
 func (p *pair) answer(o SendOptions) []byte {
 	p.t.Helper()
 	var request, answer bytes.Buffer
-	must(p.t, p.WriteIndex(context.Background(), &request))
+	must(p.t, p.WriteIndex(context.Background(), &request, 0))
 	_, err := Send(context.Background(), &answer, &request, p.src, o)
 	must(p.t, err)
 	return answer.Bytes()
@@ -209,7 +209,7 @@ func TestSenderErrorsArrive(t *testing.T) {
 	p := newPair(t, "/no/such/volume", t.TempDir())
 	for want, cut := range map[string]int{"/no/such/volume": 0, "read the index": 1} {
 		var request, answer bytes.Buffer
-		must(t, p.WriteIndex(t.Context(), &request))
+		must(t, p.WriteIndex(t.Context(), &request, 0))
 		request.Truncate(request.Len() - cut)
 		_, sendErr := Send(t.Context(), &answer, &request, p.src, SendOptions{})
 		if _, err := p.accept(answer.Bytes(), "1"); sendErr == nil || !strings.Contains(fmt.Sprint(err), want) {

@@ -15,13 +15,10 @@ import (
 // WriteIndex starts a replication round. It writes the replica's index, which Send needs as input, and
 // discards data that was received but not committed. It calls stat on every file, but only reads the files
 // that an interrupted initial transfer left behind or that were modified (see ErrModified).
-func (r *Replica) WriteIndex(ctx context.Context, w io.Writer) error {
-	return r.WriteIndexUnless(ctx, w, 0)
-}
-
-// WriteIndexUnless is like WriteIndex, but only confirms an index that the sender already has. See History.Index.
+//
+// It only confirms an index that the sender already has; see History.Index. senderHas is 0 if the sender has none.
 // Repeated calls check only some of the files each; see Recheck.
-func (r *Replica) WriteIndexUnless(ctx context.Context, w io.Writer, senderHas uint64) error {
+func (r *Replica) WriteIndex(ctx context.Context, w io.Writer, senderHas uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.failed != nil {

@@ -108,7 +108,7 @@ func TestImpossibleRenames(t *testing.T) {
 		{"reused", "new", "is undone by a later change"},
 	} {
 		var answer bytes.Buffer
-		must(t, p.WriteIndex(t.Context(), new(bytes.Buffer)))
+		must(t, p.WriteIndex(t.Context(), new(bytes.Buffer), 0))
 		w := newFrameWriter(&answer, p.offered)
 		w.frame(frameRename, tree.AppendString(tree.AppendString(nil, c.from), c.to))
 		w.frame(frameEnd, appendUints(nil, 0, 0))

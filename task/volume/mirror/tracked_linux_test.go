@@ -31,7 +31,7 @@ func watcherOf(t testing.TB, dir string) *writes.Watcher {
 // trackedAnswer is like answer, but lets the replica omit its index.
 func (p *pair) trackedAnswer(o SendOptions) (answer []byte, indexSize int, err error) {
 	var request, response bytes.Buffer
-	must(p.t, p.WriteIndexUnless(context.Background(), &request, o.History.Index()))
+	must(p.t, p.WriteIndex(context.Background(), &request, o.History.Index()))
 	indexSize = request.Len()
 	_, err = Send(context.Background(), &response, &request, p.src, o)
 	return response.Bytes(), indexSize, err

@@ -125,7 +125,7 @@ func serves(t *task, running []play.Container) bool {
 func (a *area) checkSlotCount(s *api.Service, slots map[string][]*task) error {
 	want := api.Replicas(s.Spec.Mode)
 	// A stopped service starts as it is updated, so a task that cannot serve holds up the other slots.
-	isStarting := s.StatusReason().Code == api.ReasonServiceStarting
+	isStarting := s.Rollout().Reason.Code == api.ReasonServiceStarting
 	switch {
 	case s.Settings().Stopped:
 		want = 0

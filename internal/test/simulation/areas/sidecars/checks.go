@@ -82,7 +82,7 @@ func checkStop(r *play.Run, h *world.Host, c engine.Container) {
 	if !exists || s.Spec.Name != app || s.Settings().Stopped || !c.Serving || t.Status.State != swarm.TaskStateRunning {
 		return
 	}
-	if s.StatusReason().Code == api.ReasonServiceStarting && t.CreatedAt.Before(*s.UpdateStatus.StartedAt) {
+	if s.Rollout().Reason.Code == api.ReasonServiceStarting && t.CreatedAt.Before(*s.UpdateStatus.StartedAt) {
 		return // The task was told to stop while its service was stopped, and the signal comes a moment later.
 	}
 	owner, runs := inNetworkOf(h, c.NetworkPID)[vpn]
