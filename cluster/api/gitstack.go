@@ -32,6 +32,8 @@ type GitStack struct {
 	// Last is the deployment of the newest commit. Live is the last successful deployment, without its output.
 	Last *GitDeployment `json:",omitempty"`
 	Live *GitDeployment `json:",omitempty"`
+	// BranchCommit is set for the preview of a branch. It is the commit at which the original stack has last seen the branch.
+	BranchCommit string `json:",omitempty"`
 	// LostImages lists images that no available node has. The leader sets it after asking the nodes about
 	// images that are in no registry.
 	LostImages []LostImage `json:",omitempty"`

@@ -84,7 +84,7 @@ func (f *follower) updatePreviews(ctx context.Context, g *api.GitStack, listed m
 	for _, b := range plan.deploy {
 		wasRefused := b.Problem != ""
 		b.Problem = ""
-		if err := askPreview(ctx, owner, g, b.Name); err != nil {
+		if err := askPreview(ctx, owner, g, b.Name, b.Commit); err != nil {
 			b.Problem, _, _ = strings.Cut(err.Error(), ": ") // The advice after the cause is for a command line.
 		}
 		if b.Problem != "" && !wasRefused {
@@ -100,7 +100,7 @@ func (f *follower) updatePreviews(ctx context.Context, g *api.GitStack, listed m
 }
 
 // askPreview creates or renews the preview of a branch, and makes its follower fetch the branch.
-func askPreview(ctx context.Context, owner *control.Control, g *api.GitStack, branch string) error {
+func askPreview(ctx context.Context, owner *control.Control, g *api.GitStack, branch, commit string) error {
 	spec := previewSpec(g.GitSpec, branch)
 	request := api.StackPreviewRequest{Of: g.Stack, Name: previewName(g.Stack, branch), TTL: g.PreviewTTL}
 	made, err := releaseapi.BeginPreviewWith(ctx, owner, request, func(tx *store.Tx, isNew bool) error {
@@ -115,6 +115,7 @@ func askPreview(ctx context.Context, owner *control.Control, g *api.GitStack, br
 			next.Given++
 		}
 		next.Requester = access.Caller{Means: access.Branch, ID: spec.Stack, Name: branch}.Requester()
+		next.BranchCommit = commit
 		next.AddRequest(true)
 		return tx.Put(next)
 	})
@@ -137,20 +138,12 @@ func (f *follower) reportNoPreview(ctx context.Context, g *api.GitStack, status 
 	return true
 }
 
-// reportFailedDownload sets the status of the commit that a preview cannot download, once. Only the original stack knows
-// that commit.
+// reportFailedDownload sets the status of the commit that a preview cannot download, once.
 func (f *follower) reportFailedDownload(ctx context.Context, preview *api.GitStack) {
 	g, ok := f.Control.View().GitStacks.One(store.ByName, preview.PreviewOf)
-	if !ok {
-		return
-	}
-	for _, b := range g.Branches {
-		hasStatus := b.Commit == f.reportedCommit || preview.Last != nil && b.Commit == preview.Last.Commit
-		if b.Stack != preview.Stack || hasStatus {
-			continue
-		}
-		if f.reportNoPreview(ctx, g, noPreviewStatus(b, whyNotDownloaded, b.Stack)) {
-			f.reportedCommit = b.Commit
-		}
+	b := api.GitBranch{Name: strings.TrimPrefix(preview.Ref, git.BranchPrefix), Commit: preview.BranchCommit, Stack: preview.Stack}
+	hasStatus := b.Commit == f.reportedCommit || preview.Last != nil && b.Commit == preview.Last.Commit
+	if ok && !hasStatus && f.reportNoPreview(ctx, g, noPreviewStatus(b, whyNotDownloaded, b.Stack)) {
+		f.reportedCommit = b.Commit
 	}
 }
