@@ -1,10 +1,12 @@
 package deploy
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
@@ -19,7 +21,11 @@ func TestCauseIsReportedOnce(t *testing.T) {
 		{swarm.TaskStatus{State: "shutdown", Err: "closed"}, paused + ": closed: set a port", "failed: closed: set a port", paused},
 		{swarm.TaskStatus{State: "complete"}, "rolled back: it is a server", "exited with code 0", "rolled back: it is a server"},
 	} {
-		what, outcome := separateCause(c.status, health.NewUpdate(&swarm.UpdateStatus{Message: c.failure}, nil), c.failure)
+		reason := &api.Reason{}
+		if strings.HasPrefix(c.failure, paused) {
+			reason = &api.Reason{Code: api.ReasonTaskFailed, Task: "t1", OldTaskKept: strings.HasSuffix(c.failure, kept)}
+		}
+		what, outcome := separateCause(c.status, health.NewUpdate(&swarm.UpdateStatus{Message: c.failure}, reason), c.failure)
 		if what != c.what || outcome != c.outcome {
 			t.Errorf("%q: got %q and %q", c.failure, what, outcome)
 		}

@@ -127,8 +127,12 @@ func TestFollower(t *testing.T) {
 			}
 			test.change.FailedBefore = known
 			f := NewFollower(&compose.Service{Spec: service.Spec}, "", test.change)
+			reason := &api.Reason{}
+			if test.update != nil {
+				_, reason.NoNode, _ = strings.Cut(test.update.Message, "; it waits for a node: ")
+			}
 			for second := 0; second < 60 && !f.Done(); second++ {
-				f.Observe(health.Observation{Service: service, Tasks: test.tasks}, now.Add(time.Duration(second)*time.Second))
+				f.Observe(health.Observation{Service: service, UpdateReason: reason, Tasks: test.tasks}, now.Add(time.Duration(second)*time.Second))
 			}
 			failed := ""
 			if f.Failure != nil {
@@ -145,6 +149,7 @@ func TestFollower(t *testing.T) {
 // the progress output.
 func TestRollbackReason(t *testing.T) {
 	const blame = "update rolled back due to failure or early termination of task abc"
+	reason := &api.Reason{Code: api.ReasonTaskFailed, Task: "abc"}
 	f := NewFollower(&compose.Service{}, "", health.Change{Changed: true})
 	now := time.Unix(100, 0)
 	for _, state := range []swarm.UpdateState{swarm.UpdateStateRollbackStarted, swarm.UpdateStateRollbackCompleted} {
@@ -152,7 +157,7 @@ func TestRollbackReason(t *testing.T) {
 		service.UpdateStatus = &swarm.UpdateStatus{State: state, StartedAt: &now, CompletedAt: &now, Message: blame + ": exit 1"}
 		running := swarm.Task{ID: "a", Slot: 1, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
 		for second := range 10 {
-			f.Observe(health.Observation{Service: service, Tasks: []swarm.Task{running}}, now.Add(time.Duration(second)*time.Second))
+			f.Observe(health.Observation{Service: service, UpdateReason: reason, Tasks: []swarm.Task{running}}, now.Add(time.Duration(second)*time.Second))
 			for _, line := range health.Changes(health.Frame{}, Frame([]*Follower{f})) {
 				if strings.Contains(line, "exit 1") {
 					t.Errorf("%s: the progress says %q", state, line)

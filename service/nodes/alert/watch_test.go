@@ -209,7 +209,11 @@ func TestUpdates(t *testing.T) {
 		s := w.Create(controltest.Spec("web"))
 		status := func(state swarm.UpdateState, message string, began time.Time) {
 			s = api.Clone(s)
-			rollouttest.SetStatus(s, &swarm.UpdateStatus{State: state, Message: message, StartedAt: &began}, nil)
+			reason := &api.Reason{Code: api.ReasonTaskFailed}
+			if !strings.HasPrefix(message, "update rolled back") {
+				reason.Code = api.ReasonRollbackCompleted
+			}
+			rollouttest.SetStatus(s, &swarm.UpdateStatus{State: state, Message: message, StartedAt: &began}, reason)
 			w.Put(s)
 		}
 		status(swarm.UpdateStateRollbackCompleted, "update rolled back before there was a receiver", time.Now().Add(-time.Hour))

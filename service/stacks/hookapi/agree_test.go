@@ -35,46 +35,44 @@ func TestWebhookAndCLIAgree(t *testing.T) {
 		{"rolled back", "rollback_completed", "update rolled back" + culprit, taskFailed, "running", api.HookFailed},
 		{"rollback paused", "rollback_paused", "rollback paused" + culprit, taskFailed, "failed", api.HookFailed},
 	} {
-		for format, reason := range map[string]*api.Reason{"typed": &c.reason, "legacy": nil} {
-			t.Run(c.name+"/"+format, func(t *testing.T) {
-				inWorld(t, func(t *testing.T, w *world) {
-					hook := w.create(w.Control, api.HookSpec{Service: "shop_web"})
-					w.push("b", nil)
-					w.ends(hook, api.HookSucceeded, "")
+		t.Run(c.name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				hook := w.create(w.Control, api.HookSpec{Service: "shop_web"})
+				w.push("b", nil)
+				w.ends(hook, api.HookSucceeded, "")
 
-					w.updateIs("shop_web", swarm.UpdateStateUpdating)
-					rollout, watch := health.NewRollout("shop_web", health.Change{Changed: true}), health.WatchRollout("shop_web", "")
-					rollout.Observe(w.observe("shop_web"), time.Now())
-					if _, done, _ := watch.Observe(w.observe("shop_web"), time.Now()); done || rollout.Done() {
-						t.Fatal("the CLI did not wait for the update")
-					}
+				w.updateIs("shop_web", swarm.UpdateStateUpdating)
+				rollout, watch := health.NewRollout("shop_web", health.Change{Changed: true}), health.WatchRollout("shop_web", "")
+				rollout.Observe(w.observe("shop_web"), time.Now())
+				if _, done, _ := watch.Observe(w.observe("shop_web"), time.Now()); done || rollout.Done() {
+					t.Fatal("the CLI did not wait for the update")
+				}
 
-					s := api.Clone(w.named("shop_web"))
-					rollouttest.SetStatus(s, &swarm.UpdateStatus{State: c.state, Message: c.message}, reason)
-					w.Put(s)
-					w.Put(&api.Task{
-						Meta: api.Meta{ID: "t1"}, ServiceID: s.ID, Revision: s.Revision, Slot: 1, NodeID: "node1",
-						DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: c.task},
-					})
-					w.ends(hook, c.want, "")
-
-					var done bool
-					var err error
-					for second := 0; second < 60 && (!done || !rollout.Done()); second++ {
-						time.Sleep(time.Second)
-						rollout.Observe(w.observe("shop_web"), time.Now())
-						_, done, err = watch.Observe(w.observe("shop_web"), time.Now())
-					}
-					succeeded := c.want == api.HookSucceeded
-					if !rollout.Done() || (rollout.Result == health.Succeeded) != succeeded {
-						t.Errorf("the webhook has %s, but stack deploy has the result %d: %s", c.want, rollout.Result, rollout.Why)
-					}
-					if !done || (err == nil) != succeeded {
-						t.Errorf("the webhook has %s, but service update has done=%v, error %v", c.want, done, err)
-					}
+				s := api.Clone(w.named("shop_web"))
+				rollouttest.SetStatus(s, &swarm.UpdateStatus{State: c.state, Message: c.message}, &c.reason)
+				w.Put(s)
+				w.Put(&api.Task{
+					Meta: api.Meta{ID: "t1"}, ServiceID: s.ID, Revision: s.Revision, Slot: 1, NodeID: "node1",
+					DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: c.task},
 				})
+				w.ends(hook, c.want, "")
+
+				var done bool
+				var err error
+				for second := 0; second < 60 && (!done || !rollout.Done()); second++ {
+					time.Sleep(time.Second)
+					rollout.Observe(w.observe("shop_web"), time.Now())
+					_, done, err = watch.Observe(w.observe("shop_web"), time.Now())
+				}
+				succeeded := c.want == api.HookSucceeded
+				if !rollout.Done() || (rollout.Result == health.Succeeded) != succeeded {
+					t.Errorf("the webhook has %s, but stack deploy has the result %d: %s", c.want, rollout.Result, rollout.Why)
+				}
+				if !done || (err == nil) != succeeded {
+					t.Errorf("the webhook has %s, but service update has done=%v, error %v", c.want, done, err)
+				}
 			})
-		}
+		})
 	}
 }
 
