@@ -192,7 +192,7 @@ func (f fleet) testRefusals(t *testing.T) {
 	refused(t, f.shoal("swarm upgrade -y --key other.pub next"), "signed with another key")
 	refused(t, f.shoal("swarm upgrade -y --key key.pub corrupt"), "is corrupt")
 	refused(t, f.shoal("swarm upgrade -y foreign"), "node h1", "architecture", "armhf")
-	refused(t, f.shoal("swarm upgrade -y --allow-downgrade old"), "its data has format 2", "up to 1")
+	refused(t, f.shoal("swarm upgrade -y --allow-downgrade old"), "data in a newer format", "restore a backup")
 	refused(t, f.shoal("swarm upgrade next"), "--yes")
 	worker.sh(t, "mkdir -p /var/lib/shoal/content/upgrades; mount -t tmpfs -o size=1m full /var/lib/shoal/content/upgrades")
 	refused(t, f.shoal("swarm upgrade -y next"), "node h4", "the disk is too full")

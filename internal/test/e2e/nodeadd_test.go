@@ -114,7 +114,7 @@ func TestPackageNodeAddRefusals(t *testing.T) {
 	b.onAll(t, "dpkg --search /usr/bin/shoal")
 
 	old, _ := b.repack(t, shoalrelease.Manifest{Version: "0.2.0", DataFormat: 1}, "cp /bin/true usr/bin/shoal")
-	b.unchangedBy(t, func() { refused(t, b.add(t, "--release "+old+hosts), "h1: cannot downgrade", "data format 2") })
+	b.unchangedBy(t, func() { refused(t, b.add(t, "--release "+old+hosts), "h1: cannot downgrade", "data format 5") })
 
 	h2.leave(t)
 	h1.sh(t, "systemctl stop shoal")

@@ -49,7 +49,7 @@ func (p *proposal) checkManagers(target api.ClusterVersion) error {
 	if !slices.ContainsFunc(p.candidates, func(n *api.Node) bool { return p.isManager(n.ID) }) {
 		return nil
 	}
-	return control.CheckManagerVersion(p.view, target, "the managers cannot be downgraded while that is the case")
+	return control.CheckManagerVersion(p.view, target, "leave the managers out with --skip, or restore a backup from before their upgrade")
 }
 
 func (p *proposal) addUpgrade(n *api.Node, target release.Version, request api.UpgradeRequest) {
