@@ -21,6 +21,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	clusterapi "github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/build"
 	"github.com/shoal-cluster/shoal/internal/test/mockleader"
 )
@@ -92,7 +93,7 @@ func TestScripts(t *testing.T) {
 // If api/GET/services/web.3 exists, it is the response to the third such request, and to later requests until
 // a file with a higher number applies. If a script needs both a list and its entries, the response to GET
 // /services goes in api/GET/services/list. A first line such as "HTTP 409" sets the status code. A missing
-// file results in a 404.
+// file results in a 404. The file api/manager-of has the ID of the cluster that a ping reports.
 //
 // Every request other than a GET is logged to the file "requests", or to the file "history" if the request
 // records a stack release.
@@ -126,6 +127,9 @@ func (a *fileAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Ostype", "linux")
 	path := versionPrefix.ReplaceAllString(r.URL.Path, "")
 	if path == "/_ping" {
+		if id, err := os.ReadFile(filepath.Join(a.dir, "api", "manager-of")); err == nil {
+			w.Header().Set(clusterapi.ManagerOfHeader, strings.TrimSpace(string(id)))
+		}
 		return
 	}
 	if err := a.record(r, path); err != nil {

@@ -18,6 +18,7 @@ func TestWatchWaitsForBefore(t *testing.T) {
 		var o health.Observation
 		o.Service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64)}
 		o.Service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, Message: api.BeforeWaits}
+		o.UpdateReason = &api.Reason{Code: api.ReasonBeforeRunning}
 		w, now := health.WatchRollout("web", ""), time.Now()
 		for _, at := range []time.Time{now, now.Add(time.Hour)} {
 			if _, done, err := w.Observe(o, at); done || err != nil || w.Converged() {
@@ -25,6 +26,7 @@ func TestWatchWaitsForBefore(t *testing.T) {
 			}
 		}
 		o.Service.UpdateStatus = &swarm.UpdateStatus{State: state, Message: "due to task t1" + api.BeforeFailed + "exit 3"}
+		o.UpdateReason = &api.Reason{Code: api.ReasonBeforeFailed, Task: "t1", Cause: "exit 3"}
 		if _, done, err := w.Observe(o, now); !done || err == nil || !strings.HasSuffix(err.Error(), ": exit 3") || w.RolledBack() != rolledBack {
 			t.Errorf("%s: done %v, rolled back %v, %v", state, done, w.RolledBack(), err)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 	"github.com/shoal-cluster/shoal/service/health"
 )
@@ -150,13 +151,13 @@ func TestJobFrames(t *testing.T) {
 // look is one step of TestConvergence. It holds the elapsed time, how many of the two tasks are running, and
 // the state of the update.
 type look struct {
-	after  time.Duration
-	run    int
-	update swarm.UpdateState
-	says   string // The update's status message. If empty, the message is "why".
-	want   string // The expected "verify:" line of the progress output.
-	done   bool
-	err    string
+	after    time.Duration
+	run      int
+	update   swarm.UpdateState
+	failures int    // The number of tasks in which the update has failed.
+	want     string // The expected "verify:" line of the progress output.
+	done     bool
+	err      string
 }
 
 func TestConvergence(t *testing.T) {
@@ -198,7 +199,10 @@ func TestConvergence(t *testing.T) {
 		}},
 		{name: "an update that goes on over failures ends", looks: []look{
 			{after: 0, run: 1, update: swarm.UpdateStateUpdating},
-			{after: 1, run: 1, update: swarm.UpdateStateCompleted, says: "update completed with failures in 1 of 2 tasks", done: true, err: "service updated, but not all of its tasks are running: update completed with failures in 1 of 2 tasks"},
+			{
+				after: 1, run: 1, update: swarm.UpdateStateCompleted, failures: 1, done: true,
+				err: "service updated, but not all of its tasks are running: why",
+			},
 		}},
 		{name: "an update ends before all tasks run that it did not replace", looks: []look{
 			{after: 0, run: 1, update: swarm.UpdateStateUpdating},
@@ -216,9 +220,7 @@ func TestConvergence(t *testing.T) {
 				o := health.Observation{Service: replicatedService(2, test.monitor)}
 				if l.update != "" {
 					o.Service.UpdateStatus = &swarm.UpdateStatus{State: l.update, Message: "why"}
-					if l.says != "" {
-						o.Service.UpdateStatus.Message = l.says
-					}
+					o.UpdateReason = &api.Reason{Failures: l.failures}
 				}
 				for slot := range l.run {
 					o.Tasks = append(o.Tasks, task(slot+1, running, running))
