@@ -84,6 +84,7 @@ func printSummary(cli *command.CLI, status api.MaintenanceStatus) {
 	}
 	fmt.Fprintf(cli.Out, "Maintenance window: %s\n", window)
 	fmt.Fprintf(cli.Out, "Cluster version: %s\n", status.ClusterVersion)
+	fmt.Fprintf(cli.Out, "Oldest version that a manager can run: %s\n", max(status.DataVersion, api.OldestVersion))
 	if run == nil {
 		fmt.Fprintln(cli.Out, "No upgrade or reboot has run.")
 		return

@@ -148,6 +148,8 @@ type MaintenanceStatus struct {
 	Window string       `json:",omitempty"`
 	// ClusterVersion is the highest version that all nodes support.
 	ClusterVersion ClusterVersion `json:",omitzero"`
+	// DataVersion is the lowest version whose managers can read the cluster's data.
+	DataVersion ClusterVersion `json:",omitzero"`
 }
 
 // MaintenanceOptions are the settings that upgrades and reboots have in common.

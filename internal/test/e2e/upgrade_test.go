@@ -108,6 +108,7 @@ func TestUpgrade(t *testing.T) {
 			t.Errorf("while a manager runs the last release: %v", err)
 		}
 	}
+	contains(t, testbed.Must(t, leader.Shoal("swarm", "maintenance")), "a manager can run: 0.6")
 
 	// The old worker does not hold back the conversion of the data.
 	u.to(t, now, last)
@@ -117,6 +118,7 @@ func TestUpgrade(t *testing.T) {
 	for _, m := range managers {
 		testbed.Eventually(t, patience, func() error { return hasDataFormat(m, shoalrelease.DataFormat) })
 	}
+	contains(t, testbed.Must(t, leader.Shoal("swarm", "maintenance")), "Cluster version: 0.6", "a manager can run: 0.7")
 	t.Run("later format", func(t *testing.T) { u.refusesLaterFormat(t, last, before) })
 	u.restart(t, now, worker)
 	t.Run("labels", func(t *testing.T) { acceptsLabels(t, leader) })

@@ -33,7 +33,11 @@ func status(c *control.Control) api.MaintenanceStatus {
 	if cluster == nil {
 		return api.MaintenanceStatus{}
 	}
-	out := api.MaintenanceStatus{Window: cluster.Spec.Labels[api.MaintenanceWindowLabel], ClusterVersion: c.View().ClusterVersion()}
+	out := api.MaintenanceStatus{
+		Window:         cluster.Spec.Labels[api.MaintenanceWindowLabel],
+		ClusterVersion: c.View().ClusterVersion(),
+		DataVersion:    c.View().DataVersion(),
+	}
 	if cluster.Maintenance == nil {
 		return out
 	}
