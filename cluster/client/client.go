@@ -2,7 +2,7 @@
 // endpoint. For the Docker Engine API, which the same daemon serves, use github.com/docker/docker/client.
 //
 // Errors of the daemon have the type *Error, and keep their kind: test them with functions such as IsNotFound of
-// github.com/containerd/errdefs. api.ReasonOf returns the code and the fields of an error.
+// github.com/containerd/errdefs. Error has the code and the fields that the daemon has sent.
 package client
 
 import (
