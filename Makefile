@@ -92,7 +92,7 @@ REPORT      := $(GO) run ./internal/test/report
 .PHONY: test-all test-rest test-unprivileged test-released
 
 # In these targets, a test fails if the machine does not have what the test needs. See internal/test/testenv.
-test-all test-rest e2e test-engine test-projects test-packages test-vm compare compare-compose \
+test-all test-rest test-released e2e test-engine test-projects test-packages test-vm compare compare-compose \
 	race-packages race-e2e soak bench: export SHOAL_FULL_RUN = 1
 
 test: build ## test the central packages and, as root, a cluster of three real engines
