@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"sync/atomic"
 	"time"
@@ -130,7 +129,7 @@ func (n *Nodes) RunVolumeJob(ctx context.Context, nodeID string, job api.VolumeJ
 		case r.Result != nil:
 			return *r.Result, nil
 		case r.Repeat:
-			return api.JobResult{}, errdefs.ErrUnavailable.WithMessage(fmt.Sprintf("node %s: %s", name, r.Error))
+			return api.JobResult{}, api.WithSentReason(errdefs.ErrUnavailable.WithMessage("node "+name+": "+r.Error), r.Reason)
 		case r.Error != "":
 			return api.JobResult{}, api.WithSentReason(errors.New("node "+name+": "+r.Error), r.Reason)
 		}
