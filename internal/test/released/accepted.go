@@ -12,7 +12,7 @@ var acceptedText string
 
 // parseAccepted returns the reasons in accepted.txt by the names of their tests.
 func parseAccepted(text string) (map[string]string, error) {
-	kinds := []string{"wrong-result:", "wording:", "old-nodes:"}
+	kinds := []string{"wrong-result:", "wording:", "old-nodes:", "upgrade-note:"}
 	accepted := map[string]string{}
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)
