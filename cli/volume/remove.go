@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -84,11 +85,17 @@ func removeAndWait(ctx context.Context, cli *command.CLI, name string, how endpo
 			return true, nil
 		case s.Problem == "":
 			return false, nil
-		case s.ProblemReason != nil && s.ProblemReason.Code == api.ReasonVolumeInUse && time.Since(began) < stopWait:
+		case isInUse(s) && time.Since(began) < stopWait:
 			return false, nil
 		case how.Force:
 			return true, cli.Cluster().RemoveVolume(ctx, name, how)
 		}
 		return true, fmt.Errorf("volume %s is not removed yet, and the swarm keeps trying: %s", name, s.Problem)
 	})
+}
+
+// isInUse reports whether a container blocks a volume's removal. A leader before api.Version07 sends only the text.
+func isInUse(s *api.VolumeStatus) bool {
+	problem := api.WithSentReason(errors.New(s.Problem), s.ProblemReason)
+	return api.ReasonOf(problem).Code == api.ReasonVolumeInUse
 }

@@ -22,3 +22,18 @@ func TestUndoNote(t *testing.T) {
 		}
 	}
 }
+
+func TestIsInUse(t *testing.T) {
+	for _, c := range []struct {
+		status api.VolumeStatus
+		want   bool
+	}{
+		{api.VolumeStatus{Problem: "any text", ProblemReason: &api.Reason{Code: api.ReasonVolumeInUse}}, true},
+		{api.VolumeStatus{Problem: "node h1: delete volume data: volume data is in use by container web.1"}, true},
+		{api.VolumeStatus{Problem: "node h1: delete volume data: read-only file system"}, false},
+	} {
+		if got := isInUse(&c.status); got != c.want {
+			t.Errorf("problem %q: got %v, want %v", c.status.Problem, got, c.want)
+		}
+	}
+}
