@@ -25,12 +25,18 @@ func buildReleased(t *testing.T) string {
 	if path := os.Getenv("SHOAL_RELEASED_BIN"); path != "" {
 		return path
 	}
+	return buildCommit(t, released)
+}
+
+// buildCommit returns the binary of an earlier commit.
+func buildCommit(t *testing.T, commit string) string {
+	t.Helper()
 	testenv.Need(t, testenv.Request, testenv.Root)
 	building.Lock()
 	defer building.Unlock()
-	binary, err := releasetest.Build(t.Context(), checkout(t), released)
+	binary, err := releasetest.Build(t.Context(), checkout(t), commit)
 	if errors.Is(err, releasetest.ErrNoCommit) {
-		testenv.Need(t, testenv.Available("git and a full clone with release "+released, err))
+		testenv.Need(t, testenv.Available("git and a full clone with commit "+commit, err))
 	}
 	if err != nil {
 		t.Fatal(err)
