@@ -26,7 +26,7 @@ COMMIT  := $(if $(OWN),$(shell git diff --quiet HEAD && git rev-parse --short=7 
 BUILT   := $(if $(COMMIT),$(shell TZ=UTC0 git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd))
 
 GO            := go
-GOLANGCI_LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+GOLANGCI_LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 
 # Packages whose tests run engines. "unit" runs the fast tests of the others, including
 # kernel tests, and the tests in these packages that need no engine.
@@ -236,9 +236,9 @@ format: ## format the code with gofumpt
 CONCURRENT := ./cluster ./cluster/session ./cluster/store ./cluster/rpc ./cluster/tunnel ./cluster/wal ./cluster/lib/... \
 	./lb ./lb/proxy ./lb/router ./network/dns ./task ./task/logstore ./task/stay ./task/volume
 
-# The race detector needs cgo, and a compiler other than tcc. Package internal/test/race says why tests get one thread.
+# The race detector needs cgo, and a compiler other than tcc.
 RACE_ENV  := CGO_ENABLED=1 CC=gcc
-RACE_TEST := $(RACE_ENV) $(GOTEST) -race -cpu 1 -count=1 -parallel $(JOBS)
+RACE_TEST := $(RACE_ENV) $(GOTEST) -race -count=1 -parallel $(JOBS)
 TESTS     ?=
 
 race: race-packages race-e2e ## run all tests under the race detector (as root; TESTS=regexp chooses some)

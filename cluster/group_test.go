@@ -11,14 +11,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/shoal-cluster/shoal/internal/test/race"
 )
 
 // bubble runs a test with several Raft members in simulated time, because elections depend on timely
 // heartbeats and the test machine may be busy.
 func bubble(t *testing.T, f func(t *testing.T)) {
-	race.SkipIfSynctestCrashes(t)
 	synctest.Test(t, f)
 }
 

@@ -19,7 +19,7 @@ jobs:
     # The tests install Debian's packages. They need a privileged container for their network namespaces and Docker
     # engines, and a volume for /var/lib, because an engine cannot keep its images on the container's overlay file system.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --cgroupns host --init --volume /var/lib
     steps:
       - uses: actions/checkout@v6

@@ -16,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
+	"github.com/shoal-cluster/shoal/cluster/lib/yamltext"
 	"github.com/shoal-cluster/shoal/service/compose"
 )
 
@@ -106,11 +107,11 @@ func roleFileError(err error) error {
 		return err
 	}
 	first := all.Errors[0]
-	if field, ok := strings.CutPrefix(first.Err.Error(), "field "); ok {
+	if field, ok := strings.CutPrefix(first.Message, "field "); ok {
 		field, _, _ = strings.Cut(field, " ")
-		return fmt.Errorf("line %d: no such field: %s; a role has rules, allow and log-only, and each rule has verbs, kinds and stacks", first.Line, field)
+		return fmt.Errorf("line %d: no such field: %s; a role has rules, allow and log-only, and each rule has verbs, kinds and stacks", first.Mark.Line, field)
 	}
-	return fmt.Errorf("line %d: wrong kind of value: verbs, kinds, stacks and allow are lists such as [read], and log-only is true or false", first.Line)
+	return fmt.Errorf("line %d: wrong kind of value: verbs, kinds, stacks and allow are lists such as [read], and log-only is true or false", first.Mark.Line)
 }
 
 func runRoleList(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -154,7 +155,12 @@ func runRoleInspect(ctx context.Context, cli *command.CLI, in command.Input) err
 		for _, rule := range r.Rules {
 			f.Rules = append(f.Rules, ruleFile(rule))
 		}
-		return yaml.NewEncoder(format.ForPrograms(cli.Out)).Encode(f)
+		text, err := yamltext.Encode(4, f)
+		if err != nil {
+			return err
+		}
+		_, err = format.ForPrograms(cli.Out).Write(text)
+		return err
 	}
 	return fmt.Errorf("no such role: %s", in.Args[0])
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/stack"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/cluster/lib/yamltext"
 	"github.com/shoal-cluster/shoal/service/compose"
 )
 
@@ -122,16 +123,14 @@ func configList(
 }
 
 func encodeConfig(file map[string]any, how string) ([]byte, error) {
-	var text bytes.Buffer
 	if how == "json" {
+		var text bytes.Buffer
 		encoder := json.NewEncoder(&text)
 		encoder.SetEscapeHTML(false)
 		encoder.SetIndent("", "  ")
 		err := encoder.Encode(file)
 		return text.Bytes(), err
 	}
-	encoder := yaml.NewEncoder(&text)
-	encoder.SetIndent(2)
 	// Each section is encoded alone, because a map would be sorted by name.
 	order := []string{"name", "services", "networks", "volumes", "secrets", "configs"}
 	others := filter(slices.Sorted(maps.Keys(file)), func(key string) bool { return !slices.Contains(order, key) })
@@ -143,6 +142,5 @@ func encodeConfig(file map[string]any, how string) ([]byte, error) {
 		}
 		root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, value)
 	}
-	err := cmp.Or(encoder.Encode(root), encoder.Close())
-	return text.Bytes(), err
+	return yamltext.Encode(2, root)
 }

@@ -15,13 +15,10 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-
-	"github.com/shoal-cluster/shoal/internal/test/race"
 )
 
 // bubble runs a test in simulated time.
 func bubble(t *testing.T, f func(t *testing.T)) {
-	race.SkipIfSynctestCrashes(t)
 	synctest.Test(t, f)
 }
 

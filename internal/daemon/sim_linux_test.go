@@ -29,7 +29,6 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/seal"
 	"github.com/shoal-cluster/shoal/cluster/store"
-	"github.com/shoal-cluster/shoal/internal/test/race"
 	"github.com/shoal-cluster/shoal/internal/test/repeat"
 	"github.com/shoal-cluster/shoal/internal/test/sim"
 	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
@@ -58,7 +57,6 @@ func TestLinearizable(t *testing.T) {
 // seeds runs a simulation once for each of many seeds, or as the environment variables specify. It returns
 // the number of runs.
 func seeds(t *testing.T, runs int, run func(t *testing.T, seed uint64, dir string)) int {
-	race.SkipIfSynctestCrashes(t)
 	one, first := false, uint64(1)
 	if s := os.Getenv(simRunsEnv); s != "" {
 		n, err := strconv.Atoi(s)

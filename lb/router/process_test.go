@@ -167,6 +167,7 @@ func TestProcess(t *testing.T) {
 		}
 		return resp.Body.Close() == nil && resp.StatusCode == 200
 	})
+	client.CloseIdleConnections() // The process would wait a minute for another request on the connection.
 	alone := web(t, a)
 	alone.Labels = map[string]string{"traefik.http.middlewares.gzip.compress": "true"}
 	next.set(t, alone) // This service has no route.

@@ -1,12 +1,13 @@
 package compose
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/yamltext"
 )
 
 // adapter rewrites a Compose file so that the compose-go library accepts everything that docker stack deploy
@@ -30,8 +31,6 @@ var sets = []string{
 
 // adapt returns the content of a Compose file, rewritten for the compose-go library.
 func (a adapter) adapt(s *source) ([]byte, error) {
-	var out bytes.Buffer
-	enc := yaml.NewEncoder(&out)
 	// Parse the file again to get a copy, because the checker still uses the original YAML nodes.
 	fresh, err := parseYAML(s.name, s.content)
 	if err != nil {
@@ -42,11 +41,12 @@ func (a adapter) adapt(s *source) ([]byte, error) {
 	}
 	for _, doc := range fresh.docs {
 		a.walk(doc, "")
-		if err := enc.Encode(doc); err != nil {
-			return nil, fmt.Errorf("%s: %w", s.name, err)
-		}
 	}
-	return out.Bytes(), enc.Close()
+	text, err := yamltext.Encode(4, fresh.docs...)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", s.name, err)
+	}
+	return text, nil
 }
 
 func (a adapter) walk(n *yaml.Node, pattern string) {

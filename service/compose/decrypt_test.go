@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"filippo.io/age"
+
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/service/compose/encrypted"
 )
@@ -25,7 +27,7 @@ func TestEncryptedFiles(t *testing.T) {
 	fromWindows := "\uFEFF" + strings.ReplaceAll(read("all.yaml"), "\n", "\r\n")
 	dir := folder(t, map[string]string{
 		"s.yml":  "services: {web: {image: web, env_file: web.env}}\nsecrets: {s: {file: s.yaml}}\nconfigs: {c: {file: s.yaml}}",
-		"s.yaml": fromWindows, "web.env": strings.ReplaceAll(read("all.env"), "\n", "\r"), "vars.age": read("armored.age"),
+		"s.yaml": fromWindows, "web.env": strings.ReplaceAll(read("all.env"), "\n", "\r"), "vars.age": encryptedWith(t, read("keys.txt"), "USER=shop\n"),
 	})
 	hasUser := func(s *Stack) bool {
 		return slices.Contains(s.Services[0].Spec.TaskTemplate.ContainerSpec.Env, "USER=shop")
@@ -62,4 +64,25 @@ func TestEncryptedFiles(t *testing.T) {
 	if _, _, err := converted(t, in); err == nil || !strings.Contains(err.Error(), "s.yaml: the file is encrypted for age1") {
 		t.Errorf("without a key that fits: %v", err)
 	}
+}
+
+// encryptedWith returns a text that is encrypted for the first age key in a key file.
+func encryptedWith(t *testing.T, keyFile, text string) string {
+	t.Helper()
+	identities, err := age.ParseIdentities(strings.NewReader(keyFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	w, err := age.Encrypt(&out, identities[0].(*age.X25519Identity).Recipient())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := w.Write([]byte(text)); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
 }

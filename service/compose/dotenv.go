@@ -65,8 +65,7 @@ func (d disk) interpretEnvFile(path string, data []byte, wasEncrypted bool, look
 	parse := func(text []byte) (map[string]string, error) {
 		logger.begin()
 		defer logger.end()
-		// The parser misreads a last line that has only a name, unless the line ends with a line break.
-		return dotenv.UnmarshalWithLookup(string(text)+"\n", lookup)
+		return dotenv.UnmarshalWithLookup(string(text), lookup)
 	}
 	values, err := parse(data)
 	switch {

@@ -1,13 +1,14 @@
 package compose
 
 import (
-	"bytes"
 	"fmt"
 	"iter"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/yamltext"
 )
 
 // flatten returns a copy of a YAML node with all anchors, aliases and merge keys resolved. In the copy, a
@@ -81,16 +82,7 @@ func (s *source) flattened() (docs []*yaml.Node, err error) {
 }
 
 func encode(docs ...*yaml.Node) ([]byte, error) {
-	var out bytes.Buffer
-	enc := yaml.NewEncoder(&out)
-	enc.SetIndent(2)
-	for _, doc := range docs {
-		if err := enc.Encode(doc); err != nil {
-			return nil, err
-		}
-	}
-	err := enc.Close()
-	return out.Bytes(), err
+	return yamltext.Encode(2, docs...)
 }
 
 // mappingEntries yields the keys and values that a YAML mapping has when the iteration starts. It does not resolve merge keys.

@@ -218,6 +218,9 @@ func plainScalars(n *yaml.Node) {
 	for i, inner := range n.Content {
 		plainScalars(inner)
 		isKey := n.Kind == yaml.MappingNode && i%2 == 0
+		if !isKey && inner.Tag == "!!merge" { // The YAML library would drop the value <<.
+			inner.Tag, inner.Style = "!!str", yaml.DoubleQuotedStyle
+		}
 		if isKey && inner.Kind == yaml.AliasNode && inner.Alias.Kind == yaml.ScalarNode {
 			text := inner.Alias
 			n.Content[i] = &yaml.Node{Kind: yaml.ScalarNode, Style: text.Style, Tag: text.Tag, Value: text.Value, Line: inner.Line, Column: inner.Column}

@@ -2,6 +2,7 @@ package leanjson
 
 import (
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"net/netip"
 	"reflect"
 	"strings"
@@ -47,7 +48,14 @@ func commonObjects() []any {
 	return []any{task, revision, node}
 }
 
-// BenchmarkCodecs compares this package with encoding/json. Each codec decodes its own output.
+// optionsV2 give encoding/json/v2 the format of this package: durations are numbers, and zero values are left out.
+var optionsV2 = jsonv2.JoinOptions(json.FormatDurationAsNano(true), jsonv2.OmitZeroStructFields(true))
+
+func encodeV2(_ []byte, v any) ([]byte, error) { return jsonv2.Marshal(v, optionsV2) }
+
+func decodeV2(text []byte, into any) error { return jsonv2.Unmarshal(text, into, optionsV2) }
+
+// BenchmarkCodecs compares this package with encoding/json and encoding/json/v2. Each codec decodes its own output.
 func BenchmarkCodecs(b *testing.B) {
 	codecs := []struct {
 		name   string
@@ -56,6 +64,7 @@ func BenchmarkCodecs(b *testing.B) {
 	}{
 		{"lean", Append, Unmarshal},
 		{"standard", func(_ []byte, v any) ([]byte, error) { return json.Marshal(v) }, json.Unmarshal},
+		{"v2", encodeV2, decodeV2},
 	}
 	for _, object := range commonObjects() {
 		kind := reflect.TypeOf(object).Elem()

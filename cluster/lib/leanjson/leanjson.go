@@ -1,9 +1,9 @@
 // Package leanjson encodes and decodes the JSON of the cluster's objects. It handles only the common cases and
 // falls back to encoding/json, which remains the reference for the format.
 //
-// The package exists to save processor time. Compared with encoding/json of Go 1.26, it decodes tasks, revisions
-// and nodes about three times as fast, and encodes tasks 2.5 times as fast and without allocations. It encodes the
-// other objects only 1.2 times as fast, and decoded objects need the same memory. To repeat the measurement:
+// The package exists to save processor time. Compared with encoding/json/v2 of Go 1.27, it encodes and decodes
+// tasks and revisions 1.5 to 2 times as fast, and encodes tasks without allocations. For nodes, it is only 1.2 times
+// as fast. Its decoder allocates more. To repeat the measurement:
 //
 //	go test -run '^$' -bench Codecs -benchmem -count 5 ./cluster/lib/leanjson
 package leanjson

@@ -1,6 +1,6 @@
 module peers
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/moby/swarmkit/v2 v2.0.0

@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/shoal-cluster/shoal/cluster/lib/yamltext"
 	"github.com/shoal-cluster/shoal/service/compose/yamlcount"
 )
 
@@ -97,20 +98,15 @@ func yamlValue(n *yaml.Node, withComments bool, depth int) (value any, err error
 }
 
 func writeYAML(parts []table) ([]byte, error) {
-	var out bytes.Buffer
-	enc := yaml.NewEncoder(&out)
-	enc.SetIndent(4)
+	var docs []*yaml.Node
 	for _, part := range parts {
 		n, err := yamlNode(part)
 		if err != nil {
 			return nil, err
 		}
-		if err := enc.Encode(&yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{n}}); err != nil {
-			return nil, err
-		}
+		docs = append(docs, &yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{n}})
 	}
-	err := enc.Close()
-	return out.Bytes(), err
+	return yamltext.Encode(4, docs...)
 }
 
 func yamlNode(value any) (*yaml.Node, error) {

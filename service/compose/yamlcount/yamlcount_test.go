@@ -26,6 +26,10 @@ func parsedEntries(text string) (n int, err error) {
 		} else if err != nil {
 			return 0, err
 		}
+		// The library reads past the end of a document that is only a block scalar without indentation. YAML forbids that.
+		if top := doc.Content[0]; top.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 && strings.Contains(top.Value, "---") {
+			return 0, errors.New("a scalar contains a document marker")
+		}
 		add(&doc)
 	}
 }

@@ -2,7 +2,7 @@
 // the product does not depend on Compose.
 module github.com/shoal-cluster/shoal/internal/test/comparecompose/tool
 
-go 1.26.8
+go 1.27.0
 
 tool github.com/docker/compose/v5/cmd
 
