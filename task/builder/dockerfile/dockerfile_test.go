@@ -191,3 +191,12 @@ func TestRepositoryIsCopiedFromAnImage(t *testing.T) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
+
+// The parser returns the words of ENV --unset as a list of names, without values.
+func TestEnvWithAFlagIsLeftToTheEngine(t *testing.T) {
+	for _, text := range []string{"FROM scratch\nENV --unset A\n", "FROM scratch AS a\nONBUILD ENV --unset A B C D\nFROM a\n"} {
+		if got, err := Restrict(t.Context(), request(text), &fakeNode{}, false); err != nil || !strings.Contains(got, "ENV --unset A") {
+			t.Errorf("%q: got %q, %v", text, got, err)
+		}
+	}
+}

@@ -75,6 +75,9 @@ func (f *file) declare(v variables, n *parser.Node) {
 			}
 		}
 	case command.Env:
+		if len(n.Flags) > 0 {
+			return // With --unset, the words are only names. The engine's own frontend refuses every flag.
+		}
 		// all values in one ENV instruction are expanded with the variables as they were before that instruction
 		declared := variables{}
 		for entry := range slices.Chunk(words, 3) {
