@@ -10,8 +10,7 @@ import (
 )
 
 // go-git is used here only to split a packfile into its entries. Its own storage is avoided because it reads
-// each object into memory to index a packfile, and because it applies the deltas of large objects incorrectly
-// (go-git issue 2378).
+// each object into memory to index a packfile.
 
 // maxPackObjects limits the number of objects in a packfile, and thus the memory for the object list. It is
 // far above maxFiles, because a server that does not support shallow fetches also sends the history.
