@@ -4,7 +4,7 @@ package client
 
 import (
 	"context"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"io"
 	"net/http"
 
@@ -507,7 +507,7 @@ func (c *Client) TestPolicies(ctx context.Context, params endpoint.TestPoliciesP
 }
 
 // AddScanReport stores the report of a vulnerability scanner for an image.
-func (c *Client) AddScanReport(ctx context.Context, params endpoint.ScanReportParams, request json.RawMessage) (endpoint.ImageDigest, error) {
+func (c *Client) AddScanReport(ctx context.Context, params endpoint.ScanReportParams, request jsontext.Value) (endpoint.ImageDigest, error) {
 	return Call(ctx, c, endpoint.AddScanReport, "", params, request)
 }
 
