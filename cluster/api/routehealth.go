@@ -41,7 +41,7 @@ func RouteDigest(httpLabels map[string]string) string {
 	}
 	h := fnv.New32a()
 	for _, label := range slices.Sorted(maps.Keys(httpLabels)) {
-		fmt.Fprintf(h, "%q=%q", label, httpLabels[label])
+		fmt.Fprintf(h, "%s=%s", stableQuote(label), stableQuote(httpLabels[label]))
 	}
 	return fmt.Sprintf("%08x", h.Sum32())
 }

@@ -23,7 +23,8 @@ func ProjectFolder(stack, serviceID string, m ProjectMount) string {
 	if stack == "" {
 		owner = "service " + serviceID
 	}
-	return fmt.Sprintf("%.12x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %t", owner, m.Preview, m.Source, m.Unwritten)))
+	key := fmt.Appendf(nil, "%q %q %s %t", owner, m.Preview, stableQuote(m.Source), m.Unwritten)
+	return fmt.Sprintf("%.12x", sha256.Sum256(key))
 }
 
 // ProjectFilesName returns the name of the Volume for what a stack's containers write to a project path, such as
