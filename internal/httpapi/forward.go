@@ -71,11 +71,6 @@ func Proxy(transport http.RoundTripper, base string) http.Handler {
 		// Proxy errors are not logged, because the client notices an interrupted stream itself.
 		ErrorLog: log.New(io.Discard, "", 0),
 		Rewrite: func(r *httputil.ProxyRequest) {
-			if body, ok := r.In.Body.(*io.PipeReader); ok && r.Out.Body != nil {
-				// Restore the original body, because ReverseProxy hides its Close method from the transport;
-				// see interruptibleBody.
-				r.Out.Body = body
-			}
 			if err == nil {
 				r.SetURL(target)
 			}

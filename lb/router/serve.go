@@ -170,6 +170,8 @@ func newServer(h http.Handler, state func(net.Conn, http.ConnState)) *http.Serve
 		ReadHeaderTimeout: headerTime, IdleTimeout: clientIdleTime, MaxHeaderBytes: maxRequestHead,
 		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: 250},
 		ConnContext: withConn,
+		// As in the fast path, only the size limits the number of header values.
+		MaxHeaderValueCount: maxRequestHead,
 	}
 	s.Protocols.SetHTTP1(true)
 	s.Protocols.SetHTTP2(true)
