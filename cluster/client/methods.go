@@ -226,6 +226,11 @@ func (c *Client) KeepContent(ctx context.Context, name string, request []api.Blo
 	return Call(ctx, c, endpoint.KeepContent, name, endpoint.None{}, request)
 }
 
+// MatchContent returns the blobs of deployed project files if they unpack to the same data as the client's, and none otherwise.
+func (c *Client) MatchContent(ctx context.Context, name string, request endpoint.ContentComparison) ([]api.Blob, error) {
+	return Call(ctx, c, endpoint.MatchContent, name, endpoint.None{}, request)
+}
+
 // UploadContent stores a blob of a stack on the leader.
 func (c *Client) UploadContent(ctx context.Context, name string, params endpoint.UploadParams, body io.Reader) (endpoint.None, error) {
 	return decode[endpoint.None](Open(ctx, c, endpoint.UploadContent, name, params, body))

@@ -28,6 +28,14 @@ var (
 		Rights:  May(access.Read, access.Services),
 		RunsOn:  Leader,
 	})
+	MatchContent = declare[None, ContentComparison, []api.Blob](Spec{
+		Name:    "MatchContent",
+		Summary: "returns the blobs of deployed project files if they unpack to the same data as the client's, and none otherwise",
+		Method:  http.MethodPost,
+		Path:    "/shoal/stacks/{name}/content/match",
+		Rights:  May(access.Update, access.Secrets),
+		RunsOn:  Leader,
+	})
 	UploadContent = declare[UploadParams, Stream, None](Spec{
 		Name:         "UploadContent",
 		Summary:      "stores a blob of a stack on the leader",
@@ -38,6 +46,14 @@ var (
 		RequestMedia: "application/octet-stream",
 	})
 )
+
+// ContentComparison is the request of MatchContent.
+type ContentComparison struct {
+	// Secrets has the names of the deployed secrets of one project path, in order.
+	Secrets []string
+	// Packed describes the client's parts of that path, and Unpacked describes the same parts before compression.
+	Packed, Unpacked []api.Blob
+}
 
 // UploadParams are the parameters of UploadContent.
 type UploadParams struct {

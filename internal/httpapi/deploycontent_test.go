@@ -1,6 +1,9 @@
 package httpapi
 
 import (
+	"bytes"
+	"compress/gzip"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"slices"
@@ -85,6 +88,65 @@ func TestDeploymentUploadsOnlyChangedParts(t *testing.T) {
 	}
 }
 
+// deployWithOtherCompression deploys the project as a client does whose gzip writes other bytes for the same files.
+func (p *filesProject) deployWithOtherCompression(blobs *countingContent) {
+	stack := p.load("site")
+	_, _, err := stack.AttachFiles(compose.Deployed{})
+	p.must(err)
+	var others []api.Blob
+	upload := stack.Uploads[0]
+	p.must(upload.Read(upload.Blobs(), func(_ api.Blob, data []byte) error {
+		unpacker, err := gzip.NewReader(bytes.NewReader(data))
+		p.must(err)
+		var other bytes.Buffer
+		packer := gzip.NewWriter(&other)
+		packer.Comment = "another client"
+		_, err = io.Copy(packer, unpacker)
+		p.must(errors.Join(err, packer.Close()))
+		blob := api.BlobOf(other.Bytes())
+		others = append(others, blob)
+		return blobs.Put("site", blob, &other)
+	}))
+	stack.Secrets[0].Data = api.EncodeBlobList(others)
+	stack.Uploads = nil
+	p.must(p.deployer.Deploy(p.t.Context(), stack, p.options))
+}
+
+func TestOtherCompressionOfTheSameFilesChangesNothing(t *testing.T) {
+	p, ctx := newFilesProject(t), t.Context()
+	blobs := p.node.addContentStore(t)
+	p.writeLarge()
+	p.deployWithOtherCompression(blobs)
+	first, _ := p.mounted("site_web")
+	uploads := blobs.uploads.Load()
+
+	if plan := p.plan(); !plan.Empty() {
+		t.Errorf("the plan for the same files is %+v", plan.Changes)
+	}
+	p.must(p.deployer.Deploy(ctx, p.load("site"), p.options))
+	if now, _ := p.mounted("site_web"); now != first || blobs.uploads.Load() != uploads {
+		t.Errorf("the same files have become %s instead of %s, after %d uploads", now, first, blobs.uploads.Load()-uploads)
+	}
+
+	p.write("conf/z", "a change in the last part")
+	p.must(p.deployer.Deploy(ctx, p.load("site"), p.options))
+	if now, _ := p.mounted("site_web"); now == first {
+		t.Error("the changed files were not deployed")
+	}
+}
+
+func TestLostFilesOfAnotherClientAreReplaced(t *testing.T) {
+	p := newFilesProject(t)
+	p.deployWithOtherCompression(p.node.addContentStore(t))
+	first, _ := p.mounted("site_web")
+
+	p.node.addContentStore(t) // The new store is empty.
+	p.must(p.deployer.Deploy(t.Context(), p.load("site"), p.options))
+	if now, _ := p.mounted("site_web"); now == first {
+		t.Error("the service still has the lost files")
+	}
+}
+
 // deployInlineParts deploys the project with one secret for each part of ./conf, whose data is stored in the Raft state.
 func (p *filesProject) deployInlineParts(parts int) {
 	box := &swarm.ContainerSpec{}
@@ -151,6 +213,9 @@ func TestUploadIsCheckedBeforeItIsStored(t *testing.T) {
 	}
 	if _, err := p.deployer.Cluster.KeepContent(ctx, "other", []api.Blob{blob}); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("a question about another stack: %v", err)
+	}
+	if _, err := p.deployer.Cluster.MatchContent(ctx, "other", endpoint.ContentComparison{}); !errdefs.IsPermissionDenied(err) {
+		t.Errorf("a comparison with another stack: %v", err)
 	}
 	for name, err := range map[string]error{
 		"other data":     upload("site", blob.Digest, 4, "DATA"),

@@ -25,6 +25,8 @@ type Deployed struct {
 	HasVolume func(name string) bool
 	// IsEmpty reports whether an existing volume is known to be empty. It may be nil.
 	IsEmpty func(name string) bool
+	// Match returns the blobs of a path's deployed secrets if they have the files of an archive, or none. It may be nil.
+	Match func(secrets []string, archive *projectdir.Archive) ([]api.Blob, error)
 	// Data lists the stack's volumes and written project files, the oldest first.
 	Data []api.VolumeStatus
 	// Ask gets the questions about local content, and returns "" for no answer. If it is nil, they become warnings.
@@ -254,6 +256,9 @@ func (a *attacher) pack(p *projectPath) (string, error) {
 	}
 	if err != nil {
 		return "", fmt.Errorf("read %s: %w", p.name, err)
+	}
+	if err := a.keepDeployedBlobs(p, archive); err != nil {
+		return "", fmt.Errorf("compare %s with the deployed files: %w", p.name, err)
 	}
 	a.addSecrets(p, archive)
 	if p.name[0] == '~' {

@@ -33,7 +33,7 @@ func (a *attacher) addSecrets(p *projectPath, archive *projectdir.Archive) {
 	a.out.Uploads = append(a.out.Uploads, Upload{Path: p.name, archive: archive})
 	labels := withStackLabel(a.stack, map[string]string{api.ProjectPathLabel: p.name})
 	for i, data := range blobLists(archive.Blobs, a.deployedSecrets(p)) {
-		name := a.pathObjectName(p.name) + "." + strconv.Itoa(i)
+		name := a.secretName(p, i)
 		a.out.Secrets = append(a.out.Secrets, swarm.SecretSpec{Annotations: swarm.Annotations{Name: name, Labels: labels}, Data: data})
 		for _, s := range a.out.Services {
 			if slices.Contains(a.users[p.name], s.Spec.Name) {
@@ -43,6 +43,26 @@ func (a *attacher) addSecrets(p *projectPath, archive *projectdir.Archive) {
 			}
 		}
 	}
+}
+
+func (a *attacher) secretName(p *projectPath, i int) string {
+	return a.pathObjectName(p.name) + "." + strconv.Itoa(i)
+}
+
+// keepDeployedBlobs gives an archive the deployed blobs if they have the same files, so that no task is replaced.
+func (a *attacher) keepDeployedBlobs(p *projectPath, archive *projectdir.Archive) error {
+	var secrets []string
+	for i := range a.deployedSecrets(p) {
+		secrets = append(secrets, a.secretName(p, i))
+	}
+	if len(secrets) == 0 || a.deployed.Match == nil {
+		return nil
+	}
+	blobs, err := a.deployed.Match(secrets, archive)
+	if len(blobs) > 0 {
+		archive.Blobs = blobs
+	}
+	return err
 }
 
 // deployedSecrets returns the number of secrets that a path has in the cluster.

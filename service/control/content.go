@@ -13,6 +13,8 @@ import (
 type ContentStore interface {
 	// Put verifies a blob, and stores it on this manager.
 	Put(stack string, blob api.Blob, data io.Reader) error
+	// Copy writes the data of a blob, which it first gets from the other managers if necessary.
+	Copy(ctx context.Context, w io.Writer, stack string, blob api.Blob) error
 	// Missing returns the blobs that this manager does not have, and keeps the others for another hour.
 	Missing(api.Content) []api.Blob
 	// Replicate returns when this manager and a majority of all managers have the blobs on disk.

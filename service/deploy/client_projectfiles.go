@@ -14,6 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/compose/projectdir"
 )
 
 // PathMounted says what has become of a relative path that services mount: project files or a volume.
@@ -37,6 +38,10 @@ func (d *submission) attachFiles(ctx context.Context, deployed compose.Deployed)
 	}
 	if err := d.addVolumes(ctx, &deployed); err != nil {
 		return err
+	}
+	deployed.Match = func(secrets []string, archive *projectdir.Archive) ([]api.Blob, error) {
+		comparison := endpoint.ContentComparison{Secrets: secrets, Packed: archive.Blobs, Unpacked: archive.Unpacked}
+		return d.cluster.MatchContent(ctx, d.stack.Name, comparison)
 	}
 	mounted, warnings, err := d.stack.AttachFiles(deployed)
 	d.mounted = mounted

@@ -17,7 +17,8 @@ import (
 // A part ends after the first file, or block of a large file, that brings it to partSize bytes before compression.
 // A small edit thus rarely moves the ends of the parts, and the cluster stores only the part that changed.
 //
-// The parts of the same files must stay the same in every release. Otherwise, a deployment replaces tasks for nothing.
+// The uncompressed parts of the same files must stay the same in every release. Otherwise, a deployment replaces tasks
+// for nothing.
 const (
 	partSize  = 3 << 19
 	blockSize = 1 << 19
@@ -29,12 +30,13 @@ const maxCompressors = 4
 // pack computes the archive's parts, and keeps as many of them in memory as the options allow.
 func (p *packer) pack() error {
 	packed := 0
-	return p.eachPart(func(int) bool { return true }, func(_ int, part []byte) error {
-		packed += len(part)
+	return p.eachPart(func(int) bool { return true }, func(j *partJob) error {
+		packed += len(j.data)
 		if p.options.Budget == nil || packed <= *p.options.Budget {
-			p.archive.Parts = append(p.archive.Parts, part)
+			p.archive.Parts = append(p.archive.Parts, j.data)
 		}
-		p.archive.Blobs = append(p.archive.Blobs, api.BlobOf(part))
+		p.archive.Blobs = append(p.archive.Blobs, api.BlobOf(j.data))
+		p.archive.Unpacked = append(p.archive.Unpacked, j.unpacked)
 		return nil
 	})
 }
@@ -62,29 +64,35 @@ func (a *Archive) EachPart(blobs []api.Blob, use func(blob api.Blob, data []byte
 	if len(toRead) == 0 {
 		return nil
 	}
-	return a.packer.eachPart(func(i int) bool { return toRead[i] }, func(i int, part []byte) error {
-		if api.BlobOf(part) != a.Blobs[i] {
+	return a.packer.eachPart(func(i int) bool { return toRead[i] }, func(j *partJob) error {
+		if api.BlobOf(j.data) != a.Blobs[j.number] {
 			return fmt.Errorf("%s changed while it was sent: try again", a.packer.root)
 		}
-		return use(a.Blobs[i], part)
+		return use(a.Blobs[j.number], j.data)
 	})
 }
 
+// partJob is a part on its way through compression.
+type partJob struct {
+	number   int
+	data     []byte
+	unpacked api.Blob
+}
+
 // eachPart reads all files, compresses the wanted parts, and calls use for them in order.
-func (p *packer) eachPart(wanted func(number int) bool, use func(number int, part []byte) error) error {
-	type job struct {
-		number int
-		data   []byte
-	}
-	var batch []*job
+func (p *packer) eachPart(wanted func(number int) bool, use func(*partJob) error) error {
+	var batch []*partJob
 	flush := func() error {
 		var compressing sync.WaitGroup
 		for _, j := range batch {
-			compressing.Go(func() { j.data = compress(j.data) })
+			compressing.Go(func() {
+				j.unpacked = api.BlobOf(j.data)
+				j.data = compress(j.data)
+			})
 		}
 		compressing.Wait()
 		for _, j := range batch {
-			if err := use(j.number, j.data); err != nil {
+			if err := use(j); err != nil {
 				return err
 			}
 		}
@@ -94,7 +102,7 @@ func (p *packer) eachPart(wanted func(number int) bool, use func(number int, par
 	next := 0
 	err := p.writeTar(func(plain []byte) error {
 		if wanted(next) {
-			batch = append(batch, &job{number: next, data: bytes.Clone(plain)})
+			batch = append(batch, &partJob{number: next, data: bytes.Clone(plain)})
 		}
 		next++
 		if len(batch) < min(runtime.GOMAXPROCS(0), maxCompressors) {

@@ -24,6 +24,7 @@ func Feature(r *Replica) feature.Feature {
 				return api.ContentStatus{Available: true}
 			}),
 			feature.SubmitFor(endpoint.KeepContent, keep),
+			feature.SubmitFor(endpoint.MatchContent, match),
 		},
 		NodeCalls: []feature.NodeCall{
 			func(*control.Control) rpc.Endpoint { return r.readEndpoint() },

@@ -152,6 +152,14 @@ func (r *Replica) otherManagers() (managers []*api.Node) {
 	return managers
 }
 
+// Copy implements control.ContentStore.
+func (r *Replica) Copy(ctx context.Context, w io.Writer, stack string, blob api.Blob) error {
+	if err := r.fetch(ctx, api.Content{Stack: stack, Blobs: []api.Blob{blob}}); err != nil {
+		return err
+	}
+	return r.cfg.Blobs.Copy(w, stack, blob)
+}
+
 // Put implements control.ContentStore.
 func (r *Replica) Put(stack string, blob api.Blob, data io.Reader) error {
 	defer r.stored.Notify()
