@@ -39,8 +39,7 @@ func handshakeTimeout(roundTrip time.Duration) time.Duration {
 
 var errHandshakeTooLarge = errors.New("the peer sent too much data before completing the TLS handshake")
 
-// limitedConn is the connection underneath TLS. The limits and the close hook are implemented at this layer
-// because net/http needs an unwrapped *tls.Conn.
+// limitedConn is the connection underneath TLS. It has the limits and the close hook.
 type limitedConn struct {
 	net.Conn
 	// budget is the number of bytes that may still be read. The limit applies until the trust method is called.

@@ -113,8 +113,7 @@ func NewPort(cfg PortConfig) *Port {
 	return p
 }
 
-// Listener returns the listener for one protocol. Its connections have completed the TLS handshake and are
-// plain *tls.Conn values, which net/http requires for HTTP/2.
+// Listener returns the listener for one protocol. Its connections are *tls.Conn values that have completed the handshake.
 func (p *Port) Listener(protocol string) net.Listener { return p.listeners[protocol] }
 
 // OfferUnderlay makes the port accept, from now on, the two protocols for clusters with a WireGuard network:

@@ -21,8 +21,8 @@ func parseDestination(text string) (destination, error) {
 	invalid := fmt.Errorf("invalid host %q: expected [USER@]HOST[:PORT], such as root@192.0.2.1", text)
 	var d destination
 	rest := strings.TrimPrefix(text, "ssh://")
-	if at := strings.LastIndex(rest, "@"); at >= 0 {
-		d.user, rest = rest[:at], rest[at+1:]
+	if user, host, ok := strings.CutLast(rest, "@"); ok {
+		d.user, rest = user, host
 		if !isPlainName(d.user, "@") {
 			return destination{}, invalid
 		}

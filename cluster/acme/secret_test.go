@@ -117,7 +117,7 @@ func TestBadSecrets(t *testing.T) {
 	now := time.Now().Add(time.Second)
 	f, other := newFamily(t, now.Add(-time.Minute)), newFamily(t, now.Add(-time.Minute))
 	old, early := newFamily(t, now.Add(-2*time.Hour)), newFamily(t, now.Add(time.Minute))
-	damaged := strings.Replace(f.leaf, f.leaf[100:104], "AAAA", 1)
+	damaged := f.leaf[:100] + f.leaf[104:] // Three bytes are missing.
 	damagedKey := block("PRIVATE KEY", []byte("x"))
 	for what, c := range map[string]struct{ data, name, want string }{
 		"good":          {f.leaf + f.key, "www.shoal.dev", ""},

@@ -162,9 +162,9 @@ func (s Stack) Matches(pattern string) bool {
 // the preview, either because it runs on a node or because the preview does not exist yet. If the name is not
 // valid for a preview, the result is a regular stack.
 func AsPreview(name string) Stack {
-	i := strings.LastIndex(name, PreviewSeparator)
-	if i <= 0 || !ValidPreviewName(name[i+len(PreviewSeparator):]) {
+	original, preview, ok := strings.CutLast(name, PreviewSeparator)
+	if !ok || original == "" || !ValidPreviewName(preview) {
 		return Stack{Name: name}
 	}
-	return Stack{Name: name, PreviewOf: name[:i]}
+	return Stack{Name: name, PreviewOf: original}
 }

@@ -256,12 +256,12 @@ const asideInfix, asideTimeFormat = ".until-", "20060102-150405"
 
 // ParseAsideName is the inverse of AsideName; ok is false for any other name.
 func ParseAsideName(name string) (volume string, until time.Time, ok bool) {
-	i := strings.LastIndex(name, asideInfix)
-	if i < 0 {
+	volume, stamp, ok := strings.CutLast(name, asideInfix)
+	if !ok {
 		return "", time.Time{}, false
 	}
-	until, err := time.Parse(asideTimeFormat, name[i+len(asideInfix):])
-	return name[:i], until, err == nil
+	until, err := time.Parse(asideTimeFormat, stamp)
+	return volume, until, err == nil
 }
 
 // VolumeOperation is a long-running operation on a volume, such as a move or a backup. It continues after a

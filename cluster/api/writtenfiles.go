@@ -40,11 +40,8 @@ func ProjectFilesName(stack string, m ProjectMount) string {
 // CutProjectFilesName reports whether a name contains a ProjectFilesName, as the names of its volume replicas and of
 // its entries in the trash do. It returns the text that follows the ProjectFilesName.
 func CutProjectFilesName(name string) (after string, found bool) {
-	i := strings.LastIndex(name, projectFilesInfix)
-	if i < 0 {
-		return "", false
-	}
-	hash, after, _ := strings.Cut(name[i+len(projectFilesInfix):], ".")
+	_, rest, _ := strings.CutLast(name, projectFilesInfix)
+	hash, after, _ := strings.Cut(rest, ".")
 	return after, len(hash) == projectFilesHashLen && strings.Trim(hash, "0123456789abcdef") == ""
 }
 

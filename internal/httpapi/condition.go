@@ -37,12 +37,12 @@ func (r *request) joinDeployment() error {
 	if text == "" {
 		return nil
 	}
-	i := strings.LastIndexByte(text, '=')
-	number, err := strconv.ParseUint(text[i+1:], 10, 64)
-	if i <= 0 || err != nil {
+	stack, digits, _ := strings.CutLast(text, "=")
+	number, err := strconv.ParseUint(digits, 10, 64)
+	if stack == "" || err != nil {
 		return invalid("malformed %s header %q: the format is STACK=NUMBER", api.DeploymentHeader, text)
 	}
-	ctx, err := r.control.WithDeployment(r.Context(), control.Deployment{Stack: text[:i], Number: number})
+	ctx, err := r.control.WithDeployment(r.Context(), control.Deployment{Stack: stack, Number: number})
 	r.Request = r.WithContext(ctx)
 	return err
 }

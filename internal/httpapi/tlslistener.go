@@ -36,8 +36,7 @@ type tlsListener struct {
 	conns map[*clientConn]bool
 }
 
-// clientConn wraps the TCP connection underneath TLS, so that the listener notices when the connection is
-// closed. The HTTP server gets the *tls.Conn itself, because net/http recognizes HTTPS only by that type.
+// clientConn wraps the TCP connection underneath TLS, so that the listener notices when the connection is closed.
 type clientConn struct {
 	net.Conn
 	listener *tlsListener

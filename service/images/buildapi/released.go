@@ -82,8 +82,8 @@ func lastCheckout(v *store.View, r *api.StoredRelease) api.Checkout {
 
 // checkoutOf returns the commit of a deployment from git, which api.GitSpec.Source has written, or else its local checkout.
 func checkoutOf(source string, local api.Checkout) api.Checkout {
-	if i := strings.LastIndex(source, "#"); i >= 0 {
-		return api.Checkout{Commit: source[i+1:], State: api.CheckoutClean}
+	if _, commit, ok := strings.CutLast(source, "#"); ok {
+		return api.Checkout{Commit: commit, State: api.CheckoutClean}
 	}
 	return local
 }

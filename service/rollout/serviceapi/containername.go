@@ -17,7 +17,7 @@ func ResolveContainerName(v *store.View, name string) (string, error) {
 	if _, isService := v.Services.One(store.ByName, name); isService || name == "" {
 		return name, nil
 	}
-	prefix, number, _ := cutLast(name, "-")
+	prefix, number, _ := strings.CutLast(name, "-")
 	_, notNumber := strconv.ParseUint(number, 10, 32)
 	var found []string
 	for s := range v.Services.All() {

@@ -37,7 +37,7 @@ func runningTask(v *store.View, ref string) (*api.Task, error) {
 	if s, err := control.FindService(v, ref); err == nil && s.Spec.Name == ref {
 		return onlyTask(v, s)
 	}
-	if name, slot, ok := cutLast(ref, "."); ok {
+	if name, slot, ok := strings.CutLast(ref, "."); ok {
 		if s, err := control.FindService(v, name); err == nil && s.Spec.Name == name {
 			if found := inSlot(v, s, slot); len(found) > 0 {
 				return running(v, ref, found)
@@ -49,14 +49,6 @@ func runningTask(v *store.View, ref string) (*api.Task, error) {
 		return nil, err
 	}
 	return running(v, ref, []*api.Task{t})
-}
-
-func cutLast(s, sep string) (before, after string, found bool) {
-	i := strings.LastIndex(s, sep)
-	if i < 0 {
-		return s, "", false
-	}
-	return s[:i], s[i+len(sep):], true
 }
 
 // inSlot returns a service's tasks in a slot, or on a node that is given by hostname or ID.

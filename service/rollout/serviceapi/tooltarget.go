@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -41,7 +42,7 @@ func findTarget(v *store.View, ref string) (Target, error) {
 	if s, err := control.FindService(v, ref); err == nil && (s.Spec.Name == ref || s.ID == ref) {
 		return Target{Service: s}, nil
 	}
-	if name, slot, ok := cutLast(ref, "."); ok {
+	if name, slot, ok := strings.CutLast(ref, "."); ok {
 		if s, ok := v.Services.One(store.ByName, name); ok && len(inSlot(v, s, slot)) > 0 {
 			return Target{Service: s, slot: slot}, nil
 		}
