@@ -41,6 +41,7 @@ func runsStoredProject(t *testing.T, recording string) {
 		runs(t, h, "wiki", second)
 		contains(t, testbed.Must(t, h.Shoal("env", "ls", "--stack", "wiki", "--reveal")), "password-two")
 		contains(t, testbed.Must(t, h.Shoal("backup", "ls")), "/var/lib/backups")
+		recognizesRecordedFiles(t, h)
 
 		testbed.Must(t, h.Shoal("stack", "rollback", "--with-data", "--to", "1", "wiki"))
 		runs(t, h, "wiki", first)
@@ -59,6 +60,22 @@ func runsStoredProject(t *testing.T, recording string) {
 		testbed.Must(t, h.Shoal("env", "set", "--stack", "wiki", "PASSWORD=new"))
 		runs(t, h, "wiki", strings.Replace(second, "password-two", "new", 1))
 	})
+}
+
+// recognizesRecordedFiles checks that the same project files count as unchanged. The recording has them as another
+// version of Go has compressed them.
+func recognizesRecordedFiles(t *testing.T, h *testbed.Host) {
+	project := testbed.NewProject(t, h, "wiki")
+	project.Write("compose.yaml", `services: {app: {image: "127.0.0.1:9/app", volumes: ["./site:/site:ro", "./conf:/conf"]}}`)
+	project.Write("conf/settings", "sent\n")
+	for page, wantChanges := range map[string]int{"page-two\n": 0, "page-new\n": 1} {
+		project.Write("site/page", page)
+		r := project.Shoal("up", "--dry-run", "--pull", "never")
+		contains(t, r.Stdout+r.Stderr, "wiki_app")
+		if got := strings.Count(r.Stdout, "content changed"); got != wantChanges {
+			t.Errorf("with %q, the plan changes %d paths, want %d:\n%s%s", page, got, wantChanges, r.Stdout, r.Stderr)
+		}
+	}
 }
 
 // unpackOver replaces the contents of a directory with those of a recorded archive.
