@@ -33,7 +33,7 @@ type encryptedStack struct {
 
 func newEncryptedStack(t *testing.T, files map[string]string) *encryptedStack {
 	t.Chdir(t.TempDir())
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

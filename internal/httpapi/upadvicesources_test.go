@@ -65,7 +65,7 @@ func TestAdviceAboutPublishingCanBePasted(t *testing.T) {
 
 // writeEncrypted writes a file that is encrypted with age, and returns the path of its key.
 func (u projectUser) writeEncrypted(name, text string) (keyFile string) {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		u.Fatal(err)
 	}

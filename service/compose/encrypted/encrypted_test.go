@@ -104,7 +104,7 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestNoKeyFits(t *testing.T) {
-	other, err := age.GenerateX25519Identity()
+	other, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}
