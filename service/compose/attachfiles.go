@@ -257,10 +257,11 @@ func (a *attacher) pack(p *projectPath) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read %s: %w", p.name, err)
 	}
-	if err := a.keepDeployedBlobs(p, archive); err != nil {
+	blobs, err := a.chooseBlobs(p, archive)
+	if err != nil {
 		return "", fmt.Errorf("compare %s with the deployed files: %w", p.name, err)
 	}
-	a.addSecrets(p, archive)
+	a.addSecrets(p, archive, blobs)
 	if p.name[0] == '~' {
 		a.warnAt(p, "%s is sent to the cluster from your home directory: write an absolute path to mount a directory of the nodes", p.name)
 	}

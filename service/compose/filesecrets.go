@@ -26,13 +26,15 @@ func (u Upload) Read(blobs []api.Blob, use func(blob api.Blob, data []byte) erro
 }
 
 // addSecrets adds a path's archive to the stack, and to the services that mount the path.
-func (a *attacher) addSecrets(p *projectPath, archive *projectdir.Archive) {
+func (a *attacher) addSecrets(p *projectPath, archive *projectdir.Archive, blobs []api.Blob) {
 	for _, part := range archive.Parts {
 		a.packed += len(part)
 	}
-	a.out.Uploads = append(a.out.Uploads, Upload{Path: p.name, archive: archive})
+	if slices.Equal(blobs, archive.Blobs) { // Other blobs are deployed, and this client does not have their bytes.
+		a.out.Uploads = append(a.out.Uploads, Upload{Path: p.name, archive: archive})
+	}
 	labels := withStackLabel(a.stack, map[string]string{api.ProjectPathLabel: p.name})
-	for i, data := range blobLists(archive.Blobs, a.deployedSecrets(p)) {
+	for i, data := range blobLists(blobs, a.deployedSecrets(p)) {
 		name := a.secretName(p, i)
 		a.out.Secrets = append(a.out.Secrets, swarm.SecretSpec{Annotations: swarm.Annotations{Name: name, Labels: labels}, Data: data})
 		for _, s := range a.out.Services {
@@ -49,20 +51,21 @@ func (a *attacher) secretName(p *projectPath, i int) string {
 	return a.pathObjectName(p.name) + "." + strconv.Itoa(i)
 }
 
-// keepDeployedBlobs gives an archive the deployed blobs if they have the same files, so that no task is replaced.
-func (a *attacher) keepDeployedBlobs(p *projectPath, archive *projectdir.Archive) error {
+// chooseBlobs returns the deployed blobs if they have the archive's files, so that no task is replaced. Otherwise, it
+// returns the archive's own blobs.
+func (a *attacher) chooseBlobs(p *projectPath, archive *projectdir.Archive) ([]api.Blob, error) {
 	var secrets []string
 	for i := range a.deployedSecrets(p) {
 		secrets = append(secrets, a.secretName(p, i))
 	}
 	if len(secrets) == 0 || a.deployed.Match == nil {
-		return nil
+		return archive.Blobs, nil
 	}
 	blobs, err := a.deployed.Match(secrets, archive)
-	if len(blobs) > 0 {
-		archive.Blobs = blobs
+	if len(blobs) == 0 {
+		blobs = archive.Blobs
 	}
-	return err
+	return blobs, err
 }
 
 // deployedSecrets returns the number of secrets that a path has in the cluster.
