@@ -72,3 +72,13 @@ func TestRemoteFilesAreRead(t *testing.T) {
 		t.Errorf("%+v with %q", box, stack.Configs[0].Data)
 	}
 }
+
+func TestTildeBeforeANameIsRefusedInAStackFile(t *testing.T) {
+	for source, isRefused := range map[string]bool{"~data": true, "~bob/data": true, "~": false, "~/data": false, "./~data": false} {
+		dir := folder(t, map[string]string{"s.yml": "services: {web: {image: web, volumes: ['" + source + ":/data']}}"})
+		_, _, err := converted(t, Input{Files: []string{"s.yml"}, Dir: dir})
+		if (err != nil) != isRefused || isRefused && !strings.Contains(err.Error(), "write ~/"+source[1:]) {
+			t.Errorf("%s: the error is %v", source, err)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	pathpkg "path"
 	"path/filepath"
@@ -74,6 +75,11 @@ func (p *Project) findRelativePaths(ctx context.Context, details types.ConfigDet
 	}
 	p.relative.names = map[string]string{}
 	for place, written := range hostPaths(model) {
+		// A wrong guess would start the service without its data.
+		if p.semantics == SwarmSemantics && strings.HasPrefix(written, "~") && !strings.HasPrefix(cleanPathName(written), "~") {
+			return fmt.Errorf("the host path %s is ambiguous: write ~/%s for your home directory, or ./%[1]s for the stack file's folder",
+				written, written[1:])
+		}
 		if name := p.pathName(written); name != "" && resolved[place] != "" {
 			p.relative.names[resolved[place]] = name
 		}
