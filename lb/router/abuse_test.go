@@ -188,3 +188,15 @@ func TestGoroutinesEnd(t *testing.T) {
 	e.client.CloseIdleConnections()
 	eventually(t, "goroutines end", func() bool { return runtime.NumGoroutine() <= before })
 }
+
+func TestOnlyTheSizeLimitsTheNumberOfHeaders(t *testing.T) {
+	server := httptest.NewUnstartedServer(nil)
+	server.Config = newServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), nil)
+	server.Start()
+	defer server.Close()
+	headers := strings.Repeat("A: b\r\n", http.DefaultMaxHeaderValueCount+1)
+	request := "GET / HTTP/1.1\r\nHost: web.test\r\nConnection: close\r\n" + headers + "\r\n"
+	if status, all := exchangeRaw(t, server.Listener.Addr().String(), request); status != http.StatusOK {
+		t.Errorf("the response is %q", all)
+	}
+}

@@ -30,7 +30,8 @@ func (a *attacher) addSecrets(p *projectPath, archive *projectdir.Archive, blobs
 	for _, part := range archive.Parts {
 		a.packed += len(part)
 	}
-	if slices.Equal(blobs, archive.Blobs) { // Other blobs are deployed, and this client does not have their bytes.
+	// This client can upload only its own blobs. Any others are already deployed.
+	if slices.Equal(blobs, archive.Blobs) {
 		a.out.Uploads = append(a.out.Uploads, Upload{Path: p.name, archive: archive})
 	}
 	labels := withStackLabel(a.stack, map[string]string{api.ProjectPathLabel: p.name})

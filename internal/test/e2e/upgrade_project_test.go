@@ -102,6 +102,14 @@ func (p *upgradedProject) isUnchanged(t *testing.T, leader *testbed.Host, client
 	}
 }
 
+// isNotPlannedByOldLeader checks that the new client refuses the project, because an old leader cannot tell whether its
+// files have changed.
+func (p *upgradedProject) isNotPlannedByOldLeader(t *testing.T, newClient string, leader *testbed.Host) {
+	t.Helper()
+	r := p.ConnectedTo(leader).Shell("'" + newClient + "' up --dry-run")
+	refused(t, r, "./site", "node "+leader.Name+" still runs", "shoal swarm upgrade")
+}
+
 // finishesAndRollsBack completes the update that the last release began, and returns to the project's first release with
 // that release's client. The folder must still count as the project's origin.
 func (p *upgradedProject) finishesAndRollsBack(t *testing.T, olderClient string) {

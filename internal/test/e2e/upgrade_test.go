@@ -51,6 +51,7 @@ func TestUpgrade(t *testing.T) {
 	if leaderAmong(t, managers) != old {
 		t.Error("the leader changed while a follower was upgraded")
 	}
+	project.isNotPlannedByOldLeader(t, now, old)
 	// No daemon restarts while the clients work, so requests through one node of each version are enough.
 	useClients := func(title, name string, leader, follower *testbed.Host) {
 		u.request(t, bed.Client(), url(leader, "8080"), byIPv6(url(follower, "8080")))
