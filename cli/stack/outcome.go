@@ -40,7 +40,7 @@ func (o *outcome) record(event deploy.Event) {
 			}
 		}
 	case deploy.Released:
-		if !decide.IsRevert(e.Release) {
+		if e.Release.Reverts == "" {
 			o.Release = e.Release.Number
 		}
 	case deploy.Detached:
@@ -93,7 +93,7 @@ func (o *outcome) addState(ctx context.Context, cli *command.CLI) {
 		return
 	}
 	if history, err := cli.Cluster().Releases(ctx, o.Stack); err == nil && len(history) > 0 {
-		o.Running = decide.Original(history, history[0].Number).Number
+		o.Running = history[0].Running()
 	}
 	services, err := stackServices(ctx, cli, o.Stack)
 	if err != nil {

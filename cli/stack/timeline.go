@@ -26,11 +26,11 @@ func timelineTable(stack string, history []api.Release, points []api.PointStatus
 	if len(points) > 0 {
 		t.Default = "{{.Release}}\t{{.Created}}\t{{.Who}}\t{{.Data}}\t{{.Story}}"
 	}
-	current := decide.Original(history, history[0].Number).Number
+	current := history[0].Running()
 	for i := 0; i < len(history); i++ {
 		last := history[i]
 		number := fmt.Sprint(last.Number)
-		if i+1 < len(history) && last.ID == history[i+1].ID+api.RevertSuffix {
+		if i+1 < len(history) && last.Reverts != "" && last.Reverts == history[i+1].ID {
 			i++
 			number = fmt.Sprintf("%d-%d", history[i].Number, last.Number)
 		}
@@ -64,7 +64,7 @@ const maxStory = 120
 
 // tell says what has happened in release r. last is its automatic rollback, or else r itself.
 func tell(history []api.Release, r, last api.Release) string {
-	if decide.IsRevert(r) { // The history does not have the failed deployment itself.
+	if r.Reverts != "" { // The history does not have the failed deployment itself.
 		return "automatic rollback to " + decide.DescribeState(history, r.RollbackTo)
 	}
 	action := "deployed"
@@ -82,7 +82,7 @@ func tell(history []api.Release, r, last api.Release) string {
 		action = "in progress"
 	}
 	detail := briefChanges(r.Changes)
-	if decide.HasFailed(r) {
+	if r.HasFailed() {
 		action = tellFailure(history, r, last)
 		cause, _, _ := strings.Cut(r.Problem, "; ")
 		detail = cmp.Or(cause, detail)
@@ -99,7 +99,7 @@ func tellFailure(history []api.Release, r, last api.Release) string {
 		text = fmt.Sprintf("rollback to release %d %s", r.RollbackTo, text)
 	}
 	switch {
-	case decide.Original(history, last.Number).Number != last.Number:
+	case last.SameAs != 0:
 		return text + ", back to " + decide.DescribeState(history, last.Number)
 	case last.Result == api.ReleaseDeploying:
 		return text + ", rolling back"

@@ -35,6 +35,9 @@ func TestFormats(t *testing.T) {
 			ReleaseResult(KindStackPreview), ReleaseDeploying, ReleaseSucceeded, ReleaseFailed, ReleaseRolledBack, ReleaseUnplaceable, ReleaseTimedOut, ReleaseUnfinished, ReleaseConverging,
 		},
 		"stored-release": new(StoredRelease), "stack-origin": new(StackOrigin), "deployment-order": new(DeploymentOrder),
+		"release-types": []ReleaseType{
+			ReleaseOfFiles, ReleaseOfRollback, ReleaseOfRestore, ReleaseOfImages, ReleaseOfOneOff, ReleaseOfScaling, ReleaseOfOutside,
+		},
 		"release-kinds":     []Kind{KindRelease, KindStackOrigin, KindDeploymentOrder, KindDataVersion},
 		"stored-deployment": new(StoredDeployment), "deployment-log": new(DeploymentLog),
 		"deployment-request": new(DeploymentRequest), "deployment-update": new(DeploymentUpdate),

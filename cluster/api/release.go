@@ -1,6 +1,8 @@
 package api
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/network"
@@ -10,7 +12,8 @@ import (
 // Release records one deployment of a stack, or changes that were made to the stack by other means.
 type Release struct {
 	ID     string
-	Number uint64 // Number counts the releases of a stack, starting at 1.
+	Number uint64      // Number counts the releases of a stack, starting at 1.
+	Type   ReleaseType `json:",omitempty"`
 	Time   time.Time
 	Who    string `json:",omitempty"`
 	// Source names the commit or artifact that the stack files came from. It is empty if the files came from
@@ -22,6 +25,13 @@ type Release struct {
 	Outside bool `json:",omitempty"`
 	// RollbackTo is the number of the release that a rollback returned to.
 	RollbackTo uint64 `json:",omitempty"`
+	// Reverts is set if the release is the automatic rollback of a failed deployment. It is the ID of that deployment, whose
+	// Type the release has, too.
+	Reverts string `json:",omitempty"`
+	// SameAs is set if a deployment has failed, and the stack is back on the services of this earlier release.
+	SameAs uint64 `json:",omitempty"`
+	// WithData is true if the deployment has given the stack the data of a restore point.
+	WithData bool `json:",omitempty"`
 	// Changes lists the differences from the previous release, omitting values that may be secret.
 	Changes []string `json:",omitempty"`
 	Result  ReleaseResult
@@ -34,6 +44,28 @@ type Release struct {
 
 // Worked reports whether the stack is known to have run successfully with this release.
 func (r *Release) Worked() bool { return r.Result == ReleaseSucceeded || r.Confirmed }
+
+// HasFailed reports whether the deployment of the release has ended without success.
+func (r *Release) HasFailed() bool {
+	return !slices.Contains([]ReleaseResult{"", ReleaseSucceeded, ReleaseDeploying, ReleaseConverging}, r.Result)
+}
+
+// Running returns the number of the release whose services the stack runs after this release.
+func (r *Release) Running() uint64 { return cmp.Or(r.SameAs, r.Number) }
+
+// ReleaseType says what has made a release. Later versions may add values.
+type ReleaseType string
+
+// The types of releases.
+const (
+	ReleaseOfFiles    ReleaseType = "files"    // "up", "stack deploy", a commit, or a change of variables
+	ReleaseOfRollback ReleaseType = "rollback" // "stack rollback"
+	ReleaseOfRestore  ReleaseType = "restore"  // the restore of a backup
+	ReleaseOfImages   ReleaseType = "images"   // an automatic image update
+	ReleaseOfOneOff   ReleaseType = "one-off"  // the dependencies of a one-off command
+	ReleaseOfScaling  ReleaseType = "scaling"  // a manual change of only the number of replicas
+	ReleaseOfOutside  ReleaseType = "outside"  // any other manual change, or "docker stack deploy"
+)
 
 // ReleaseResult is the outcome of a stack deployment.
 type ReleaseResult string
@@ -79,8 +111,10 @@ type Dependency struct {
 type Rollback struct {
 	To Release
 	// DataRelease is the release whose restore point goes with the rollback, or 0. If the user has not chosen the target, it
-	// is the last time that the stack ran the target's services before the deployment that is undone.
+	// is the last release before the first deployment that is undone.
 	DataRelease uint64 `json:",omitempty"`
+	// IsAmbiguous is set if the user must choose the target of a rollback with data, because another one is as plausible.
+	IsAmbiguous bool `json:",omitempty"`
 	// Networks lists the networks that were removed after that release and must be created again.
 	Networks []network.CreateRequest `json:",omitempty"`
 	// Files lists the secrets and configs that are reverted to an earlier version.

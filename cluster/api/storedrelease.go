@@ -14,6 +14,8 @@ type StoredRelease struct {
 	Meta
 	Stack   string
 	Release `json:"Release"`
+	// Standing is that of the stack after this release. The standing of the newest release is the stack's own.
+	Standing Standing `json:",omitzero"`
 	// RefusedSince is true if the last deployment came after this release, and failed without changing anything.
 	RefusedSince bool `json:",omitempty"`
 	// Down names the services of this release that "down" or "compose rm" has removed. The next "up" gives them the same images.
@@ -26,6 +28,23 @@ type StoredRelease struct {
 	StateSize   int      `json:",omitempty"`
 	// FirstSaved is the time at which the release was created in another form, before it was converted to this kind.
 	FirstSaved time.Time `json:",omitzero"`
+}
+
+// Standing says where a rollback takes a stack. It is stored in the same transaction as each result.
+//
+// The trouble of a stack begins with a deployment that fails or is rolled back. It lasts through further failures, manual
+// changes and rollbacks without data, because none of them repairs the data.
+type Standing struct {
+	// Good is the last release that has worked, or the target of a rollback that has not finished.
+	Good uint64 `json:",omitempty"`
+	// HasFailed is set if a deployment has not succeeded since the last release that has worked.
+	HasFailed bool `json:",omitempty"`
+	// Undo is the release whose restore point precedes the trouble, or else the last deployment. Since is when that began.
+	Undo  uint64    `json:",omitempty"`
+	Since time.Time `json:",omitzero"`
+	// InTrouble is set while the trouble lasts. IsAmbiguous is set if another release is as plausible as Undo.
+	InTrouble   bool `json:",omitempty"`
+	IsAmbiguous bool `json:",omitempty"`
 }
 
 // SavedAt returns the time at which the release was first stored.

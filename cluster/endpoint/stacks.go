@@ -276,6 +276,8 @@ type StackRollbackParams struct {
 	// To is the number of the stack release to roll back to. If To is empty, the target is the last working
 	// release that differs from the current stack.
 	To string `query:"to"`
+	// WithData makes an empty To choose the last good state before the trouble, to which the data returns, too.
+	WithData bool `query:"with-data"`
 }
 
 // ImageVolumesParams are the parameters of ImageVolumes.

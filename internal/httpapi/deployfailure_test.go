@@ -131,7 +131,7 @@ func TestRollbackWithDataKeepsTheWritesAfterAnEarlierRevert(t *testing.T) {
 	s := newShop(t)
 	wantData := func(release uint64) {
 		t.Helper()
-		plan, err := s.deployer.Cluster.PlanStackRollback(t.Context(), "shop", endpoint.StackRollbackParams{To: "0"})
+		plan, err := s.deployer.Cluster.PlanStackRollback(t.Context(), "shop", endpoint.StackRollbackParams{WithData: true})
 		if err != nil || plan.DataRelease != release {
 			t.Errorf("the data is from release %d, want %d: %v", plan.DataRelease, release, err)
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/store"
-	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
@@ -43,7 +42,7 @@ func (r *restorer) submit(ctx context.Context, stored *api.Restore) error {
 	status := stored.Status
 	submission := deployments.Submission{
 		Stack:   status.Stack,
-		Request: api.DeploymentRequest{ID: r.id, Backup: status.Backup, Source: deploy.BackupSource + status.Backup},
+		Request: api.DeploymentRequest{ID: r.id, Backup: status.Backup, Source: "backup " + status.Backup},
 		Who:     cmp.Or(stored.Who, r.CallerName()),
 		Also: func(tx *store.Tx) error {
 			now, exists := tx.Restores.Get(r.id)

@@ -3,6 +3,7 @@ package deploy
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
@@ -10,7 +11,7 @@ import (
 func TestChoosePoint(t *testing.T) {
 	points := []api.PointStatus{{ID: "after", Release: 2}, {ID: "before", Release: 2}, {ID: "other", Release: 1}}
 	for id, want := range map[string]string{"": "after", "before": "before", "other": "", "unknown": ""} {
-		got, err := choosePoint("shop", api.Rollback{DataRelease: 2}, points, id)
+		got, err := choosePoint("shop", api.Rollback{DataRelease: 2}, points, nil, id)
 		namesOlder := strings.Contains(strings.Join(got.Warnings, " "), "--to 2 --from-point before")
 		if got.ID != want || (err != nil) != (want == "") || namesOlder != (id == "") {
 			t.Errorf("%q: got %+v: %v", id, got, err)
@@ -25,43 +26,24 @@ func TestPointOfACommandNamesItsRelease(t *testing.T) {
 	}
 }
 
-func TestDefaultTargetAfterARollbackIsExplained(t *testing.T) {
-	history := []api.Release{{Number: 13, RollbackTo: 5}, {Number: 12}}
-	target := api.Rollback{To: api.Release{Number: 3}, DataRelease: 6}
-	for release, advice := range map[uint64]string{12: "add --to 12", 5: "may be in a backup"} {
-		text := explainTarget(history, target, []api.PointStatus{{Release: release}})
-		for _, want := range []string{"from release 12 to 5", "release 3, which last ran as release 6", advice} {
-			if !strings.Contains(text, want) {
-				t.Errorf("%q does not contain %q", text, want)
-			}
-		}
+func TestUnclearTargetListsThePoints(t *testing.T) {
+	history := []api.Release{
+		{Number: 4, Type: api.ReleaseOfRollback, RollbackTo: 1}, {Number: 3, Result: api.ReleaseFailed},
+		{Number: 2, Type: api.ReleaseOfOneOff}, {Number: 1},
 	}
-	history[0].ID = "d" + api.RevertSuffix
-	if text := explainTarget(history, target, nil); text != "" {
-		t.Errorf("after a revert: %s", text)
-	}
-}
-
-func TestDataForAnEarlierRollbackIsNamed(t *testing.T) {
-	const userChooses = "with the last release that had these services and good data (see 'shoal stack history')"
-	once := []api.Release{{Number: 4, RollbackTo: 2}, {Number: 3}, {Number: 2}, {Number: 1}}
-	twice := append([]api.Release{{Number: 6, RollbackTo: 2}, {Number: 5}}, once...)
-	retried := append([]api.Release{{Number: 5, RollbackTo: 2}}, once...)
-	for name, tt := range map[string]struct {
-		history []api.Release
-		points  []api.PointStatus
-		want    string
-	}{
-		"after one rollback":       {once, []api.PointStatus{{Release: 3}, {Release: 2}}, "2"},
-		"without a point":          {once, []api.PointStatus{{Release: 3}, {Release: 1}}, ""},
-		"after two rollbacks":      {twice, []api.PointStatus{{Release: 4}, {Release: 2}}, userChooses},
-		"after a retried rollback": {retried, []api.PointStatus{{Release: 4}, {Release: 2}}, userChooses},
-		"without any point":        {twice, nil, ""},
+	noon := time.Date(2027, 1, 2, 12, 0, 0, 0, time.Local)
+	points := []api.PointStatus{{Release: 3, Time: noon}, {Release: 1, Time: noon}, {ID: "older", Release: 1, Time: noon}}
+	when := "the data of " + noon.Format(pointTime)
+	list := ", and nothing was changed. Repeat the command with one of these:\n" +
+		"  --to 3: " + when + ", before release 4 (rollback to 1)\n" +
+		"  --to 1: " + when + ", before release 3 (failed)\n" +
+		"  --to 1 --from-point older: " + when + ", before release 3 (failed)"
+	for why, target := range map[string]api.Rollback{
+		"the history of stack shop does not show which data you want": {DataRelease: 1, IsAmbiguous: true},
+		"release 4 of stack shop has no restore point":                {DataRelease: 4},
 	} {
-		text := explainTarget(tt.history, api.Rollback{To: api.Release{Number: 1}, DataRelease: 1}, tt.points)
-		_, advice, _ := strings.Cut(text, "roll back only the data, add --to ")
-		if got, _, _ := strings.Cut(advice, "."); got != tt.want {
-			t.Errorf("%s: the advice is %q, want %q: %s", name, got, tt.want, text)
+		if _, err := choosePoint("shop", target, points, history, ""); err == nil || err.Error() != why+list {
+			t.Errorf("got %v\nwant %s", err, why+list)
 		}
 	}
 }

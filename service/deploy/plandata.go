@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -12,29 +11,18 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/service/deploy/decide"
 )
 
 // planData adds the restore point to the plan of a rollback, with the question whether its writes may be undone.
-// isDefault is set if the user has not chosen the target.
-func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollback, isDefault bool) error {
+func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollback) error {
 	points, err := d.cluster.RestorePoints(ctx, d.stack.Name)
 	if err != nil {
 		return err
 	}
-	var explanation string
-	if isDefault {
-		history, _ := d.cluster.Releases(ctx, d.stack.Name) // An error costs only the explanation.
-		explanation = explainTarget(history, target, points)
-	}
-	point, err := choosePoint(d.stack.Name, target, points, d.FromPoint)
-	switch {
-	case err != nil && explanation != "":
-		return fmt.Errorf("%w\nThe %s", err, explanation)
-	case err != nil:
+	history, _ := d.cluster.Releases(ctx, d.stack.Name) // An error costs only a part of the list of points.
+	point, err := choosePoint(d.stack.Name, target, points, history, d.FromPoint)
+	if err != nil {
 		return err
-	case explanation != "":
-		point.Warnings = append(point.Warnings, explanation)
 	}
 	if point.Problem != "" {
 		return fmt.Errorf("the data of release %d of stack %s is not available, and nothing was changed: %s", point.Release, d.stack.Name, point.Problem)
@@ -49,48 +37,12 @@ func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollba
 	return nil
 }
 
-// explainTarget explains the default target if the newest release is a user's rollback. The user may then expect to undo
-// that rollback, or to add the data to it. history has the newest release first.
-func explainTarget(history []api.Release, target api.Rollback, points []api.PointStatus) string {
-	history = slices.DeleteFunc(slices.Clone(history), func(r api.Release) bool { return r.Source == api.SourceOneOff })
-	if len(history) < 2 || history[0].RollbackTo == 0 || history[0].RollbackTo == target.To.Number || decide.IsRevert(history[0]) {
-		return ""
-	}
-	from, to := history[1].Number, history[0].RollbackTo
-	text := fmt.Sprintf("last deployment was a rollback from release %d to %d, so without --to the stack returns to release %d",
-		from, to, target.To.Number)
-	if target.DataRelease != 0 && target.DataRelease != target.To.Number {
-		text += fmt.Sprintf(", which last ran as release %d", target.DataRelease)
-	}
-	hasPoint := func(release uint64) bool {
-		return slices.ContainsFunc(points, func(p api.PointStatus) bool { return p.Release == release })
-	}
-	// If other releases lie in between, only the user knows which deployment has damaged the data.
-	const onlyData = ". To keep the present services and roll back only the data, add --to "
-	switch {
-	case from == to+1 && hasPoint(to):
-		text += onlyData + strconv.FormatUint(to, 10)
-	case from > to+1 && len(points) > 0:
-		text += onlyData + "with the last release that had these services and good data (see 'shoal stack history')"
-	}
-	switch {
-	case target.DataRelease == from:
-		return text
-	case hasPoint(from):
-		return fmt.Sprintf("%s. To undo that rollback, add --to %d", text, from)
-	}
-	return fmt.Sprintf("%s. The data of release %d has no restore point, but may be in a backup", text, from)
-}
-
-// BackupSource precedes the ID of a backup in the source of the release that has restored it.
-const BackupSource = "backup "
-
 // warnOfRestoredData warns if a rollback without data returns to a release from before the restore of a backup.
 func (d *deployment) warnOfRestoredData(ctx context.Context, plan *Plan) {
 	history, _ := d.cluster.Releases(ctx, d.stack.Name) // An error costs only the warning.
 	var restore api.Release
 	for _, r := range history {
-		if r.Number > max(plan.release, restore.Number) && strings.HasPrefix(r.Source, BackupSource) {
+		if r.Number > max(plan.release, restore.Number) && r.Type == api.ReleaseOfRestore {
 			restore = r
 		}
 	}
@@ -105,15 +57,17 @@ func (d *deployment) warnOfRestoredData(ctx context.Context, plan *Plan) {
 }
 
 // choosePoint returns the point with an ID, or the target's newest point if id is empty. Its warnings name the older points
-// of the same release, which one-off commands have made.
-func choosePoint(stack string, target api.Rollback, points []api.PointStatus, id string) (api.PointStatus, error) {
+// of the same release, which one-off commands have made. Points and history have the newest first.
+func choosePoint(stack string, target api.Rollback, points []api.PointStatus, history []api.Release, id string) (api.PointStatus, error) {
 	i := slices.IndexFunc(points, func(p api.PointStatus) bool { return p.Release == target.DataRelease && (id == "" || p.ID == id) })
 	switch {
 	case i < 0 && id != "":
 		return api.PointStatus{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 			"--from-point %q: the chosen release of stack %s has no such restore point, and nothing was changed", id, stack))
+	case target.IsAmbiguous && id == "" && len(points) > 0:
+		return api.PointStatus{}, mustChoose("the history of stack "+stack+" does not show which data you want", points, history)
 	case i < 0:
-		return api.PointStatus{}, noPoint(stack, target, points)
+		return api.PointStatus{}, mustChoose(fmt.Sprintf("release %d of stack %s has no restore point", target.DataRelease, stack), points, history)
 	}
 	point := points[i]
 	for _, older := range points[i+1:] {
@@ -125,25 +79,42 @@ func choosePoint(stack string, target api.Rollback, points []api.PointStatus, id
 	return point, nil
 }
 
-func noPoint(stack string, target api.Rollback, points []api.PointStatus) error {
-	why := fmt.Sprintf("release %d of stack %s has no restore point", target.DataRelease, stack)
-	if target.DataRelease == 0 {
-		why = fmt.Sprintf("the last deployment of stack %s has made no release, so it has no writes to undo", stack)
+// mustChoose returns the error that lists the points of a stack, with the flags that choose them.
+func mustChoose(why string, points []api.PointStatus, history []api.Release) error {
+	if len(points) == 0 {
+		return errdefs.ErrFailedPrecondition.WithMessage(why + ", and nothing was changed: roll back without --with-data, or restore a backup")
 	}
-	var numbers []string
-	for _, p := range points {
-		numbers = append(numbers, strconv.FormatUint(p.Release, 10))
+	lines := []string{why + ", and nothing was changed. Repeat the command with one of these:"}
+	for i, p := range points {
+		flags := fmt.Sprintf("--to %d", p.Release)
+		if i > 0 && points[i-1].Release == p.Release {
+			flags += " --from-point " + p.ID
+		}
+		line := fmt.Sprintf("  %s: the data of %s", flags, p.Time.Local().Format(pointTime))
+		for _, r := range slices.Backward(history) {
+			if r.Number > p.Release && r.Type != api.ReleaseOfOneOff {
+				line += fmt.Sprintf(", before release %d (%s)", r.Number, describeRelease(r))
+				break
+			}
+		}
+		lines = append(lines, line)
 	}
-	next := "roll back without --with-data, or restore a backup"
-	if len(numbers) > 0 {
-		next = "choose a release that has data with --to: " + strings.Join(slices.Compact(numbers), ", ")
-	}
-	return errdefs.ErrFailedPrecondition.WithMessage(why + ", and nothing was changed: " + next)
+	return errdefs.ErrFailedPrecondition.WithMessage(strings.Join(lines, "\n"))
 }
+
+func describeRelease(r api.Release) string {
+	if r.Type == api.ReleaseOfRollback {
+		return fmt.Sprintf("rollback to %d", r.RollbackTo)
+	}
+	return string(r.Result)
+}
+
+// pointTime is the layout for the time of a restore point.
+const pointTime = "2006-01-02 15:04:05 MST"
 
 func undoQuestion(stack string, p api.PointStatus, now time.Time) api.Question {
 	sentences := []string{fmt.Sprintf("the rollback undoes all writes to %s from %s until now (%s)",
-		strings.Join(p.Volumes, ", "), p.Time.Local().Format("2006-01-02 15:04:05 MST"), strings.ToLower(units.HumanDuration(now.Sub(p.Time))))}
+		strings.Join(p.Volumes, ", "), p.Time.Local().Format(pointTime), strings.ToLower(units.HumanDuration(now.Sub(p.Time))))}
 	if len(p.LeftOut) > 0 {
 		sentences = append(sentences, "This data stays as it is: "+strings.Join(p.LeftOut, ", "))
 	}

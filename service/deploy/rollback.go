@@ -46,7 +46,7 @@ func (d *deployment) planRollbackTo(ctx context.Context, to uint64) (*Plan, erro
 		return nil, err
 	}
 	if d.WithData {
-		return plan, d.planData(ctx, plan, target, to == 0)
+		return plan, d.planData(ctx, plan, target)
 	}
 	d.warnOfRestoredData(ctx, plan)
 	return plan, nil
@@ -72,7 +72,7 @@ func (d Deployer) PlanRollback(ctx context.Context, stack string, to uint64, opt
 
 // rollbackTarget asks the leader how the stack differs from a release.
 func (d *deployment) rollbackTarget(ctx context.Context, to uint64) (api.Rollback, error) {
-	return d.cluster.PlanStackRollback(ctx, d.stack.Name, endpoint.StackRollbackParams{To: strconv.FormatUint(to, 10)})
+	return d.cluster.PlanStackRollback(ctx, d.stack.Name, endpoint.StackRollbackParams{To: strconv.FormatUint(to, 10), WithData: d.WithData})
 }
 
 // planRollback returns the plan for rolling a stack back to an earlier release. The plan removes the services

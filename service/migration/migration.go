@@ -42,6 +42,7 @@ var steps = []step{
 	{name: "problems of audit log forwarding", early: each(auditDeliveries, redactAuditDelivery)},
 	{name: "unfetched paths of git stacks", early: each(gitStacks, tolerateUnfetched)},
 	{name: "releases of stacks", early: convertReleases},
+	{name: "types and standings of releases", early: typeReleases},
 
 	{name: "fields that older managers have dropped", final: resend},
 	{name: "project files", final: moveProjectFiles},

@@ -32,7 +32,9 @@ func TestRecordedReleasesAreConvertedWhole(t *testing.T) {
 		}
 		for r := range v.Releases.All() {
 			old, _ := before.Configs.Get(r.Meta.ID)
-			text, err := json.Marshal(r.Release)
+			recordedFields := r.Release
+			recordedFields.Type, recordedFields.SameAs = "", 0 // A later step adds these.
+			text, err := json.Marshal(recordedFields)
 			must(t, err)
 			if string(text) != old.Spec.Labels["release"] || !r.SavedAt().Equal(old.CreatedAt) {
 				t.Errorf("%s: the release is %s, saved at %s, but the config was %+v", name, text, r.SavedAt(), old)

@@ -142,7 +142,7 @@ volumes:
 	testbed.Must(t, project.Shoal("down"))
 	contains(t, up("three", testbed.WebV1), "the data of release 2 as a restore point")
 	contains(t, testbed.Must(t, m.Shoal("stack", "rollback", "shop")), "the data of release 3 as a restore point")
-	contains(t, testbed.Must(t, m.Shoal("stack", "rollback", "--with-data", "--dry-run", "shop")), "To undo that rollback, add --to 3")
+	refused(t, m.Shoal("stack", "rollback", "--with-data", "shop"), "nothing was changed", "--to 3", "before release 4 (rollback to 2)", "--to 1")
 	testbed.Must(t, m.Shoal("stack", "rollback", "--with-data", "--to", "3", "shop"))
 	contains(t, testbed.Must(t, m.Shoal("exec", "shop_three", "cat", "/data/rows")), "one\ntwo\nthree\nthree")
 	testbed.Must(t, m.Shoal("stack", "rollback", "--with-data", "--to", "1", "shop"))

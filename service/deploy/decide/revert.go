@@ -79,7 +79,7 @@ func isHalfDone(r api.Release, deployments []api.DeploymentStatus) bool {
 	}
 	wasCutShort := func(d api.DeploymentStatus) bool {
 		if d.Result == api.ReleaseRollbackFailed {
-			return r.ID == d.ID || r.ID == d.ID+api.RevertSuffix
+			return r.ID == d.ID || r.Reverts == d.ID
 		}
 		return d.Result == api.ReleaseSuperseded && r.ID == d.ID
 	}

@@ -8,7 +8,7 @@ import (
 
 // WithoutOneOffs returns the releases that do not come from a one-off command, or all releases if there are no others.
 func WithoutOneOffs(all []*api.StoredRelease) []*api.StoredRelease {
-	others := slices.DeleteFunc(slices.Clone(all), func(r *api.StoredRelease) bool { return r.Source == api.SourceOneOff })
+	others := slices.DeleteFunc(slices.Clone(all), func(r *api.StoredRelease) bool { return r.Type == api.ReleaseOfOneOff })
 	if len(others) == 0 {
 		return all
 	}

@@ -193,7 +193,7 @@ func (e *execution) storeLog(ctx context.Context) error {
 func (e *execution) closeRelease(ctx context.Context, outcome deploy.Outcome) error {
 	status := e.began.Status
 	open := releases.Open(e.c.View(), status.Stack)
-	if open == nil || open.Release.ID != status.ID && open.Release.ID != status.ID+api.RevertSuffix {
+	if open == nil || open.Release.ID != status.ID && open.Reverts != status.ID {
 		return nil
 	}
 	report := api.Deployment{ID: open.Release.ID, Source: open.Source, RollbackTo: open.RollbackTo, Result: outcome.Result, Problem: outcome.Problem}

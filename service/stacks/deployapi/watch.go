@@ -121,7 +121,7 @@ func failLater(ctx context.Context, c *control.Control, id, release string, cras
 			failed := *r
 			failed.Result, failed.Confirmed = api.ReleaseFailed, false
 			failed.Problem = fmt.Sprintf("service %s has crashed twice after the deployment", crash.Services[0].Name)
-			if err := tx.Put(&failed); err != nil {
+			if err := releases.Put(tx, &failed); err != nil {
 				return err
 			}
 		}

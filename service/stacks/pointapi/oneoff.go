@@ -31,7 +31,7 @@ func mayMake(c *control.Control, stack string, r api.PointRequest) error {
 // deployment has made a release, because a deployment that ends without a release is usually repeated.
 func belongsToCommand(v *store.View, p *api.RestorePoint) bool {
 	return p.OneOff && !slices.ContainsFunc(releases.Of(v, p.Stack), func(r *api.StoredRelease) bool {
-		return r.Release.ID == p.Deployment && r.Result != api.ReleaseDeploying && r.Source != api.SourceOneOff
+		return r.Release.ID == p.Deployment && r.Result != api.ReleaseDeploying && r.Type != api.ReleaseOfOneOff
 	})
 }
 

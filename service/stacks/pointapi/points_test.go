@@ -17,6 +17,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
@@ -90,8 +91,20 @@ func (w *world) service(stack, key string, names ...string) {
 }
 
 func (w *world) release(number uint64, result api.ReleaseResult) {
-	release := api.Release{ID: fmt.Sprint("r", number), Number: number, Result: result}
-	w.Put(&api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: release})
+	w.record(api.Release{Number: number, Result: result})
+}
+
+// record stores a release, with the ID "r" and its number.
+func (w *world) record(r api.Release) {
+	w.t.Helper()
+	r.ID = fmt.Sprint("r", r.Number)
+	if r.RollbackTo != 0 {
+		r.Type = api.ReleaseOfRollback
+	}
+	stored := &api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: r}
+	if err := w.Store.Update(w.t.Context(), func(tx *store.Tx) error { return releases.Put(tx, stored) }); err != nil {
+		w.t.Fatal(err)
+	}
 }
 
 // point stores a complete point of a release, with the ID "p" and the release's number.
@@ -213,8 +226,25 @@ func TestFailedAttemptsDoNotPushOutTheLastGoodPoint(t *testing.T) {
 	}
 	w.wantSurplus("p2")
 	w.release(5, api.ReleaseSucceeded)
-	w.point(5)
+	w.deploy(5, api.ReleaseSucceeded)
 	w.wantSurplus("p1", "p2")
+}
+
+func TestWatchedFixKeepsThePointBeforeTheTrouble(t *testing.T) {
+	w := newWorld(t)
+	for number := uint64(1); number <= 5; number += 2 {
+		w.deploy(number, api.ReleaseFailed)
+		w.record(api.Release{Number: number + 2, Result: api.ReleaseRolledBack, Reverts: "failed", SameAs: 1})
+	}
+	w.deploy(7, api.ReleaseSucceeded)
+	fix := api.Clone(deployments.Last(w.View(), "shop"))
+	fix.Status.ID, fix.Status.Phase = "r8", api.DeploymentWatching
+	w.Put(fix)
+	w.wantSurplus("p3")
+	fix = api.Clone(deployments.Last(w.View(), "shop"))
+	fix.Status.Phase = api.DeploymentFinished
+	w.Put(fix)
+	w.wantSurplus("p1")
 }
 
 func TestFailedFixesDoNotPushOutThePointBeforeABadRelease(t *testing.T) {
@@ -231,22 +261,26 @@ func TestFailedFixesDoNotPushOutThePointBeforeABadRelease(t *testing.T) {
 }
 
 func TestChangesBetweenFailedFixesKeepThePointBeforeABadRelease(t *testing.T) {
-	for name, change := range map[string]api.Release{
-		"a rollback":                   {RollbackTo: 2},
-		"a change by hand":             {Outside: true},
-		"a deployment without a point": {},
+	// Only a deployment ends the trouble, whose point is p2.
+	for name, tt := range map[string]struct {
+		change api.Release
+		going  string
+	}{
+		"a rollback":                   {api.Release{RollbackTo: 2}, "p4"},
+		"a change by hand":             {api.Release{Type: api.ReleaseOfOutside}, "p4"},
+		"a deployment without a point": {api.Release{}, "p2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			w.deploy(1, api.ReleaseSucceeded)
 			for _, number := range []uint64{4, 6, 8} {
 				w.deploy(number-2, api.ReleaseFailed)
-				change.ID, change.Number, change.Result = fmt.Sprint("r", number), number, api.ReleaseSucceeded
-				w.Put(&api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: change})
+				tt.change.Number, tt.change.Result = number, api.ReleaseSucceeded
+				w.record(tt.change)
 				w.wantSurplus()
 			}
 			w.deploy(8, api.ReleaseFailed)
-			w.wantSurplus("p2")
+			w.wantSurplus(tt.going)
 		})
 	}
 }
@@ -255,10 +289,9 @@ func TestPointOfARollbackDoesNotReplaceThePointBeforeABadRelease(t *testing.T) {
 	w := newWorld(t)
 	w.deploy(1, api.ReleaseSucceeded)
 	w.deploy(2, api.ReleaseFailed)
-	rollback := api.Release{ID: "r4", Number: 4, Result: api.ReleaseSucceeded, RollbackTo: 2}
-	w.Put(&api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: rollback})
+	w.record(api.Release{Number: 4, Result: api.ReleaseSucceeded, RollbackTo: 2})
 	p := api.Clone(w.point(3))
-	p.Deployment = rollback.ID
+	p.Deployment = "r4"
 	w.Put(p)
 	w.deploy(4, api.ReleaseFailed)
 	w.deploy(5, api.ReleaseFailed)
@@ -343,12 +376,11 @@ func TestRollbacksPushOutOnlyTheirOwnPoints(t *testing.T) {
 	w := newWorld(t)
 	// leave stores the point of a release, and the next release, whose deployment has made the point.
 	leave := func(number, rollbackTo uint64) {
-		next := api.Release{ID: fmt.Sprint("r", number+1), Number: number + 1, Result: api.ReleaseSucceeded, RollbackTo: rollbackTo}
-		w.Put(&api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: next})
+		w.record(api.Release{Number: number + 1, Result: api.ReleaseSucceeded, RollbackTo: rollbackTo})
 		id := w.point(number).ID
 		stored, _ := w.View().RestorePoints.Get(id)
 		p := api.Clone(stored)
-		p.Deployment = next.ID
+		p.Deployment = fmt.Sprint("r", number+1)
 		w.Put(p)
 	}
 	for i, rollbackTo := range []uint64{0, 0, 0, 1, 2, 3} {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
@@ -41,22 +42,28 @@ func isUseless(v *store.View, p *api.RestorePoint) bool {
 	})
 }
 
-// expendable returns the complete points that a stack can do without, the oldest first. The last point of a release
-// that has worked stays, so that repeating a failed migration does not push out the data from before the first attempt.
+// expendable returns the complete points that a stack can do without, the oldest first.
 func expendable(v *store.View, stack string) []*api.RestorePoint {
-	points := completePoints(v, stack)
-	kept := []*api.RestorePoint{lastWorking(v, points), lastWorking(v, withoutRollbacks(v, points))}
-	return slices.DeleteFunc(points, func(p *api.RestorePoint) bool { return isInUse(v, p) || slices.Contains(kept, p) })
+	needed := undoReleases(v, stack)
+	return slices.DeleteFunc(completePoints(v, stack), func(p *api.RestorePoint) bool {
+		return isInUse(v, p) || slices.Contains(needed, p.Release)
+	})
 }
 
-// lastWorking returns the last of some points whose release has worked, or nil.
-func lastWorking(v *store.View, points []*api.RestorePoint) *api.RestorePoint {
-	for _, p := range slices.Backward(points) {
-		if releaseOf(v, p).Worked() {
-			return p
+// undoReleases returns the releases whose points a rollback may choose by default, now or after the next failure. A fix
+// that has succeeded can still fail while it is watched, and then belongs to the trouble before it.
+func undoReleases(v *store.View, stack string) (numbers []uint64) {
+	all, last := releases.Of(v, stack), deployments.Last(v, stack)
+	if current := releases.Last(v, stack); current != nil {
+		numbers = append(numbers, current.Number)
+	}
+	for i, r := range all {
+		mayFail := i+1 < len(all) && last != nil && last.Status.ID == all[i+1].Release.ID && last.Status.Phase != api.DeploymentFinished
+		if i+1 == len(all) || mayFail && r.Standing.InTrouble {
+			numbers = append(numbers, r.Standing.Undo)
 		}
 	}
-	return nil
+	return numbers
 }
 
 // beforeLastDeployment returns the last of some points that a successful deployment has made, or nil. A healthy release
@@ -84,7 +91,7 @@ func releaseThatMade(v *store.View, p *api.RestorePoint) *api.StoredRelease {
 // because the user may need an earlier point next, if the old code does not work with the present data.
 func belongsToRollback(v *store.View, p *api.RestorePoint) bool {
 	r := releaseThatMade(v, p)
-	return r != nil && r.RollbackTo != 0
+	return r != nil && r.Type == api.ReleaseOfRollback
 }
 
 func withoutRollbacks(v *store.View, points []*api.RestorePoint) []*api.RestorePoint {

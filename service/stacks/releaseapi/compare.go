@@ -71,6 +71,13 @@ func compare(stack string, was, is *releases.State) (out []change) {
 	return out
 }
 
+// serviceChanges is like compare, but leaves out the variables, which have an effect only through services.
+func serviceChanges(stack string, was, is *releases.State) changeKinds {
+	same := *is
+	same.Sources = was.Sources
+	return kindsOf(compare(stack, was, &same))
+}
+
 // compareService returns the kinds of changes between two versions of a service, and short descriptions of
 // the changes. The descriptions omit values that may be secret.
 func compareService(was, is *releases.Service) (kinds changeKinds, words []string) {

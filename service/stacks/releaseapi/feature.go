@@ -47,5 +47,8 @@ func handlePlanRollback(ctx context.Context, c *control.Control, in feature.Quer
 			return api.Rollback{}, control.Invalid("invalid release %q: must be a release number", to)
 		}
 	}
+	if number == 0 && in.Params.WithData {
+		return PlanDataRollback(ctx, c, in.Ref)
+	}
 	return PlanRollback(ctx, c, in.Ref, number)
 }

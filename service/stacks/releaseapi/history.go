@@ -24,6 +24,8 @@ type history struct {
 	// or nil if there is none.
 	ended []*api.StoredRelease
 	open  *api.StoredRelease
+	// origin, if set, is the folder of the deployment that is ending. It is stored with the result.
+	origin api.Origin
 }
 
 func historyOf(v *store.View, stack string) history {
@@ -108,8 +110,7 @@ func Drift(v *store.View, stack, release string, since time.Time) (names []strin
 	return slices.Compact(names)
 }
 
-func deployed(r *api.StoredRelease) bool { return !r.Outside && r.Source != api.SourceOneOff }
-func worked(r *api.StoredRelease) bool   { return r.Worked() }
+func deployed(r *api.StoredRelease) bool { return !r.Outside && r.Type != api.ReleaseOfOneOff }
 
 func lastIndex(list []*api.StoredRelease, fits func(*api.StoredRelease) bool) int {
 	for i, r := range slices.Backward(list) {
@@ -126,17 +127,24 @@ const (
 	keptBytes    = 4 << 20
 )
 
-// surplus returns the oldest releases that exceed the limits of the release history. It never returns the
-// releases that rollbacks and Drift need: the two newest releases, the last release that worked, and the last
-// deployment.
-func surplus(ended []*api.StoredRelease) (out []*api.StoredRelease) {
+// surplus returns the oldest releases of a stack that exceed the limits of the release history. It never returns the
+// releases that rollbacks and Drift need: the two newest releases, the last good release, the last deployment, and the
+// releases with a restore point.
+func surplus(v *store.View, stack string) (out []*api.StoredRelease) {
+	ended := releases.Of(v, stack)
 	n, size := len(ended), 0
 	for _, r := range ended {
 		size += r.StateSize
 	}
-	needed := []int{n - 1, n - 2, lastIndex(ended, worked), lastIndex(ended, deployed)}
-	for i, r := range ended {
-		if (n > keptReleases || size > keptBytes) && !slices.Contains(needed, i) {
+	needed := []uint64{ended[max(0, n-2)].Number, ended[n-1].Number, ended[n-1].Standing.Good}
+	if i := lastIndex(ended, deployed); i >= 0 {
+		needed = append(needed, ended[i].Number)
+	}
+	for p := range v.RestorePoints.By(store.ByStack, stack) {
+		needed = append(needed, p.Release)
+	}
+	for _, r := range ended {
+		if (n > keptReleases || size > keptBytes) && !slices.Contains(needed, r.Number) {
 			out, n, size = append(out, r), n-1, size-r.StateSize
 		}
 	}
@@ -194,21 +202,24 @@ func (h history) write(ctx context.Context, c *control.Control, r api.Release, s
 			return err
 		}
 	}
-	return h.update(ctx, c, func(tx *store.Tx) (err error) {
+	return h.update(ctx, c, func(tx *store.Tx) error {
 		i := lastIndex(h.all, func(o *api.StoredRelease) bool { return o.Number < r.Number })
-		earlier, going := h.all[:i+1], h.all[i+1:]
-		if state != nil {
-			if i >= 0 && earlier[i].Result == api.ReleaseConverging {
-				overtaken := *earlier[i]
-				overtaken.Result = api.ReleaseUnfinished
-				err = tx.Put(&overtaken)
-			}
-			for _, chunk := range chunks {
-				err = errors.Join(err, tx.Put(chunk))
-			}
-			going = slices.Concat(going, surplus(append(slices.Clip(earlier), next)))
+		err := deleteAll(tx, h.all[i+1:])
+		if state == nil {
+			return errors.Join(err, releases.Put(tx, new(*next)))
 		}
-		return errors.Join(err, deleteAll(tx, going), tx.Put(next))
+		if i >= 0 && h.all[i].Result == api.ReleaseConverging {
+			overtaken := *h.all[i]
+			overtaken.Result = api.ReleaseUnfinished
+			err = errors.Join(err, releases.Put(tx, &overtaken))
+		}
+		for _, chunk := range chunks {
+			err = errors.Join(err, tx.Put(chunk))
+		}
+		if err := errors.Join(err, h.putOrigin(tx), releases.Put(tx, new(*next))); err != nil {
+			return err
+		}
+		return deleteAll(tx, surplus(&tx.View, h.stack))
 	})
 }
 

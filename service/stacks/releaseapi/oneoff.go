@@ -21,11 +21,11 @@ func withoutServicesForRun(state *releases.State) *releases.State {
 // deployment that finds these changes in place makes them its own, so that a rollback undoes that deployment.
 func (h history) changesOfOneOffs(is *releases.State, deployed map[string][]api.Dependency) []change {
 	last := releases.LastDeployed(h.ended)
-	if last == nil || h.last().Source != api.SourceOneOff {
+	if last == nil || h.last().Type != api.ReleaseOfOneOff {
 		return nil
 	}
 	was, err := releases.StateOf(h.view, last)
-	if err != nil || last.Source == api.SourceOneOff {
+	if err != nil || last.Type == api.ReleaseOfOneOff {
 		was = &releases.State{}
 	}
 	return slices.DeleteFunc(compare(h.stack, was, is), func(c change) bool {
@@ -35,12 +35,10 @@ func (h history) changesOfOneOffs(is *releases.State, deployed map[string][]api.
 }
 
 // stateToUndo returns the state that a default target must differ from: the current state, without the changes of one-off
-// commands since the last release of another kind.
-func (h history) stateToUndo() (*releases.State, error) {
+// commands since the last release of another type. last is the last release of untilNow.
+func (h history) stateToUndo(last *api.StoredRelease) (*releases.State, error) {
 	is := stateOf(h.view, h.stack, &releases.State{})
-	all := h.asIfSuperseded()
-	last := all[len(all)-1]
-	if last.Source != api.SourceOneOff {
+	if last.Type != api.ReleaseOfOneOff {
 		return is, nil
 	}
 	if last == h.last() {

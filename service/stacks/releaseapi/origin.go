@@ -44,12 +44,11 @@ func validOrigin(o api.Origin) error {
 	return nil
 }
 
-// withOrigin calls begin, which opens a release, and stores the origin that the deployment names. The release comes
-// first, so that removeUnusedOrigins leaves the origin of a new stack alone.
-func withOrigin(ctx context.Context, c *control.Control, stack string, origin api.Origin, begin func() error) error {
-	recorded := releases.Origin(c.View(), stack)
+// withFirstOrigin calls begin, which opens a release, and gives a new stack its origin. The release comes first, so that
+// removeUnusedOrigins leaves that origin alone. An existing stack gets a new origin only with the result; see putOrigin.
+func withFirstOrigin(ctx context.Context, c *control.Control, stack string, origin api.Origin, begin func() error) error {
 	// A new stack must not inherit the origin of a removed stack. Stacks without any origin skip this search.
-	if recorded != origin {
+	if releases.Origin(c.View(), stack) != origin {
 		if err := removeUnusedOrigins(ctx, c); err != nil {
 			return err
 		}
@@ -57,10 +56,19 @@ func withOrigin(ctx context.Context, c *control.Control, stack string, origin ap
 	if err := begin(); err != nil {
 		return err
 	}
-	if origin == (api.Origin{}) || origin == releases.Origin(c.View(), stack) {
+	if v := c.View(); origin == (api.Origin{}) || hasServices(v, stack) || releases.Origin(v, stack) != (api.Origin{}) {
 		return nil
 	}
 	return c.Store.Update(ctx, func(tx *store.Tx) error { return releases.PutOrigin(tx, stack, origin) })
+}
+
+// putOrigin stores the origin of a deployment that has succeeded or changed the stack. The origin decides from which
+// folder "down --volumes" works, so a deployment that is refused must not change it.
+func (h history) putOrigin(tx *store.Tx) error {
+	if h.origin == (api.Origin{}) || h.origin == releases.Origin(&tx.View, h.stack) {
+		return nil
+	}
+	return releases.PutOrigin(tx, h.stack, h.origin)
 }
 
 // removeUnusedOrigins deletes the origins of the stacks of which nothing is left.

@@ -40,7 +40,16 @@ func TestOrigin(t *testing.T) {
 	if n := deployFrom(second, func() {}); n != 0 {
 		t.Errorf("a new origin alone has made release %d", n)
 	}
-	w.wantRollback(0, 1)
+	for name, d := range map[string]api.Deployment{
+		"a refused deployment": {ID: "refused", Result: api.ReleaseFailed},
+		"a one-off command":    {ID: "run", Source: api.SourceOneOff, Result: api.ReleaseSucceeded},
+	} {
+		d.Origin = first
+		w.record(api.Deployment{ID: d.ID, Source: d.Source, Result: api.ReleaseDeploying, Origin: first})
+		w.record(d)
+		wantOrigin("after "+name, second)
+	}
+	w.wantRollback(1, 1)
 	wantOrigin("after a rollback", second)
 
 	w.Put(&api.Volume{Meta: api.Meta{ID: "v"}, Name: "shop_data", Labels: map[string]string{api.StackLabel: "shop"}})

@@ -41,32 +41,35 @@ func (h history) catchUp(ctx context.Context, c *control.Control, counts changeK
 		return err
 	}
 	now, changes := c.Now().UTC(), h.withoutDown(compare(h.stack, was, is), is)
-	if last := h.last(); last != nil && last.Result == api.ReleaseConverging {
-		ended := *last
-		if len(rolledBackChanges(h.view, h.stack, last.Release, was)) > 0 {
-			ended.Result = api.ReleaseRolledBack
-			return h.write(ctx, c, ended.Release, is)
-		}
-		if kindsOf(changes)&counts == 0 {
-			ended.Result = resultOf(h.view, h.stack, now.Sub(last.Time))
-			if ended.Result == last.Result {
-				return nil
-			}
-			return h.update(ctx, c, func(tx *store.Tx) error { return tx.Put(&ended) })
-		}
-	}
-	if last := h.last(); last != nil && last.Worked() && undoneByCluster(h.view, h.stack, was, last.Release) {
-		// The update failed after its client had reported success. A rollback must not return to this version.
+	last := h.last()
+	isConverging := last != nil && last.Result == api.ReleaseConverging
+	// An update can also fail after its deployment has succeeded. A rollback must not return to that version.
+	if isConverging && len(rolledBackChanges(h.view, h.stack, last.Release, was)) > 0 ||
+		last != nil && last.Worked() && undoneByCluster(h.view, h.stack, was, last.Release) {
 		ended := last.Release
 		ended.Result, ended.Confirmed = api.ReleaseRolledBack, false
+		ended.SameAs = h.sameAs(ended, is)
 		return h.write(ctx, c, ended, is)
 	}
-	if kindsOf(changes)&counts == 0 {
+	if kindsOf(changes)&counts != 0 {
+		r := api.Release{
+			ID: api.NewID(), Number: h.next(), Type: api.ReleaseOfOutside, Time: now, Who: h.changedBy(now), Outside: true,
+			Changes: describe(changes), Result: resultOf(h.view, h.stack, 0),
+		}
+		if kindsOf(changes) == scaled {
+			r.Type = api.ReleaseOfScaling
+		}
+		return h.write(ctx, c, r, is)
+	}
+	if !isConverging {
 		return nil
 	}
-	return h.write(ctx, c, api.Release{
-		ID: api.NewID(), Number: h.next(), Time: now, Who: h.changedBy(now), Outside: true, Changes: describe(changes), Result: resultOf(h.view, h.stack, 0),
-	}, is)
+	ended := *last
+	ended.Result = resultOf(h.view, h.stack, now.Sub(last.Time))
+	if ended.Result == last.Result {
+		return nil
+	}
+	return h.update(ctx, c, func(tx *store.Tx) error { return releases.Put(tx, new(ended)) })
 }
 
 // undoneByCluster reports whether the cluster has automatically rolled back a service from the spec that it has in a release.

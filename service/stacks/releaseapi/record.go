@@ -27,23 +27,6 @@ func Record(ctx context.Context, c *control.Control, stack string, d api.Deploym
 	if err := errors.Join(validStack(stack), validDeployment(d), validOrigin(d.Origin)); err != nil {
 		return made, err
 	}
-	r := api.Release{
-		ID: d.ID, Time: c.Now().UTC(), Who: shorten(c.CallerName()), Source: shorten(d.Source), RollbackTo: d.RollbackTo,
-		Result: d.Result, Problem: shorten(d.Problem),
-	}
-	stored, isStored := storedDeployment(c.View(), stack, d.ID)
-	if isStored {
-		if d.ID == stored.Status.ID {
-			r.Checkout = stored.Status.Checkout
-		}
-		if stored.Status.Source == api.SourceOneOff && stored.Crash == nil {
-			r.Source = api.SourceOneOff // The revert belongs to the one-off command, too.
-		}
-		r.Outside = len(stored.Images) > 0 // An automatic image update does not deploy the stack's files.
-		if made, isRepeated, err := recordAgain(ctx, c, stack, r); isRepeated || err != nil {
-			return made, err
-		}
-	}
 	switch d.Result {
 	case api.ReleasePreparing:
 		// The default target of a rollback depends on what has happened since the last release. An error here shows again
@@ -57,8 +40,16 @@ func Record(ctx context.Context, c *control.Control, stack string, d api.Deploym
 		}
 		made.Number, err = numberDeployment(ctx, c, stack, true)
 		return made, err
+	}
+	r, isStored := releaseOf(c, stack, d)
+	if isStored {
+		if made, isRepeated, err := recordAgain(ctx, c, stack, r); isRepeated || err != nil {
+			return made, err
+		}
+	}
+	switch d.Result {
 	case api.ReleaseDeploying:
-		if err := withOrigin(ctx, c, stack, d.Origin, func() error { return begin(ctx, c, stack, r) }); err != nil {
+		if err := withFirstOrigin(ctx, c, stack, d.Origin, func() error { return begin(ctx, c, stack, r) }); err != nil {
 			return made, err
 		}
 		return made, variableapi.RecordSources(ctx, c, stack, d.Sources, slices.Collect(maps.Keys(d.After)))
@@ -66,16 +57,53 @@ func Record(ctx context.Context, c *control.Control, stack string, d api.Deploym
 		return made, refused(ctx, c, stack, r)
 	}
 	err = edit(c, stack, func(h history) (err error) {
+		if r.Type != api.ReleaseOfOneOff {
+			h.origin = d.Origin
+		}
 		made, err = h.end(ctx, c, r, d.After)
 		return err
 	})
 	return made, err
 }
 
-// storedDeployment returns the deployment that the leader runs for the release with an ID, if there is one.
-func storedDeployment(v *store.View, stack, id string) (*api.StoredDeployment, bool) {
-	d, ok := v.Deployments.One(store.ByName, strings.TrimSuffix(id, api.RevertSuffix))
-	return d, ok && d.Status.Stack == stack
+// releaseOf returns the release that a report is about, and whether the leader runs its deployment.
+func releaseOf(c *control.Control, stack string, d api.Deployment) (r api.Release, isStored bool) {
+	r = api.Release{
+		ID: d.ID, Time: c.Now().UTC(), Who: shorten(c.CallerName()), Source: shorten(d.Source), RollbackTo: d.RollbackTo,
+		Result: d.Result, Problem: shorten(d.Problem),
+	}
+	id, isRevert := strings.CutSuffix(d.ID, api.RevertSuffix)
+	if isRevert {
+		r.Reverts = id
+	}
+	stored, exists := c.View().Deployments.One(store.ByName, id)
+	if isStored = exists && stored.Status.Stack == stack; !isStored {
+		stored = &api.StoredDeployment{}
+	}
+	if !isRevert {
+		r.Checkout = stored.Status.Checkout
+	}
+	if stored.Status.Source == api.SourceOneOff && stored.Crash == nil {
+		r.Source = api.SourceOneOff // The revert belongs to the one-off command, too.
+	}
+	r.Type = typeOf(r, stored)
+	r.Outside = r.Type == api.ReleaseOfImages // An automatic image update does not deploy the stack's files.
+	return r, isStored
+}
+
+// typeOf returns the type of a release that a deployment makes.
+func typeOf(r api.Release, d *api.StoredDeployment) api.ReleaseType {
+	switch {
+	case r.Source == api.SourceOneOff:
+		return api.ReleaseOfOneOff
+	case d.Status.Backup != "":
+		return api.ReleaseOfRestore
+	case len(d.Images) > 0:
+		return api.ReleaseOfImages
+	case r.RollbackTo != 0 && r.Reverts == "":
+		return api.ReleaseOfRollback
+	}
+	return api.ReleaseOfFiles
 }
 
 // recordAgain handles a report about a release that the history already has. A new leader repeats the reports of a
@@ -94,7 +122,7 @@ func recordAgain(ctx context.Context, c *control.Control, stack string, r api.Re
 		}
 		next.Result, next.Problem, next.Confirmed = r.Result, r.Problem, false
 		made = next.Release
-		return h.update(ctx, c, func(tx *store.Tx) error { return tx.Put(&next) })
+		return h.update(ctx, c, func(tx *store.Tx) error { return releases.Put(tx, &next) })
 	})
 	return made, isRepeated, err
 }
@@ -175,14 +203,16 @@ func (h history) end(ctx context.Context, c *control.Control, r api.Release, aft
 		}
 		changes = slices.Concat(compare(h.stack, was, is), rolledBackChanges(h.view, h.stack, r, nil))
 	}
-	changes = append(dataChanges(h.view, h.stack, r.ID), changes...)
-	if len(changes) == 0 && r.Result == api.ReleaseSucceeded && r.Source != api.SourceOneOff {
+	data := dataChanges(h.view, h.stack, r.ID)
+	r.WithData, changes = len(data) > 0, append(data, changes...)
+	if len(changes) == 0 && r.Result == api.ReleaseSucceeded && r.Type != api.ReleaseOfOneOff {
 		changes = h.changesOfOneOffs(is, after)
 	}
 	if len(changes) == 0 || len(is.Services) == 0 {
 		return api.Release{}, h.endUnchanged(ctx, c, r)
 	}
 	r.Number, r.Changes = h.next(), describe(changes)
+	r.SameAs = h.sameAs(r, is)
 	if err := h.write(ctx, c, r, is); err != nil {
 		// Close the open release, so that the history does not show the deployment as still in progress.
 		return api.Release{}, errors.Join(err, h.endUnchanged(ctx, c, api.Release{Result: api.ReleaseUnfinished}))
@@ -209,34 +239,48 @@ func dataChanges(v *store.View, stack, deployment string) []change {
 	return nil
 }
 
-// endUnchanged ends a deployment without creating a release. It stores on the previous release the details of
-// the result that defaultTarget needs to choose a rollback target.
+// sameAs returns api.Release.SameAs for a release with a state.
+func (h history) sameAs(r api.Release, is *releases.State) uint64 {
+	earlier := h.ended[:lastIndex(h.ended, func(other *api.StoredRelease) bool { return other.Number < r.Number })+1]
+	if !r.HasFailed() || len(earlier) == 0 {
+		return 0
+	}
+	was, err := releases.StateOf(h.view, earlier[len(earlier)-1])
+	return releases.SameAs(earlier, r, err == nil && serviceChanges(h.stack, was, is)&^reordered == 0)
+}
+
+// endUnchanged ends a deployment without creating a release. Its result confirms the last release, or says that the next
+// rollback must not go behind that release.
 func (h history) endUnchanged(ctx context.Context, c *control.Control, r api.Release) error {
-	return h.update(ctx, c, func(tx *store.Tx) (err error) {
-		last := releases.LastDeployed(h.ended)
-		hasOutcome := last != nil && r.Result != api.ReleaseUnfinished && r.Source != api.SourceOneOff
-		// The marks of "down" are on the newest release, which may come from a one-off command.
-		if last != nil && h.open != nil && r.Result != api.ReleaseUnfinished && (!hasOutcome || last != h.last()) {
+	return h.update(ctx, c, func(tx *store.Tx) error {
+		if err := deleteAll(tx, h.all[len(h.ended):]); err != nil || h.last() == nil || r.Result == api.ReleaseUnfinished {
+			return err
+		}
+		if h.open != nil {
 			if err := h.putMarks(tx, h.markedUp()); err != nil {
 				return err
 			}
 		}
-		if hasOutcome {
-			next := *last
-			if h.open != nil && last == h.last() {
-				next = *h.markedUp()
-			}
-			if last.Result == api.ReleaseUnfinished && r.Result == api.ReleaseSucceeded && r.Source != "" && r.Source == last.Source {
-				next.Result, next.Problem = r.Result, "" // for example, a new leader has finished deploying a git commit
-			}
-			next.Confirmed = last.Confirmed || r.Result == api.ReleaseSucceeded && !next.Worked()
-			next.RefusedSince = r.RollbackTo == 0 && !control.OneOf(r.Result, api.ReleaseSucceeded, api.ReleaseConverging)
-			isNewOutcome := next.Result != last.Result || next.Confirmed != last.Confirmed || next.RefusedSince != last.RefusedSince
-			if isNewOutcome || !sameMarks(last, &next) {
-				err = tx.Put(&next)
+		if r.Type == api.ReleaseOfOneOff {
+			return nil
+		}
+		hasSucceeded := control.OneOf(r.Result, api.ReleaseSucceeded, api.ReleaseConverging)
+		if hasSucceeded {
+			if err := h.putOrigin(tx); err != nil {
+				return err
 			}
 		}
-		return errors.Join(err, deleteAll(tx, h.all[len(h.ended):]))
+		last, _ := tx.Releases.Get(releases.LastDeployed(h.ended).Meta.ID) // The marks may have changed it.
+		next := *last
+		if last.Result == api.ReleaseUnfinished && r.Result == api.ReleaseSucceeded && r.Source != "" && r.Source == last.Source {
+			next.Result, next.Problem = r.Result, "" // for example, a new leader has finished deploying a git commit
+		}
+		next.Confirmed = last.Confirmed || r.Result == api.ReleaseSucceeded && !next.Worked()
+		next.RefusedSince = r.RollbackTo == 0 && !hasSucceeded
+		if next.Result == last.Result && next.Confirmed == last.Confirmed && next.RefusedSince == last.RefusedSince {
+			return nil
+		}
+		return releases.Put(tx, &next)
 	})
 }
 
@@ -251,7 +295,6 @@ func rolledBackChanges(v *store.View, stack string, since api.Release, saved *re
 		is, tried := r.service(s, s.Spec, s.Revision), r.service(s, *s.Previous, s.PreviousRevision)
 		if kinds, words := compareService(&is, &tried); kinds != 0 {
 			name := strings.TrimPrefix(s.Spec.Name, stack+"_")
-			// The mark must not change, because decide.Original reads it from stored releases.
 			out = append(out, change{s.Spec.Name, kinds, name + " (rolled back): " + strings.Join(words, ", ")})
 		}
 	}

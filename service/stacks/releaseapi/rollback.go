@@ -30,21 +30,46 @@ func PlanRollback(ctx context.Context, c *control.Control, stack string, number 
 	if err := c.May(access.Read, access.Services, "", stack); err != nil {
 		return api.Rollback{}, err
 	}
-	v := c.View()
-	h := historyOf(v, stack)
-	to, err := h.target(number)
+	h := historyOf(c.View(), stack)
+	if number != 0 {
+		to, err := h.release(number)
+		if err != nil {
+			return api.Rollback{}, err
+		}
+		return h.planReturn(ctx, c, dataTarget{code: to, data: number})
+	}
+	to, err := h.defaultTarget(c.Now())
 	if err != nil {
 		return api.Rollback{}, err
 	}
-	was, err := releases.StateOf(v, to)
+	// The plan names a restore point only if a rollback with data would choose the same release.
+	if target, err := h.defaultDataTarget(c.Now()); err == nil && target.code == to && !target.isAmbiguous {
+		return h.planReturn(ctx, c, target)
+	}
+	return h.planReturn(ctx, c, dataTarget{code: to})
+}
+
+// PlanDataRollback is PlanRollback for the default target of a rollback with data.
+func PlanDataRollback(ctx context.Context, c *control.Control, stack string) (api.Rollback, error) {
+	if err := c.May(access.Read, access.Services, "", stack); err != nil {
+		return api.Rollback{}, err
+	}
+	h := historyOf(c.View(), stack)
+	target, err := h.defaultDataTarget(c.Now())
 	if err != nil {
 		return api.Rollback{}, err
 	}
-	plan, gone := planRollback(c, v, stack, was)
-	plan.To, plan.DataRelease = to.Release, number
-	if number == 0 {
-		plan.DataRelease = h.lastRunOf(to, was)
+	return h.planReturn(ctx, c, target)
+}
+
+func (h history) planReturn(ctx context.Context, c *control.Control, target dataTarget) (api.Rollback, error) {
+	stack, to := h.stack, target.code
+	was, err := releases.StateOf(h.view, to)
+	if err != nil {
+		return api.Rollback{}, err
 	}
+	plan, gone := planRollback(c, h.view, stack, was)
+	plan.To, plan.DataRelease, plan.IsAmbiguous = to.Release, target.data, target.isAmbiguous
 	if gone = append(gone, missingImages(ctx, c, was, plan)...); len(gone) > 0 {
 		slices.Sort(gone)
 		return api.Rollback{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
@@ -179,7 +204,7 @@ func RollBack(ctx context.Context, c *control.Control, stack string, step api.Ro
 		return done, control.Invalid("the number of the release is missing")
 	}
 	v := c.View()
-	to, err := historyOf(v, stack).target(step.To)
+	to, err := historyOf(v, stack).release(step.To)
 	if err != nil {
 		return done, err
 	}

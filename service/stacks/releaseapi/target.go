@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -12,120 +13,149 @@ import (
 	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
-// defaultTarget returns the release that a rollback restores if the user does not specify a release, or nil
-// if there is no suitable release. differs reports how the current stack differs from a release.
+// release returns the release that a user has named.
+func (h history) release(number uint64) (*api.StoredRelease, error) {
+	if r := releases.Find(h.ended, number); r != nil {
+		return r, nil
+	}
+	return nil, h.noTarget(fmt.Sprintf("has no release %d: see 'shoal stack history %s'", number, h.stack))
+}
+
+func (h history) noTarget(why string) error {
+	if len(h.ended) == 0 {
+		err := errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has no releases: see 'shoal stack ls'", h.stack))
+		return api.WithReason(err, api.Reason{Code: api.ReasonNoReleases, Name: h.stack})
+	}
+	return errdefs.ErrFailedPrecondition.WithMessage("stack " + h.stack + " " + why)
+}
+
+func (h history) noDefaultTarget() error {
+	if len(h.ended) == 1 {
+		return h.noTarget("has only one release, so there is no earlier release to roll back to")
+	}
+	return h.noTarget(fmt.Sprintf("has no earlier successful release: choose a release from 'shoal stack history %s' with --to", h.stack))
+}
+
+// untilNow returns the releases as a rollback finds them. They end with one that is not stored if something has happened
+// since the last release: a deployment that the rollback supersedes, or one that has failed without a change.
+func (h history) untilNow(now time.Time) []*api.StoredRelease {
+	var pending api.Release
+	if h.open != nil {
+		pending = h.open.Release
+	} else if d := deployments.InProgress(h.view, h.stack); d != nil && !d.Status.FailedLater {
+		pending = api.Release{Source: d.Status.Source, RollbackTo: d.Status.RollbackTo}
+		pending.Type = typeOf(pending, d)
+	}
+	hasFailed := releases.LastDeployed(h.ended).RefusedSince
+	if hasFailed && (pending.Type == "" || pending.Type == api.ReleaseOfOneOff) {
+		pending = api.Release{Type: api.ReleaseOfFiles}
+	}
+	if pending.Type == "" {
+		return h.ended
+	}
+	return h.with(pending, now)
+}
+
+// with returns the releases, followed by an unfinished one that is not stored.
+func (h history) with(pending api.Release, now time.Time) []*api.StoredRelease {
+	pending.Number, pending.Result, pending.Time = h.next(), api.ReleaseUnfinished, now
+	return append(slices.Clip(h.ended), &api.StoredRelease{Release: pending, Standing: releases.StandingAfter(h.ended, pending)})
+}
+
+// defaultTarget returns the release that a rollback without data returns to.
 //
-// After a failed deployment, the target is the last release that worked, even if the stack is already in that
-// state. This way, a script that rolls back after every failed deployment does not go back too far. In all
-// other cases, the target is the last release that worked and that differs from the running stack. Releases
-// that an earlier rollback has reverted are skipped, so that a second rollback goes further back.
-func defaultTarget(ended []*api.StoredRelease, differs func(*api.StoredRelease) (changeKinds, error)) (*api.StoredRelease, error) {
-	failed := ended[len(ended)-1].RefusedSince || slices.ContainsFunc(ended[lastIndex(ended, worked)+1:], func(r *api.StoredRelease) bool {
-		// manually scaling a failed release does not make that release the rollback target
-		return !r.Outside || r.Result == api.ReleaseRolledBack
-	})
+// After a failure, that is the last good release, even if the stack already runs it. So a script that rolls back after
+// each failed deployment does not go back too far.
+func (h history) defaultTarget(now time.Time) (target *api.StoredRelease, err error) {
+	if len(h.ended) == 0 {
+		return nil, h.noDefaultTarget()
+	}
+	all := h.untilNow(now)
+	if last := all[len(all)-1]; last.Standing.HasFailed {
+		target = releases.Find(h.ended, last.Standing.Good)
+	} else if target, err = h.earlierGood(last); err != nil {
+		return nil, err
+	}
+	if target == nil {
+		return nil, h.noDefaultTarget()
+	}
+	return target, nil
+}
+
+// earlierGood returns the last release that has worked and differs from the running stack, or nil. It skips the releases
+// that a rollback has undone, so that a second rollback goes further back. newest is the last release of untilNow.
+func (h history) earlierGood(newest *api.StoredRelease) (*api.StoredRelease, error) {
+	is, err := h.stateToUndo(newest)
+	if err != nil {
+		return nil, err
+	}
 	upTo := uint64(math.MaxUint64)
-	// ignore manual scaling since the last deployment: that is not the change that the user wants to roll back
-	counts := followed | changed
-	for i, r := range slices.Backward(ended) {
+	counts := followed | changed // Manual scaling since the last deployment is not what the user wants to undo.
+	for _, r := range slices.Backward(releases.WithoutOneOffs(h.ended)) {
 		if r.Number > upTo {
 			continue
 		}
 		if r.Worked() {
-			if kinds, err := differs(r); err != nil || failed || kinds&counts != 0 {
-				return ended[i], err
+			was, err := releases.StateOf(h.view, r)
+			if err != nil || kindsOf(compare(h.stack, was, is))&counts != 0 {
+				return r, err
 			}
 		}
 		if !r.Outside {
 			counts |= scaled
 		}
-		if r.RollbackTo != 0 && (r.Worked() || r.Result == api.ReleaseUnfinished || r.Result == api.ReleaseConverging) {
+		if r.RollbackTo != 0 && (r.Worked() || r.Result == api.ReleaseUnfinished) {
 			upTo = r.RollbackTo
 		}
 	}
 	return nil, nil
 }
 
-// lastRunOf returns the number of the last release, before the newest one, in which the stack had the state of a default
-// target. The revert of a failed deployment is such a release, and its data is newer than that of the target. The result is
-// 0 if the target is the newest release.
-func (h history) lastRunOf(target *api.StoredRelease, state *releases.State) uint64 {
-	all := releases.WithoutOneOffs(h.asIfSuperseded())
-	for i, r := range slices.Backward(all[:len(all)-1]) {
-		if r.Number <= target.Number {
-			break
+// dataTarget is the default target of a rollback with data.
+type dataTarget struct {
+	// code has the services that fit the restore point of the release with the number data.
+	code        *api.StoredRelease
+	data        uint64
+	isAmbiguous bool
+}
+
+// defaultDataTarget returns the state from before the stack's trouble, or else from before its last deployment.
+func (h history) defaultDataTarget(now time.Time) (dataTarget, error) {
+	if len(h.ended) == 0 {
+		return dataTarget{}, h.noDefaultTarget()
+	}
+	all := h.untilNow(now)
+	if len(all) == len(h.ended) {
+		was, is, err := h.states()
+		if err != nil {
+			return dataTarget{}, err
 		}
-		was, err := releases.StateOf(h.view, r)
-		if err != nil || all[i+1].Release.ID == r.Release.ID+api.RevertSuffix {
-			continue
-		}
-		wanted := state
-		if r.Result == api.ReleaseRolledBack { // A revert leaves completed jobs as they are.
-			wanted, was = withoutJobs(state), withoutJobs(was)
-		}
-		if kindsOf(compare(h.stack, wanted, was))&(followed|changed) == 0 {
-			return r.Number
+		if kindsOf(h.withoutDown(compare(h.stack, was, is), is))&changed != 0 {
+			all = h.with(api.Release{Type: api.ReleaseOfOutside}, now)
 		}
 	}
-	if target.Number == all[len(all)-1].Number {
-		return 0
+	standing := all[len(all)-1].Standing
+	data := releases.Find(h.ended, standing.Undo)
+	if data == nil {
+		return dataTarget{}, h.noDefaultTarget()
 	}
-	return target.Number
+	target := dataTarget{code: data, data: data.Number, isAmbiguous: standing.IsAmbiguous}
+	// A revert may have kept a new image, such as that of a database. Only its own services then fit its data.
+	if good := releases.Find(h.ended, data.Standing.Good); good != nil && h.haveSameServices(good, data) {
+		target.code = good
+	}
+	return target, nil
+}
+
+// haveSameServices reports whether two releases differ at most in their jobs, their variables and their scale.
+func (h history) haveSameServices(a, b *api.StoredRelease) bool {
+	was, wasErr := releases.StateOf(h.view, a)
+	is, isErr := releases.StateOf(h.view, b)
+	return wasErr == nil && isErr == nil && serviceChanges(h.stack, withoutJobs(was), withoutJobs(is))&(followed|changed) == 0
 }
 
 func withoutJobs(state *releases.State) *releases.State {
 	rest := *state
 	rest.Services = slices.DeleteFunc(slices.Clone(state.Services), func(s releases.Service) bool { return api.Job(s.Spec.Mode) })
 	return &rest
-}
-
-// asIfSuperseded returns the releases as a rollback finds them that supersedes the deployment in progress: that deployment
-// is an unfinished release, even if it has not written anything yet.
-func (h history) asIfSuperseded() []*api.StoredRelease {
-	var unfinished api.Release
-	stored := deployments.InProgress(h.view, h.stack)
-	switch {
-	case h.open != nil:
-		unfinished = h.open.Release
-	case stored != nil && !stored.Status.FailedLater: // The leader has not begun the deployment yet.
-		unfinished = api.Release{Source: stored.Status.Source, RollbackTo: stored.Status.RollbackTo, Outside: len(stored.Images) > 0}
-	default:
-		return h.ended
-	}
-	unfinished.Number, unfinished.Result = h.next(), api.ReleaseUnfinished
-	return append(slices.Clip(h.ended), &api.StoredRelease{Release: unfinished})
-}
-
-// target returns the release with the given number, or the default rollback target if the number is 0.
-func (h history) target(number uint64) (*api.StoredRelease, error) {
-	if len(h.ended) == 0 {
-		err := errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has no releases: see 'shoal stack ls'", h.stack))
-		return nil, api.WithReason(err, api.Reason{Code: api.ReasonNoReleases, Name: h.stack})
-	}
-	if number != 0 {
-		if i := slices.IndexFunc(h.ended, func(r *api.StoredRelease) bool { return r.Number == number }); i >= 0 {
-			return h.ended[i], nil
-		}
-		return nil, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has no release %d: see 'shoal stack history %[1]s'", h.stack, number))
-	}
-	is, err := h.stateToUndo()
-	if err != nil {
-		return nil, err
-	}
-	r, err := defaultTarget(releases.WithoutOneOffs(h.asIfSuperseded()), func(r *api.StoredRelease) (changeKinds, error) {
-		was, err := releases.StateOf(h.view, r)
-		if err != nil {
-			return 0, err
-		}
-		return kindsOf(compare(h.stack, was, is)), nil
-	})
-	switch {
-	case r == nil && len(h.ended) == 1:
-		err = errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("stack %s has only one release, so there is no earlier "+
-			"release to roll back to", h.stack))
-	case r == nil:
-		err = errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-			"stack %s has no earlier successful release: choose a release from 'shoal stack history %[1]s' with --to", h.stack))
-	}
-	return r, err
 }

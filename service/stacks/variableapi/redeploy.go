@@ -1,6 +1,7 @@
 package variableapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -102,7 +103,7 @@ func wasChangedWithoutVariables(v *store.View, stack string) bool {
 	if len(all) > 0 && last.Time.Before(all[len(all)-1].Status.Time) {
 		return false
 	}
-	_, isStored := v.Deployments.One(store.ByName, strings.TrimSuffix(last.ID, api.RevertSuffix))
+	_, isStored := v.Deployments.One(store.ByName, cmp.Or(last.Reverts, last.ID))
 	return !isStored
 }
 
