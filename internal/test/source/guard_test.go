@@ -114,7 +114,7 @@ var unguardedWriters = map[string]string{
 	"service/stacks/releaseapi.removeUnusedOrigins": unusedData,
 	"service/stacks/releaseapi.numberDeployment":    mayDeploy,
 	"service/stacks/releaseapi.update":              mayDeploy,
-	"service/stacks/releaseapi.withOrigin":          mayDeploy,
+	"service/stacks/releaseapi.withFirstOrigin":     mayDeploy,
 	"service/stacks/releaseapi.write":               mayDeploy,
 
 	"service/stacks/variableapi.RecordSources": mayDeploy,

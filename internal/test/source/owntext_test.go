@@ -37,9 +37,8 @@ var ownTextReaders = map[string]string{
 	// These compare a whole value with a constant, so the constant is the code.
 	"service/volumes.DescribeLoss": "nodes of release 0.4.0 report the kind of a loss as this text",
 
-	// These read a format that never changes.
-	"cluster/api.DecodeBlobList":         "the text is the header of a stored list",
-	"service/deploy/decide.leftNoChange": "stored releases mark a service that was rolled back only with this text",
+	// This reads a format that never changes.
+	"cluster/api.DecodeBlobList": "the text is the header of a stored list",
 
 	// These read the descriptions of labels' values, which are compiled into the same binary.
 	"cli/compose/schema.durationPhrase": "a reworded description makes the published schema stale, which fails a test",
