@@ -212,8 +212,7 @@ func (s *console) perform(r *http.Request, b button) result {
 	return result{OK: err == nil, Text: o.output.String(), Next: o.next, Secret: o.secret, err: err}
 }
 
-// recovering calls f and converts a panic into an error. Deployments run in the background, outside
-// of the HTTP request that starts them, so a panic would otherwise crash the daemon.
+// recovering calls f and converts a panic into an error, which the page can show.
 func (s *console) recovering(command string, f func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -58,7 +58,6 @@ type console struct {
 	assets    string // The version hash of the static assets.
 	mux       *http.ServeMux
 	guard     *http.CrossOriginProtection
-	runs      runs
 	missed    missedFailures
 	actions   map[string]action
 }

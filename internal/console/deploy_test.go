@@ -2,7 +2,6 @@ package console
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"io"
 	"mime/multipart"
@@ -15,7 +14,6 @@ import (
 	"time"
 	"unicode/utf16"
 
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/internal/test/mockleader"
 
 	"go.uber.org/zap"
@@ -25,7 +23,6 @@ import (
 type manager struct {
 	mu      sync.Mutex
 	rights  string
-	id      string // ID of the user who calls the API
 	index   string
 	created int
 	body    string
@@ -39,7 +36,7 @@ func (m *manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	answer := "[]"
 	switch path := r.URL.Path; {
 	case path == "/shoal/rights":
-		answer = `{"Who": "ann", "ID": "` + m.id + `", ` + m.rights + `}`
+		answer = `{"Who": "ann", ` + m.rights + `}`
 	case path == "/shoal/overview":
 		answer = `{}`
 	case strings.HasSuffix(path, "/info"):
@@ -201,32 +198,6 @@ func TestDeployNeedsRights(t *testing.T) {
 	}
 	if w := b.send(map[string]string{"text": "services: {web: {imagx: x}}"}, nil, ""); w.Code != http.StatusForbidden || strings.Contains(w.Body.String(), "imagx") {
 		t.Errorf("the file should not be read: %d\n%s", w.Code, w.Body)
-	}
-}
-
-// TestDeploymentOfNamesake checks that the output of a deployment is only shown to the user who started it,
-// not to other users with the same name.
-func TestDeploymentOfNamesake(t *testing.T) {
-	m := &manager{rights: everything, index: "7", id: "token 1"}
-	b := newBrowser(t, m)
-	fields := map[string]string{"stack": "shop", "text": "services: {web: {image: x}}"}
-	fields["planned"], fields["index"], fields["do"] = hidden(b.send(fields, nil, "").Body.String(), "planned"), "7", "deploy"
-	if w := b.send(fields, nil, ""); w.Code != http.StatusSeeOther {
-		t.Fatalf("%d\n%s", w.Code, w.Body)
-	}
-	seesOutput := func(id string) bool {
-		m.mu.Lock()
-		m.id = id
-		m.mu.Unlock()
-		w := httptest.NewRecorder()
-		b.console.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, Prefix+"deploy/shop", nil))
-		return strings.Contains(w.Body.String(), "Creating")
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	notify.Until(ctx, 50*time.Millisecond, func() bool { return seesOutput("token 1") })
-	if own, other := seesOutput("token 1"), seesOutput("token 2"); !own || other {
-		t.Errorf("the user sees the output: %v, and the other user: %v", own, other)
 	}
 }
 

@@ -1,64 +1,28 @@
 package console
 
 import (
-	"context"
-	"errors"
+	"strings"
 	"testing"
-	"testing/synctest"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
-// A deployment is still running for some seconds after its services are healthy. The next one must not be dropped.
-func TestDeploymentDuringAnother(t *testing.T) {
-	for name, tt := range map[string]struct {
-		first, second string
-		starts        bool
-	}{
-		"a double click":           {"plan-1", "plan-1", false},
-		"an edited file":           {"plan-1", "plan-2", true},
-		"a rollback":               {"plan-1", noPlan, true},
-		"two changes of variables": {noPlan, noPlan, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := consoleThatDeploys(t, tt.first)
-				var second *run
-				err := s.startRun(t.Context(), "shop", tt.second, func(_ context.Context, r *run) error {
-					second = r
-					return nil
-				})
-				if err != nil {
-					t.Fatal(err)
-				}
-				if started := second != nil; started != tt.starts {
-					t.Fatalf("the second deployment started: %v, want %v", started, tt.starts)
-				}
-				if tt.starts && s.runs.of("shop") != second {
-					t.Error("the page shows the first deployment")
-				}
-			})
-		})
+// The deployment was not submitted through this console, as after a restart of the daemon or on another node.
+func TestProgressPageShowsTheStoredDeployment(t *testing.T) {
+	f := newShopFixture(t)
+	events := []api.DeploymentEvent{{Type: api.EventWriting, Text: "Updating shop_web"}, {Type: api.EventWarning, Text: "no restore point"}}
+	store := func(phase api.DeploymentPhase, result api.ReleaseResult, failure *api.DeploymentError) {
+		status := api.DeploymentStatus{ID: "d1", Stack: "shop", Who: "token ci", Phase: phase, Result: result}
+		f.answers["/shoal/stacks/shop/deployments"] = []api.DeploymentStatus{status}
+		f.answers["/shoal/deployments/d1"] = api.DeploymentUpdate{Status: status, Events: events, Error: failure}
 	}
-}
-
-func TestRefusedDeploymentKeepsTheRunningOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := consoleThatDeploys(t, "plan-1")
-		err := s.startRun(t.Context(), "shop", "plan-2", func(context.Context, *run) error { return errors.New("refused") })
-		if shown := s.runs.of("shop").planID; err == nil || shown != "plan-1" {
-			t.Errorf("the error is %v, and the page shows %s", err, shown)
-		}
-	})
-}
-
-// consoleThatDeploys returns a console with a deployment that runs until the test ends.
-func consoleThatDeploys(t *testing.T, planID string) *console {
-	s := &console{}
-	err := s.startRun(t.Context(), "shop", planID, func(context.Context, *run) error {
-		<-t.Context().Done()
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
+	store(api.DeploymentRunning, api.ReleaseDeploying, nil)
+	f.open("deploy/shop", "", "Deploying shop", "by token ci", "Updating shop_web", "Warnings", "no restore point")
+	store(api.DeploymentWatching, api.ReleaseSucceeded, nil)
+	f.open("deploy/shop", "", "shop is deployed")
+	store(api.DeploymentFinished, api.ReleaseFailed, &api.DeploymentError{Message: "no space left"})
+	page := f.open("deploy/shop", "", "The deployment of shop failed", "What went wrong", "no space left")
+	if strings.Contains(page, `http-equiv="refresh"`) {
+		t.Error("the page still waits for the deployment")
 	}
-	return s
 }

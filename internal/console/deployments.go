@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"strings"
-	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
@@ -39,7 +38,8 @@ func (v *visit) storedDeployments(stack string) (rows []deploymentRow) {
 // deploymentLog is the data for the page with the log of a stored deployment.
 type deploymentLog struct {
 	deploymentRow
-	Output string
+	// Output is the whole log. Problems repeats its warnings and its error.
+	Output, Problems string
 }
 
 func loadDeploymentLog(v *visit) (any, error) { return v.deploymentLog(v.PathValue("id")) }
@@ -49,47 +49,48 @@ func (v *visit) deploymentLog(id string) (deploymentLog, error) {
 	if err != nil {
 		return deploymentLog{}, err
 	}
-	var output capturedOutput
+	var output, problems capturedOutput
 	for _, e := range update.Events {
 		if text := strings.TrimSuffix(e.Text, "\n"); text != "" {
 			output.addLine(text)
 		}
+		if e.Type == api.EventWarning || e.Type == api.EventRemovalFailed {
+			problems.addLine(e.Text)
+		}
 	}
 	if err := deploy.ErrorOf(update.Error); err != nil {
 		output.addLine(err.Error())
+		problems.addLine(err.Error())
 	}
-	return deploymentLog{deploymentRow{update.Status}, output.String()}, nil
+	return deploymentLog{deploymentRow{update.Status}, output.String(), problems.String()}, nil
+}
+
+// logOf is deploymentLog for a page that is useful without the log.
+func (v *visit) logOf(d deploymentRow) *deploymentLog {
+	log, err := v.deploymentLog(d.ID)
+	if err != nil {
+		return &deploymentLog{deploymentRow: d, Output: "The log is not available: " + plain(err), Problems: d.Problem}
+	}
+	return &log
 }
 
 // latestOutput says which output the page of a stack shows. At most one field is set.
 type latestOutput struct {
 	Stored *deploymentLog
-	// Own and Git stand for a deployment from the console or from git that the cluster has not stored: it is still
-	// building or was refused.
-	Own *runStatus
+	// Git stands for a deployment from git that the cluster has not stored: it is still building or was refused.
 	Git bool
 }
 
 // latestOutput chooses the running deployment, or else the newest attempt to deploy. stored is sorted newest first.
-func (v *visit) latestOutput(stored []deploymentRow, own runStatus, git *api.GitStatus) (latest latestOutput) {
-	var began time.Time
-	if own.Known {
-		latest, began = latestOutput{Own: &own}, own.Began
-	}
-	if git != nil && git.Last != nil && !git.Last.StartedAt.Before(began) {
-		latest, began = latestOutput{Git: true}, git.Last.StartedAt
-	}
-	if len(stored) == 0 || stored[0].HasEnded() && stored[0].Time.Before(began) {
-		return latest
-	}
-	if stored[0].Result == api.ReleaseSucceeded {
+func (v *visit) latestOutput(stored []deploymentRow, git *api.GitStatus) latestOutput {
+	hasCommit := git != nil && git.Last != nil
+	switch {
+	case len(stored) == 0 || hasCommit && stored[0].HasEnded() && stored[0].Time.Before(git.Last.StartedAt):
+		return latestOutput{Git: hasCommit}
+	case stored[0].Result == api.ReleaseSucceeded:
 		return latestOutput{}
 	}
-	log, err := v.deploymentLog(stored[0].ID)
-	if err != nil {
-		log = deploymentLog{stored[0], "The log is not available: " + plain(err)}
-	}
-	return latestOutput{Stored: &log}
+	return latestOutput{Stored: v.logOf(stored[0])}
 }
 
 func cancelDeployment(ctx context.Context, o *operation) error {

@@ -19,7 +19,7 @@ func (s *console) pages() map[string]page {
 		"/access/log":           {template: "log", title: "Audit log", section: "access", load: audit},
 		"/deploy":               {template: "deploy", title: "Deploy", load: draftOf},
 		"/services/{name}/file": {template: "deploy", title: "Stack file", section: "overview", load: draftOf},
-		"/deploy/{name}":        {template: "deployment", title: "Deployment", section: "deploy", load: s.deployment},
+		"/deploy/{name}":        {template: "deployment", title: "Deployment", section: "deploy", load: loadDeployment},
 		"/logs":                 {template: "logs", title: "Logs", load: logs},
 		"/tasks/{id}/shell":     {template: "shell", title: "Shell", section: "overview", load: shell},
 	}

@@ -26,12 +26,12 @@ func (s *console) stackArea() area {
 		actions: map[string]action{
 			"rollback-stack": {
 				needs: "update service", label: "Roll back", command: "stack rollback --to {release} {stack}",
-				plan: planStackRollback, run: s.rollBackStack, next: "stacks/{stack}",
+				plan: planStackRollback, run: rollBackStack, next: "stacks/{stack}",
 				ask: "Services, secrets, configs and variables return to that release. The data in volumes is not rolled back.",
 			},
 			"rollback-stack-data": {
 				needs: "update service", label: "Roll back with data", command: "stack rollback --with-data --to {release} {stack}", style: danger,
-				plan: planDataRollback, run: s.rollBackData, next: "stacks/{stack}",
+				plan: planDataRollback, run: rollBackData, next: "stacks/{stack}",
 				ask: "Services, secrets, configs, variables and the data in volumes return to that release.",
 			},
 			"cancel-deployment": {
@@ -92,12 +92,8 @@ func (s *console) stack(v *visit) (any, error) {
 	if len(services) == 0 && len(releases) == 0 && p.Git == nil {
 		return nil, errdefs.ErrNotFound.WithMessage("stack " + p.Name + " not found")
 	}
-	own, err := s.runStatus(v, p.Name)
-	if err != nil {
-		return nil, err
-	}
 	p.Deployments = v.storedDeployments(p.Name)
-	p.Latest = v.latestOutput(p.Deployments, own, p.Git)
+	p.Latest = v.latestOutput(p.Deployments, p.Git)
 	if p.Variables, err = v.stackVariables(p.Name); err != nil {
 		return nil, err
 	}

@@ -100,16 +100,15 @@ func TestLatestOutput(t *testing.T) {
 	before, after := now.Add(-time.Minute), now.Add(time.Minute)
 	succeeded := []deploymentRow{{api.DeploymentStatus{Time: now, Phase: api.DeploymentFinished, Result: api.ReleaseSucceeded}}}
 	for name, tt := range map[string]struct {
-		own, git         time.Time
-		wantOwn, wantGit bool
+		git     time.Time
+		wantGit bool
 	}{
-		"a success replaces earlier failures": {own: before, git: before},
-		"the console's attempt was refused":   {own: after, git: before, wantOwn: true},
-		"a commit is being built":             {own: before, git: after, wantGit: true},
+		"a success replaces earlier failures": {git: before},
+		"a commit is being built":             {git: after, wantGit: true},
 	} {
 		git := &api.GitStatus{GitStack: api.GitStack{Last: &api.GitDeployment{StartedAt: tt.git}}}
-		got := new(visit).latestOutput(succeeded, runStatus{Known: true, Began: tt.own}, git)
-		if got.Stored != nil || (got.Own != nil) != tt.wantOwn || got.Git != tt.wantGit {
+		got := new(visit).latestOutput(succeeded, git)
+		if got.Stored != nil || got.Git != tt.wantGit {
 			t.Errorf("%s: got %+v", name, got)
 		}
 	}

@@ -74,15 +74,11 @@ func planRollback(v *visit, c *confirmation, withData bool) error {
 }
 
 // rollBackStack starts the rollback that the user has confirmed, unless the stack has changed since.
-func (s *console) rollBackStack(ctx context.Context, o *operation) error {
-	return s.startRollback(ctx, o, false)
-}
+func rollBackStack(ctx context.Context, o *operation) error { return startRollback(ctx, o, false) }
 
-func (s *console) rollBackData(ctx context.Context, o *operation) error {
-	return s.startRollback(ctx, o, true)
-}
+func rollBackData(ctx context.Context, o *operation) error { return startRollback(ctx, o, true) }
 
-func (s *console) startRollback(ctx context.Context, o *operation, withData bool) error {
+func startRollback(ctx context.Context, o *operation, withData bool) error {
 	stack := o.form.Get("stack")
 	to, err := wholeNumber(o.form, "release")
 	if err != nil {
@@ -92,19 +88,12 @@ func (s *console) startRollback(ctx context.Context, o *operation, withData bool
 	if err != nil {
 		return err
 	}
-	who, err := o.Cluster.CallerRights(ctx)
-	if err != nil {
-		return err
+	options := deploy.Options{IfIndex: &index, Timeout: deployTimeout, NoGitWarning: true, WithData: withData, OnlySubmit: true}
+	deployer := deploy.Deployer{Cluster: o.Cluster} // The confirmation has shown the warnings.
+	if withData {
+		deployer.Ask = confirmsPoint(o.form.Get("point"))
 	}
-	err = s.startRun(ctx, runKey(who, stack), noPlan, func(ctx context.Context, r *run) error {
-		options := deploy.Options{IfIndex: &index, Timeout: deployTimeout, NoGitWarning: true, WithData: withData}
-		deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: r.record}
-		if withData {
-			deployer.Ask = confirmsPoint(o.form.Get("point"))
-		}
-		return deployer.Rollback(ctx, stack, to, options)
-	})
-	return o.report("The rollback has started.", err)
+	return o.report("The rollback has started.", deployer.Rollback(ctx, stack, to, options))
 }
 
 // confirmsPoint answers the questions of a rollback whose restore point the user has confirmed.

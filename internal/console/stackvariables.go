@@ -17,15 +17,15 @@ func (s *console) variableActions() map[string]action {
 	return map[string]action{
 		"set-variable": {
 			needs: "update variable", label: "Save", command: "env set --stack {stack} {name}", style: primary,
-			run: s.changeVariables(variableToSet),
+			run: changeVariables(variableToSet),
 		},
 		"import-variables": {
 			needs: "update variable", label: "Import", command: "env import --stack {stack} .env",
-			run: s.changeVariables(variablesToImport),
+			run: changeVariables(variablesToImport),
 		},
 		"remove-variable": {
 			needs: "remove variable", label: "Remove", command: "env rm --stack {stack} {name}", style: danger,
-			run: s.changeVariables(variableToRemove), title: "Remove the variable {name}?",
+			run: changeVariables(variableToRemove), title: "Remove the variable {name}?",
 			ask: "The services that use it are deployed again, with the default from the Compose file or with an empty value.",
 		},
 		"reveal-variable": {
@@ -77,40 +77,25 @@ func variableToRemove(o *operation) (api.VariableChange, error) {
 }
 
 // changeVariables returns the action that stores the change in a form, and starts the deployment that applies it.
-func (s *console) changeVariables(read func(*operation) (api.VariableChange, error)) actionFunc {
+func changeVariables(read func(*operation) (api.VariableChange, error)) actionFunc {
 	return func(ctx context.Context, o *operation) error {
 		stack := o.form.Get("stack")
 		change, err := read(o)
 		if err != nil {
 			return err
 		}
+		report := "The change was submitted."
 		if o.form.Has("later") {
-			return o.report("The change was submitted, and takes effect in the next deployment.", storeVariables(ctx, o, stack, change))
+			change.NoDeploy, report = true, "The change was submitted, and takes effect in the next deployment."
 		}
-		who, err := o.Cluster.CallerRights(ctx)
-		if err != nil {
-			return err
-		}
-		err = s.startRun(ctx, runKey(who, stack), noPlan, func(ctx context.Context, r *run) error {
-			deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: r.record}
-			_, err := deployer.ChangeVariables(ctx, stack, change, deploy.Options{Timeout: deployTimeout})
-			return err
-		})
-		return o.report("The change was submitted.", err)
+		deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: func(event deploy.Event) {
+			if text := event.String(); text != "" {
+				o.print(text)
+			}
+		}}
+		_, err = deployer.ChangeVariables(ctx, stack, change, deploy.Options{Timeout: deployTimeout, OnlySubmit: true})
+		return o.report(report, err)
 	}
-}
-
-// storeVariables stores a change without deploying it. It starts no run, because the pages would show the end of
-// that run as a successful deployment.
-func storeVariables(ctx context.Context, o *operation, stack string, change api.VariableChange) error {
-	change.NoDeploy = true
-	deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: func(event deploy.Event) {
-		if text := event.String(); text != "" {
-			o.print(text)
-		}
-	}}
-	_, err := deployer.ChangeVariables(ctx, stack, change, deploy.Options{Timeout: deployTimeout})
-	return err
 }
 
 func revealVariable(ctx context.Context, o *operation) error {

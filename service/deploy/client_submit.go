@@ -72,6 +72,9 @@ func (d *submission) launch(ctx context.Context, makePlan func() (*Plan, error))
 	if err != nil {
 		return d.refuse(ctx, err)
 	}
+	if d.OnlySubmit {
+		return nil
+	}
 	return d.awaitSubmitted(ctx, plan)
 }
 

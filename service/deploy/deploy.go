@@ -85,6 +85,8 @@ type Options struct {
 	// Detach returns as soon as all services are created or updated. Services still wait for their dependencies, and for
 	// the pre-update commands that they need.
 	Detach bool
+	// OnlySubmit returns as soon as the leader has stored the deployment. Unlike Detach, it does not change the deployment.
+	OnlySubmit bool
 	// Timeout limits the wait for the services. 0 means no limit. A deployment that rolls back on failure continues after
 	// the timeout, unless it is Unattended.
 	Timeout time.Duration

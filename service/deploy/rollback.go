@@ -18,7 +18,7 @@ import (
 
 // Rollback returns a stack's services, secrets and configs to an earlier release, and waits like Deploy. If to is 0, it
 // returns to the release that worked last before the current one. Only WithData, FromPoint, Detach, Timeout, IfIndex,
-// OnlyNewWarnings and NoGitWarning of the options apply.
+// OnlySubmit, OnlyNewWarnings and NoGitWarning of the options apply.
 func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options Options) error {
 	run, err := d.newSubmission(&compose.Stack{Name: stack}, options)
 	if err != nil {

@@ -75,7 +75,7 @@ func (VariablesChanged) event()         {}
 
 // ChangeVariables stores a change of a stack's variables, and deploys the services that it affects. It stores nothing if
 // the cluster would refuse that deployment. It first waits for a deployment that is in progress.
-// Only Detach, Timeout and OnlyNewWarnings of the options apply. If the result has Git, the leader
+// Only Detach, OnlySubmit, Timeout and OnlyNewWarnings of the options apply. If the result has Git, the leader
 // deploys a commit, and ChangeVariables does not wait for that.
 func (d Deployer) ChangeVariables(ctx context.Context, stack string, change api.VariableChange, options Options) (api.VariableResult, error) {
 	planned, err := d.planAfterDeployment(ctx, stack, change, options.Timeout)
@@ -128,7 +128,7 @@ func (d Deployer) planAfterDeployment(ctx context.Context, stack string, change 
 func redeploymentOf(result api.VariableResult, given Options) (*compose.Stack, Options, error) {
 	// Only an image that the change names is looked up. The other services keep theirs.
 	options := Options{ResolveImage: ResolveChanged, IgnoreOrphans: true, Detach: given.Detach, Timeout: given.Timeout, Decrypted: new(redact.Redactor)}
-	options.OnlyNewWarnings = given.OnlyNewWarnings
+	options.OnlyNewWarnings, options.OnlySubmit = given.OnlyNewWarnings, given.OnlySubmit
 	if len(result.Stack) == 0 {
 		return nil, options, nil
 	}

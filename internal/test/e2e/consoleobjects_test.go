@@ -115,7 +115,7 @@ func questionsInBrowser(t *testing.T, v *viewer, h *testbed.Host) {
 	v.click("button.go")
 	v.sees("was not confirmed")
 	hasOneWriterOf("mail_old")
-	plan("new") // A slow refusal appears on the progress page, which has no form.
+	plan("new")
 	v.click("input[type=checkbox][name=confirmed]")
 	v.click("button.go")
 	v.sees("mail is deployed", "mail_db", "healthy")
