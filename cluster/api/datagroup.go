@@ -9,7 +9,7 @@ const DataGroupLabel = "com.shoal.data-group"
 // MaxGroupData limits the lists of a DataGroup, because each service of the group has a copy of them.
 const MaxGroupData = 32
 
-// DataGroup describes the services of a Compose project that are connected by data, directly or through a chain.
+// DataGroup describes the services of a stack that are connected by data, directly or through a chain.
 type DataGroup struct {
 	// Data lists what the services write.
 	Data []GroupData `json:",omitempty"`
@@ -30,8 +30,20 @@ func DataGroupOf(labels map[string]string) DataGroup {
 		return DataGroup{}
 	}
 	var group DataGroup
-	if json.Unmarshal([]byte(value), &group) != nil || len(group.Data) > MaxGroupData || len(group.Constraints) > MaxGroupData {
+	if json.Unmarshal([]byte(value), &group) != nil || group.isTooLarge() {
 		return DataGroup{}
 	}
 	return group
+}
+
+// DataGroup returns the group with which a service's data gets its first home node.
+func (s *Service) DataGroup() DataGroup {
+	if len(s.DeclaredGroup.Data) > 0 && !s.DeclaredGroup.isTooLarge() && s.Spec.Labels[DataGroupLabel] == "" {
+		return s.DeclaredGroup
+	}
+	return DataGroupOf(s.Spec.Labels)
+}
+
+func (g DataGroup) isTooLarge() bool {
+	return len(g.Data) > MaxGroupData || len(g.Constraints) > MaxGroupData
 }

@@ -68,6 +68,7 @@ type NewObjects struct {
 	Networks []network.CreateRequest `json:",omitempty"`
 	Secrets  []swarm.SecretSpec      `json:",omitempty"`
 	Configs  []swarm.ConfigSpec      `json:",omitempty"`
+	Volumes  []VolumeSpec            `json:",omitempty"`
 }
 
 // Refusal says why an object would be rejected.

@@ -131,3 +131,10 @@ func DriverKeepsData(driver string, options map[string]string) bool {
 	_, sized := options["size"]
 	return driver != "" && driver != "local" || len(options) > 1 || len(options) == 1 && !sized
 }
+
+// IsShareOrMemory reports whether the engine's volume only says what to mount, such as an NFS export or a tmpfs. Such a
+// volume has no data on its node, and the data does not depend on the volume's name.
+func IsShareOrMemory(driver string, options map[string]string) bool {
+	isLocal := driver == "" || driver == "local"
+	return isLocal && options["type"] != "" && VolumeHostPath(driver, options) == ""
+}

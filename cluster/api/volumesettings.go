@@ -90,6 +90,19 @@ func VolumeSettingLabels() []string {
 	}
 }
 
+// IsAdoptedVolumeLabel reports whether only the leader reads a label of a named volume, so that running tasks need not
+// be replaced when it changes. Nodes read the others from the task's spec, for leases and backup commands, and a mount
+// that opts out of the home node uses other data.
+func IsAdoptedVolumeLabel(label, value string) bool {
+	switch label {
+	case HALabel, BeforeBackupLabel, AfterBackupLabel:
+		return false
+	case HomeLabel:
+		return parse.IsTrue(strings.TrimSpace(value))
+	}
+	return strings.HasPrefix(label, SettingPrefix)
+}
+
 // ReadVolumeSettings parses the labels of a volume. If a label is invalid, it returns the first error, but
 // still applies all other labels.
 func ReadVolumeSettings(labels map[string]string) (VolumeSettings, error) {

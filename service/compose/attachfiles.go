@@ -161,7 +161,7 @@ func (a *attacher) convertAgain(kept map[string]pathKind) error {
 			a.warnings = append(a.warnings, warning)
 		}
 	}
-	a.converter = again.converter
+	a.converter, a.out.Volumes = again.converter, again.Volumes
 	for _, next := range again.Services {
 		i := slices.IndexFunc(a.out.Services, func(s Service) bool { return s.Key == next.Key })
 		if i < 0 {

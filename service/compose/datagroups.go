@@ -10,24 +10,25 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
-// GroupData finds the services of a Compose project that are connected by data, and describes each group in the
-// api.DataGroupLabel of its services. It must be called again after mounts were changed.
-func (s *Stack) GroupData() {
-	if s.Semantics != ComposeSemantics {
-		return
-	}
+// DeclareVolumes sets Volumes, and under ComposeSemantics the api.DataGroupLabel of the services that are connected by
+// data. It must be called again after mounts were changed.
+func (s *Stack) DeclareVolumes() {
+	s.Volumes = nil
 	mounts := make([][]api.VolumeMount, len(s.Services))
 	for i, service := range s.Services {
-		delete(service.Spec.Labels, api.DataGroupLabel)
-		mounts[i] = sharableMounts(service.Spec)
+		mounts[i] = s.sharableMounts(service.Spec)
 	}
 	for _, members := range connectedServices(mounts) {
 		var group api.DataGroup
+		var services []*swarm.ServiceSpec
 		mayHaveHostPaths := false
 		for _, i := range members {
-			group.Constraints = append(group.Constraints, copied(s.Services[i].Spec.TaskTemplate.Placement).Constraints...)
+			spec := &s.Services[i].Spec
+			services = append(services, spec)
+			group.Constraints = append(group.Constraints, copied(spec.TaskTemplate.Placement).Constraints...)
 			for _, m := range mounts[i] {
 				if !m.ReadOnly && m.Type != api.DataProjectFiles {
 					group.Data = append(group.Data, api.GroupData{Name: m.Name, HostPath: m.HostPath})
@@ -39,30 +40,57 @@ func (s *Stack) GroupData() {
 		if len(members) == 1 {
 			group = api.DataGroup{} // The leader sees all that it needs in the service's spec.
 		}
-		if len(group.Data) == 0 && !mayHaveHostPaths {
+		s.declareGroup(services, group)
+		if s.Semantics == ComposeSemantics {
+			labelGroup(services, group, mayHaveHostPaths)
+		}
+	}
+	slices.SortFunc(s.Volumes, func(a, b api.VolumeSpec) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// declareGroup adds the volumes that the services of a group write.
+func (s *Stack) declareGroup(services []*swarm.ServiceSpec, group api.DataGroup) {
+	// The specs of sidecars and canaries do not say how many tasks mount a volume.
+	services = slices.DeleteFunc(slices.Clone(services), func(spec *swarm.ServiceSpec) bool {
+		return spec.Labels[api.SidecarOfLabel] != "" || spec.Labels[api.CanaryOfLabel] != ""
+	})
+	for _, volume := range writers.DeclareVolumes("", services...) {
+		if !slices.Contains(group.Data, api.GroupData{Name: volume.Name}) {
 			continue
 		}
-		label := encodeGroup(group)
-		for _, i := range members {
-			s.Services[i].Spec.Labels[api.DataGroupLabel] = label
+		if s.Semantics != ComposeSemantics {
+			volume.Group = compactGroup(group)
+		}
+		s.Volumes = append(s.Volumes, volume)
+	}
+}
+
+func labelGroup(services []*swarm.ServiceSpec, group api.DataGroup, mayHaveHostPaths bool) {
+	label, _ := json.Marshal(compactGroup(group)) // Strings can always be encoded.
+	for _, spec := range services {
+		delete(spec.Labels, api.DataGroupLabel)
+		if len(group.Data) > 0 || mayHaveHostPaths {
+			spec.Labels[api.DataGroupLabel] = string(label)
 		}
 	}
 }
 
-func encodeGroup(group api.DataGroup) string {
-	slices.SortFunc(group.Data, func(a, b api.GroupData) int { return strings.Compare(a.Name, b.Name) })
-	slices.Sort(group.Constraints)
-	data, constraints := slices.Compact(group.Data), slices.Compact(group.Constraints)
-	group.Data = data[:min(len(data), api.MaxGroupData)]
-	group.Constraints = constraints[:min(len(constraints), api.MaxGroupData)]
-	value, _ := json.Marshal(group) // Strings can always be encoded.
-	return string(value)
+func compactGroup(group api.DataGroup) api.DataGroup {
+	byName := func(a, b api.GroupData) int { return strings.Compare(a.Name, b.Name) }
+	data := slices.Compact(slices.SortedFunc(slices.Values(group.Data), byName))
+	constraints := slices.Compact(slices.Sorted(slices.Values(group.Constraints)))
+	return api.DataGroup{
+		Data:        data[:min(len(data), api.MaxGroupData)],
+		Constraints: constraints[:min(len(constraints), api.MaxGroupData)],
+	}
 }
 
 // sharableMounts returns the mounts through which a service can share data with other services on its node.
-func sharableMounts(spec swarm.ServiceSpec) []api.VolumeMount {
-	spec.Labels = cloneMap(spec.Labels)
-	spec.Labels[api.DataGroupLabel] = "{}"
+func (s *Stack) sharableMounts(spec swarm.ServiceSpec) []api.VolumeMount {
+	if s.Semantics == ComposeSemantics { // The label makes host paths count as data.
+		spec.Labels = cloneMap(spec.Labels)
+		spec.Labels[api.DataGroupLabel] = "{}"
+	}
 	mounts := api.DataMounts(&api.Service{Spec: spec}, &spec, 1)
 	return slices.DeleteFunc(mounts, func(m api.VolumeMount) bool { return m.PerSlot || !m.RunsOnHomeNode() })
 }

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -43,6 +44,41 @@ volumes:
 			}
 			if got := api.KeepsHostPaths(&s.Spec); got != (semantics == ComposeSemantics) {
 				t.Errorf("with semantics %v, KeepsHostPaths of %s is %t", semantics, s.Key, got)
+			}
+		}
+	}
+}
+
+func TestDeclaredVolumes(t *testing.T) {
+	const (
+		writer  = "{image: x, volumes: ['data:/data']}"
+		reader  = "{image: x, volumes: ['data:/data:ro']}"
+		readers = "{image: x, volumes: ['data:/data:ro'], deploy: {replicas: 2%s}}"
+	)
+	placed := func(placement string) string { return fmt.Sprintf(readers, ", placement: {"+placement+"}") }
+	for name, tt := range map[string]struct {
+		one, other          string
+		isDeclared, hasHome bool
+	}{
+		"a reader":                  {writer, reader, true, true},
+		"several readers":           {writer, placed(""), true, true},
+		"readers with a constraint": {writer, placed("constraints: [node.role==worker]"), true, true},
+		"readers that prefer zones": {writer, placed("preferences: [{spread: node.labels.zone}]"), true, true},
+		"readers that fit one node": {writer, placed("max_replicas_per_node: 2"), true, true},
+		"one reader for each node":  {writer, placed("max_replicas_per_node: 1"), true, false},
+		"no writer":                 {reader, placed(""), false, false},
+	} {
+		for _, semantics := range []Semantics{ComposeSemantics, SwarmSemantics} {
+			for _, layout := range []string{"{a: %s, z: %s}", "{z: %s, a: %s}"} {
+				file := "services: " + fmt.Sprintf(layout, tt.one, tt.other) + "\nvolumes: {data: {name: data}}"
+				stack, err := convertAs(t, semantics, file)
+				if err != nil {
+					t.Fatal(err)
+				}
+				got := stack.Volumes
+				if (len(got) == 1) != tt.isDeclared || tt.isDeclared && (got[0].Name != "data" || got[0].HasHome != tt.hasHome) {
+					t.Errorf("%s, with semantics %v and the services %s: the volumes are %+v", name, semantics, layout, got)
+				}
 			}
 		}
 	}

@@ -135,6 +135,5 @@ func (c converter) finish(out *Stack, written *types.Project) error {
 		s.setUpdateDefaults(c.mayOwnAddress(written.Services[s.Key]) || c.mayKeepDataInFiles(s.Spec))
 	}
 	c.stopGroupsFirst(out)
-	out.GroupData()
 	return errors.Join(wrong...)
 }

@@ -38,6 +38,8 @@ type Stack struct {
 	External []string
 	Secrets  []swarm.SecretSpec
 	Configs  []swarm.ConfigSpec
+	// Volumes declares the named volumes that several services use, whether or not these services are selected.
+	Volumes []api.VolumeSpec `json:",omitempty"`
 	// Services are sorted by name.
 	Services []Service
 	// Unselected holds the names of the services that the Compose files define, but that are left as they are in the
@@ -219,6 +221,7 @@ func (p *Project) Stack(name string) (*Stack, error) {
 	if err := cmp.Or(p.disk.inputs.failure(), errors.Join(wrong...)); err != nil {
 		return nil, err
 	}
+	out.DeclareVolumes()
 	if c.semantics == ComposeSemantics {
 		c.fillEmptyFiles(out) // This follows the check for errors, because a source that cannot be read has no data either.
 	}

@@ -209,6 +209,9 @@ func sameTasks(a, b *swarm.ServiceSpec) bool {
 	if a.Labels[api.StackLabel] != b.Labels[api.StackLabel] || !specs.Same(was, is) {
 		return false
 	}
+	if !specs.Same(specs.MountsOf(a), specs.MountsOf(b)) {
+		return false // A volume's settings replace no task, but only a caller who may mount the volume may change them.
+	}
 	return !mountsByPlaceholder(a) || maps.Equal(api.SetStopped(a.Labels, false), api.SetStopped(b.Labels, false))
 }
 

@@ -209,7 +209,8 @@ func (p *planner) previews(ctx context.Context, wishes []api.PreviewRequest) (pr
 	}
 	previews, err = p.cluster.DryRunServices(ctx, wishes)
 	if errdefs.IsNotImplemented(err) {
-		// A leader before api.Version07 has neither this field nor the checks that the field turns off.
+		// A leader before api.Version07 has neither these fields nor the checks that they affect.
+		p.created.Volumes = nil
 		for i := range wishes {
 			wishes[i].Restores = false
 		}

@@ -61,7 +61,7 @@ func (p *stackPreview) convert(stack *compose.Stack) (*previewConverter, error) 
 		c.ports(s)
 		c.routes(s)
 	}
-	stack.GroupData()
+	stack.DeclareVolumes()
 	return c, errors.Join(c.wrong...)
 }
 

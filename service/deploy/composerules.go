@@ -65,7 +65,6 @@ func (p *planner) markForManagers(op Operation) {
 
 // adaptToCluster changes the spec of a service's operation according to what the cluster has, and returns notes for the plan.
 func (p *planner) adaptToCluster(ctx context.Context, op Operation) (notes []string, err error) {
-	keepHomes(&op.service.Spec, op.had.Spec)
 	notes = p.keepImageVolumes(ctx, op)
 	continued, err := p.chooseAnonymousVolumes(ctx, op)
 	if err != nil {
@@ -78,7 +77,6 @@ func (p *planner) adaptToCluster(ctx context.Context, op Operation) (notes []str
 	if op.ID == "" || p.replacesTasks(op, op.service.Spec) {
 		return notes, nil
 	}
-	keepDataGroup(&op.service.Spec, op.had.Spec)
 	why, err := p.restartReason(ctx, op)
 	if why == "" {
 		return notes, err

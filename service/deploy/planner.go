@@ -209,9 +209,7 @@ func (p *planner) makePlan(ctx context.Context) (*Plan, error) {
 	if checks, err = p.postponeRemovals(ctx, checks); err != nil {
 		return nil, err
 	}
-	if !p.isPinned {
-		p.warnOfOverriddenVolumeLabels()
-	}
+	p.created.Volumes = p.stack.Volumes
 	return p.result, p.dryRun(ctx, checks)
 }
 

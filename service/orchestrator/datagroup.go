@@ -14,7 +14,7 @@ func (p *pin) followGroup(v *store.View, s *api.Service) {
 	if p.wait || p.nodeID != "" || len(p.volumes) == 0 {
 		return
 	}
-	group := api.DataGroupOf(s.Spec.Labels)
+	group := s.DataGroup()
 	isCommon := func(data api.GroupData) bool { return p.has(data.Name) }
 	if !RunsOneTask(&s.Spec) && !slices.ContainsFunc(group.Data, isCommon) {
 		return // Replicas that only have their own volumes are spread as usual.

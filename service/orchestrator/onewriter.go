@@ -45,6 +45,12 @@ func runsConcurrently(s *api.Service) bool {
 // writesAlone reports whether a service's task must be the only writer of a mounted volume that has a home
 // node. vol is nil if the volume is not stored yet.
 func writesAlone(s *api.Service, m api.VolumeMount, vol *api.Volume) bool {
+	// The mount may be that of a revision, whose volume settings are not updated.
+	for _, now := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+		if now.Source == m.Source {
+			m.Labels = now.Labels
+		}
+	}
 	if m.ReadOnly || m.AllowsOverlap(vol) {
 		return false
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // maxDryRunTasks is the maximum number of tasks of one service that a dry run places on nodes.
@@ -94,7 +95,7 @@ func keptTaskFilter(v *store.View, c PlannedChange, constraints []scheduler.Cons
 func preview(v *store.View, s *scheduler.State, c PlannedChange, homes map[string]string) (p api.Preview) {
 	id, spec := c.Next.ID, &c.Next.Spec
 	p.Starts = startsLater(c)
-	if p.Starts != "" {
+	if p.Starts != "" || c.Old != nil && c.keepsLatestRun() && specs.SameButVolumeSettings(&c.Old.Spec, spec) {
 		for t := range v.Tasks.By(store.ByService, id) {
 			if scheduler.Wanted(t) && !api.Terminal(t.Status.State) && t.OneOff == nil {
 				p.Kept++

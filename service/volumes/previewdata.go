@@ -13,7 +13,7 @@ import (
 func (u *Use) IsPreviewData() bool { return u.isPreviewData }
 
 func belongsToPreview(v *store.View, u *Use) bool {
-	owner := cmp.Or(u.Labels[api.StackLabel], u.labels[api.StackLabel])
+	owner := cmp.Or(u.Labels[api.StackLabel], mergeLabels(u.given, "")[api.StackLabel])
 	isOwned := api.IsPreviewVolume(owner, u.Name) || u.Type == api.DataProjectFiles && v.Stack(owner).IsPreview()
 	return isOwned && !slices.ContainsFunc(u.Users, func(svc *api.Service) bool {
 		return !v.Stack(svc.Spec.Labels[api.StackLabel]).IsPreview()

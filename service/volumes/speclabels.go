@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -8,35 +9,44 @@ import (
 	"github.com/shoal-cluster/shoal/service/orchestrator"
 )
 
-// addLabels records the labels that a service gives the volume. If several services give the same label, the first one's
-// value takes precedence. Deployments do not update a replaced service, or one that exists only for one-off commands, so
-// their labels count only if no other service gives any.
-func (u *Use) addLabels(svc *api.Service, labels map[string]string) {
-	if orchestrator.IsReplaced(svc) || api.IsOnlyForRun(svc.Spec.Labels) {
-		u.dormantLabels = mergeLabels(u.dormantLabels, labels)
-	} else {
-		u.labels = mergeLabels(u.labels, labels)
-	}
+// givenLabels are the labels that a mount of a service gives a volume.
+type givenLabels struct {
+	service *api.Service
+	labels  map[string]string
+}
+
+// isDormant reports whether deployments leave the service as it is, so that its labels may be outdated.
+func (g givenLabels) isDormant() bool {
+	return orchestrator.IsReplaced(g.service) || api.IsOnlyForRun(g.service.Spec.Labels)
 }
 
 // recordLabels applies the changes of the services' labels to the volume. A volume that no service labels keeps its labels.
 func (u *Use) recordLabels() {
-	given := u.labels
-	if len(given) == 0 && u.dormantLabels != nil {
+	given := slices.DeleteFunc(slices.Clone(u.given), givenLabels.isDormant)
+	hasLabels := slices.ContainsFunc(given, func(g givenLabels) bool { return len(g.labels) > 0 })
+	if !hasLabels && len(given) < len(u.given) {
 		if len(u.SpecLabels) > 0 && slices.ContainsFunc(u.Users, orchestrator.IsReplaced) {
 			return // During a rename, the replacement may not exist yet.
 		}
-		given = u.dormantLabels
+		given = slices.Clone(u.given)
 	}
-	if given != nil && !maps.Equal(given, u.SpecLabels) {
-		u.Edit().Labels, u.SpecLabels = relabel(u.Labels, u.SpecLabels, given), given
+	if labels := mergeLabels(given, u.SpecLabels[api.StackLabel]); len(given) > 0 && !maps.Equal(labels, u.SpecLabels) {
+		u.Edit().Labels, u.SpecLabels = relabel(u.Labels, u.SpecLabels, labels), labels
 	}
 }
 
-// mergeLabels returns a new map, which is never nil.
-func mergeLabels(preferred, others map[string]string) map[string]string {
+// mergeLabels gives each label the value that was declared last. The volume stays in the stack that owns it, as long as a
+// service of that stack mounts it. mergeLabels sorts its argument.
+func mergeLabels(given []givenLabels, owner string) map[string]string {
+	slices.SortStableFunc(given, func(a, b givenLabels) int {
+		return cmp.Compare(b.service.VolumesLabeledAt, a.service.VolumesLabeledAt)
+	})
 	merged := map[string]string{}
-	maps.Copy(merged, others)
-	maps.Copy(merged, preferred)
+	for _, g := range slices.Backward(given) {
+		maps.Copy(merged, g.labels)
+	}
+	if owner != "" && slices.ContainsFunc(given, func(g givenLabels) bool { return g.labels[api.StackLabel] == owner }) {
+		merged[api.StackLabel] = owner
+	}
 	return merged
 }

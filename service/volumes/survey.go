@@ -29,11 +29,9 @@ type Use struct {
 	*api.Volume                // the version is 0 if the volume is not stored yet
 	Users       []*api.Service // sorted by name
 	Writers     []*api.Service
-	Tasks       []*api.Task       // includes tasks that have exited
-	labels      map[string]string // the labels that the service specs give the volume
-	with        []*Use            // other volumes that are mounted by the same task; see also findPartners
-	// dormantLabels is like labels, for the services that are replaced or exist only for one-off commands.
-	dormantLabels map[string]string
+	Tasks       []*api.Task   // includes tasks that have exited
+	given       []givenLabels // the labels that the service specs give the volume
+	with        []*Use        // other volumes that are mounted by the same task; see also findPartners
 	// savedWith links host paths with logs to the other data of their tasks. Only backups follow these links.
 	savedWith []*Use
 	// partners has one entry for each replica of the volume. Each entry is the set of volumes whose replicas

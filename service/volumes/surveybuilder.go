@@ -139,7 +139,7 @@ func (b *surveyBuilder) use(svc *api.Service, mounts []api.VolumeMount, t *api.T
 			u.Tasks = appendNew(u.Tasks, t)
 		}
 		if current && b.mayLabel(svc, m, u) {
-			u.addLabels(svc, m.Labels)
+			u.given = append(u.given, givenLabels{svc, m.Labels})
 		}
 		if u.State == api.VolumeShared {
 			continue

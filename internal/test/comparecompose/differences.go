@@ -24,7 +24,6 @@ var differences = []difference{
 	{"Anonymous volumes", keepsAnonymousVolumes},
 	{"Replicas", keepsReplicas},
 	{"Replicas with --no-recreate", keepsReplicasWithoutRecreating},
-	{"Volumes of several replicas", replacesUsersOfSharedVolume},
 	{"One-off commands", runsOneOffWithoutHostname},
 	{"Container names", resolvesReplicaNames},
 }
@@ -213,28 +212,6 @@ func (c comparison) hasKeptReplica(service string) bool {
 		isDeployedSince = isDeployedSince || earlier.verb == "up"
 	}
 	return false
-}
-
-// replacesUsersOfSharedVolume accepts new containers for the users of a named volume when one of them first has two replicas.
-func replacesUsersOfSharedVolume(c comparison, m mismatch) bool {
-	if m.kind != "starts" || m.shoal != c.shoalNow().get(m.subject+" running") || !c.sharesVolumeWithReplicas(m.subject) {
-		return false
-	}
-	for i := c.index - 1; i >= 0; i-- {
-		verb := c.steps[i].verb
-		if c.shoal[i].count(m.key) > 0 && (verb == "up" || verb == "scale") {
-			return !c.at(i).sharesVolumeWithReplicas(m.subject)
-		}
-	}
-	return false
-}
-
-// sharesVolumeWithReplicas reports whether a service with several replicas mounts the named volume of a service.
-func (c comparison) sharesVolumeWithReplicas(name string) bool {
-	own := c.step().project.find(name)
-	return own != nil && own.volume != "" && slices.ContainsFunc(c.step().project.services, func(s service) bool {
-		return s.volume == own.volume && (c.shoalNow().count(s.name+" running") > 1 || s.replicas > 1 && s.profile == "")
-	})
 }
 
 // runsOneOffWithoutHostname accepts that the container of "run" does not have the service's host name.

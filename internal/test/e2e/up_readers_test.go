@@ -57,11 +57,15 @@ func TestReadersOfANewVolume(t *testing.T) {
 		up(t, p, "max_replicas_per_node: 1", true)
 		testbed.Eventually(t, patience, running(t, m, "apart_reader", 2))
 	})
+	t.Run("follow the writer within their constraints", func(t *testing.T) {
+		up(t, testbed.NewProject(t, m, "placed"), "constraints: [node.role==worker]", false)
+		readersSeeData(t, "placed")
+	})
 	t.Run("follow the advice of the warning", func(t *testing.T) {
 		p := testbed.NewProject(t, m, "advice")
-		up(t, p, "constraints: [node.platform.os==linux]", true)
+		up(t, p, "max_replicas_per_node: 1", true)
+		up(t, p, "", false)
 		testbed.Must(t, m.Shoal("volume", "update", "--home", tasks(t, m, "advice_writer")[0].NodeID, "advice_data"))
 		readersSeeData(t, "advice")
-		up(t, p, "constraints: [node.platform.os==linux]", false)
 	})
 }

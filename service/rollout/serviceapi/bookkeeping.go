@@ -30,6 +30,12 @@ func (ch *change) onlyBookkeeping(v *store.View, s, old *api.Service) bool {
 	return !last.BeforeStuck() && !last.PreparationFailed() && !JobFailed(v, old)
 }
 
+// keepsRun reports whether a change is no reason to run a job again, because it concerns only the job's volumes. A job that
+// has failed is retried, and the rollback of a stack decides itself whether a job runs.
+func (ch *change) keepsRun(v *store.View, s, old *api.Service) bool {
+	return ch.restored == nil && s.Revision == old.Revision && specs.SameButVolumeSettings(&old.Spec, &s.Spec) && !JobFailed(v, old)
+}
+
 // JobFailed applies health.JobFailed to a stored service.
 func JobFailed(v *store.View, s *api.Service) bool {
 	if !api.Job(s.Spec.Mode) || s.Schedule != nil {

@@ -23,6 +23,9 @@ func (ch *change) joinDeployment(ctx context.Context, v *store.View) {
 		ch.release = open.Release.ID
 	}
 	running := deployments.InProgress(v, d.Stack)
+	if running != nil {
+		ch.volumes = running.Volumes
+	}
 	old, exists := v.Services.Get(ch.ref)
 	if running == nil || !exists || ch.Rollback || ch.restored != nil {
 		return

@@ -87,7 +87,7 @@ func findRevision(v *store.View, s *api.Service, ref string) (*api.Revision, err
 func specOf(v *store.View, r *api.Revision, s *api.Service) (swarm.ServiceSpec, error) {
 	workload := specs.WorkloadOfRevision(r)
 	workload.Exposure = keepRestrictions(workload.Exposure, specs.WorkloadOf(&s.Spec).Exposure)
-	spec := workload.ApplyTo(s.Spec)
+	spec := specs.KeepVolumeSettings(workload.ApplyTo(s.Spec), &s.Spec)
 	if r.Adopted == nil {
 		// The service may have had its present domain under this revision, too, and must not lose it.
 		spec = specs.KeepLabels(spec, &s.Spec, mayChangeUnrecorded)

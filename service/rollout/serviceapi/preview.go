@@ -35,6 +35,9 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		changes[i] = newService(w.Spec, w.RegistryAuth.Reveal())
 		changes[i].ref, changes[i].remove, changes[i].anyVersion, changes[i].ahead = w.ID, w.Remove, true, w.New
 		changes[i].plansRestore = w.Restores
+		if first := wishes[0].New; first != nil {
+			changes[i].volumes = first.Volumes
+		}
 	}
 	r := dryRunChanges(ctx, c, changes)
 	notes := deploymentNotes(ctx, c, r)

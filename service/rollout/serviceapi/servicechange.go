@@ -60,6 +60,8 @@ type change struct {
 	inDeployment bool
 	// release is the ID of the release that the deployment makes, if the deployment has reported it.
 	release string
+	// volumes are those that the deployment declares.
+	volumes []api.VolumeSpec
 
 	answers externalChecks
 }
@@ -220,6 +222,7 @@ type wanted struct {
 	accepted bool           // admission policies already accepted this spec when it was first submitted
 	toAddon  bool           // the update comes from swarm-cronjob, which starts a run and remains in charge of the schedule
 	ignored  bool           // the request succeeds without changing anything
+	keepsRun bool           // the update does not run a job again
 	// isolationNote is set if the isolation of the stack has changed the spec.
 	isolationNote string
 }
@@ -340,8 +343,7 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	c.SetImageGuard(&tx.View, s, old, ch.followed != nil)
 	keepAuthor(c, &tx.View, s, old, ch)
 	setImageAuthor(c, &tx.View, s, old, ch)
-	var err error
-	if s.Homes, err = volumeapi.Homes(&tx.View, s, old); err != nil {
+	if err := volumeapi.Declare(&tx.View, s, old, ch.volumes); err != nil {
 		return err
 	}
 	if err := volumeapi.CheckWriters(&tx.View, s, old); err != nil {
@@ -400,6 +402,7 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 	case old != nil:
 		s.RolledBackImages = rolledback.AfterChange(old.RolledBackImages, &old.Spec, &s.Spec, ch.Rollback || ch.restored != nil)
 		ch.wakeForDeployment(s, old, now)
+		w.keepsRun = ch.keepsRun(&tx.View, s, old)
 		starts = recordUpdate(s, old, ch.Rollback, w, now)
 	default:
 		orchestrator.RecordCreation(s, now.UTC())
@@ -438,7 +441,8 @@ func recordUpdate(s, old *api.Service, rollback bool, w *wanted, now time.Time) 
 	if rollback || !paused && (!same || old.Previous == nil) {
 		s.Previous, s.PreviousRevision, s.PreviousRequester = &old.Spec, old.Revision, old.Requester
 	}
-	if !paused {
+	keepsRun := paused || w.keepsRun
+	if !keepsRun {
 		s.JobStatus = specs.NextRun(old, now)
 	}
 	if rollback {
@@ -447,5 +451,5 @@ func recordUpdate(s, old *api.Service, rollback bool, w *wanted, now time.Time) 
 		orchestrator.RequestRollout(s, old, now.UTC())
 	}
 	forced := !rollback && s.Spec.TaskTemplate.ForceUpdate != old.Spec.TaskTemplate.ForceUpdate
-	return forced || !paused && orchestrator.StartsOnUpdate(old, &s.Spec)
+	return forced || !keepsRun && orchestrator.StartsOnUpdate(old, &s.Spec)
 }

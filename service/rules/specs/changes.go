@@ -16,7 +16,7 @@ import (
 // that it includes are image names, because other values may be secret.
 func Changes(old, now *swarm.ServiceSpec) []string {
 	var out []string
-	a, b := old.TaskTemplate, now.TaskTemplate
+	a, b := withoutVolumeSettings(*old).TaskTemplate, withoutVolumeSettings(*now).TaskTemplate
 	x, y := a.ContainerSpec, b.ContainerSpec
 	if x == nil || y == nil {
 		return nil
@@ -26,6 +26,9 @@ func Changes(old, now *swarm.ServiceSpec) []string {
 	}
 	out = append(out, EnvChanges(x.Env, y.Env)...)
 	out = append(out, differingFields(*x, *y, sameExceptEmpty, "Image", "Env")...)
+	if sameExceptEmpty(x.Mounts, y.Mounts) && !sameExceptEmpty(MountsOf(old), MountsOf(now)) {
+		out = append(out, "volume settings")
+	}
 	out = append(out, differingFields(a, b, sameExceptEmpty, "ContainerSpec", "ForceUpdate")...)
 	out = append(out, NameChanges("label ", replacingLabels(old.Labels), replacingLabels(now.Labels))...)
 	if !Same(api.TaskPortsOf(old), api.TaskPortsOf(now)) {

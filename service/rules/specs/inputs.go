@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -38,7 +39,7 @@ type Inputs struct {
 func InputsOf(spec *swarm.ServiceSpec) Inputs {
 	tasks := WorkloadOf(spec).Tasks
 	return Inputs{
-		Template:  WithDefaults(swarm.ServiceSpec{TaskTemplate: tasks.Template}).TaskTemplate,
+		Template:  WithDefaults(withoutVolumeSettings(swarm.ServiceSpec{TaskTemplate: tasks.Template})).TaskTemplate,
 		TaskPorts: api.TaskPortsOf(spec),
 		Container: api.SelectSettings(tasks.Labels, func(s api.Setting) bool { return s.Tasks == api.Replaced }),
 	}
@@ -54,10 +55,16 @@ func (in Inputs) EffectOf(path string, next Inputs) api.Effect {
 		return api.Replaced
 	case isLabel && effect == api.Replaced && Same(in.Container, next.Container):
 		return api.Adopted
+	case strings.HasPrefix(path, "TaskTemplate.ContainerSpec.Mounts[") && Same(in.mounts(), next.mounts()):
+		return api.Adopted
 	case isLabel && strings.HasPrefix(label, CronjobPrefix) && !slices.Equal(in.capabilities(), next.capabilities()):
 		return api.Replaced
 	}
 	return effect
+}
+
+func (in Inputs) mounts() []mount.Mount {
+	return MountsOf(&swarm.ServiceSpec{TaskTemplate: in.Template})
 }
 
 func (in Inputs) capabilities() []string {

@@ -6,7 +6,6 @@ package volumeapi
 import (
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
@@ -22,11 +21,31 @@ import (
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
-// Homes returns the volumes in a service's new spec that get a home node (primary), for the service's Homes
-// field. It returns an error if the labels of a volume are rejected. old is nil for a new service. A stored
+// Declare records in a changed service what it declares about its volumes. project has the declarations of the deployment
+// that the change belongs to, if any. old is nil for a new service.
+func Declare(v *store.View, s, old *api.Service, project []api.VolumeSpec) (err error) {
+	mounts := namedMounts(s)
+	sameLabels := func(a, b api.VolumeMount) bool { return a.Source == b.Source && maps.Equal(a.Labels, b.Labels) }
+	if len(mounts) > 0 && (old == nil || !slices.EqualFunc(namedMounts(old), mounts, sameLabels)) {
+		s.VolumesLabeledAt = v.Index
+	}
+	declared := map[string]api.VolumeSpec{}
+	for _, volume := range slices.Concat(writers.DeclareVolumes(s.ID, &s.Spec), project) {
+		declared[volume.Name] = volume
+	}
+	for _, m := range mounts {
+		if group := declared[m.Name].Group; len(group.Data) > 0 && m.RunsOnHomeNode() {
+			s.DeclaredGroup = group
+		}
+	}
+	s.Homes, err = requestedHomes(v, s, old, declared)
+	return err
+}
+
+// requestedHomes returns the service's Homes field, or an error if the labels of a volume are rejected. A stored
 // service may have invalid labels, so only labels that change can cause an error. For the same reason, an
 // unknown or invalid label on a volume without a home node only causes a warning; see Warnings.
-func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
+func requestedHomes(v *store.View, s, old *api.Service, declared map[string]api.VolumeSpec) (homes []string, err error) {
 	var before []api.VolumeMount
 	if old != nil {
 		before = namedMounts(old)
@@ -50,7 +69,7 @@ func Homes(v *store.View, s, old *api.Service) (homes []string, err error) {
 			return nil, err
 		case !m.RunsOnHomeNode() || slices.Contains(homes, m.Source):
 		case old != nil && slices.Contains(old.Homes, m.Source), settings.Home && err == nil,
-			isNew && getsHomeByDefault(&s.Spec, m) && v.Cluster() != nil && v.Cluster().AssignsVolumeHomes() && mayHaveHome(v, s, m) == nil:
+			isNew && declared[m.Name].HasHome && v.Cluster() != nil && v.Cluster().AssignsVolumeHomes() && mayHaveHome(v, s, m) == nil:
 			homes = append(homes, m.Source)
 		}
 	}
@@ -100,20 +119,6 @@ func checkNewLabels(v *store.View, m api.VolumeMount, old *api.Service, before [
 		}
 	}
 	return nil
-}
-
-// getsHomeByDefault reports whether a volume gets a home node by default, which is the case if a single task writes
-// to the volume. Service replicas that mount the same volume name on several nodes, or only read the volume,
-// rely on each node having its own volume.
-func getsHomeByDefault(spec *swarm.ServiceSpec, m api.VolumeMount) bool {
-	switch {
-	case m.ReadOnly:
-		return false
-	case spec.Mode.Replicated != nil:
-		return m.PerSlot || orchestrator.RunsOneTask(spec)
-	}
-	// Each run of a scheduled job continues with the data of the previous run.
-	return orchestrator.RunsOneTask(spec) && orchestrator.Scheduled(spec)
 }
 
 func runsSeveralReplicas(spec *swarm.ServiceSpec) bool {
@@ -167,14 +172,12 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 			out = append(out, fmt.Sprintf("volume %s has a label that shoal ignores: %v", m.Source, problem))
 		}
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
-		if stored && vol.Created && m.HostPath != "" && path.Clean(m.HostPath) != vol.HostPath {
-			out = append(out, fmt.Sprintf("volume %s does not use the device %s, because Docker keeps the options of an existing volume: "+
-				"give the volume a new name", m.Name, m.HostPath))
-		}
 		if !m.RunsOnHomeNode() || m.PerSlot || !stored && !slices.Contains(s.Homes, m.Source) || stored && vol.State == api.VolumeShared {
 			continue
 		}
-		if settings, _ := api.ReadVolumeSettings(m.Labels); runsSeveralReplicas(&s.Spec) && !settings.Home {
+		// Under Docker Compose, all replicas share their volumes.
+		settings, _ := api.ReadVolumeSettings(m.Labels)
+		if runsSeveralReplicas(&s.Spec) && !settings.Home && !api.HasComposeRules(s.Spec.Labels) {
 			out = append(out, replicasOnHomeWarning(v, s, m))
 		}
 		if !m.ReadOnly && !s.Settings().Stopped {

@@ -16,8 +16,7 @@ func TestTypoInLabelOfExistingVolumeIsRefused(t *testing.T) {
 	update := func(label string) error {
 		next := api.Clone(old)
 		next.Spec = controltest.Spec("db", mounts("data", "shoal.team=x", label))
-		_, err := volumeapi.Homes(w.View(), next, old)
-		return err
+		return volumeapi.Declare(w.View(), next, old, nil)
 	}
 	for _, typo := range []string{"shoal.copies=three", "shoal.copys=3"} {
 		if err := update(typo); err == nil || !strings.Contains(err.Error(), "label "+typo) {
@@ -40,7 +39,7 @@ func TestIgnoredLabelOnSecondMountStaysAccepted(t *testing.T) {
 	if len(old.Homes) == 0 {
 		t.Fatal("the volume has no home node, so its labels are not checked")
 	}
-	if _, err := volumeapi.Homes(w.View(), api.Clone(old), old); err != nil {
+	if err := volumeapi.Declare(w.View(), api.Clone(old), old, nil); err != nil {
 		t.Error(err)
 	}
 }
@@ -50,7 +49,7 @@ func TestIgnoredLabelIsAcceptedAfterItsServiceWasRemoved(t *testing.T) {
 	w.Put(&api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: "data", SpecLabels: map[string]string{"shoal.team": "x"}})
 	for label, accepted := range map[string]bool{"shoal.team=x": true, "shoal.copys=3": false} {
 		s := &api.Service{Meta: api.Meta{ID: api.NewID()}, Spec: controltest.Spec("db", mounts("data", label))}
-		if _, err := volumeapi.Homes(w.View(), s, nil); (err == nil) != accepted {
+		if err := volumeapi.Declare(w.View(), s, nil, nil); (err == nil) != accepted {
 			t.Errorf("%s: %v", label, err)
 		}
 	}

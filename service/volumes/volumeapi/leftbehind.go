@@ -11,6 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/rules/scheduler"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
@@ -75,7 +76,7 @@ func volumesWithoutHome(v *store.View, s *api.Service) (out []string) {
 
 func lacksDefaultHome(v *store.View, s *api.Service, m api.VolumeMount) bool {
 	_, stored := v.Volumes.One(store.ByName, m.Name)
-	return !stored && m.RunsOnHomeNode() && getsHomeByDefault(&s.Spec, m) && !slices.Contains(s.Homes, m.Source)
+	return !stored && m.RunsOnHomeNode() && writers.IsOnlyWriter(&s.Spec, m) && !slices.Contains(s.Homes, m.Source)
 }
 
 // mayChangeNode reports whether a task of a service may be rescheduled to another node. That cannot happen if
