@@ -348,8 +348,8 @@ var Fields = []Field{
 	{"volumes", Honored, "a volume is created on a node when a task needs it there; " +
 		"if the volume has a home node, its tasks stay on the node that has the data"},
 	{"volumes.*.driver", Honored, ""},
-	{"volumes.*.driver_opts", Honored, "a volume that already exists on a node is not changed; " +
-		"`shoal explain` lists the nodes where the volume has different options"},
+	{"volumes.*.driver_opts", Honored, "new options of a share or a tmpfs apply to new tasks; " +
+		"other changes to an existing volume are refused"},
 	{"volumes.*.external", Honored, ""},
 	{"volumes.*.external.name", Honored, ""},
 	{"volumes.*.labels", Honored, ""},

@@ -10,6 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
 const shopPath = "/srv/shop"
@@ -257,7 +259,10 @@ func TestBoundVolume(t *testing.T) {
 		return func(w *world) {
 			w.setPath("media", bound, "n1", "n3")
 			w.setPath(shopPath, withFiles, "n3")
-			w.create("db", mounts("media"), addLabel(api.StackLabel, "shop"), inGroup(api.DataGroup{}), change)
+			// A rollback is the only request that may name another device than the engine has.
+			spec := controltest.Spec("db", mounts("media"), addLabel(api.StackLabel, "shop"), inGroup(api.DataGroup{}), change)
+			_, err := serviceapi.Restore(w.ctx, w.Control, nil, serviceapi.Restored{Spec: spec})
+			w.must(err)
 			w.runs("db", "n3")
 			if got := w.status("media").HostPath; got != shopPath {
 				w.t.Errorf("the volume has the path %q", got)

@@ -179,6 +179,9 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	if err := volumesInScope(ctx, c, a.Scope, cc.host.Mounts); err != nil {
 		return "", nil, err
 	}
+	if cc.host.Mounts, err = applyVolumeOptions(ctx, c, cc.host.Mounts); err != nil {
+		return "", nil, err
+	}
 	otherOptions, err := volumeWarnings(ctx, c, cc.host.Mounts)
 	if err != nil {
 		return "", nil, err

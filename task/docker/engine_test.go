@@ -39,7 +39,8 @@ func TestEngine(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *bench){
 		"Ends": testEnds, "Adoption": testAdoption, "Mapping": testMapping, "Description": testDescription, "Taken port": testTakenPort,
 		"Grown network": testGrownNetwork, "Other volume options": testOtherVolumeOptions, "Volumes in scope": testVolumesInScope,
-		"Resolver": testResolver, "Listed volumes": testListedVolumes, "Preparation": testPreparation,
+		"New options of a tmpfs": testNewOptionsOfTmpfs,
+		"Resolver":               testResolver, "Listed volumes": testListedVolumes, "Preparation": testPreparation,
 		"Log rotation": testLogRotation, "Build cache": testBuildCache, "Stop during copy": testStopDuringCopy,
 		"Open files": testOpenFiles,
 	} {

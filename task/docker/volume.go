@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,30 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
+
+// applyVolumeOptions returns the mounts with another volume in place of each share or tmpfs that exists on this node with
+// other options. The existing volume cannot be changed or removed while the old task uses it, and a rollback needs it.
+func applyVolumeOptions(ctx context.Context, c *client.Client, mounts []mount.Mount) ([]mount.Mount, error) {
+	mounts = slices.Clone(mounts)
+	for i, m := range mounts {
+		if m.Type != mount.TypeVolume || m.Source == "" || m.VolumeOptions == nil {
+			continue
+		}
+		want := m.VolumeOptions.DriverConfig
+		if want == nil || !api.IsShareOrMemory(want.Name, want.Options) {
+			continue
+		}
+		have, err := c.VolumeInspect(ctx, m.Source)
+		if err != nil && !errdefs.IsNotFound(err) {
+			return nil, translateError(err)
+		}
+		hidesShare := want.Options["type"] == "tmpfs" && have.Options["type"] != "tmpfs"
+		if api.IsShareOrMemory(have.Driver, have.Options) && !hidesShare && !maps.Equal(have.Options, want.Options) {
+			mounts[i].Source = fmt.Sprintf("%s.options-%.6x", m.Source, sha256.Sum256(fmt.Appendf(nil, "%q", want.Options)))
+		}
+	}
+	return mounts, nil
+}
 
 // volumeWarnings returns a warning for each volume that already exists on this node with different driver
 // options than a task requests. The engine silently uses the existing volume, and shoal must not delete its

@@ -44,6 +44,33 @@ func testOtherVolumeOptions(t *testing.T, b *bench) {
 	}
 }
 
+// testNewOptionsOfTmpfs checks that a task gets the options that it asks for, although the volume exists with others.
+func testNewOptionsOfTmpfs(t *testing.T, b *bench) {
+	c, err := b.Conn.engine(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	name := "memory-" + b.cluster
+	sized := func(size string) map[string]string {
+		return map[string]string{"type": "tmpfs", "device": "tmpfs", "o": "size=" + size}
+	}
+	if _, err := c.VolumeCreate(t.Context(), volume.CreateOptions{Name: name, DriverOpts: sized("1m")}); err != nil {
+		t.Fatal(err)
+	}
+	sourceFor := func(size string) string {
+		options := &mount.VolumeOptions{DriverConfig: &mount.Driver{Options: sized(size)}}
+		mounts, err := applyVolumeOptions(t.Context(), c, []mount.Mount{{Type: mount.TypeVolume, Source: name, VolumeOptions: options}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return mounts[0].Source
+	}
+	larger := sourceFor("8m")
+	if sourceFor("1m") != name || larger == name || sourceFor("8m") != larger || sourceFor("9m") == larger {
+		t.Errorf("the volumes are %s for the present options, and %s and %s for others", sourceFor("1m"), larger, sourceFor("9m"))
+	}
+}
+
 // testVolumesInScope checks that a service that is limited to its stack can mount only that stack's volumes,
 // even if the other stack has been removed and only its volume data remains.
 func testVolumesInScope(t *testing.T, b *bench) {

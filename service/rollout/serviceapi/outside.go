@@ -16,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/policy/admission"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
+	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // checkTimeout limits how long slow nodes can delay a request.
@@ -60,7 +61,7 @@ func (a *externalChecks) keepFor(stable, canary *api.Service) error {
 // useKnownCheckResults fills in the results of the image and policy checks if they are already known, so that the
 // transaction does not have to run twice.
 func useKnownCheckResults(c *control.Control, v *store.View, old *api.Service, ch *change, spec *swarm.ServiceSpec) {
-	if ch.Rollback || ch.promotes != "" {
+	if ch.Rollback || ch.promotes != "" || volumeapi.ChangesDrivers(old, spec) {
 		return
 	}
 	admitted, known := admission.Unchecked(v)
@@ -94,6 +95,10 @@ func runExternalChecks(ctx context.Context, c *control.Control, ch *change, made
 	a.refused = askPorts(ctx, c, a, made)
 	nodes.Wait()
 	a.complete = true
+	// A rollback returns to options that have run, and a restore brings its own data.
+	if first && a.refused == nil && !ch.Rollback && ch.restored == nil && !ch.plansRestore {
+		a.refused = volumeapi.CheckDrivers(ctx, c, made.old, made.next)
+	}
 	if !first || a.refused != nil || made.wanted.accepted {
 		return
 	}
