@@ -61,7 +61,7 @@ func (a *externalChecks) keepFor(stable, canary *api.Service) error {
 // useKnownCheckResults fills in the results of the image and policy checks if they are already known, so that the
 // transaction does not have to run twice.
 func useKnownCheckResults(c *control.Control, v *store.View, old *api.Service, ch *change, spec *swarm.ServiceSpec) {
-	if ch.Rollback || ch.promotes != "" || volumeapi.ChangesDrivers(old, spec) {
+	if ch.Rollback || ch.promotes != "" || volumeapi.ChangesDrivers(old, spec, ch.isDryRun) {
 		return
 	}
 	admitted, known := admission.Unchecked(v)
@@ -97,7 +97,7 @@ func runExternalChecks(ctx context.Context, c *control.Control, ch *change, made
 	a.complete = true
 	// A rollback returns to options that have run, and a restore brings its own data.
 	if first && a.refused == nil && !ch.Rollback && ch.restored == nil && !ch.plansRestore {
-		a.refused = volumeapi.CheckDrivers(ctx, c, made.old, made.next)
+		a.refused = volumeapi.CheckDrivers(ctx, c, made.old, made.next, ch.isDryRun)
 	}
 	if !first || a.refused != nil || made.wanted.accepted {
 		return

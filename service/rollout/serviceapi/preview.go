@@ -34,7 +34,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		}
 		changes[i] = newService(w.Spec, w.RegistryAuth.Reveal())
 		changes[i].ref, changes[i].remove, changes[i].anyVersion, changes[i].ahead = w.ID, w.Remove, true, w.New
-		changes[i].plansRestore = w.Restores
+		changes[i].isDryRun, changes[i].plansRestore = true, w.Restores
 		if first := wishes[0].New; first != nil {
 			changes[i].volumes = first.Volumes
 		}

@@ -54,6 +54,7 @@ type change struct {
 	followed   *api.Followed   // set if the change is an automatic image update
 	ahead      *api.NewObjects // in a dry run, the networks, secrets and configs to create before this change
 	restored   *Restored       // set if the change is part of rolling a stack back to an earlier release
+	isDryRun   bool
 	// plansRestore is set in the dry run of such a rollback, where restored is nil.
 	plansRestore bool
 	// inDeployment is set if the change is part of a stack deployment.

@@ -28,18 +28,21 @@ type driverChange struct {
 	// had is nil if the service did not mount the volume.
 	had  *mount.Driver
 	want mount.Driver
+	// stack is set if a new mount of a stack has no options. Only a volume that the stack has created must match it,
+	// because a user may have prepared another one.
+	stack string
 }
 
 // ChangesDrivers reports whether CheckDrivers has to ask the nodes. old is nil for a new service.
-func ChangesDrivers(old *api.Service, spec *swarm.ServiceSpec) bool {
-	return len(driverChanges(old, spec)) > 0
+func ChangesDrivers(old *api.Service, spec *swarm.ServiceSpec, isDryRun bool) bool {
+	return len(driverChanges(old, spec, isDryRun)) > 0
 }
 
 // CheckDrivers returns an error if a node would not give a volume the driver and the options that a changed service asks
 // for. Nodes that do not answer refuse nothing.
-func CheckDrivers(ctx context.Context, c *control.Control, old, s *api.Service) error {
+func CheckDrivers(ctx context.Context, c *control.Control, old, s *api.Service, isDryRun bool) error {
 	v := c.View()
-	changes := driverChanges(old, &s.Spec)
+	changes := driverChanges(old, &s.Spec, isDryRun)
 	if len(changes) == 0 || c.MayReach(v, s) != nil {
 		return nil // The caller's rights refuse the change. Another error could reveal the volumes of other stacks.
 	}
@@ -77,6 +80,8 @@ func (c driverChange) check(v *store.View, nodeID string, facts api.VolumeFacts)
 	switch {
 	case !facts.Exists || facts.Hung || isSamePlace && !changesOnlyOptions:
 		return nil
+	case c.stack != "" && facts.Labels[api.StackLabel] != c.stack:
+		return nil
 	case api.IsShareOrMemory(c.want.Name, c.want.Options) && (isSamePlace || have.kind == "tmpfs" || have.kind != "" && c.replacesShare(want)):
 		return v.RequireVersion(api.Version07, "a change of the options of volume "+c.name)
 	}
@@ -103,7 +108,9 @@ func placeOf(d mount.Driver) place {
 	return place{}
 }
 
-func driverChanges(old *api.Service, spec *swarm.ServiceSpec) (changes []driverChange) {
+// driverChanges includes new mounts without options only in a dry run, which precedes each deployment and checks its
+// services in parallel. A slow node would otherwise delay the creation of each service.
+func driverChanges(old *api.Service, spec *swarm.ServiceSpec, isDryRun bool) (changes []driverChange) {
 	had := map[string]mount.Driver{}
 	if old != nil {
 		had = driversOf(&old.Spec)
@@ -115,7 +122,11 @@ func driverChanges(old *api.Service, spec *swarm.ServiceSpec) (changes []driverC
 			change.had = &before
 		}
 		hasOptions := change.want.Name != "local" || len(change.want.Options) > 0
-		if change.had == nil && hasOptions || change.had != nil && !specs.Same(change.had, &change.want) {
+		switch {
+		case change.had == nil && hasOptions, change.had != nil && !specs.Same(change.had, &change.want):
+			changes = append(changes, change)
+		case change.had == nil && isDryRun && spec.Labels[api.StackLabel] != "":
+			change.stack = spec.Labels[api.StackLabel]
 			changes = append(changes, change)
 		}
 	}

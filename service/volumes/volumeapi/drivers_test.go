@@ -58,3 +58,19 @@ func TestChangeOfDriverOptions(t *testing.T) {
 		})
 	}
 }
+
+func TestRemovedDriverOptionsOfARemovedStack(t *testing.T) {
+	for creator, isRefused := range map[string]bool{"shop": true, "": false} {
+		w := newWorld(t)
+		w.answers["node2"].Volumes["data"] = api.VolumeFacts{Exists: true, Driver: "nfs", Labels: map[string]string{api.StackLabel: creator}}
+		spec := controltest.Spec("db", mounts("data", api.StackLabel+"=shop"))
+		spec.Labels = map[string]string{api.StackLabel: "shop"}
+		previews, err := serviceapi.Preview(t.Context(), w.Control, []api.PreviewRequest{{Spec: spec}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := previews[0].Refused; strings.Contains(got, "volume data exists on node n2") != isRefused {
+			t.Errorf("a volume of stack %q: got %q, want a refusal: %t", creator, got, isRefused)
+		}
+	}
+}
