@@ -8,8 +8,8 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
-// oneTroubleWithin is how long after the start of a trouble a further failure is certainly an attempt to fix it. A later
-// failure of a stack that was back on a good release may be a new trouble, and the writes in between may be worth keeping.
+// oneTroubleWithin is how long after the start of a trouble a deployment is certainly an attempt to fix it. A later one may
+// have nothing to do with the trouble, and the writes in between may be worth keeping.
 const oneTroubleWithin = time.Hour
 
 // Put stores a release with its standing. A result can change after later releases were made, so Put also updates their
@@ -80,12 +80,10 @@ func StandingAfter(earlier []*api.StoredRelease, r api.Release) api.Standing {
 // afterDeployment updates the part of a standing that is about data.
 func afterDeployment(s api.Standing, earlier []*api.StoredRelease, r api.Release) api.Standing {
 	hasWorked := r.Worked() && r.SameAs == 0
-	switch isOnGood := runsGoodRelease(earlier); {
-	case isOnGood && (hasWorked || !s.InTrouble):
-		s.Undo, s.Since, s.IsAmbiguous = LastDeployed(earlier).Number, r.Time, false
-	case isOnGood:
-		s.IsAmbiguous = r.Time.Sub(s.Since) > oneTroubleWithin
+	if runsGoodRelease(earlier) && (hasWorked || !s.InTrouble) {
+		s.Undo, s.Since = LastDeployed(earlier).Number, r.Time
 	}
+	s.IsAmbiguous = s.Undo != 0 && r.Time.Sub(s.Since) > oneTroubleWithin
 	s.InTrouble = !hasWorked
 	return s
 }

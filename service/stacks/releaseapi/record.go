@@ -246,7 +246,13 @@ func (h history) sameAs(r api.Release, is *releases.State) uint64 {
 		return 0
 	}
 	was, err := releases.StateOf(h.view, earlier[len(earlier)-1])
-	return releases.SameAs(earlier, r, err == nil && serviceChanges(h.stack, was, is)&^reordered == 0)
+	if err != nil {
+		return releases.SameAs(earlier, r, false)
+	}
+	if r.Result == api.ReleaseRolledBack { // Like a revert, the cluster leaves completed jobs as they are.
+		was, is = withoutJobs(was), withoutJobs(is)
+	}
+	return releases.SameAs(earlier, r, serviceChanges(h.stack, was, is)&^reordered == 0)
 }
 
 // endUnchanged ends a deployment without creating a release. Its result confirms the last release, or says that the next

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
 	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
@@ -37,6 +39,13 @@ func TestDefaultTargetWithData(t *testing.T) {
 			w.takeBack()
 		})
 	}
+	takenBackAfterJob := func(w *world) {
+		w.deploy(api.ReleaseRolledBack, func() {
+			w.set("migrate", func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}} })
+			w.set("web", controltest.Image("web:broken"))
+			w.takeBack()
+		})
+	}
 	keepDatabase := func(w *world) { w.failAndRevert("web:2", func() { w.set("db") }) }
 	byHand := func(w *world) { w.set("web", controltest.Image("web:3")) }
 	type steps []func(*world)
@@ -44,17 +53,18 @@ func TestDefaultTargetWithData(t *testing.T) {
 		then steps // The steps follow the successful releases 1 and 2.
 		want string
 	}{
-		"a success":                      {nil, "code 1, data 1"},
-		"a refusal":                      {steps{refuse}, "code 2, data 2"},
-		"a change without a release yet": {steps{byHand}, "code 2, data 2"},
-		"failed fixes":                   {steps{fail, fail, refuse}, "code 2, data 2"},
-		"fixes that the cluster undoes":  {steps{takenBack, takenBack}, "code 2, data 2"},
-		"a rollback between the fixes":   {steps{fail, rollBack, fail}, "code 2, data 2"},
-		"a rollback after a failure":     {steps{takenBack, rollBack}, "code 2, data 2"},
-		"a failure on the next day":      {steps{fail, aDayLater, fail}, "code 2, data 2, ambiguous"},
-		"a refusal on the next day":      {steps{fail, aDayLater, refuse}, "code 2, data 2, ambiguous"},
-		"a success after a revert":       {steps{fail, succeed}, "code 2, data 4"},
-		"a revert that kept a service":   {steps{keepDatabase, succeed}, "code 4, data 4"},
+		"a success":                       {nil, "code 1, data 1"},
+		"a refusal":                       {steps{refuse}, "code 2, data 2"},
+		"a change without a release yet":  {steps{byHand}, "code 2, data 2"},
+		"failed fixes":                    {steps{fail, fail, refuse}, "code 2, data 2"},
+		"fixes that the cluster undoes":   {steps{takenBack, takenBack}, "code 2, data 2"},
+		"a rollback between the fixes":    {steps{fail, rollBack, fail}, "code 2, data 2"},
+		"a rollback after a failure":      {steps{takenBack, rollBack}, "code 2, data 2"},
+		"a failure on the next day":       {steps{fail, aDayLater, fail}, "code 2, data 2, ambiguous"},
+		"a refusal on the next day":       {steps{fail, aDayLater, refuse}, "code 2, data 2, ambiguous"},
+		"a success after a revert":        {steps{fail, succeed}, "code 2, data 4"},
+		"a success after a completed job": {steps{takenBackAfterJob, succeed}, "code 2, data 3"},
+		"a revert that kept a service":    {steps{keepDatabase, succeed}, "code 4, data 4"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
