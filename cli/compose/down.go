@@ -42,7 +42,7 @@ func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
 	services = filter(p.services, func(s *deployed) bool {
 		return slices.Contains(services, s) || removesOrphans && p.isOrphan(s) || len(in.Args) == 0 && s.isOnlyForRun()
 	})
-	removal := stack.Removal{Before: func() error { return p.stopInOrder(ctx, in, services) }}
+	removal := stack.Removal{Before: func() error { return p.stopWithTimeout(ctx, in, services) }}
 	kept := filter(p.services, func(s *deployed) bool { return !slices.Contains(services, s) })
 	if len(kept) > 0 || len(in.Args) > 0 {
 		removal.Services = fullNames(services)
@@ -54,14 +54,14 @@ func runDown(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return asComposeError(ctx, stack.Down(ctx, cli, forStack(in, nil), removal))
 }
 
-// stopInOrder stops the services that must have exited before their removal, which stops all others at the same time.
-func (p *project) stopInOrder(ctx context.Context, in command.Input, services []*deployed) error {
-	services = filter(services, (*deployed).isActive)
-	if len(services) > 0 && !in.Changed("timeout") {
-		services = slices.Concat(p.startOrder(services)[1:]...)
+// stopWithTimeout stops the services before their removal if --timeout is set, because a removal gives them their whole
+// stop_grace_period.
+func (p *project) stopWithTimeout(ctx context.Context, in command.Input, services []*deployed) error {
+	if !in.Changed("timeout") {
+		return nil
 	}
-	if err := p.stop(ctx, in, services); err != nil && ctx.Err() == nil {
-		p.cli.Warnf("cannot stop the services in order: %s", p.cli.Explain(err)) // A token may only allow removing services.
+	if err := p.stop(ctx, in, filter(services, (*deployed).isActive)); err != nil && ctx.Err() == nil {
+		p.cli.Warnf("cannot stop the services within --timeout: %s", p.cli.Explain(err)) // A token may only allow removing services.
 	}
 	return ctx.Err()
 }
@@ -102,6 +102,6 @@ func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return asComposeError(ctx, stack.Down(ctx, cli, forStack(in, nil), stack.Removal{
 		Services:      fullNames(services),
 		OnlyAnonymous: true,
-		Before:        func() error { return p.stopInOrder(ctx, in, services) },
+		Before:        func() error { return p.stopWithTimeout(ctx, in, services) },
 	}))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
+	"github.com/shoal-cluster/shoal/service/rules/stoporder"
 )
 
 // project joins the Compose files of a project with its services in the cluster.
@@ -213,7 +214,7 @@ func (p *project) restartsWith(s, with *deployed) bool {
 
 // startOrder splits services into stages. Each service comes in a later stage than its dependencies.
 func (p *project) startOrder(services []*deployed) (stages [][]*deployed) {
-	for _, all := range deploy.StartOrder(p.services, p.dependsOn) {
+	for _, all := range stoporder.StartOrder(p.services, p.dependsOn) {
 		stage := filter(services, func(s *deployed) bool {
 			return slices.ContainsFunc(all, func(member *deployed) bool { return member.key == s.key })
 		})

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
@@ -21,17 +19,20 @@ func removeServices(ctx context.Context, cli *command.CLI, in command.Input, wha
 		return err
 	}
 	removed := map[string]bool{}
+	var objects []deploy.Object
 	for _, s := range services {
-		if !slices.Contains(what.Services, s.Spec.Name) {
-			continue
+		if slices.Contains(what.Services, s.Spec.Name) {
+			objects = append(objects, deploy.Object{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID})
+			removed[s.ID] = true
 		}
-		if !in.Bool("quiet") {
-			fmt.Fprintf(cli.Out, "Removing service %s\n", s.Spec.Name)
+	}
+	deployer := deploy.Deployer{Cluster: cli.Cluster(), OnEvent: func(e deploy.Event) {
+		if writing, ok := e.(deploy.Writing); ok && !in.Bool("quiet") {
+			fmt.Fprintf(cli.Out, "Removing service %s\n", writing.Operation.Name)
 		}
-		if err := cli.Client.ServiceRemove(ctx, s.ID); err != nil && !errdefs.IsNotFound(err) {
-			return err
-		}
-		removed[s.ID] = true
+	}}
+	if err := deployer.RemoveServices(ctx, volumes.stack, objects); err != nil {
+		return err
 	}
 	if err := awaitRemoval(ctx, cli, volumes.stack, removed); err != nil || !in.Bool("volumes") {
 		return err

@@ -17,8 +17,7 @@ import (
 
 // This file is about the services that "down" removes, and that a later deployment creates again.
 
-// TakeDown is like Remove, but a stack that has data keeps its releases, with their images and restore points. It
-// removes a service only after the services that depend on it have exited.
+// TakeDown is like Remove, but a stack that has data keeps its releases, with their images and restore points.
 func (d Deployer) TakeDown(ctx context.Context, stack string) error {
 	return d.remove(ctx, stack, true)
 }

@@ -157,7 +157,7 @@ func (w *waiter) finishTakeovers(ctx context.Context, result error) error {
 				name, next, t.data))
 		}
 	}
-	return w.removeAll(ctx, removals)
+	return w.prune(ctx, removals)
 }
 
 // reportUndone corrects the outcome in a deployment's error, because the replacement is no longer restarted.

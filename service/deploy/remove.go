@@ -26,7 +26,8 @@ var ErrNothingFound = errors.New("nothing found in stack")
 var ErrNotAllRemoved = errors.New("failed to remove some resources from stack")
 
 // Remove removes a stack's services, secrets, configs, networks and release history, and stops deploying it from git.
-// Volumes stay, unless the stack is a preview environment. Remove does not wait for the tasks to stop: see WaitRemoved.
+// Volumes stay, unless the stack is a preview environment. It removes a service only after the services that depend on it
+// have exited, but does not wait for the last tasks: see WaitRemoved.
 func (d Deployer) Remove(ctx context.Context, stack string) error {
 	return d.remove(ctx, stack, false)
 }
@@ -46,22 +47,15 @@ func (d Deployer) remove(ctx context.Context, stack string, keepsReleases bool) 
 		return err
 	}
 	var releases endpoint.ReleasesKept
-	if keepsReleases {
-		if releases, err = keepReleases(ctx, run.cluster, stack, nil); err != nil {
-			return err
-		}
+	if !keepsReleases {
+		releases.After = run.orderOfRemoval(ctx, objects)
+	} else if releases, err = keepReleases(ctx, run.cluster, stack, nil); err != nil {
+		return err
 	}
-	services := slices.DeleteFunc(slices.Clone(objects), func(o Object) bool { return o.Kind != api.KindService })
-	others := slices.DeleteFunc(slices.Clone(objects), func(o Object) bool { return o.Kind == api.KindService })
-	var failed error
-	err = run.stopInOrder(ctx, services, releases.After, func(stage []Object) error {
-		failed = run.removeAll(ctx, stage)
-		return failed // A service that remains keeps its dependencies.
-	})
-	if err != nil && failed == nil {
-		return fmt.Errorf(`%w: some services of stack %s still run: repeat the command, or start the others with "up"`, err, stack)
+	err = run.removeDependentsFirst(ctx, objects, releases.After)
+	if errors.Is(err, errStillStopping) {
+		return fmt.Errorf(`%w: repeat the command, or start the others with "up"`, err)
 	}
-	err = errors.Join(failed, run.removeAll(ctx, others))
 	hadRemains := false
 	if releases.Kept {
 		_, _ = keepReleases(ctx, run.cluster, stack, nil) // If the request fails, the leader deletes the deployments later.

@@ -2,55 +2,88 @@ package deploy
 
 import (
 	"context"
-	"maps"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/rules/stoporder"
 )
 
-// A worker needs its queue and its database to finish a job after the stop signal. So services that stop together do so in
-// the reverse of their start order.
-
-// StartOrder splits services into stages. Each service comes in a later stage than its dependencies. Pass all services of
-// a stack, because a service may depend on another only through a third, such as a completed migration.
-func StartOrder[T any](services []T, dependsOn func(s, on T) bool) (stages [][]T) {
-	for len(services) > 0 {
-		var ready, waiting []T
-		for _, s := range services {
-			if slices.ContainsFunc(services, func(other T) bool { return dependsOn(s, other) }) {
-				waiting = append(waiting, s)
-			} else {
-				ready = append(ready, s)
-			}
-		}
-		if len(ready) == 0 { // The files have a cycle, which "up" refuses.
-			return append(stages, waiting)
-		}
-		stages, services = append(stages, ready), waiting
+// RemoveServices removes some services of a stack as TakeDown does, each after those of them that depend on it have exited.
+func (d Deployer) RemoveServices(ctx context.Context, stack string, services []Object) error {
+	run, err := d.newDeployment(&compose.Stack{Name: stack}, Options{})
+	if err != nil {
+		return err
 	}
-	return stages
+	return run.removeDependentsFirst(ctx, services, run.orderOfRemoval(ctx, services))
+}
+
+// orderOfRemoval notes in the stack's last release that services are removed, and returns its depends_on entries. Without
+// the entries, the services stop at the same time.
+func (d *deployment) orderOfRemoval(ctx context.Context, objects []Object) map[string][]api.Dependency {
+	services, _ := splitServices(objects)
+	if len(services) == 0 {
+		return nil
+	}
+	answer, _ := keepReleases(ctx, d.cluster, d.stack.Name, namesOf(services)) // An error must not prevent the removal.
+	return answer.After
+}
+
+// prune removes the objects that a deployment or a rollback leaves out.
+func (d *execution) prune(ctx context.Context, objects []Object) error {
+	if len(objects) == 0 || d.runningAfter == nil {
+		return d.removeAll(ctx, objects)
+	}
+	return d.removeDependentsFirst(ctx, objects, d.runningAfter())
+}
+
+// errStillStopping marks the error of a removal that has ended while it waited for dependents.
+var errStillStopping = errors.New("some services still run")
+
+// removeDependentsFirst removes services in the reverse of their start order, and then the other objects. A service is not
+// removed before its dependents have exited, because its DNS name and its IP address go with it.
+func (d *deployment) removeDependentsFirst(ctx context.Context, objects []Object, after map[string][]api.Dependency) error {
+	services, others := splitServices(objects)
+	var failed error
+	err := d.stopInOrder(ctx, services, after, func(stage []Object) error {
+		failed = d.removeAll(ctx, stage)
+		return failed // A service that remains keeps its dependencies.
+	})
+	if err != nil && failed == nil {
+		return fmt.Errorf("%w: %w in stack %s", err, errStillStopping, d.stack.Name)
+	}
+	return errors.Join(failed, d.removeAll(ctx, others))
+}
+
+func splitServices(objects []Object) (services, others []Object) {
+	for _, o := range objects {
+		if o.Kind == api.KindService {
+			services = append(services, o)
+		} else {
+			others = append(others, o)
+		}
+	}
+	return services, others
+}
+
+func namesOf(objects []Object) (names []string) {
+	for _, o := range objects {
+		names = append(names, o.Name)
+	}
+	slices.Sort(names)
+	return names
 }
 
 // stopInOrder calls stop for one stage of the services after another, and waits in between until their tasks have exited.
 // It does not wait for the last stage. after has the depends_on entries by the service's name.
 func (d *deployment) stopInOrder(ctx context.Context, services []Object, after map[string][]api.Dependency, stop func([]Object) error) error {
-	// A service that an interrupted "down" has removed keeps its stage, because its tasks may still be stopping.
-	names := slices.Collect(maps.Keys(after))
-	for _, s := range services {
-		if _, isKnown := after[s.Name]; !isKnown {
-			names = append(names, s.Name)
-		}
-	}
-	// Each service stops as late as it can, because others may use it without depends_on, as they use a database's sidecar.
-	stages := StartOrder(names, func(name, on string) bool {
-		return slices.ContainsFunc(after[name], func(dependency api.Dependency) bool { return dependency.Service == on })
-	})
-	slices.Reverse(stages)
 	stopped := map[string]bool{}
-	for i, members := range stages {
+	for i, members := range stoporder.Stages(namesOf(services), after) {
 		stage := slices.DeleteFunc(slices.Clone(services), func(s Object) bool { return !slices.Contains(members, s.Name) })
 		if i > 0 && len(stage) > 0 {
 			if err := d.awaitDependents(ctx, stopped); err != nil {
@@ -66,9 +99,6 @@ func (d *deployment) stopInOrder(ctx context.Context, services []Object, after m
 	}
 	return nil
 }
-
-// exitMargin is how long a task may take to exit in addition to the stop_grace_period that it sets.
-const exitMargin = time.Minute
 
 // removalMargin is the time that a removal needs in addition to the stop_grace_period of its tasks.
 const removalMargin = 10 * time.Second
@@ -89,21 +119,13 @@ func (d *deployment) awaitDependents(ctx context.Context, services map[string]bo
 		}
 		for _, t := range tasks {
 			if !isStopping(t) && !api.Terminal(t.Status.State) {
-				reserve = max(reserve, stopGracePeriod(t))
+				reserve = max(reserve, stoporder.GracePeriod(t.Spec))
 			}
 		}
 	}
 	began := time.Now()
 	return d.awaitTasks(ctx, StackFilter(d.stack.Name), func(t swarm.Task) bool {
-		limit := exitMargin + 2*stopGracePeriod(t) // The pre_stop hooks get the same time as the container.
 		hasTime := !hasDeadline || time.Until(deadline) > reserve+removalMargin
-		return isStopping(t) && hasTime && time.Since(began) < limit
+		return isStopping(t) && hasTime && time.Since(began) < stoporder.ExitLimit(t.Spec)
 	})
-}
-
-func stopGracePeriod(t swarm.Task) time.Duration {
-	if c := t.Spec.ContainerSpec; c != nil && c.StopGracePeriod != nil {
-		return *c.StopGracePeriod
-	}
-	return api.DefaultStopGrace
 }

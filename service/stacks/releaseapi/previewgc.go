@@ -159,6 +159,9 @@ func removeParts(ctx context.Context, c *control.Control, p *api.StackPreview) (
 // RemoveObjects makes one attempt to remove the services, secrets, configs and networks of a stack. It reports whether tasks
 // still run, which may use the stack's volumes. The error says what is left.
 func RemoveObjects(ctx context.Context, c *control.Control, stack string) (isRunning bool, left error) {
+	if err := removeDependentsFirst(ctx, c, stack); err != nil {
+		return true, err
+	}
 	left = deploy.RemoveInOrder(stackObjects(c.View(), stack), func(o deploy.Object) error {
 		switch o.Kind {
 		case api.KindService:

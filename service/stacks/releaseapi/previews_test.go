@@ -194,6 +194,44 @@ func TestPreviewEnds(t *testing.T) {
 	}
 }
 
+func TestExpiredPreviewStopsDependentsFirst(t *testing.T) {
+	w := newWorld(t)
+	w.set("web")
+	preview := w.mustPreview(w.Control, "a")
+	for _, name := range []string{"shop--a_db", "shop--a_worker"} {
+		w.Create(controltest.Spec(name, controltest.InStack("shop--a")))
+	}
+	after := map[string][]api.Dependency{"shop--a_worker": {{Service: "shop--a_db"}}}
+	_, err := releaseapi.Record(t.Context(), w.Control, "shop--a", api.Deployment{ID: "a", Result: ok, After: after})
+	w.must(err)
+	worker, _ := w.View().Services.One(store.ByName, "shop--a_worker")
+	task := &api.Task{Meta: api.Meta{ID: "task"}, ServiceID: worker.ID, Revision: worker.Revision, NodeID: "host"}
+	task.DesiredState, task.Status.State = swarm.TaskStateRunning, swarm.TaskStateRunning
+	w.Put(&api.Node{Meta: api.Meta{ID: "host"}, Status: swarm.NodeStatus{State: swarm.NodeStateReady}})
+	w.Put(task)
+	collect := func() (left []string) {
+		for range 3 {
+			releaseapi.CollectPreviews(t.Context(), w.Control)
+		}
+		for s := range w.View().Services.By(store.ByStack, "shop--a") {
+			left = append(left, s.Spec.Name)
+		}
+		return left
+	}
+
+	w.now = preview.Until
+	if left := collect(); !slices.Equal(left, []string{"shop--a_db"}) {
+		t.Fatalf("while the worker runs, the services are %v", left)
+	}
+	stored, _ := w.View().Tasks.Get(task.ID)
+	exited := api.Clone(stored)
+	exited.Status.State = swarm.TaskStateShutdown
+	w.Put(exited)
+	if left := collect(); len(left) > 0 {
+		t.Fatalf("after the worker's exit, the services are %v", left)
+	}
+}
+
 // TestPreviewSparesVolumesOfEarlierStack checks that removing a preview environment keeps the volumes of an
 // earlier stack with the same name, even if a service of the preview environment has mounted these volumes.
 func TestPreviewSparesVolumesOfEarlierStack(t *testing.T) {
