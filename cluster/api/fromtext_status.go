@@ -42,6 +42,8 @@ func taskReasonFromText(text string) (r Reason) {
 		r.Code = ReasonWaitsForWriter
 	case begins(WaitsForMemberPrefix):
 		r.Code = ReasonWaitsForMember
+	case begins(WaitsForDependentPrefix):
+		r.Code = ReasonWaitsForDependent
 	case begins("image: "):
 		r.Code = ReasonPulling
 	case contains("no suitable node"):

@@ -12,6 +12,9 @@ const (
 // WaitsForMemberPrefix begins the messages that have the code ReasonWaitsForMember.
 const WaitsForMemberPrefix = "one member at a time: "
 
+// WaitsForDependentPrefix begins the messages that have the code ReasonWaitsForDependent.
+const WaitsForDependentPrefix = "depends_on: "
+
 // ApartKey identifies the anti-affinity group of a service with these labels, or is "" if it has none. A group belongs
 // to one stack, so previews, restored copies and other users' stacks cannot block it. A canary is not a member, because
 // it must be able to run while its service uses all nodes.

@@ -28,6 +28,8 @@ const (
 	ReasonStoppedOutside ReasonCode = "StoppedOutside" // Something other than shoal has stopped the container.
 	ReasonInterrupted    ReasonCode = "Interrupted"    // The container has ended with its engine or host, or was killed or removed outside of shoal.
 	ReasonStaysOnNode    ReasonCode = "StaysOnNode"    // The node is down, and the label shoal.stay prevents a replacement.
+
+	ReasonWaitsForDependent ReasonCode = "WaitsForDependent" // The old task keeps running until a service that depends on it has stopped.
 )
 
 // The status of an update.

@@ -36,6 +36,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/policy/facts"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
 	"github.com/shoal-cluster/shoal/service/volumes"
 	"github.com/shoal-cluster/shoal/task/remote"
@@ -97,6 +98,8 @@ func newManager(
 		MayReturn:  func(v *store.View, s *api.Service) error { return m.control.MayRollBack(v, s) },
 		OnRollback: func(tx *store.Tx, was, is *api.Service) error { return m.control.RecordRollback(tx, was, is) },
 		Log:        log,
+
+		Dependencies: releases.Dependencies,
 	})
 	m.scaler = orchestrator.NewAutoscaler(orchestrator.AutoscalerConfig{Store: p.store, Usage: m.sessions.Usage, Asked: asked, Log: log})
 	members := &membership.Managers{Self: id.NodeID, Store: p.store, Raft: p.node.Raft, Hosts: p.hosts, Known: p.managers}
@@ -190,6 +193,7 @@ func (m *manager) newControl(
 
 		SoleImageHolders: m.parts.ImageCopies.SoleHolders,
 		HeldImages:       m.parts.ImageCopies.HeldBy,
+		AnnounceUpdate:   m.service.AnnounceUpdate,
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
 	"github.com/shoal-cluster/shoal/cluster/access"
@@ -99,6 +100,8 @@ type Config struct {
 	HeldImages func(*api.Node) []api.HeldData
 	// AwaitImages waits for the spare copies of a stack's built images; see imagecopies.Controller. It may be nil.
 	AwaitImages func(ctx context.Context, stack string) (copying []string)
+	// AnnounceUpdate is the orchestrator's method of that name. It may be nil.
+	AnnounceUpdate func(serviceID string, next *swarm.ServiceSpec) (withdraw func())
 	// Deployments has the logs of the deployments that this manager runs. If it is nil, clients run their deployments.
 	Deployments *deployments.Logs
 	Log         *zap.Logger
@@ -160,6 +163,8 @@ type core struct {
 	ImageProblems func() []api.ImageProblem
 	AwaitImages   func(ctx context.Context, stack string) (copying []string)
 
+	AnnounceUpdate func(serviceID string, next *swarm.ServiceSpec) (withdraw func())
+
 	SoleImageHolders func() map[string]string
 	HeldImages       func(*api.Node) []api.HeldData
 
@@ -196,6 +201,7 @@ func New(c Config) *Control {
 		Sandbox:     c.Sandbox,
 
 		SoleImageHolders: c.SoleImageHolders,
+		AnnounceUpdate:   c.AnnounceUpdate,
 	}}
 }
 

@@ -59,7 +59,7 @@ func (d *execution) apply(ctx context.Context, plan *Plan) error {
 	if err := d.prepareTakeovers(ctx, plan); err != nil {
 		return err
 	}
-	if err := d.removeAll(ctx, removals); err != nil {
+	if err := d.prune(ctx, removals); err != nil {
 		return err
 	}
 	a := &applier{execution: d, ids: plan.ids.clone(), release: plan.release, warned: plan.warnedOf()}
@@ -72,6 +72,7 @@ func (d *execution) apply(ctx context.Context, plan *Plan) error {
 	w.postponed = postponed
 	defer w.warnNotRemoved()
 	w.takeovers = plan.takeovers()
+	w.replaced = plan.replacedServices()
 	err = w.run(ctx)
 	if d.isInterrupted(ctx, err) {
 		w.postponed = nil

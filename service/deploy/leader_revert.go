@@ -118,6 +118,9 @@ func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (don
 		checkpoint:    d.checkpoint,
 		start:         &d.checkpoint.Revert,
 		isRevert:      true,
+
+		runningAfter:   d.runningAfter,
+		announceUpdate: d.announceUpdate,
 	}
 	back.sendNumber()
 	// This check comes first, because the rollback cannot be planned once the stack's secrets are removed, too.

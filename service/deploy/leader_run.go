@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
@@ -40,6 +41,8 @@ type Job struct {
 	AwaitImages func(context.Context) (copying []string)
 	// RunningAfter, if set, returns the depends_on entries of the stack's last release, by the service's name.
 	RunningAfter func() map[string][]api.Dependency
+	// AnnounceUpdate, if set, lets the orchestrator stop a service before its dependencies, until withdraw is called.
+	AnnounceUpdate func(serviceID string, next *swarm.ServiceSpec) (withdraw func())
 }
 
 // Journal keeps what a deployment reports and decides.
@@ -75,6 +78,8 @@ type execution struct {
 	confirmedRelease string
 	// runningAfter is Job.RunningAfter.
 	runningAfter func() map[string][]api.Dependency
+	// announceUpdate is Job.AnnounceUpdate.
+	announceUpdate func(serviceID string, next *swarm.ServiceSpec) (withdraw func())
 	// hadSucceeded is set if tasks have crashed after the deployment's success.
 	hadSucceeded bool
 
@@ -227,6 +232,7 @@ func (d Deployer) executionOf(job Job) (*execution, error) {
 		submittedAt:      time.Now().Add(-job.Elapsed),
 		confirmedRelease: job.Confirmed,
 		runningAfter:     job.RunningAfter,
+		announceUpdate:   job.AnnounceUpdate,
 		hadSucceeded:     job.Abort != nil && len(job.Abort.Services) > 0,
 		checkpoint:       &decide.Checkpoint{},
 	}

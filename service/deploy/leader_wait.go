@@ -39,6 +39,9 @@ type waiter struct {
 	migrations []compose.Dependency
 	// takeovers are those of the plan. In the begun ones, the old service was told to stop.
 	takeovers, begun []*takeover
+	// replaced is Plan.replacedServices. withdrawals ends each announcement of an update, by the service's name.
+	replaced    map[string]*swarm.ServiceSpec
+	withdrawals map[string]func()
 
 	down     map[string]bool // down is the set of nodes that were down when the nodes were last polled (at downAt).
 	downAt   time.Time
@@ -55,6 +58,8 @@ func (a *applier) newWaiter(services []Operation, ended map[string]bool) *waiter
 		operations: map[string]Operation{},
 		ended:      ended,
 		announced:  map[Waiting]bool{},
+
+		withdrawals: map[string]func(){},
 	}
 	for _, op := range services {
 		w.operations[op.Name] = op
@@ -64,6 +69,8 @@ func (a *applier) newWaiter(services []Operation, ended map[string]bool) *waiter
 }
 
 func (w *waiter) run(ctx context.Context) error {
+	defer w.withdrawUpdates(func(string) bool { return true })
+	w.announceUpdates(ctx)
 	w.answered = time.Now()
 	began, extension := time.Now(), time.Duration(0)
 	poll := time.NewTicker(pollInterval)
@@ -84,6 +91,7 @@ func (w *waiter) run(ctx context.Context) error {
 			return err
 		}
 		w.FailSidecars()
+		w.withdrawUpdates(w.IsOver)
 		if err := w.removePostponed(ctx); err != nil {
 			return err
 		}
@@ -218,7 +226,7 @@ func (w *waiter) removePostponed(ctx context.Context) error {
 	}
 	objects := w.postponed
 	w.postponed = nil
-	return w.removeAll(ctx, objects)
+	return w.prune(ctx, objects)
 }
 
 // warnNotRemoved names the pruned services that still exist when the deployment ends.

@@ -208,7 +208,7 @@ func (r *Rollout) tally(o Observation, now time.Time) tally {
 		default:
 			active = active || !api.Terminal(t.Status.State)
 			task := o.Task(*t)
-			if task.Wanted && (task.Reason.Code == api.ReasonWaitsForWriter || task.Reason.Code == api.ReasonWaitsForMember) {
+			if task.Wanted && task.waitsForOldTask() {
 				r.Blocked = t
 			}
 			if t.Status.State == swarm.TaskStateStarting && t.Status.ContainerStatus != nil && t.Status.ContainerStatus.PID > 0 {

@@ -63,7 +63,7 @@ func OfTask(t Task) Verdict {
 		return Verdict{api.Stopped, s.Err}
 	case api.Terminal(s.State):
 		return Verdict{api.Failing, cmp.Or(s.Err, s.Message)}
-	case t.Reason.Code == api.ReasonWaitsForWriter, t.Reason.Code == api.ReasonWaitsForLease, t.Reason.Code == api.ReasonWaitsForMember:
+	case t.waitsForOldTask(), t.Reason.Code == api.ReasonWaitsForLease:
 		return Verdict{api.Waiting, s.Err}
 	case t.Failures > 0:
 		return Verdict{api.Failing, cmp.Or(s.Err, "it is restarted after a failure")}
@@ -143,4 +143,10 @@ func TroubleOf(t Task, age time.Duration) Trouble {
 		return NoNode
 	}
 	return NoTrouble
+}
+
+// waitsForOldTask reports whether a task is prepared, but the task that it replaces may not stop yet, or still writes its data.
+func (t Task) waitsForOldTask() bool {
+	code := t.Reason.Code
+	return code == api.ReasonWaitsForWriter || code == api.ReasonWaitsForMember || code == api.ReasonWaitsForDependent
 }

@@ -44,7 +44,7 @@ func (t *leaderState) apartOf(v *store.View, s *api.Service, now time.Time) *apa
 // takeTurn reports whether an update or a move may stop a task now. If so, the caller must stop the task.
 func (p *draft) takeTurn(t *task) bool {
 	if p.apart == nil || !p.isOnlyHealthyTask(t) {
-		return true
+		return !p.awaitsDependents(t)
 	}
 	members, own := p.apart.members(), api.ServiceSlot{ServiceID: p.apart.mainID, Slot: t.Slot}
 	for _, m := range members {
@@ -52,10 +52,13 @@ func (p *draft) takeTurn(t *task) bool {
 			continue
 		}
 		if state := p.obstacle(m, t.NodeID); state != "" {
-			t.slot.turnWait = m.waitMessage(state)
+			t.slot.waitForTurn(m.waitMessage(state), api.ReasonWaitsForMember)
 			p.replanAt(p.now.Add(turnRetry))
 			return false
 		}
+	}
+	if p.awaitsDependents(t) {
+		return false
 	}
 	if i := slices.IndexFunc(members, func(m apartMember) bool { return m.ServiceSlot == own }); i >= 0 {
 		members[i].outage = "is stopping"
@@ -88,15 +91,16 @@ func (p *serviceView) obstacle(m apartMember, nodeID string) string {
 	return ""
 }
 
-// showTurnWait records in a prepared task's status which member it waits for, and removes that message afterwards.
+// showTurnWait records in a prepared task's status which member or dependent it waits for, and removes that message afterwards.
 func showTurnWait(t *task) {
 	why := t.slot.turnWait
 	if t.Status.State != swarm.TaskStateReady || t.Status.Err == why {
 		return
 	}
 	code := t.StatusReason().Code
-	if code == api.ReasonWaitsForMember || why != "" && (t.Status.Err == "" || code == api.ReasonWaitsForWriter) {
-		t.edit().SetError(why, api.Reason{Code: api.ReasonWaitsForMember})
+	isShown := code == api.ReasonWaitsForMember || code == api.ReasonWaitsForDependent
+	if isShown || why != "" && (t.Status.Err == "" || code == api.ReasonWaitsForWriter) {
+		t.edit().SetError(why, api.Reason{Code: t.slot.turnCode})
 	}
 }
 

@@ -23,6 +23,7 @@ func (p *rolloutPlanner) recordOldTasks(filled []*slot) {
 	var found *api.OldTasks
 	for _, s := range filled {
 		_, old := s.split(p.service.Revision)
+		old = p.asItRan(old)
 		if old == nil || !old.serves() {
 			continue
 		}

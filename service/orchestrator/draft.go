@@ -15,6 +15,7 @@ type draft struct {
 	// needsAll is set if a decision depends on the settled slots. The plan is then invalid and must be
 	// computed again with all tasks.
 	needsAll bool
+	awaited  []dependentTask // the tasks of other services that must exit before the plan stops a task
 }
 
 // edit returns a writable copy of the service.
@@ -60,8 +61,9 @@ func (p *draft) createAs(id string, s *slot, revision string) *task {
 
 // createReplacement creates a task in the same slot as t, to be scheduled on another node. The new task
 // inherits the failure counts of t.
-func (p *draft) createReplacement(s *slot, t *task) {
+func (p *draft) createReplacement(s *slot, t *task) *task {
 	n := p.create(s, t.Revision)
 	n.Attempts, n.Failures, n.NotBefore = t.Attempts, t.Failures, t.NotBefore
 	n.Restarts, n.RestartCount, n.Passed = t.Restarts, t.RestartCount, t.Passed
+	return n
 }

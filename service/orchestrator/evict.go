@@ -41,6 +41,9 @@ func (p *movePlanner) evict() {
 			if t.NodeID == "" || finished || p.mayStay(t) || p.returns(t) || p.staysOnDownNode(t) {
 				continue
 			}
+			if p.outlastsDependents(t) {
+				continue
+			}
 			if p.node(t.NodeID) == nil {
 				t.edit().SetStatus(swarm.TaskStatus{
 					Timestamp: p.now, State: swarm.TaskStateOrphaned, Message: "node left the cluster",
@@ -100,7 +103,7 @@ func (p *movePlanner) replaceOutgoing(s *slot) {
 	}
 }
 
-// stopInTurn stops an outgoing task, unless it must wait for another member of its anti-affinity group.
+// stopInTurn stops an outgoing task, unless it must wait for its dependents or its anti-affinity group.
 func (p *movePlanner) stopInTurn(t *task) {
 	if p.takeTurn(t) {
 		t.stopOutgoing()

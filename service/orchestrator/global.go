@@ -69,6 +69,9 @@ func (p *scalePlanner) stopIneligible(h nodeSet) {
 			p.removeSlots([]*slot{s})
 		case !h.is[s.home]:
 			for _, t := range s.wanted() {
+				if p.outlastsDependents(t) {
+					continue
+				}
 				if t.Iteration == nil && !p.staysOnDownNode(t) || t.Iteration != nil && !t.over() && p.current(t) && !p.returns(t) {
 					t.stop()
 				}

@@ -22,6 +22,8 @@ type leaderState struct {
 	// the transaction of each automatic rollback. Both callbacks may be nil.
 	mayReturn  func(v *store.View, s *api.Service) error
 	onRollback func(tx *store.Tx, was, is *api.Service) error
+	// dependencies is Config.Dependencies.
+	dependencies func(v *store.View, stack string) map[string][]api.Dependency
 
 	atOnce     int             // atOnce is the maximum number of replica slots that one plan for a service may open.
 	dirty      map[string]bool // the services that need to be planned
@@ -42,6 +44,12 @@ type leaderState struct {
 	homesChosen map[string]bool
 	// apartGroups holds the anti-affinity groups that plans have read in this round, by api.ApartKey.
 	apartGroups map[string][]apartMember
+	// graphs holds the dependencies that plans have read in this round, by stack.
+	graphs map[string]dependencyGraph
+	// awaited holds the IDs of the dependents that a service's last plan waits for, and announced the announced updates.
+	// The keys are service IDs.
+	awaited   map[string][]string
+	announced map[string]*announcement
 
 	renewals *renewals
 	removed  map[string]string // names of removed services that still have tasks, by ID
@@ -65,7 +73,7 @@ func newLeaderState(s *store.Store, log *zap.Logger) *leaderState {
 	return &leaderState{
 		store: s, log: log, atOnce: maxOpenedAtOnce,
 		renewals: &renewals{}, removed: map[string]string{}, homesChosen: map[string]bool{}, future: futureTimes{},
-		apartGroups: map[string][]apartMember{},
+		apartGroups: map[string][]apartMember{}, graphs: map[string]dependencyGraph{}, awaited: map[string][]string{},
 	}
 }
 
@@ -269,9 +277,11 @@ func (t *leaderState) round(ctx context.Context, v *store.View, now time.Time) {
 	t.leases.begin(v)
 	clear(t.homesChosen)
 	clear(t.apartGroups)
+	clear(t.graphs)
 	t.assignAttachments(ctx, v)
 	t.wakeWaiting(now)
 	t.followRemoved(v)
+	t.wakeDependencies()
 	t.markGroups(v)
 	t.renewals.prune(v)
 	t.future.prune(now)
@@ -313,6 +323,7 @@ func (t *leaderState) wakeWaiting(now time.Time) {
 func (t *leaderState) planService(v *store.View, id string, now time.Time) []step {
 	p := t.plan(v, id, now)
 	t.delayQueue.set(id, p.wake)
+	t.followDependents(p)
 	delete(t.waiting, id)
 	delete(t.leases.awaited, id)
 	if p.service != nil {
@@ -368,6 +379,7 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 	if s != nil && (mayFollowData(v, s) || in.group != nil || s.AwaitsRestore) {
 		in.pins = func(spec *swarm.ServiceSpec, slot int) pin { return pinOf(v, s, spec, slot) }
 	}
+	t.addStopOrder(v, in)
 	for r := range v.Revisions.By(store.ByService, id) {
 		in.revisions[r.ID] = r
 	}

@@ -211,6 +211,10 @@ func (p *settleView) openSlots(before *openSlots) *openSlots {
 		}
 		o.settled.highest = max(o.settled.highest, s.number)
 		tasks := s.stored()
+		if s.turnWait != "" { // The slot depends on the tasks of other services.
+			o.tasks[s.slotKey] = tasks
+			continue
+		}
 		if p.waitsForNode(s) {
 			o.settled.add(tasks, o.target, 1)
 			o.settled.addWaiting(s, o.target)

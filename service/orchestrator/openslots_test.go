@@ -56,7 +56,7 @@ type follower struct {
 func (w *world) follow() *follower {
 	feed := w.store.Watch(api.KindCluster, api.KindNode, api.KindService, api.KindTask, api.KindNetwork)
 	f := &follower{leaderState: newLeaderState(w.store, zap.NewNop()), w: w, feed: feed}
-	f.atOnce = fewAtOnce
+	f.atOnce, f.dependencies = fewAtOnce, shopDependencies
 	return f
 }
 

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
@@ -26,6 +27,8 @@ type Config struct {
 	MayReturn func(v *store.View, s *api.Service) error
 	// OnRollback, if set, is called in the transaction of each automatic rollback.
 	OnRollback func(tx *store.Tx, was, is *api.Service) error
+	// Dependencies, if set, returns the depends_on entries of a stack's services, by the service's name.
+	Dependencies func(v *store.View, stack string) map[string][]api.Dependency
 	// Recovered is true if the cluster state comes from a backup or from a recovery without a quorum. Such a
 	// state may be missing leases that the former managers granted to exclusive tasks.
 	Recovered bool
@@ -41,6 +44,9 @@ type Orchestrator struct {
 	log        *zap.Logger
 	atOnce     int // atOnce is the maximum number of replica slots that one plan may open. See input.atOnce.
 
+	dependencies func(v *store.View, stack string) map[string][]api.Dependency
+	announced    announcements
+
 	renewals atomic.Pointer[renewals] // the lease renewals while this manager is the leader; nil otherwise
 	// when this manager replaced the former managers in a recovery; zero if there was no recovery
 	recovered time.Time
@@ -52,6 +58,8 @@ func New(c Config) *Orchestrator {
 		c.Planned = func(time.Duration) {}
 	}
 	o := &Orchestrator{store: c.Store, planned: c.Planned, mayReturn: c.MayReturn, onRollback: c.OnRollback, log: c.Log.Named("service"), atOnce: maxOpenedAtOnce}
+	o.dependencies = c.Dependencies
+	o.announced.all, o.announced.changed = map[string]*announcement{}, notify.NewChan()
 	if c.Recovered {
 		o.recovered = time.Now()
 	}
@@ -76,6 +84,7 @@ func (o *Orchestrator) Run(ctx context.Context) error {
 
 	t := newLeaderState(o.store, o.log)
 	t.mayReturn, t.onRollback = o.mayReturn, o.onRollback
+	t.dependencies = o.dependencies
 	t.atOnce, t.recovered = o.atOnce, o.recovered
 	o.renewals.Store(t.renewals)
 	defer o.renewals.Store(nil)
@@ -85,6 +94,7 @@ func (o *Orchestrator) Run(ctx context.Context) error {
 			return nil
 		case <-feed.Ready():
 		case <-timer.C:
+		case <-o.announced.changed:
 		}
 		// Use the store's read-only snapshot (View) that was taken together with this batch of changes, and
 		// not a newer snapshot, because the leader's in-memory state must match the snapshot.
@@ -94,6 +104,7 @@ func (o *Orchestrator) Run(ctx context.Context) error {
 		} else {
 			t.applyChanges(view, dirty)
 		}
+		t.applyAnnouncements(o.announced.snapshot())
 		start := time.Now()
 		t.round(ctx, view, start)
 		o.planned(time.Since(start))

@@ -112,6 +112,7 @@ func (p *planner) planSlots() {
 	case p.held():
 		p.keepPrevious()
 	default:
+		p.moves.stopEarly()
 		p.rollouts.trimSlots()
 		if api.Global(mode) {
 			p.scaling.scaleGlobal()

@@ -27,9 +27,9 @@ func (p *rolloutView) worthKeeping(old *task) bool {
 	case old.over():
 		return policyOf(p.revision(old)).restarts(old, p.stable(old))
 	}
-	// Keep an old task that is assigned to a node and was told to run, or that is a restart. Any other task
-	// that was never told to run is an unused replacement left over from an earlier update.
-	return old.DesiredState == swarm.TaskStateRunning && old.NodeID != "" || old.RestartCount > 0
+	// Keep an old task that is assigned to a node and was told to run, or that is a restart or a standby task.
+	// Any other task that was never told to run is an unused replacement left over from an earlier update.
+	return old.DesiredState == swarm.TaskStateRunning && old.NodeID != "" || old.RestartCount > 0 || old.Passed
 }
 
 // takesPlace reports whether a slot's old task must be stopped now in favor of the new task.

@@ -23,7 +23,7 @@ func (p *startPlanner) promote() {
 			}
 			showTurnWait(t)
 			p.limitDataWork(t)
-			if t.over() || p.heldByVolumes(t) || t.DesiredState != swarm.TaskStateReady {
+			if t.over() || p.heldByVolumes(t) || t.DesiredState != swarm.TaskStateReady || p.standsBy(t) {
 				continue
 			}
 			if p.waitsToRestart(t) {

@@ -21,7 +21,10 @@ type slot struct {
 	owner *api.Task // in the plan of a sidecar, the task that the slot's tasks run beside
 	// turnWait says why the plan has not stopped the slot's old task; see takeTurn.
 	turnWait string
+	turnCode api.ReasonCode
 }
+
+func (s *slot) waitForTurn(why string, code api.ReasonCode) { s.turnWait, s.turnCode = why, code }
 
 func (s *slot) add(t *task) {
 	t.slot = s

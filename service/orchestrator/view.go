@@ -46,6 +46,13 @@ type input struct {
 	namesakes []namesake
 	group     *group      // nil if the service is in no group of sidecars
 	apart     *apartInput // nil if the service is in no anti-affinity group
+	// dependents reads the tasks of the services that depend on this one. It is nil for a service without a stack.
+	dependents        func() []dependentTask
+	isLastHealthyTask func(taskID string) bool
+	// These fields are set while a deployment has announced an update of the service; see earlystop.go. announcedAfter is the
+	// ID of the rollout before that update, and dueTask is the ID of the task to stop now.
+	announcedAfter, dueTask string
+	early                   earlyStop
 	// recovered is when this manager replaced the former managers in a disaster recovery. It is zero if there
 	// was no recovery.
 	recovered time.Time

@@ -102,7 +102,7 @@ func (w *world) lead() {
 	w.stop = cancel
 	log := zaptest.NewLogger(w.t, zaptest.Level(zap.ErrorLevel))
 	w.done.Go(func() {
-		o := New(Config{Store: w.store, OnRollback: w.onRollback, MayReturn: w.mayReturn, Recovered: w.recovered, Log: log})
+		o := New(Config{Store: w.store, OnRollback: w.onRollback, MayReturn: w.mayReturn, Recovered: w.recovered, Log: log, Dependencies: shopDependencies})
 		o.atOnce = fewAtOnce
 		w.leader.Store(o)
 		if err := o.Run(ctx); err != nil {

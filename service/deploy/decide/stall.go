@@ -82,11 +82,13 @@ func finishedTasks(o health.Observation) (n int) {
 }
 
 // isWorking reports whether a pull, a migration or a conversion of data is running. None of them has a known duration.
+// The wait for a dependent counts, too, because that service's stop_grace_period limits it.
 func isWorking(o health.Observation) bool {
 	for _, t := range o.Tasks {
 		isPulling := t.Status.State == swarm.TaskStatePreparing && o.Task(t).Reason.Code == api.ReasonPulling
+		awaitsDependent := o.Task(t).Wanted && o.Task(t).Reason.Code == api.ReasonWaitsForDependent
 		// A task on a node that is down keeps its last status.
-		if !o.Down[t.NodeID] && (isPulling || mayChangeData(o, t)) {
+		if !o.Down[t.NodeID] && (isPulling || awaitsDependent || mayChangeData(o, t)) {
 			return true
 		}
 	}

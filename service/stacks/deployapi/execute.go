@@ -123,6 +123,7 @@ func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcom
 		Elapsed: e.c.Now().Sub(d.Status.Time), IsLastAttempt: d.Runs >= maxRetries,
 		RunningAfter: func() map[string][]api.Dependency { return releases.Dependencies(e.c.View(), d.Status.Stack) },
 	}
+	job.AnnounceUpdate = e.c.AnnounceUpdate
 	if await := e.c.AwaitImages; await != nil {
 		job.AwaitImages = func(ctx context.Context) []string { return await(ctx, job.Stack) }
 	}

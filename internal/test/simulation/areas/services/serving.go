@@ -12,11 +12,13 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
 	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
 	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // The checker "serving" requires that a serving task is stopped only because a user asked, because its replacement
-// serves, or because its replacement is prepared in a stop-first update. The stop signal can come long after the
-// leader's decision, so the stop is allowed if one of these was true at either moment.
+// serves, because its replacement is prepared in a stop-first update, or because a deployment replaces it together with a
+// dependency. The stop signal can come long after the leader's decision, so the stop is allowed if one of these was true
+// at either moment.
 
 // maxReplacementFailures is how often the replacement of a task that must leave its node may fail before the task is stopped anyway.
 const maxReplacementFailures = 3
@@ -48,7 +50,7 @@ func (a *area) mayStop(r *play.Run, t *task) bool {
 		return true
 	case stopWasDeclared(r, t) || a.scaledDown(s, t) || a.volumeNeedsStop(t) || leaseMayHaveEnded(r, t):
 		return true
-	case t.WaitsForSidecar() || a.movesForSidecar(s, t):
+	case t.WaitsForSidecar() || a.movesForSidecar(s, t) || a.stopsBeforeDependency(s, t):
 		return true
 	case len(t.MissingPorts()) > 0: // It listens, but not on the port that its clients use.
 		return true
@@ -110,6 +112,19 @@ func (a *area) movesForSidecar(s *api.Service, t *task) bool {
 		}
 	}
 	return false
+}
+
+// stopsBeforeDependency reports whether the only task of a service has made way for a standby task while a dependency of the
+// service is being replaced.
+func (a *area) stopsBeforeDependency(s *api.Service, t *task) bool {
+	isStandby := func(next *task) bool { return isWanted(next.Task) && next.Revision == t.Revision && next.Passed }
+	if api.Replicas(s.Spec.Mode) > 1 || !slices.ContainsFunc(a.others(t), isStandby) {
+		return false
+	}
+	needed := releases.Needs(releases.Dependencies(a.state, s.Spec.Labels[api.StackLabel]), s.Spec.Name)
+	return len(a.tasksWhere(func(o *task) bool {
+		return slices.Contains(needed, o.spec.Name) && isWanted(o.Task) && o.Status.State != swarm.TaskStateRunning && !o.RunsOnce()
+	})) > 0
 }
 
 // leaseMayHaveEnded reports whether a fault can have kept the node of a fenced task from renewing the lease.
