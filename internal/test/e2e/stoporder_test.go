@@ -40,9 +40,13 @@ func TestStopOrder(t *testing.T) {
 		clearRows = "shoal exec jobs_web rm -f /data/rows"
 		// $0 is the binary. The signal would not reach it through the shell function "shoal".
 		interrupted = `"$0" down & while shoal service inspect jobs_worker >/dev/null 2>&1; do sleep 0.1; done; kill $!; wait; `
+		drain       = `node=$(shoal node inspect -f '{{.ID}}' self) && shoal node update --availability drain $node &&
+			while shoal node ps self | grep -q ' Running '; do sleep 0.1; done && shoal node update --availability active $node`
 	)
-	for _, down := range []string{"shoal down", "shoal compose down", interrupted + "shoal down"} {
-		u.succeeds(down)
+	for _, stop := range []string{
+		"shoal down", "shoal compose down", interrupted + "shoal down", "shoal compose rm -sf", "shoal stack rm --detach=false jobs", drain,
+	} {
+		u.succeeds(stop)
 		u.succeeds(upWithoutPull)
 		u.hasRows("worker web")
 		u.succeeds(clearRows)
@@ -55,7 +59,18 @@ func TestStopOrder(t *testing.T) {
 	u.succeeds(u.find(u.succeeds("shoal stack rollback --with-data jobs"), `'([^']+)' undoes this rollback`))
 	u.hasRows("worker web")
 
+	u.succeeds(clearRows)
+	u.project.Write("compose.yaml", fmt.Sprintf(stopOrderFile, testbed.WebV1))
+	u.succeeds(upWithoutPull)
+	u.hasRows("worker web")
+
+	u.succeeds(clearRows)
+	u.project.Write("compose.yaml", fmt.Sprintf("services: {other: {image: %s}}", testbed.WebV1))
+	u.succeeds(upWithoutPull + " --remove-orphans")
+	u.project.Write("compose.yaml", fmt.Sprintf(stopOrderFile, testbed.WebV1))
 	u.succeeds(upWithoutPull + " --profile remote")
+	u.hasRows("worker web")
+
 	if err := cluster.Host(1).Crash(t.Context()); err != nil {
 		t.Fatal(err)
 	}
