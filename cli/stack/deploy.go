@@ -26,7 +26,7 @@ func deployFlags() flags.Set {
 			WithDefault(`"always"`),
 		restorePointFlag(),
 		retryImagesFlag(),
-		flags.Bool("rollback-on-failure", "", "Return all changed services to the previous release if the deployment fails"),
+		flags.Bool("rollback-on-failure", "", "Revert a failed deployment even if the stack file sets failure_action to pause or continue"),
 		flags.Duration("timeout", "Stop waiting after this time, with exit code 4").WithDefault("none"),
 		flags.Bool("with-registry-auth", "", "Send registry authentication details to Swarm agents"),
 		command.YesFlag(),

@@ -66,16 +66,12 @@ type DeploymentOptions struct {
 	Partial bool `json:",omitempty"`
 }
 
-// RollbackPolicy says whether all services that a failed deployment has changed return to the previous release.
+// RollbackPolicy says which failures revert a deployment. With any value but RollbackAlways, a service whose failure
+// action is pause or continue turns the revert off for its own failures.
 type RollbackPolicy string
 
-// The values of RollbackPolicy.
-const (
-	RollbackNever  RollbackPolicy = ""
-	RollbackAlways RollbackPolicy = "always"
-	// RollbackByService rolls back unless the failure action of a failed service is pause or continue.
-	RollbackByService RollbackPolicy = "by-service"
-)
+// RollbackAlways reverts a failed deployment regardless of the failure actions of its services.
+const RollbackAlways RollbackPolicy = "always"
 
 // Redaction lists secrets to hide in a text. Parsed are those that errors may quote in small parts, and Public is text
 // that is known not to be secret.

@@ -41,7 +41,7 @@ func TestLeaderDeploysForARoleThatMayOnlyCreate(t *testing.T) {
 
 func TestRoleThatMayOnlyCreateSupersedesNoOtherCaller(t *testing.T) {
 	u, creator := newCreator(t)
-	u.run(".", deployFile+"endless.yaml --detach --rollback-on-failure", 0)
+	u.run(".", deployFile+"endless.yaml --detach", 0)
 	running := deployments.Last(u.store.View(), "shop")
 	u.run(".", creator+deployFile+"web.yaml --timeout 100ms", 1, "Waiting until the current deployment", "another deployment")
 	u.run(".", creator+"stack cancel shop", 1, "may not update")

@@ -35,7 +35,8 @@ func migratingApp(version int) string {
 `, version)
 }
 
-var wholeStack = deploy.Options{RollBackOnFailure: true}
+// wholeStack has the default options, with which a failed deployment is reverted.
+var wholeStack deploy.Options
 
 // begin starts to deploy migratingApp, and returns when its job is waiting to be ended.
 func (s shop) begin(version int, options deploy.Options) (result func() error) {
@@ -123,7 +124,7 @@ func TestDeploymentOutlastsItsClient(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	s.succeed(1, wholeStack)
-	result := s.begin(2, deploy.Options{RollBackOnFailure: true, Timeout: 300 * time.Millisecond})
+	result := s.begin(2, deploy.Options{Timeout: 300 * time.Millisecond})
 	wantRollout(t, result(), api.ReleaseTimedOut, "shoal stack watch shop")
 	s.addJobTask(swarm.TaskStateComplete)
 	text, err := s.log()
@@ -153,11 +154,6 @@ func TestFailedDeploymentEndsWhole(t *testing.T) {
 	// A script that rolls back after each failure must not go back to release 1.
 	s.must(s.deployer.Rollback(t.Context(), "shop", 0, deploy.Options{}))
 	s.wantImages("api=app:2 migrate=app:2 web=app:2")
-
-	result = s.begin(4, deploy.Options{})
-	s.failJob()
-	wantRollout(t, result(), api.ReleaseFailed, "shoal stack rollback shop")
-	s.wantImages("api=app:4 migrate=app:4 web=app:2") // Swarm's semantics roll nothing back.
 }
 
 func TestServiceThatRanOnItsDataIsNotDowngraded(t *testing.T) {
@@ -204,22 +200,13 @@ func TestCancelAndSupersede(t *testing.T) {
 }
 
 func TestCrashesAfterASuccess(t *testing.T) {
-	for images, options := range map[string]deploy.Options{
-		"api=app:1 migrate=app:2 web=app:1": wholeStack,
-		"api=app:2 migrate=app:2 web=app:2": {},
-	} {
-		t.Run(images, func(t *testing.T) {
-			t.Parallel()
-			s := newShop(t)
-			s.succeed(1, options)
-			s.succeed(2, options)
-			wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "crashed twice")
-			s.wantImages(images)
-			if history := s.history(); history[len(history)-2].Result != api.ReleaseFailed {
-				t.Errorf("the releases are %+v", history)
-			}
-		})
-	}
+	t.Parallel()
+	s := newShop(t)
+	s.succeed(1, wholeStack)
+	s.succeed(2, wholeStack)
+	wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "crashed twice")
+	s.wantImages("api=app:1 migrate=app:2 web=app:1")
+	s.wantHistory("succeeded, failed, rolled back")
 }
 
 func TestEachStepNeedsTheSubmittersRights(t *testing.T) {

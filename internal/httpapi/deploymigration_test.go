@@ -96,7 +96,8 @@ func TestRenameAndRollBack(t *testing.T) {
 
 func TestPruneWaitsForCommand(t *testing.T) {
 	t.Parallel()
-	const web = `web: {image: "app:%d", deploy: {labels: {shoal.before: migrate}}}`
+	// A revert would create the pruned service again.
+	const web = `web: {image: "app:%d", deploy: {labels: {shoal.before: migrate}, update_config: {failure_action: pause}}}`
 	for name, c := range map[string]struct {
 		// settings are those of the service that is pruned, and of the service that is added.
 		settings string
@@ -128,6 +129,10 @@ func TestPruneWaitsForCommand(t *testing.T) {
 					warning, _ := e.(deploy.Warning)
 					warned = warned || strings.Contains(warning.Text, "shop_old")
 				})
+				if detach && err == nil { // The leader continues the deployment.
+					fail(deploy.Progress{})
+					_, err = s.log()
+				}
 				if stays := s.service("old") != nil; stays != c.stays || warned != c.stays {
 					t.Fatalf("the pruned service exists: %v, with a warning: %v, and the error %v", stays, warned, err)
 				}

@@ -49,8 +49,12 @@ func (s shop) deploy(file string, options deploy.Options, onEvent func(deploy.Ev
 		if api.Job(spec.Mode) {
 			continue
 		}
-		spec.UpdateConfig = &swarm.UpdateConfig{Parallelism: 1, Monitor: time.Millisecond}
-		spec.RollbackConfig = spec.UpdateConfig
+		spec.RollbackConfig = &swarm.UpdateConfig{Parallelism: 1, Monitor: time.Millisecond}
+		update := *spec.RollbackConfig
+		if spec.UpdateConfig != nil {
+			update.FailureAction = spec.UpdateConfig.FailureAction
+		}
+		spec.UpdateConfig = &update
 	}
 	options.ResolveImage = deploy.ResolveNever
 	s.deployer.OnEvent = onEvent
@@ -205,7 +209,7 @@ services:
   front: {image: "front:N", depends_on: [api]}
   optional: {image: "optional:N", depends_on: {web: {condition: service_started, required: false}}}
   other: {image: "other:N"}
-  web: {image: "app:N", deploy: {labels: {shoal.before: migrate}}}
+  web: {image: "app:N", deploy: {labels: {shoal.before: migrate}, update_config: {failure_action: pause}}}
 configs:
   key: {content: "keyN"}
 `, "N", fmt.Sprint(n))

@@ -218,7 +218,7 @@ func TestRevertCreatesPrunedServicesAgain(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	s.must(s.deploy(`services: {api: {image: "app:1"}, old: {image: "app:1"}}`, wholeStack, nil))
-	s.must(s.deploy(`services: {api: {image: "app:2"}}`, deploy.Options{RollBackOnFailure: true, Prune: true}, nil))
+	s.must(s.deploy(`services: {api: {image: "app:2"}}`, deploy.Options{Prune: true}, nil))
 	wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "rolled back to release 1")
 	s.wantImages("api=app:1 old=app:1")
 }

@@ -17,7 +17,8 @@ import (
 func TestDeploymentWithWrongRoutePort(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
 	t.Setenv("DOCKER_HOST", noEngine)
-	const file = `services: {web: {image: "app:1", deploy: {labels: {shoal.http: shop.test, shoal.http.port: "%d"}}}}`
+	const file = `services: {web: {image: "app:1", deploy: {labels: {shoal.http: shop.test, shoal.http.port: "%d"},
+  update_config: {failure_action: pause}}}}`
 	s := newShop(t)
 	s.must(s.deploy(fmt.Sprintf(file, 80), deploy.Options{}, nil))
 

@@ -123,10 +123,12 @@ services:
     secrets: [key]
     configs: [site]
     depends_on: [db]
+    deploy: {update_config: {monitor: 1ms}}
   db:
     image: db:1
     networks: [back]
     ports: ["8080:80"]
+    deploy: {update_config: {monitor: 1ms}}
 networks:
   back: {}
 secrets:
@@ -147,9 +149,10 @@ func TestDeploymentWrites(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
 	t.Setenv("DOCKER_HOST", noEngine)
 
-	const deploy = "stack deploy --detach --quiet --resolve-image never -c stack.yml"
-	const more = `{services: {cache: {image: "cache:1", networks: [front]}}, networks: {front: {}}}`
-	const portMoves = `{services: {db: {ports: !reset []}, admin: {image: "admin:1", networks: [back], ports: ["8080:80"]}}}`
+	const deploy = "stack deploy --quiet --resolve-image never -c stack.yml"
+	const quick = `deploy: {update_config: {monitor: 1ms}}`
+	const more = `{services: {cache: {image: "cache:1", networks: [front], ` + quick + `}}, networks: {front: {}}}`
+	const portMoves = `{services: {db: {ports: !reset []}, admin: {image: "admin:1", networks: [back], ports: ["8080:80"], ` + quick + `}}}`
 	var log strings.Builder
 	for _, step := range []struct {
 		name, command string
@@ -164,7 +167,7 @@ func TestDeploymentWrites(t *testing.T) {
 		{"new network and service", deploy + " -c more.yml shop", map[string]string{"more.yml": more}},
 		{"changed network", deploy + " -c more.yml shop", map[string]string{"more.yml": "networks: {back: {enable_ipv6: true, internal: true}}"}},
 		{"prune, and a port moves", deploy + " -c more.yml --prune shop", map[string]string{"more.yml": portMoves}},
-		{"rollback", "stack rollback --detach --quiet --to 1 shop", nil},
+		{"rollback", "stack rollback --quiet --to 1 shop", nil},
 		{"preview", deploy + " --preview pr-1 shop", nil},
 		{"removal", "stack rm shop", nil},
 	} {

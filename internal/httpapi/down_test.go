@@ -206,7 +206,7 @@ func (u projectUser) prepareRun(dir, args string) {
 }
 
 func TestReturningServiceStopsOnlyItsReplacement(t *testing.T) {
-	const writer = `{image: %s, volumes: ["data:/data"], deploy: {replicas: 1}}`
+	const writer = `{image: %s, volumes: ["data:/data"], deploy: {replicas: 1, update_config: {monitor: 1ms}}}`
 	web, other := "web: "+fmt.Sprintf(writer, "wiki"), "other: "+fmt.Sprintf(writer, "other")
 	for name, c := range map[string]struct{ beforeDown, afterDown, want string }{
 		"a neighbor":    {beforeDown: web + ", " + other, want: "!takes over"},
@@ -216,7 +216,7 @@ func TestReturningServiceStopsOnlyItsReplacement(t *testing.T) {
 			u := newWikiUser(t)
 			u.run("wiki", "service rm wiki_web wiki_cache", 0)
 			write := func(services string) { u.write("wiki/compose.yaml", "{services: {"+services+"}, volumes: {data: {}}}") }
-			const deploy = "stack deploy --detach -c compose.yaml wiki"
+			const deploy = "stack deploy -c compose.yaml wiki"
 			write(c.beforeDown)
 			u.run("wiki", deploy, 0)
 			write(web)

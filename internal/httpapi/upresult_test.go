@@ -88,16 +88,17 @@ func TestAdviceAfterAFailureCanBePasted(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	s.succeed(1, wholeStack)
-	result := s.begin(2, deploy.Options{})
-	s.failJob()
-	s.follow(result(), "stack rollback")
+	const pauses = `services: {api: {image: "app:2", deploy: {update_config: {failure_action: pause}}}}`
+	paused := s.pauseUpdate("api")
+	s.follow(s.deploy(pauses, deploy.Options{}, nil), "stack rollback")
+	paused()
 	s.wantImages("api=app:1 migrate=app:1 web=app:1")
 
-	result = s.begin(3, deploy.Options{RollBackOnFailure: true, Timeout: 300 * time.Millisecond})
+	result := s.begin(3, deploy.Options{Timeout: 300 * time.Millisecond})
 	s.follow(result(), "stack cancel")
 	s.wantImages("api=app:1 migrate=app:1 web=app:1")
 
-	timedOut := s.begin(4, deploy.Options{RollBackOnFailure: true, Timeout: 300 * time.Millisecond})()
+	timedOut := s.begin(4, deploy.Options{Timeout: 300 * time.Millisecond})()
 	s.addJobTask(swarm.TaskStateComplete)
 	s.follow(timedOut, "stack watch")
 	s.wantImages("api=app:4 migrate=app:4 web=app:4")

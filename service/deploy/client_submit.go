@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 )
 
 // submission is the client's half of a deployment. It takes the steps that need files, a registry or the user, and hands
@@ -20,7 +21,6 @@ import (
 type submission struct {
 	*deployment
 	isRollback bool
-	policy     api.RollbackPolicy
 	// asPreview is nil unless the stack is deployed as a preview environment of another stack.
 	asPreview *stackPreview
 	// confirmed holds the IDs of the questions that were already asked.
@@ -41,7 +41,7 @@ func (d Deployer) newSubmission(stack *compose.Stack, options Options) (*submiss
 	if err != nil {
 		return nil, err
 	}
-	s := &submission{deployment: shared, policy: rollbackPolicy(stack, options)}
+	s := &submission{deployment: shared}
 	s.OnEvent = func(e Event) {
 		s.shown.add(e)
 		if !s.isKnown(e) {
@@ -166,20 +166,16 @@ func (d *submission) requestFor(plan *Plan) (request api.DeploymentRequest, err 
 		Output: d.Decrypted.Text(d.shown.text),
 		Options: api.DeploymentOptions{
 			Prune: d.Prune, IgnoreOrphans: d.IgnoreOrphans, Unattended: d.Unattended, Detach: d.Detach, Timeout: d.Timeout,
-			IfIndex: d.IfIndex, Rollback: d.policy, Points: d.RestorePoints, FromPoint: plan.point,
+			IfIndex: d.IfIndex, Rollback: decide.RollbackPolicy(d.stack, d.RollBackOnFailure), Points: d.RestorePoints, FromPoint: plan.point,
 		},
 	}
-	if d.asPreview != nil && d.asPreview.withData {
-		// The earlier release does not belong to the new data, and a failed rehearsal is there to be looked at.
-		request.Options.CopyData, request.Options.Rollback = true, api.RollbackNever
-	}
+	request.Options.CopyData = d.asPreview != nil && d.asPreview.withData
 	var omitted int
 	if request.Redaction, omitted = redactionOf(d.Decrypted); omitted > 0 {
 		d.warn(fmt.Sprintf("the decrypted values take more than %d MiB: the longest values (%d) are not redacted in the "+
 			"deployment's log if a task prints them", MaxRedaction>>20, omitted))
 	}
 	if plan.release != 0 {
-		request.Options.Rollback = api.RollbackNever
 		return request, nil
 	}
 	request.Warnings = map[string][]string{}
@@ -252,14 +248,4 @@ func (t *transcript) add(event Event) {
 	if over := len(t.text) - maxTranscript; over > 0 {
 		_, t.text, _ = strings.Cut(t.text[over:], "\n")
 	}
-}
-
-func rollbackPolicy(stack *compose.Stack, options Options) api.RollbackPolicy {
-	switch {
-	case options.RollBackOnFailure:
-		return api.RollbackAlways
-	case stack.Semantics == compose.ComposeSemantics:
-		return api.RollbackByService
-	}
-	return api.RollbackNever
 }

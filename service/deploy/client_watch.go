@@ -108,7 +108,7 @@ func (d Deployer) logSoFar(ctx context.Context, stack string) api.DeploymentUpda
 // awaitSubmitted reports the events of the deployment that this client has submitted, and returns its result.
 func (d *submission) awaitSubmitted(ctx context.Context, plan *Plan) error {
 	limited, cancel := context.WithCancel(ctx)
-	if d.Timeout > 0 && d.outlastsSubmitter(d.policy) {
+	if d.Timeout > 0 && !d.Unattended {
 		limited, cancel = context.WithTimeout(ctx, d.Timeout+reportWithin)
 	}
 	defer cancel()

@@ -83,15 +83,14 @@ type Options struct {
 	// api.ReasonStackBusy if another deployment has come in between.
 	OneOff bool
 	// Detach returns as soon as all services are created or updated. Services still wait for their dependencies, and for
-	// the pre-update commands that they need.
+	// the pre-update commands that they need. The leader continues the deployment.
 	Detach bool
-	// OnlySubmit returns as soon as the leader has stored the deployment. Unlike Detach, it does not change the deployment.
+	// OnlySubmit returns as soon as the leader has stored the deployment.
 	OnlySubmit bool
-	// Timeout limits the wait for the services. 0 means no limit. A deployment that rolls back on failure continues after
-	// the timeout, unless it is Unattended.
+	// Timeout limits the wait for the services. 0 means no limit. The leader continues the deployment after the timeout,
+	// unless it is Unattended.
 	Timeout time.Duration
-	// RollBackOnFailure returns all changed services to the previous release if the deployment fails. A stack with
-	// compose.ComposeSemantics does that anyway, unless the failure action of a failed service is pause or continue.
+	// RollBackOnFailure reverts a failed deployment even if the failure action of a failed service is pause or continue.
 	RollBackOnFailure bool
 	// RestorePoints, if set, replaces the policy in the labels of the stack's services.
 	RestorePoints api.PointPolicy
@@ -112,12 +111,6 @@ type Options struct {
 	// Decrypted holds the decrypted secret values that must be redacted from the stack's release history. It
 	// may be nil.
 	Decrypted *redact.Redactor
-}
-
-// outlastsSubmitter reports whether the leader continues the deployment after Options.Detach or Options.Timeout have ended
-// the submitter's wait. Stopping halfway would leave mixed versions.
-func (o *Options) outlastsSubmitter(policy api.RollbackPolicy) bool {
-	return policy != api.RollbackNever && !o.Unattended
 }
 
 // Deploy builds the stack's images, plans the deployment and applies that plan. It records the result in the stack's

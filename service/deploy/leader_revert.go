@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
@@ -55,10 +56,17 @@ func (d *execution) recordFailure(ctx context.Context, failure error) error {
 	var advice decide.RevertAdvice
 	if report, ok := errors.AsType[*RolloutError](failure); ok {
 		advice = report.rollback
+		if d.hadSucceeded {
+			spec, err := d.specOfCrashed(ctx, report.Services[0].Name)
+			if d.isInterrupted(ctx, err) {
+				return fmt.Errorf("%w: %w", errRepeat, err)
+			}
+			advice.IsUnwanted = err != nil || !decide.RollsBack(d.policy, &spec)
+		}
 	}
 	isCanceled := api.ReasonOf(failure).Code == api.ReasonCanceled
 	// A restore can only be canceled before it has changed anything.
-	if isCanceled && d.backup == nil || d.policy != api.RollbackNever && !advice.IsUnwanted {
+	if isCanceled && d.backup == nil || d.isRevertible() && !advice.IsUnwanted {
 		target, err := d.findRevertTarget(ctx)
 		if d.isInterrupted(ctx, err) {
 			return fmt.Errorf("%w: %w", errRepeat, err)
@@ -71,6 +79,24 @@ func (d *execution) recordFailure(ctx context.Context, failure error) error {
 	}
 	d.checkpoint.Failure = d.storedError(failure)
 	return d.save(ctx)
+}
+
+// isRevertible reports whether a failure may revert the deployment. A rollback would return to what the user wants to
+// leave, and the earlier release does not belong to data that the deployment has restored or copied.
+func (d *execution) isRevertible() bool {
+	return d.rollbackTo == 0 && d.backup == nil && !d.copiesData()
+}
+
+// specOfCrashed returns the spec of a service that has crashed after the deployment. It prefers the submitted spec,
+// because the stored spec does not show whether the stack file has set the failure action.
+func (d *execution) specOfCrashed(ctx context.Context, name string) (swarm.ServiceSpec, error) {
+	for _, s := range d.stack.Services {
+		if s.Spec.Name == name {
+			return s.Spec, nil
+		}
+	}
+	stored, err := d.cluster.ServiceWithReason(ctx, name)
+	return stored.Spec, err
 }
 
 // withNotes adds the notes about a revert to the error of a deployment. next, if set, replaces the next step.

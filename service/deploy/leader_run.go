@@ -237,7 +237,7 @@ func (d Deployer) executionOf(job Job) (*execution, error) {
 		checkpoint:       &decide.Checkpoint{},
 	}
 	run.start = &run.checkpoint.Deployment
-	if run.outlastsSubmitter(run.policy) {
+	if !run.Unattended { // Stopping halfway would leave mixed versions, so only the submitter stops waiting.
 		run.submitter = submitterWait{detach: run.Detach, timeout: run.Timeout}
 		run.Detach, run.Timeout = false, 0
 	}
@@ -289,7 +289,7 @@ func optionsOf(request *api.DeploymentRequest) Options {
 	return options
 }
 
-// submitterWait says when the submitter of a deployment that outlasts it stops waiting.
+// submitterWait says when the submitter of a deployment stops waiting.
 type submitterWait struct {
 	detach  bool
 	timeout time.Duration

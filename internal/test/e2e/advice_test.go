@@ -16,7 +16,6 @@ func TestAdvice(t *testing.T) {
 	m := swarmOf(t, 1, 0).Host(0)
 	for name, follow := range map[string]func(advisedUser){
 		"unschedulable":    advisedUser.followExplain,
-		"timeout":          advisedUser.followProgress,
 		"canceled":         advisedUser.followCancel,
 		"paused":           advisedUser.followResume,
 		"outdated":         advisedUser.followBuild,
@@ -97,11 +96,6 @@ func (u advisedUser) followExplain() {
 	u.project.Write("compose.yaml",
 		"services: {web: {image: '"+testbed.WebV1+"', deploy: {placement: {constraints: [node.labels.disk==ssd]}}}}")
 	contains(u.T, u.paste(u.fails(upWithoutPull), "service explain"), u.host.Name, "node.labels.disk")
-}
-
-func (u advisedUser) followProgress() {
-	u.define(testbed.WebV1, "healthcheck: {test: 'false', start_period: 1h}")
-	contains(u.T, u.paste(u.fails(deployAndWait+u.stack+" --timeout 10s"), "ps"), u.stack+"_web", "0/1")
 }
 
 func (u advisedUser) followCancel() {

@@ -36,27 +36,37 @@ func WithDeployments(mock http.Handler) http.Handler {
 	return mux
 }
 
-// submit answers when the deployment has ended.
+// submit answers when the deployment has ended. It abandons a deployment whose submitter has stopped waiting.
 func (l *runner) submit(w http.ResponseWriter, r *http.Request) {
-	var log eventList
+	ctx, abandon := context.WithCancel(r.Context())
+	defer abandon()
+	log := eventList{abandon: abandon}
 	job := deploy.Job{Stack: r.PathValue("name"), Journal: &log, IsLastAttempt: true}
 	if err := json.NewDecoder(r.Body).Decode(&job.Request); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	outcome, err := deploy.Deployer{Cluster: l.cluster}.Run(r.Context(), job)
-	if err != nil {
+	outcome, err := deploy.Deployer{Cluster: l.cluster}.Run(ctx, job)
+	if err != nil && ctx.Err() == nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
 	status := api.DeploymentStatus{ID: job.Request.ID, Stack: job.Stack, Phase: api.DeploymentFinished, Result: outcome.Result}
-	l.results.Store(status.ID, api.DeploymentUpdate{Status: status, Events: log, Error: outcome.Error})
+	l.results.Store(status.ID, api.DeploymentUpdate{Status: status, Events: log.events, Error: outcome.Error})
 	_ = json.NewEncoder(w).Encode(status)
 }
 
 // eventList is a deploy.Journal without checkpoints.
-type eventList []api.DeploymentEvent
+type eventList struct {
+	events  []api.DeploymentEvent
+	abandon func()
+}
 
-func (l *eventList) Log(event api.DeploymentEvent) { *l = append(*l, event) }
+func (l *eventList) Log(event api.DeploymentEvent) {
+	l.events = append(l.events, event)
+	if event.Type == api.EventStopWaiting {
+		l.abandon()
+	}
+}
 
 func (*eventList) Save(context.Context, api.DeploymentPhase, []byte) error { return nil }

@@ -6,15 +6,32 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
-// RollsBack reports whether a policy returns a stack to the previous release if the service with this spec fails.
+// RollsBack reports whether a deployment is reverted if the service with this spec fails.
 func RollsBack(policy api.RollbackPolicy, failed *swarm.ServiceSpec) bool {
-	if policy != api.RollbackByService {
-		return policy == api.RollbackAlways
+	return policy == api.RollbackAlways || !keepsFailure(failed)
+}
+
+// keepsFailure reports whether a spec asks to leave a failed update in place.
+func keepsFailure(spec *swarm.ServiceSpec) bool {
+	if spec.UpdateConfig == nil {
+		return false
 	}
-	return api.Job(failed.Mode) || failed.UpdateConfig == nil || failed.UpdateConfig.FailureAction == swarm.UpdateFailureActionRollback
+	action := spec.UpdateConfig.FailureAction
+	return action == swarm.UpdateFailureActionPause || action == swarm.UpdateFailureActionContinue
+}
+
+// RollbackPolicy returns the policy for deploying a stack, which its automatic image updates inherit. These updates
+// see only stored specs, in which pause may be Docker's default. So the policy says if no service has asked for it.
+func RollbackPolicy(stack *compose.Stack, isForced bool) api.RollbackPolicy {
+	mayKeepFailure := stack.IsPartial || slices.ContainsFunc(stack.Services, func(s compose.Service) bool { return keepsFailure(&s.Spec) })
+	if mayKeepFailure && !isForced {
+		return ""
+	}
+	return api.RollbackAlways
 }
 
 // RevertAdvice is what the services of a failed deployment say about reverting it.

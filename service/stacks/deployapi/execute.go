@@ -136,9 +136,6 @@ func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcom
 	switch {
 	case d.Crash != nil:
 		job.Abort, job.Confirmed, caller.OnBehalf = d.Crash, d.CrashedRelease, true
-		if !rollsBackAfterCrash(e.c.View(), d) {
-			job.Request.Options.Rollback = api.RollbackNever
-		}
 	case d.CanceledBy != nil:
 		job.Abort = &api.DeploymentError{
 			Message: "the deployment was canceled by " + control.NameOf(caller), Status: http.StatusConflict,

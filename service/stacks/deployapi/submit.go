@@ -124,8 +124,8 @@ func validate(r *api.DeploymentRequest) error {
 		return control.Invalid("Checkout.Commit %.70q of the deployment: must be the hash of a commit", r.Checkout.Commit)
 	case !control.OneOf(r.Checkout.State, "", api.CheckoutClean, api.CheckoutModified):
 		return control.Invalid("Checkout.State %.50q of the deployment: must be clean or modified", r.Checkout.State)
-	case !control.OneOf(r.Options.Rollback, api.RollbackNever, api.RollbackAlways, api.RollbackByService):
-		return control.Invalid("Options.Rollback %.50q of the deployment: must be always, by-service or empty", r.Options.Rollback)
+	case !control.OneOf(r.Options.Rollback, "", api.RollbackAlways):
+		return control.Invalid("Options.Rollback %.50q of the deployment: must be always or empty", r.Options.Rollback)
 	}
 	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
-	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 )
@@ -127,10 +126,4 @@ func failLater(ctx context.Context, c *control.Control, id, release string, cras
 		}
 		return tx.Put(d)
 	})
-}
-
-// rollsBackAfterCrash reports whether the policy of a deployment reverts it for the service that has crashed.
-func rollsBackAfterCrash(v *store.View, d *api.StoredDeployment) bool {
-	s, ok := v.Services.One(store.ByName, d.Crash.Services[0].Name)
-	return ok && decide.RollsBack(d.Rollback, &s.Spec)
 }

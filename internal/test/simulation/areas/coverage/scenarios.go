@@ -108,7 +108,7 @@ func tryExitCodes(t *trial, _ story.Args) {
 	}
 	t.expectOutput(deploy(unschedulableStack, "web:1")+" NAME-a", 3,
 		"NAME-a_it.1 is pending: no suitable node", "node.labels.gpu==yes not satisfied on 3 nodes")
-	t.expectOutput(deploy(unhealthyStack, "deaf:1")+" NAME-b", 4, "NAME-b_it: not converged after 2s", "skipped these services", "NAME-b_after")
+	t.expectOutput(deploy(unhealthyStack, "deaf:1")+" NAME-b", 4, "NAME-b_it: not converged after 2s", "shoal stack watch NAME-b")
 	t.run("stack rm --detach=false NAME-a NAME-b")
 
 	// A deployment must be refused before any of its objects is created.

@@ -201,7 +201,7 @@ func (t *trial) publish(version release, branch string) []string {
 		t.git.Commit(repository, branch, files)
 		return []string{"stack", "deploy", production.name, "--compose", "--git", t.git.URL(repository), "--ref", branch}
 	case fromStackFile:
-		return []string{"stack", "deploy", production.name, "--compose-file", t.composePath(), "--rollback-on-failure"}
+		return []string{"stack", "deploy", production.name, "--compose-file", t.composePath()}
 	}
 	return []string{"up", "--file", t.composePath()}
 }

@@ -112,7 +112,7 @@ func (a *area) deployAs(r *play.Run, f file, name string, args story.Args) bool 
 		// The deployment has undone the promotion of an earlier canary, which aborts that canary.
 	case outcome.Code != 0 && !outcome.Interrupted && worked && !excused && a.mustSucceed(r, op, args, outcome):
 		r.Violationf(deploymentChecker, "%s, although the file is good and nothing has interfered: %s", claim, outcome)
-	case !outcome.OK() && !outcome.Interrupted && name == projectStack:
+	case !outcome.OK() && !outcome.Interrupted:
 		a.checkReverted(r, claim, op, earlier)
 	}
 	if waited && args.Bool("prune") && !excused {

@@ -57,7 +57,7 @@ func (a *area) checkWithoutClient(r *play.Run, op *operation, f file, worked boo
 		a.checkDeployed(r, claim, op, f)
 	case worked && a.isCalm(r, op.stack):
 		r.Violationf(deploymentChecker, "%s, and has not succeeded although the file is good: %s", claim, outcome)
-	case f.stack == projectStack:
+	default:
 		a.checkReverted(r, claim, op, before)
 	}
 }

@@ -1,0 +1,75 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy"
+)
+
+// pauseUpdate lets a deployment's update of a service pause, as the orchestrator does after a failure.
+func (s shop) pauseUpdate(key string) (wait func()) {
+	before := s.service(key).Revision
+	isUpdated := func(r *http.Request) bool { return beginsToWait(r) && s.service(key).Revision != before }
+	return s.runner.interruptAt(isUpdated, func() {
+		s.edit(key, func(n *api.Service) {
+			n.Rollouts = slices.Clone(n.Rollouts)
+			r := n.Rollout()
+			r.Kind, r.Phase, r.Result = api.RolloutUpdate, api.RolloutPaused, api.RolloutFailed
+			r.Message, r.Reason = "update paused", api.Reason{Code: api.ReasonTaskFailed}
+			n.SetRollouts(n.Rollouts)
+		})
+	})
+}
+
+func TestOnlyTheFailedServicesActionPreventsARevert(t *testing.T) {
+	const file = `services:
+  api: {image: "api:%[1]d", deploy: {update_config: {failure_action: "%[2]s"}}}
+  web: {image: "web:%[1]d", deploy: {update_config: {failure_action: "%[3]s"}}}`
+	const reverted, kept = "api=api:1 web=web:1", "api=api:2 web=web:2"
+	for name, c := range map[string]struct {
+		ofFailed, ofOther string
+		isForced          bool
+		want              string
+	}{
+		"no action":             {want: reverted},
+		"pause":                 {ofFailed: "pause", want: kept},
+		"continue":              {ofFailed: "continue", want: kept},
+		"another service":       {ofOther: "pause", want: reverted},
+		"--rollback-on-failure": {ofFailed: "pause", isForced: true, want: reverted},
+	} {
+		for _, crashesLater := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", later=", crashesLater), func(t *testing.T) {
+				t.Parallel()
+				s := newShop(t)
+				deployVersion := func(version int, onEvent func(deploy.Event)) error {
+					return s.deploy(fmt.Sprintf(file, version, c.ofFailed, c.ofOther), deploy.Options{RollBackOnFailure: c.isForced}, onEvent)
+				}
+				s.must(deployVersion(1, nil))
+				if crashesLater {
+					s.must(deployVersion(2, nil))
+					wantRollout(t, s.crashLater("api"), api.ReleaseFailed, "crashed twice")
+				} else {
+					paused := s.pauseUpdate("api")
+					wantRollout(t, deployVersion(2, nil), api.ReleaseFailed, "update paused")
+					paused()
+				}
+				s.wantImages(c.want)
+			})
+		}
+	}
+}
+
+func TestRollbackOutlastsItsClient(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.must(s.deploy(`services: {web: {image: "app:1"}}`, wholeStack, nil))
+	s.must(s.deploy(`services: {web: {image: "app:2"}}`, wholeStack, nil))
+	s.must(s.deployer.Rollback(t.Context(), "shop", 0, deploy.Options{Detach: true}))
+	_, err := s.log()
+	s.must(err)
+	s.wantHistory("succeeded, succeeded, succeeded")
+}
