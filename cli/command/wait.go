@@ -53,6 +53,18 @@ func InterruptAfter(ctx context.Context, timeout time.Duration, run func(context
 	return ExitError{Code: ExitTimedOut, Msg: message}
 }
 
+// WaitResult converts the error of a wait for services to the error of the command, which has the exit code.
+func WaitResult(ctx context.Context, err error) error {
+	_, isUnplaceable := errors.AsType[manage.UnplaceableError](err)
+	switch {
+	case err != nil && errors.Is(err, ctx.Err()):
+		return ErrInterrupted
+	case isUnplaceable:
+		return ExitError{Code: ExitUnplaceable, Msg: err.Error()}
+	}
+	return err
+}
+
 // Manage returns the API client for changing services and nodes. The client prints any warnings to the user.
 func (c *CLI) Manage() (manage.Client, error) {
 	docker, err := c.API()

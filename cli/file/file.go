@@ -125,9 +125,10 @@ func commands(kind string, create command.Spec) []command.Spec {
 			Examples: examples[kind+" rm"],
 		},
 		{
-			Name: "update", Args: upper + " file|-", Usage: "Create a new version of a " + kind + " and start a rolling update of " +
+			Name: "update", Args: upper + " file|-", Usage: "Create a new version of a " + kind + " and update " +
 				"the services that use it",
-			Flags: updateFlags(kind), Arity: command.Arity{Min: 2, Max: 2},
+			Flags: append(updateFlags(kind), flags.Bool("detach", "d", "Exit immediately instead of waiting for the services to converge")),
+			Arity: command.Arity{Min: 2, Max: 2},
 			Run: func(ctx context.Context, cli *command.CLI, in command.Input) error {
 				return runUpdate(ctx, cli, kind, in)
 			},
@@ -173,7 +174,17 @@ func runUpdate(ctx context.Context, cli *command.CLI, kind string, in command.In
 	} else {
 		fmt.Fprintf(cli.Err, "%s is at version %d; updating %s\n", in.Args[0], made.Version, strings.Join(made.Services, ", "))
 	}
-	return nil
+	if in.Bool("detach") {
+		return nil
+	}
+	m, err := cli.Manage()
+	if err != nil {
+		return err
+	}
+	if err = m.WaitForFile(ctx, made.ID, made.Services); err != nil {
+		err = fmt.Errorf("%s %s is at version %d, but not all services run with that version\n%w", kind, in.Args[0], made.Version, err)
+	}
+	return command.WaitResult(ctx, err)
 }
 
 func runList(ctx context.Context, cli *command.CLI, kind string, in command.Input) error {

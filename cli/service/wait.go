@@ -40,10 +40,7 @@ func waitWith(ctx context.Context, cli *command.CLI, made manage.Change, name st
 	if err != nil && errors.Is(err, ctx.Err()) {
 		return stoppedWaiting(cli, watch, made.Service, quiet)
 	}
-	if _, ok := errors.AsType[manage.UnplaceableError](err); ok {
-		return command.ExitError{Code: command.ExitUnplaceable, Msg: err.Error()}
-	}
-	return err
+	return command.WaitResult(ctx, err)
 }
 
 // stoppedWaiting handles the user interrupting the wait. The service continues to converge in the background, and may

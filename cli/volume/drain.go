@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -100,7 +101,7 @@ func (e Evacuation) Run(ctx context.Context, cli *command.CLI) ([]api.VolumeStat
 func awaitOperation(ctx context.Context, cli *command.CLI, volume api.VolumeStatus) error {
 	op := volume.Operation
 	if op.Kind == api.OperationMove {
-		return follow(ctx, cli, api.Started{ID: op.ID, Volumes: []string{volume.Name}, Node: op.Node}, false)
+		return followDrainMove(ctx, cli, api.Started{ID: op.ID, Volumes: []string{volume.Name}, Node: op.Node})
 	}
 	fmt.Fprintf(cli.Out, "%s: waiting for its %s to finish\n", volume.Name, op.Kind)
 	return watch(ctx, cli, volume.Name, func(s *api.VolumeStatus) (bool, error) {
@@ -124,7 +125,29 @@ func (e Evacuation) moveAway(ctx context.Context, cli *command.CLI, volume api.V
 	if err != nil {
 		return err
 	}
-	return follow(ctx, cli, started, false)
+	return followDrainMove(ctx, cli, started)
+}
+
+// startWait limits how long a drain waits for the services of one volume before it moves the next volume.
+const startWait = 30 * time.Second
+
+// followDrainMove is like follow, but a service that does not run is only a warning. It must not keep other data on the node.
+func followDrainMove(ctx context.Context, cli *command.CLI, started api.Started) error {
+	p, err := awaitData(ctx, cli, started)
+	if err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, startWait)
+	defer cancel()
+	switch err := p.awaitServices(limited); {
+	case ctx.Err() != nil:
+		return command.ErrInterrupted
+	case limited.Err() != nil:
+		cli.Warnf("%s: not all services run with the data yet: 'shoal service ls' shows them", p.names)
+	case err != nil:
+		cli.Warnf("%v", err)
+	}
+	return nil
 }
 
 // nodeOfStack returns the ID of an active node that has other unused volumes of an unused volume's stack, or "". After

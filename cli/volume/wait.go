@@ -17,13 +17,8 @@ import (
 	"github.com/shoal-cluster/shoal/task/volume/backup"
 )
 
-const (
-	// progressEvery is how often the progress of a transfer is printed.
-	progressEvery = 5 * time.Second
-	// startWait limits how long to wait for a task to start after its volume's data has arrived. The service
-	// may be stopped, or the task may be slow to start.
-	startWait = 30 * time.Second
-)
+// progressEvery is how often the progress of a transfer is printed.
+const progressEvery = 5 * time.Second
 
 // watch polls a volume's status and passes it to the look callback, until the callback reports that it is
 // done or the user interrupts. The status is nil if the volume does not exist.
@@ -51,20 +46,60 @@ func watch(ctx context.Context, cli *command.CLI, name string, look func(*api.Vo
 	}
 }
 
-// follow shows the progress of a volume operation until it finishes.
+// follow shows the progress of a volume operation until it finishes, and the services run with the data.
 func follow(ctx context.Context, cli *command.CLI, started api.Started, detach bool) error {
-	cli.Warn(started.Warnings)
 	if detach {
+		cli.Warn(started.Warnings)
 		fmt.Fprintln(cli.Out, strings.Join(started.Volumes, "\n"))
 		return nil
 	}
-	p := &progress{cli: cli, started: started, names: strings.Join(started.Volumes, ", ")}
-	if err := watch(ctx, cli, started.Volumes[0], p.show); err != nil || !p.isIncomplete {
+	p, err := awaitData(ctx, cli, started)
+	if err != nil {
 		return err
+	}
+	err = command.WaitResult(ctx, p.awaitServices(ctx))
+	if !p.isIncomplete {
+		return err
+	}
+	if err != nil { // The missing files are the likely cause, so they decide the exit code.
+		cli.Warnf("%v", err)
 	}
 	return command.ExitError{Code: exitIncomplete, Msg: fmt.Sprintf(
 		`Volume %s is incomplete. Any readable part of a damaged file was saved as NAME%s, and "shoal volume backup-files --damaged" lists all damaged files.`,
 		p.names, backup.DamagedSuffix)}
+}
+
+// awaitData shows the progress of a volume operation until it finishes.
+func awaitData(ctx context.Context, cli *command.CLI, started api.Started) (*progress, error) {
+	cli.Warn(started.Warnings)
+	p := &progress{cli: cli, started: started, names: strings.Join(started.Volumes, ", ")}
+	return p, watch(ctx, cli, started.Volumes[0], p.show)
+}
+
+// awaitServices waits until the services of a finished operation's volumes run again.
+func (p *progress) awaitServices(ctx context.Context) error {
+	if p.kind == api.OperationBackup {
+		return nil
+	}
+	var services []string
+	for _, name := range p.started.Volumes {
+		s, err := p.cli.Cluster().Volume(ctx, name, endpoint.VolumeParams{})
+		if err != nil {
+			return fmt.Errorf("%s: the %s has finished, but its services are unknown: %w", p.names, p.kind, err)
+		}
+		services = append(services, s.Services...)
+	}
+	if len(services) == 0 {
+		return nil
+	}
+	m, err := p.cli.Manage()
+	if err != nil {
+		return err
+	}
+	if err := m.WaitForTasks(ctx, services); err != nil {
+		return fmt.Errorf("%s: the %s has finished, but not all services run with the data\n%w", p.names, p.kind, err)
+	}
+	return nil
 }
 
 // progress prints a line for each step of an operation.
@@ -73,9 +108,10 @@ type progress struct {
 	started api.Started
 	names   string
 
-	step      string
-	shown     time.Time // when the last line was printed
-	completed time.Time // when the operation was first seen as completed
+	step  string
+	shown time.Time // when the last line was printed
+	// kind is set once the operation has succeeded.
+	kind api.OperationKind
 	// isIncomplete is set after a restore that left out damaged files.
 	isIncomplete bool
 }
@@ -88,31 +124,20 @@ func (p *progress) show(s *api.VolumeStatus) (done bool, err error) {
 		}
 		p.showStep(s)
 		return false, nil
-	case !p.completed.IsZero():
 	case s == nil || s.Outcome == nil || s.Outcome.ID != p.started.ID:
 		return true, fmt.Errorf("%s: another operation has changed the volume since, so the outcome is unknown", p.names)
 	case s.Outcome.Failed && s.Outcome.Kind == api.OperationMove:
 		return true, fmt.Errorf("%s: the move failed, and the data stays on %s: %s", p.names, s.Node, s.Outcome.Text)
 	case s.Outcome.Failed:
 		return true, fmt.Errorf("%s: the %s failed: %s", p.names, s.Outcome.Kind, s.Outcome.Text)
-	default:
-		p.completed = time.Now()
-		p.showOutcome(s)
-		p.isIncomplete = len(api.NotesWith(s.AllOutcomeNotes(), api.ReasonPartialRestore)) > 0 && s.Outcome.Kind == api.OperationRestore
-		if s.Outcome.Kind == api.OperationBackup {
-			p.showTargets(s)
-			return true, nil
-		}
 	}
-	if s == nil || !s.Starting {
-		return true, nil
+	p.kind = s.Outcome.Kind
+	p.showOutcome(s)
+	p.isIncomplete = len(api.NotesWith(s.AllOutcomeNotes(), api.ReasonPartialRestore)) > 0 && p.kind == api.OperationRestore
+	if p.kind == api.OperationBackup {
+		p.showTargets(s)
 	}
-	if time.Since(p.completed) > startWait {
-		service := strings.Join(s.Services[:min(1, len(s.Services))], "")
-		command.PrintWarning(p.cli.Err, `No task is running with the volume yet: "shoal explain `+service+`" shows why.`)
-		return true, nil
-	}
-	return false, nil
+	return true, nil
 }
 
 // showOutcome prints the result of a successful operation, with one line for each member of the volume's group.

@@ -15,8 +15,11 @@ import (
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
-// errCrashLoop does not end a wait, because the tasks may only need another service that has yet to start.
-var errCrashLoop = errors.New("the tasks keep failing, and the cluster continues to restart them; press Ctrl-C to stop waiting")
+var (
+	errKeepsFailing = errors.New("the tasks keep failing, and the cluster continues to restart them")
+	// errCrashLoop does not end a wait, because the tasks may only need another service that has yet to start.
+	errCrashLoop = fmt.Errorf("%w; press Ctrl-C to stop waiting", errKeepsFailing)
+)
 
 // reportedError replaces the text of an error with a report of several lines.
 type reportedError struct {

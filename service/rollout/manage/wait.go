@@ -30,6 +30,8 @@ type WaitOptions struct {
 	Show func(health.Frame) error
 	// OnCrashLoop receives one report if tasks fail repeatedly outside an update. The wait continues.
 	OnCrashLoop func(report string)
+	// EndsOnCrashLoop makes such failures the result of the wait.
+	EndsOnCrashLoop bool
 }
 
 // UnplaceableError is the error that Wait returns if tasks of a service could not be scheduled on any node
@@ -81,7 +83,11 @@ func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, 
 			if !done && !stuck.IsZero() && answered.Sub(stuck) >= health.UnplaceableFor {
 				result = UnplaceableError{Service: name}
 			}
-			crashes := options.OnCrashLoop != nil && !seen.Update().InProgress() && health.InCrashLoop(seen)
+			crashes := !seen.Update().InProgress() && health.InCrashLoop(seen)
+			if crashes && result == nil && options.EndsOnCrashLoop {
+				result = errKeepsFailing
+			}
+			crashes = crashes && options.OnCrashLoop != nil
 			if result != nil || crashes {
 				frame = frame.WithoutErrors()
 			}

@@ -23,13 +23,19 @@ func (a *area) repair(r *play.Run) {
 		for world.Sleep(ctx, 4*time.Second) && !r.Failed() {
 			for v := range r.State().Volumes.All() {
 				for _, command := range a.remedies(r, v) {
-					if run(r, command...).OK() {
+					if hasRepaired(r, v, run(r, command...)) {
 						break
 					}
 				}
 			}
 		}
 	})
+}
+
+// hasRepaired reports whether a command has given a volume its data. The command also fails if the services then do not run.
+func hasRepaired(r *play.Run, v *api.Volume, command world.Outcome) bool {
+	now, exists := r.State().Volumes.Get(v.ID)
+	return command.OK() || exists && now.Outcome != nil && !now.Outcome.Failed && now.Outcome.At.After(command.Began)
 }
 
 // remedies returns the commands that the manual offers for the problem of a volume, the best one first. It returns
