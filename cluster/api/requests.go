@@ -140,6 +140,8 @@ type RevisionSummary struct {
 	CreatedAt time.Time
 	// Failed is true if the last update to this revision was paused or rolled back.
 	Failed bool `json:",omitempty"`
+	// Previous is true for the revision that a rollback without a target returns to.
+	Previous bool `json:",omitempty"`
 }
 
 // ClientCertRequest asks for a certificate for an API client.

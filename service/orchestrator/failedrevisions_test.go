@@ -10,19 +10,38 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
-func TestFailedRevisionIsRemembered(t *testing.T) {
-	for _, action := range []string{swarm.UpdateFailureActionPause, swarm.UpdateFailureActionRollback} {
-		inWorld(t, 1, func(w *world) {
-			w.fate = func(_ *api.Task, image string) string { return map[string]string{"bad": "crash 1s"}[image] }
-			w.create(1, "v1", updating(swarm.UpdateConfig{Parallelism: 1, Monitor: 5 * time.Second, FailureAction: action}))
-			w.wait(time.Minute)
-			for _, image := range []string{"bad", "v3"} {
-				w.change(image)
-				w.wait(time.Minute)
-				if got := w.service().FailedRevisions; !slices.Equal(got, []string{"web-2"}) {
-					t.Errorf("%s, after the update to %s: the failed revisions are %v", action, image, got)
-				}
-			}
-		})
+func crashesUnlessV1(_ *api.Task, image string) string {
+	if image == "v1" {
+		return ""
 	}
+	return "crash 1s"
+}
+
+func TestNoRollbackToAFailedRevision(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.fate = crashesUnlessV1
+		w.create(2, "v1")
+		w.wait(time.Minute)
+		w.change("v2")
+		w.wait(time.Minute)
+		w.expectUpdate(swarm.UpdateStatePaused, "")
+		w.change("v3", updating(swarm.UpdateConfig{Parallelism: 1, FailureAction: swarm.UpdateFailureActionRollback}))
+		w.wait(5 * time.Minute)
+		w.expectUpdate(swarm.UpdateStatePaused, "the previous version has failed, too")
+		w.expectServing(1, "web-1")
+	})
+}
+
+func TestUpdateThatContinuedFailsItsRevision(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.fate = crashesUnlessV1
+		w.create(2, "v1", updating(swarm.UpdateConfig{Parallelism: 1, FailureAction: swarm.UpdateFailureActionContinue}))
+		w.wait(time.Minute)
+		w.change("v2")
+		w.wait(5 * time.Minute)
+		w.expectUpdate(swarm.UpdateStateCompleted, "failures in 2 of 2 tasks")
+		if failed := w.service().FailedRevisions; !slices.Equal(failed, []string{"web-2"}) {
+			t.Errorf("the failed revisions are %q", failed)
+		}
+	})
 }

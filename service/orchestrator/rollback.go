@@ -28,6 +28,10 @@ func (p *rolloutPlanner) rollBack(message string, why api.Reason) error {
 	if slices.Contains(s.Unprepared, s.PreviousRevision) {
 		return errors.New("the previous version never ran, as its " + api.BeforeLabel + " has not succeeded")
 	}
+	// After a failed pre-update command, only the spec returns, and no task is replaced.
+	if s.Hold == nil && slices.Contains(s.FailedRevisions, s.PreviousRevision) {
+		return errors.New("the previous version has failed, too")
+	}
 	if err := p.refers(s.Previous); err != nil {
 		return err
 	}

@@ -148,6 +148,9 @@ func (p *rolloutPlanner) fail(action string, culprit *task, keptOld bool) {
 	if text == "" && culprit.Status.State == swarm.TaskStateComplete && p.mustKeepRunning(culprit) {
 		text = health.ServerExited
 	}
+	if !p.rollingBack() {
+		p.setRevisionFailed(true)
+	}
 	p.applyFailureAction(action, why, text)
 }
 
@@ -165,7 +168,10 @@ func (p *rolloutPlanner) applyFailureAction(action string, why api.Reason, text 
 		p.pauseRollout("rollback paused "+because+kept, why)
 		return
 	}
-	p.setRevisionFailed(true)
+	// If only the routes or the ports have changed, they have failed, and not the revision.
+	if p.service.PreviousRevision != p.service.Revision {
+		p.setRevisionFailed(true)
+	}
 	if action == swarm.UpdateFailureActionRollback {
 		if err := p.rollBack(rolledBack+because, api.Reason{Code: why.Code, Task: why.Task}); err != nil {
 			p.pauseRollout(fmt.Sprintf("update paused %s; rolling back is not possible: %v%s", because, err, kept), why)
@@ -305,8 +311,11 @@ func (p *rolloutPlanner) finish(filled []*slot, c swarm.UpdateConfig) {
 	}
 	p.edit().RouteChange = nil
 	p.edit().PortChange = nil
-	if failures == 0 {
+	switch isNewRevision := !p.rollingBack() && !p.starting() && p.service.PreviousRevision != p.service.Revision; {
+	case failures == 0:
 		p.setRevisionFailed(false)
+	case failures == all && isNewRevision:
+		p.setRevisionFailed(true)
 	}
 	message := withFailures("update completed", failures, all)
 	why := api.Reason{Code: api.ReasonUpdateCompleted, Failures: failures}

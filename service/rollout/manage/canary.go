@@ -26,8 +26,11 @@ func (c Client) AbortCanary(ctx context.Context, ref string) (name string, err e
 		return "", err
 	}
 	if status := stable.UpdateStatus; status != nil && status.State == swarm.UpdateStatePaused {
-		c.warn(fmt.Sprintf("the update of service %s is still paused. To return to the previous version, run: "+
-			"shoal service rollback %[1]s", stable.Spec.Name))
+		text := fmt.Sprintf("the update of service %s is still paused", stable.Spec.Name)
+		if command := c.rollbackCommand(ctx, stable.Spec.Name); command != "" {
+			text += ". To return to the previous version, run: " + command
+		}
+		c.warn(text)
 	}
 	return stable.Spec.Name, nil
 }

@@ -11,6 +11,7 @@ import (
 	dockerclient "github.com/docker/docker/client"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 )
 
 func templateWith(image string) swarm.TaskSpec {
@@ -26,6 +27,7 @@ func withCanary(t *testing.T, update swarm.UpdateState, task swarm.Task) Client 
 	canary.Spec.Name = "web-canary"
 	canary.Spec.Labels = map[string]string{api.CanaryOfLabel: "web"}
 	answers := map[string]any{"/services/web": stable, "/services/web-canary": canary, "/tasks": []swarm.Task{task}}
+	answers["/shoal/services/web/history"] = []api.RevisionSummary{{Number: 2, Current: true}, {Number: 1, Previous: true}}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(answers[strings.TrimPrefix(r.URL.Path, "/v1.50")])
 	}))
@@ -34,7 +36,7 @@ func withCanary(t *testing.T, update swarm.UpdateState, task swarm.Task) Client 
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Client{Docker: docker}
+	return Client{Docker: docker, Cluster: client.New(server.URL, server.Client().Transport)}
 }
 
 func TestPromotionQuestions(t *testing.T) {

@@ -40,7 +40,7 @@ func (c Client) report(ctx context.Context, name string, seen health.Observation
 	if task != nil {
 		cause, outcome = deploy.Diagnose(ctx, c.Docker, name, *task, seen.Update(), outcome)
 	}
-	lines := append(cause, outcome, nextStep(name, seen, task, err))
+	lines := append(cause, outcome, nextStep(name, seen, task, c.rollbackCommand(ctx, name), err))
 	return reportedError{err, slices.DeleteFunc(lines, func(line string) bool { return line == "" })}
 }
 
@@ -61,9 +61,19 @@ func (c Client) culprit(ctx context.Context, seen health.Observation, err error)
 	return &task
 }
 
+// rollbackCommand returns the command that takes a service back to a revision that has not failed, or "" if none is known.
+func (c Client) rollbackCommand(ctx context.Context, name string) string {
+	history, err := c.Cluster.ServiceHistory(ctx, name)
+	if err != nil {
+		return "" // The advice must not hide the failure that it is about.
+	}
+	return health.RollbackCommand(name, history)
+}
+
 // nextStep returns the one thing to do about a failure, or "" if the error itself says it.
-func nextStep(name string, seen health.Observation, culprit *swarm.Task, err error) string {
+func nextStep(name string, seen health.Observation, culprit *swarm.Task, rollback string, err error) string {
 	u, memory := seen.Update(), decide.MemoryStep(name, culprit, false)
+	hasFailedUpdate := u.Paused() || u.CompletedWithFailures() && u.Reason.Code != api.ReasonServiceStarted
 	switch {
 	case errors.As(err, new(UnplaceableError)):
 		return ""
@@ -71,12 +81,12 @@ func nextStep(name string, seen health.Observation, culprit *swarm.Task, err err
 		return memory
 	case errors.As(err, new(health.RolledBackError)):
 		return "fix the cause, and repeat the update"
-	case u.Paused() && u.Rollback(): // This happens, for example, after two updates in a row with a mistyped image name.
+	case u.Paused() && u.Rollback():
 		return fmt.Sprintf("find a revision that worked with 'shoal service history %[1]s', and run 'shoal service rollback --to REVISION %[1]s'", name)
 	case u.PreparationFailed(): // The old tasks still run.
 		return fmt.Sprintf("fix the cause, and try again with 'shoal service update %s'", name)
-	case u.Paused(), u.CompletedWithFailures() && u.Reason.Code != api.ReasonServiceStarted:
-		return fmt.Sprintf("roll back with 'shoal service rollback %s'", name)
+	case hasFailedUpdate && rollback != "":
+		return fmt.Sprintf("roll back with '%s'", rollback)
 	case culprit == nil:
 		return ""
 	case culprit.Status.State == swarm.TaskStateRejected: // No container has run, so there are no logs.

@@ -136,11 +136,11 @@ func serviceNotes(c *control.Control, v *store.View, s *api.Service) (notes []ap
 	}
 	if st := health.StoredUpdate(s); s.Hold == nil && (st.InProgress() || st.Paused()) {
 		note := fmt.Sprintf("%s: %s", strings.ReplaceAll(string(st.State), "_", " "), st.Message)
-		switch st.State {
-		case swarm.UpdateStatePaused:
-			note += fmt.Sprintf("; continue with 'shoal service update %[1]s', or roll back with 'shoal service rollback %[1]s'", s.Spec.Name)
-		case swarm.UpdateStateRollbackPaused:
+		if st.Paused() {
 			note += fmt.Sprintf("; continue with 'shoal service update %s'", s.Spec.Name)
+		}
+		if command := health.RollbackCommand(s.Spec.Name, historyOf(v, s)); command != "" && st.State == swarm.UpdateStatePaused {
+			note += fmt.Sprintf(", or roll back with '%s'", command)
 		}
 		add(api.ReasonUpdateUnfinished, note)
 	}

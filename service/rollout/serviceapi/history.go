@@ -26,6 +26,10 @@ func History(c *control.Control, ref string) ([]api.RevisionSummary, error) {
 	if err != nil {
 		return nil, err
 	}
+	return historyOf(v, s), nil
+}
+
+func historyOf(v *store.View, s *api.Service) []api.RevisionSummary {
 	tasks := map[string]int{}
 	for t := range v.Tasks.By(store.ByService, s.ID) {
 		if t.Status.State == swarm.TaskStateRunning {
@@ -38,7 +42,7 @@ func History(c *control.Control, ref string) ([]api.RevisionSummary, error) {
 			continue
 		}
 		sum := api.RevisionSummary{
-			Number: r.Number, Name: revisionName(r), Current: r.ID == s.Revision,
+			Number: r.Number, Name: revisionName(r), Current: r.ID == s.Revision, Previous: r.ID == s.PreviousRevision,
 			From: r.From, Changes: r.Changes, Tasks: tasks[r.ID], CreatedAt: r.CreatedAt,
 			Failed: slices.Contains(s.FailedRevisions, r.ID) || slices.Contains(s.Unprepared, r.ID),
 		}
@@ -51,7 +55,7 @@ func History(c *control.Control, ref string) ([]api.RevisionSummary, error) {
 		out = append(out, sum)
 	}
 	slices.SortFunc(out, func(a, b api.RevisionSummary) int { return cmp.Compare(b.Number, a.Number) })
-	return out, nil
+	return out
 }
 
 func revisionName(r *api.Revision) string {

@@ -21,6 +21,7 @@ func UpdateRevision(tx *store.Tx, s *api.Service, images admission.NodeImages, n
 	if err := setRevision(tx, s, images); err != nil || !ok {
 		return err
 	}
+	forgetRecovered(&tx.View, s, old, now)
 	if old.Hold != nil {
 		keepPrevious(s, old)
 		orchestrator.ContinueRollout(s, old)

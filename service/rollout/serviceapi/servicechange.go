@@ -297,6 +297,9 @@ func specForRollback(c *control.Control, v *store.View, old *api.Service, ch *ch
 		if old.Previous == nil {
 			return wanted{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("service %s does not have a previous spec", ch.ref))
 		}
+		if err := checkPrevious(v, old); err != nil {
+			return wanted{}, err
+		}
 		w := wanted{
 			spec:     specs.RolledBack(*old.Previous, &old.Spec, c.Now()),
 			revision: old.PreviousRevision,
@@ -384,6 +387,7 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 	if err := ch.updateRevision(tx, s); err != nil {
 		return err
 	}
+	forgetRecovered(&tx.View, s, old, now)
 	recordTrial(&tx.View, s, old, ch.promotes)
 	if err := recordAdopted(tx, old, s); err != nil {
 		return err
