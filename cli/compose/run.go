@@ -20,7 +20,7 @@ import (
 
 func runCommand() command.Spec {
 	shared := pick([]string{
-		"build", "no-deps", "pull", "quiet", "quiet-build", "quiet-pull", "remove-orphans", "yes", "allow-secret-commands",
+		"build", "no-deps", "pull", "quiet", "quiet-build", "quiet-pull", "remove-orphans", "restore-point", "yes", "allow-secret-commands",
 	})
 	return command.Spec{
 		Name: "run", Args: "SERVICE [COMMAND] [ARG...]", Usage: "Start the dependencies of a service, and run a one-off command in a new container",
@@ -106,18 +106,20 @@ func (r *oneOff) saveData(ctx context.Context) error {
 	if err := r.project.refresh(ctx); err != nil {
 		return err
 	}
-	var specs []swarm.ServiceSpec
+	specs := slices.Clone(r.fileSpecs)
 	container := r.wanted
 	for _, s := range r.project.services {
-		specs = append(specs, s.Spec)
+		if !slices.ContainsFunc(r.fileSpecs, func(inFiles swarm.ServiceSpec) bool { return inFiles.Name == s.Spec.Name }) {
+			specs = append(specs, s.Spec)
+		}
 		if container == nil && s.Spec.Name == r.project.fullName(r.key) {
 			container = s.Spec.TaskTemplate.ContainerSpec
 		}
 	}
-	if container != nil && len(r.knownImages) > 0 && !slices.Contains(r.knownImages, container.Image) {
-		r.deployer.SaveBeforeCommand(ctx, r.project.Stack, specs)
+	if container == nil || len(r.knownImages) == 0 || slices.Contains(r.knownImages, container.Image) {
+		return ctx.Err()
 	}
-	return ctx.Err()
+	return r.deployer.SaveBeforeCommand(ctx, r.project.Stack, specs, flags.Get[api.PointPolicy](r.in.Set, "restore-point"))
 }
 
 func runOptions(cli *command.CLI, in command.Input) (api.RunOptions, error) {
@@ -183,6 +185,8 @@ type oneOff struct {
 	deployer deploy.Deployer
 	// knownImages has the images of the services before the command, including the services that are down.
 	knownImages []string
+	// fileSpecs has the selected services as the Compose files describe them. Their labels apply to the restore point.
+	fileSpecs []swarm.ServiceSpec
 	// For an existing service, deployed is its container, and wanted is the container that the Compose files describe now.
 	deployed swarm.ContainerSpec
 	wanted   *swarm.ContainerSpec
@@ -190,6 +194,9 @@ type oneOff struct {
 
 func (r *oneOff) prepare(ctx context.Context, d stack.Deployment) error {
 	r.deployer = d.Deployer
+	for _, s := range d.Stack.Services {
+		r.fileSpecs = append(r.fileSpecs, s.Spec)
+	}
 	if err := r.findKnownImages(ctx); err != nil {
 		return err
 	}

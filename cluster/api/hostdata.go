@@ -74,3 +74,22 @@ func MayHoldData(hostPath string) bool {
 	}
 	return !slices.ContainsFunc(system, func(dir string) bool { return strings.HasPrefix(hostPath+"/", dir+"/") })
 }
+
+// IsHostDirectory reports whether a clean, absolute path also has files of the host's own programs and users, so that
+// no stack can be its only writer.
+func IsHostDirectory(hostPath string) bool {
+	trees := []string{
+		"/bin", "/boot", "/dev", "/etc", "/lib", "/lib64", "/sbin", "/usr/bin", "/usr/lib", "/usr/sbin",
+		"/var/lib/containerd", "/var/lib/docker", "/var/lib/shoal", "/var/log", "/var/mail", "/var/spool",
+	}
+	parents := []string{
+		"/home", "/media", "/mnt", "/opt", "/root", "/srv", "/usr", "/usr/local", "/usr/local/bin", "/usr/share",
+		"/var", "/var/cache", "/var/lib",
+	}
+	userSettings := []string{".aws", ".config", ".docker", ".gnupg", ".kube", ".local", ".ssh"}
+	if slices.Contains(userSettings, path.Base(hostPath)) {
+		hostPath = path.Dir(hostPath)
+	}
+	isInTree := slices.ContainsFunc(trees, func(dir string) bool { return PathContains(dir, hostPath) })
+	return hostPath == "/" || isInTree || slices.Contains(parents, hostPath) || path.Dir(hostPath) == "/home"
+}

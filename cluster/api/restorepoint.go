@@ -18,7 +18,7 @@ const (
 	// the ID of that deployment.
 	RestoringDataLabel = "com.shoal.restoring-data"
 
-	// MaxAutoPoint is the most data, in bytes, that a stack may have to get restore points with PointsAuto.
+	// MaxAutoPoint is the most data, in bytes, that a restore point with PointsAuto may have, unless it precedes a migration.
 	MaxAutoPoint = 5_000_000_000
 	// KeptPoints is the number of restore points that a stack keeps. The last point that a successful
 	// deployment has made stays in addition.
@@ -33,7 +33,7 @@ type PointPolicy string
 
 // The values of PointPolicy.
 const (
-	PointsAuto   PointPolicy = "auto"   // A point is made if that is cheap.
+	PointsAuto   PointPolicy = "auto"   // A point is made if that is cheap, or if a Compose project migrates its data.
 	PointsAlways PointPolicy = "always" // The deployment fails without a point.
 	PointsNever  PointPolicy = "never"
 )
@@ -123,7 +123,23 @@ type PointRequest struct {
 	Purpose    PointPurpose `json:",omitempty"`
 	// Volumes names the volumes of the original stack that a preview environment wants.
 	Volumes []string `json:",omitempty"`
+	// IsForMigration demands a point of any size, which has all data that needs one.
+	IsForMigration bool `json:",omitempty"`
+	// Needs has the needs of the services that the stack is about to get, by the name of the volume or host path. If it
+	// is nil, the present services decide.
+	Needs map[string]PointNeed `json:",omitzero"`
 }
+
+// PointNeed says whether some data belongs in the restore points of a stack. The highest need of its mounts applies.
+type PointNeed int
+
+// The values of PointNeed.
+const (
+	NeedUnwritten PointNeed = iota // No service of the stack writes the data.
+	NeedExcluded                   // No point has the data, and no rollback changes it.
+	NeedOptional                   // A point has the data if that is possible.
+	NeedRequired                   // A point without the data cannot be restored.
+)
 
 // PointPurpose says why a deployment makes a restore point.
 type PointPurpose string

@@ -20,7 +20,6 @@ import (
 	"github.com/shoal-cluster/shoal/service/stacks/contentapi"
 	"github.com/shoal-cluster/shoal/service/stacks/deployapi"
 	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
-	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
 // Sources returns the function with which the deployment of a restore reads its backup. self is the ID of this node.
@@ -133,10 +132,6 @@ func (s *stackSource) commitData(ctx context.Context) error {
 		return errors.Join(err, putIsolation(before))
 	}
 	return err
-}
-
-func (s *stackSource) Cancel(ctx context.Context) error {
-	return volumeapi.Restoration{ID: s.id}.Withdraw(ctx, s.Control)
 }
 
 func (s *stackSource) Release(ctx context.Context) (release api.Rollback, err error) {

@@ -20,7 +20,7 @@ func TestChoosePoint(t *testing.T) {
 }
 
 func TestPointOfACommandNamesItsRelease(t *testing.T) {
-	text := commandPointNotice("shop", &api.PointStatus{ID: "p1", Release: 7}).Text
+	text := pointNotice("shop", api.PointRequest{Purpose: api.PointForOneOff}, &api.PointStatus{ID: "p1", Release: 7}).Text
 	if !strings.Contains(text, "rollback --to 7 --with-data --from-point p1 shop") {
 		t.Error(text)
 	}

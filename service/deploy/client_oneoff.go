@@ -1,8 +1,9 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -10,31 +11,31 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
-// SaveBeforeCommand makes a restore point before a one-off command runs a new image, which may migrate the data of a Compose
-// project. specs are the project's services. A deployment within an hour adopts the point. A failure is only a warning.
-func (d Deployer) SaveBeforeCommand(ctx context.Context, stack string, specs []swarm.ServiceSpec) {
-	policy := pointPolicy(specs, true)
-	if policy == api.PointsNever {
-		return
+// SaveBeforeCommand makes a restore point before a one-off command runs a new image, which counts as a migration of a
+// Compose project. specs are the project's services, and policy, if set, replaces their labels. A deployment within an
+// hour adopts the point. After an error, the command must not run.
+func (d Deployer) SaveBeforeCommand(ctx context.Context, stack string, specs []swarm.ServiceSpec, policy api.PointPolicy) error {
+	request := api.PointRequest{
+		Policy:         cmp.Or(policy, pointPolicy(specs, true)),
+		Purpose:        api.PointForOneOff,
+		IsForMigration: true,
+		Needs:          needsOf(specs),
+	}
+	if request.Policy == api.PointsNever {
+		return nil
 	}
 	if d.isDeploying(ctx, stack) { // The data may already belong to the next release.
-		d.warn("no restore point was made for the command, because a deployment of stack " + stack + " is in progress")
-		return
+		return refuseWithoutPoint("a deployment of stack " + stack + " is in progress")
 	}
-	switch result, err := d.Cluster.MakeRestorePoint(ctx, stack, api.PointRequest{Policy: policy, Purpose: api.PointForOneOff}); {
+	switch result, err := d.Cluster.MakeRestorePoint(ctx, stack, request); {
 	case err != nil:
-		d.warnOfSkippedPoint(d.explain(err))
+		return errors.Join(ctx.Err(), refuseWithoutPoint(d.explain(err)))
 	case result.Skipped != "":
-		d.warnOfSkippedPoint(result.Skipped)
+		return refuseWithoutPoint(result.Skipped)
 	case result.Point != nil:
-		d.emit(commandPointNotice(stack, result.Point))
+		d.emit(pointNotice(stack, request, result.Point))
 	}
-}
-
-// commandPointNotice names the release, because a rollback without --to would also undo the last deployment.
-func commandPointNotice(stack string, p *api.PointStatus) Notice {
-	return Notice{Text: fmt.Sprintf("%s; to return to it, run 'shoal stack rollback --to %d --with-data --from-point %s %s'",
-		pointNotice(p).Text, p.Release, p.ID, stack)}
+	return nil
 }
 
 // changesServices reports whether a plan changes a service that does not only exist for one-off commands.

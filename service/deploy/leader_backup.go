@@ -16,8 +16,6 @@ type Backup interface {
 	Prepare(context.Context) error
 	// Commit replaces the stack's data, secrets, configs and variables.
 	Commit(context.Context) error
-	// Cancel drops what Prepare has downloaded. It returns a failed precondition if some data was already replaced.
-	Cancel(context.Context) error
 	// Release returns the services to restore, and the services to remove before that.
 	Release(context.Context) (api.Rollback, error)
 	// RestoreService creates a service of the release, or replaces the stopped service with that name.
@@ -27,7 +25,7 @@ type Backup interface {
 // restoreBackup replaces the data of a stack, and then starts the services that belong to that data.
 func (d *execution) restoreBackup(ctx context.Context) error {
 	if !d.checkpoint.Data.IsReplaced {
-		if err := d.replaceDataFrom(ctx, d.backup, func(context.Context) error { return nil }); err != nil {
+		if err := d.replaceDataFrom(ctx, d.backup, d.savePresentData); err != nil {
 			return err
 		}
 	}

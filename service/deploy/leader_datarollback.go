@@ -43,7 +43,6 @@ func (d *execution) rollBackData(ctx context.Context) error {
 type dataSource interface {
 	Prepare(context.Context) error
 	Commit(context.Context) error
-	Cancel(context.Context) error
 }
 
 // pointSource is the dataSource for a restore point.
@@ -63,11 +62,6 @@ func (p pointSource) Prepare(ctx context.Context) error {
 
 func (p pointSource) Commit(ctx context.Context) error {
 	p.restore.Step = api.RestoreCommit
-	return p.send(ctx)
-}
-
-func (p pointSource) Cancel(ctx context.Context) error {
-	p.restore.Step = api.RestoreCancel
 	return p.send(ctx)
 }
 
@@ -200,12 +194,11 @@ func routedFirst(services []swarm.Service) []swarm.Service {
 
 // hasEnded reports whether a service is a job that will start no further task.
 func hasEnded(s swarm.Service, tasks []swarm.Task) bool {
-	isOnce := api.Job(s.Spec.Mode) && s.Spec.Labels[api.ScheduleLabel] == "" && s.Spec.Labels["swarm.cronjob.schedule"] == ""
 	own := slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool { return t.ServiceID != s.ID })
-	return isOnce && len(own) > 0 && !slices.ContainsFunc(own, func(t swarm.Task) bool { return !api.Terminal(t.Status.State) })
+	return isJobWithoutSchedule(s.Spec) && len(own) > 0 && !slices.ContainsFunc(own, func(t swarm.Task) bool { return !api.Terminal(t.Status.State) })
 }
 
-// savePresentData makes the point with which the rollback can be undone. A rollback is often urgent, so it continues
+// savePresentData makes the point with which a restore can be undone. A restore is often urgent, so it continues
 // without that point: the data that it replaces is then set aside.
 func (d *execution) savePresentData(ctx context.Context) error {
 	request := api.PointRequest{Deployment: d.id, Policy: api.PointsAlways, Purpose: api.PointForUndo}
@@ -215,8 +208,12 @@ func (d *execution) savePresentData(ctx context.Context) error {
 		return fmt.Errorf("failed to save the present data: %w", err)
 	case result.Point != nil:
 		d.savedPoint = result.Point.ID
-		d.emit(Notice{Text: fmt.Sprintf("Saved the present data: 'shoal stack rollback --with-data --to %d %s' undoes this rollback",
-			result.Point.Release, d.stack.Name)})
+		what := "rollback"
+		if d.backup != nil {
+			what = "restore"
+		}
+		d.emit(Notice{Text: fmt.Sprintf("Saved the present data: 'shoal stack rollback --with-data --to %d %s' undoes this %s",
+			result.Point.Release, d.stack.Name, what)})
 	case result.Skipped != "":
 		d.warn("the present data gets no restore point: " + result.Skipped + `; it is set aside instead: "shoal volume inspect" has ` +
 			`its name, and "shoal volume undelete" brings it back`)
@@ -226,11 +223,8 @@ func (d *execution) savePresentData(ctx context.Context) error {
 
 // keepData ends the replacement of data, and starts the stopped services again. It fails if some data was already replaced.
 func (d *execution) keepData(ctx context.Context) error {
-	var source dataSource = pointSource{execution: d}
-	if d.backup != nil {
-		source = d.backup
-	}
-	if err := source.Cancel(ctx); err != nil {
+	// This also drops the prepared data of a backup, and the point that waits for the data to be replaced.
+	if err := d.cluster.RestoreFromPoint(ctx, d.stack.Name, api.PointRestore{Deployment: d.id, Step: api.RestoreCancel}); err != nil {
 		return err
 	}
 	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})

@@ -3,7 +3,6 @@ package deploy
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,23 +15,48 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/rules/pointneeds"
 	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
-// mayChangeData reports whether a plan runs a migration or brings another image to the data. Any job may be a migration, and
-// so may the start of another version. former has the specs that the stack has, or had before "down", the newest first.
-func (p *Plan) mayChangeData(former []swarm.ServiceSpec) bool {
-	isRollback := p.release != 0
-	if !isRollback && len(decide.Migrations(steps(p.operations))) > 0 {
+// runsMigration reports whether a deployment runs a pre-update command, or a job without a schedule.
+func (p *Plan) runsMigration() bool {
+	return p.release == 0 && slices.ContainsFunc(p.operations, func(op Operation) bool {
+		return mayStartTasks(op) && (isJobWithoutSchedule(op.service.Spec) || decide.HasCommand(op.service) && p.startsCommand(op))
+	})
+}
+
+func mayStartTasks(op Operation) bool {
+	return op.service != nil && op.Verb != VerbKeep && op.Verb != VerbResend && !isDormant(op.service.Spec)
+}
+
+func isJobWithoutSchedule(spec swarm.ServiceSpec) bool {
+	return api.Job(spec.Mode) && spec.Labels[api.ScheduleLabel] == "" && spec.Labels["swarm.cronjob.schedule"] == ""
+}
+
+// startsCommand reports whether a change runs the pre-update command of its service, which scaling does not, for example.
+// A change without a dry run is a new image.
+func (p *Plan) startsCommand(op Operation) bool {
+	i := slices.IndexFunc(p.Changes, func(c Change) bool { return c.Kind == string(api.KindService) && c.Name == op.Name })
+	if i < 0 || p.Changes[i].Preview == nil {
 		return true
 	}
-	return slices.ContainsFunc(p.operations, func(op Operation) bool {
-		if op.service == nil || op.Verb == VerbKeep || op.Verb == VerbResend || isDormant(op.service.Spec) {
+	return slices.ContainsFunc(p.Changes[i].Preview.CodedWarnings, func(n api.Note) bool { return n.Code == api.ReasonBeforeCommand })
+}
+
+// mayChangeData reports whether a plan runs a migration or brings another image to the data, because the start of another
+// version may be a migration, too. former has the specs that the stack has, or had before "down", the newest first.
+func (p *Plan) mayChangeData(former []swarm.ServiceSpec) bool {
+	return p.runsMigration() || slices.ContainsFunc(p.operations, func(op Operation) bool {
+		if !mayStartTasks(op) {
 			return false
 		}
 		spec := &op.service.Spec
-		if api.Job(spec.Mode) && spec.Labels[api.ScheduleLabel] == "" {
-			return !isRollback || op.Verb == VerbUpdate // A rollback runs a job only to retry it.
+		if isJobWithoutSchedule(*spec) {
+			return op.Verb == VerbUpdate // A rollback runs a job only to retry it.
+		}
+		if p.release == 0 && decide.HasCommand(op.service) && isStopped(op.had.Spec.Labels) {
+			return true // The command of an earlier change may be waiting for the start.
 		}
 		if op.ID == "" && (isCanary(op.service) || p.inheritsData(spec, former)) {
 			return true
@@ -113,29 +137,53 @@ func pointPolicy(specs []swarm.ServiceSpec, isCompose bool) api.PointPolicy {
 	return api.PointsNever
 }
 
-// policyFor returns the policy of a deployment. A rollback follows the present labels, which were chosen for the present data.
-func (d *execution) policyFor(plan *Plan) api.PointPolicy {
-	specs := slices.Clone(plan.present)
-	if plan.release == 0 || len(specs) == 0 {
-		specs = slices.DeleteFunc(specs, func(s swarm.ServiceSpec) bool {
-			return slices.ContainsFunc(plan.operations, func(op Operation) bool { return op.Kind == api.KindService && op.Name == s.Name })
-		})
-		for _, op := range plan.operations {
-			if op.service != nil {
-				specs = append(specs, op.service.Spec)
-			}
+// servicesAfter returns the specs that a stack has after a plan. For a rollback, it returns the present specs, whose
+// labels were chosen for the present data.
+func (p *Plan) servicesAfter() []swarm.ServiceSpec {
+	if p.release != 0 && len(p.present) > 0 {
+		return p.present
+	}
+	specs := slices.DeleteFunc(slices.Clone(p.present), func(s swarm.ServiceSpec) bool {
+		return slices.ContainsFunc(p.operations, func(op Operation) bool { return op.Kind == api.KindService && op.Name == s.Name })
+	})
+	for _, op := range p.operations {
+		if op.service != nil {
+			specs = append(specs, op.service.Spec)
 		}
 	}
+	return specs
+}
+
+// pointRequestFor returns the request for the restore point of a plan.
+func (d *execution) pointRequestFor(plan *Plan) api.PointRequest {
+	specs := plan.servicesAfter()
 	isCompose := d.stack.Semantics == compose.ComposeSemantics
 	if d.changesOnlyImages() || plan.release != 0 { // These deployments have no files.
 		isCompose = slices.ContainsFunc(specs, func(s swarm.ServiceSpec) bool { return api.HasComposeRules(s.Labels) })
 	}
-	return cmp.Or(d.RestorePoints, pointPolicy(specs, isCompose))
+	request := api.PointRequest{
+		Deployment:     d.id,
+		Policy:         cmp.Or(d.RestorePoints, pointPolicy(specs, isCompose)),
+		IsForMigration: isCompose && plan.runsMigration(),
+		Needs:          needsOf(specs),
+	}
+	if d.stack.Source == api.SourceOneOff {
+		request.Purpose = api.PointForOneOff
+	}
+	return request
+}
+
+func needsOf(specs []swarm.ServiceSpec) map[string]api.PointNeed {
+	data := pointneeds.Stack{}
+	for _, spec := range specs {
+		data.Add("", &spec)
+	}
+	return data.Needs()
 }
 
 // needsPoint reports whether a stack has data that a plan may change.
 func (d *execution) needsPoint(ctx context.Context, plan *Plan) (bool, error) {
-	if !plan.changesServices() && len(decide.Migrations(steps(plan.operations))) == 0 {
+	if !plan.changesServices() {
 		return false, nil
 	}
 	down, err := d.cluster.DownServices(ctx, d.stack.Name)
@@ -150,16 +198,12 @@ func (d *execution) needsPoint(ctx context.Context, plan *Plan) (bool, error) {
 // savePoint makes a restore point before the first write of a deployment or a user's rollback that may change the stack's
 // data. The revert of a failed deployment makes none, and a rollback with data makes its own.
 func (d *execution) savePoint(ctx context.Context, plan *Plan) error {
-	policy := d.policyFor(plan)
-	if d.start.Recorded || d.copiesData() || d.restoresData() || policy == api.PointsNever {
+	request := d.pointRequestFor(plan)
+	if d.start.Recorded || d.copiesData() || d.restoresData() || request.Policy == api.PointsNever {
 		return nil
 	}
 	if isNeeded, err := d.needsPoint(ctx, plan); err != nil || !isNeeded {
 		return err
-	}
-	request := api.PointRequest{Deployment: d.id, Policy: policy}
-	if d.stack.Source == api.SourceOneOff {
-		request.Purpose = api.PointForOneOff
 	}
 	result, err := d.cluster.MakeRestorePoint(ctx, d.stack.Name, request)
 	if d.isInterrupted(ctx, err) || api.ReasonOf(err).Code == api.ReasonSuperseded {
@@ -168,39 +212,34 @@ func (d *execution) savePoint(ctx context.Context, plan *Plan) error {
 	if err != nil {
 		result.Skipped = d.explain(err)
 	}
-	if result.Point == nil && result.Skipped == "" && len(result.LeftOut) > 0 {
-		result.Skipped = "a point cannot have " + strings.Join(result.LeftOut, ", ")
-	}
 	switch {
-	case result.Point != nil && request.Purpose == api.PointForOneOff:
-		d.savedPoint = result.Point.ID
-		d.emit(commandPointNotice(d.stack.Name, result.Point))
 	case result.Point != nil:
 		d.savedPoint = result.Point.ID
-		d.emit(pointNotice(result.Point))
+		d.emit(pointNotice(d.stack.Name, request, result.Point))
 	case result.Skipped == "":
-	case plan.release != 0:
-		d.warn("the rollback continues without a restore point of the present data: " + result.Skipped)
-	case policy == api.PointsAlways:
-		return errors.New("nothing was changed, because the demanded restore point could not be made: " + result.Skipped +
-			"; fix the cause, or deploy with --restore-point never")
+	case plan.release == 0 && (request.IsForMigration || request.Policy == api.PointsAlways):
+		return refuseWithoutPoint(result.Skipped)
 	default:
-		d.warnOfSkippedPoint(result.Skipped)
+		d.warn("no restore point was made, so a rollback cannot return the present data: " + result.Skipped)
 	}
 	return nil
 }
 
-func pointNotice(p *api.PointStatus) Notice {
+func refuseWithoutPoint(why string) error {
+	return fmt.Errorf("nothing was changed, because the data must first be saved as a restore point, which has failed: %s. "+
+		"To continue without a restore point, add --restore-point never, or give a service the label %s=never", why, api.RestorePointsLabel)
+}
+
+func pointNotice(stack string, r api.PointRequest, p *api.PointStatus) Notice {
 	verb := "Saved"
 	if p.Storing {
 		verb = "Saving"
 	}
-	return Notice{Text: fmt.Sprintf("%s the data of release %d as a restore point: %s", verb, p.Release, describePoint(p))}
-}
-
-func (d Deployer) warnOfSkippedPoint(why string) {
-	d.warn("no restore point was made, so a rollback cannot return the data: " + why +
-		"; the label " + api.RestorePointsLabel + " demands restore points, or turns them off")
+	text := fmt.Sprintf("%s the data of release %d as a restore point: %s", verb, p.Release, describePoint(p))
+	if r.Purpose == api.PointForOneOff { // A rollback without --to would also undo the last deployment.
+		text += fmt.Sprintf("; to return to it, run 'shoal stack rollback --to %d --with-data --from-point %s %s'", p.Release, p.ID, stack)
+	}
+	return Notice{Text: text}
 }
 
 // warnIfPointIsLost reports a point that the nodes could not store while the deployment went on.

@@ -279,7 +279,7 @@ func (s *Survey) whyNoSnapshot(u *Use) error {
 		return errdefs.ErrUnavailable.WithMessage("the leader is still looking for its data")
 	case isSwitching(u.Operation):
 		return errdefs.ErrUnavailable.WithMessage("a " + string(u.Operation.Kind) + " is replacing its data")
-	case !u.Created:
+	case !u.Created && !u.IsHostPath(): // The node knows better than the record whether a host path exists.
 		return errors.New("no task has run with it yet")
 	case u.Lost != "":
 		return errors.New(api.VolumeMissing(u.Name, s.Nodes.Name(u.Home), u.Lost))

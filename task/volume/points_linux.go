@@ -116,6 +116,9 @@ func (a *Agent) runPointJob(ctx context.Context, job api.VolumeJob, progress *at
 	case api.JobSendPoint:
 		return a.sendPoint(ctx, job)
 	case api.JobRestore:
+		if err := a.checkPointPaths(ctx, job); err != nil {
+			return r, err
+		}
 		defer a.points.noteRestore()()
 		return a.runJob(ctx, job, progress)
 	case api.JobBackup:
@@ -141,6 +144,9 @@ func namesOf(job api.VolumeJob) (names []string) {
 // savePoint returns as soon as the volumes may change. Compressing their changes takes much longer than reading them, and
 // continues afterwards, also if the leader changes.
 func (a *Agent) savePoint(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (api.JobResult, error) {
+	if err := a.checkPointPaths(ctx, job); err != nil {
+		return api.JobResult{}, err
+	}
 	save := newPointSave(job)
 	// An earlier attempt has read the volumes at another moment.
 	if err := a.removePoint(ctx, job.Point, save.volumes); err != nil {

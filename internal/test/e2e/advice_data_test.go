@@ -57,10 +57,10 @@ func (u advisedUser) followCommandPoint() {
 }
 
 func (u advisedUser) followNoPoint() {
-	const labels = "labels: [shoal.restore-points=always, shoal.no-home=/data]"
-	u.startWithOrder(mountsData, labels)
-	u.define(testbed.WebV2, mountsData, labels)
-	u.succeeds(upWithoutPull + " " + u.find(u.fails(upWithoutPull), `deploy with (--restore-point \w+)`))
+	const mounts = "volumes: ['data:/data', '/mnt:/host']" // No restore point can have a directory of the host.
+	u.startWithOrder(mounts)
+	u.define(testbed.WebV2, mounts, "labels: [shoal.before=true]")
+	u.succeeds(upWithoutPull + " " + u.find(u.fails(upWithoutPull), `add (--restore-point \w+)`))
 	contains(u.T, service(u.T, u.host, u.stack+"_web").Spec.TaskTemplate.ContainerSpec.Image, testbed.WebV2)
 	u.hasRows("order")
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
@@ -14,6 +15,7 @@ import (
 type choice struct {
 	volumes volumes.Group
 	leftOut []string
+	gaps    []gap
 }
 
 func (c *choice) leaveOut(what string) {
@@ -29,42 +31,85 @@ func nameOf(u *volumes.Use) string {
 	return "volume " + u.Name
 }
 
-// chooseForStack returns the data that a stack's services write, and that a rollback can replace without harming
-// anything else. Programs on the host may use a host path, too, so only a point that the user has demanded has them.
-func chooseForStack(s *volumes.Survey, stack string, policy api.PointPolicy) (c choice) {
+// chooseForStack returns the data that a stack's services write or that a deployment is about to replace, if a rollback
+// can replace that data without harming anything else.
+func chooseForStack(s *volumes.Survey, stack string, r api.PointRequest) (c choice) {
+	data := presentData(s, stack)
+	if r.Needs != nil {
+		data.later = r.Needs
+	}
 	isOwn := func(svc *api.Service) bool { return svc.Spec.Labels[api.StackLabel] == stack }
 	down := releases.DownServices(s.View(), stack)
-	writtenBeforeDown := releases.WrittenData(down)
 	for _, u := range s.Volumes {
-		isWritten := slices.ContainsFunc(u.Writers, isOwn) || writtenBeforeDown[u.Name]
+		isReplaced := r.Purpose == api.PointForUndo && u.Operation != nil && u.Operation.Restoration == r.Deployment
+		isWritten := isReplaced || slices.ContainsFunc(u.Writers, isOwn) || data.saved[u.Name].Need != api.NeedUnwritten
 		switch {
 		case !isWritten && !isOfIdleReplica(s, u, stack, down):
+		case data.isExcluded(u.Name):
+			if !u.IsHostPath() || u.Settings().NoPoints {
+				c.leaveOut(nameOf(u) + " (it is marked as needing no point)")
+			}
 		case !isWritten && u.Created && !s.Nodes.Up(u.Home): // No task waits for this node, so the point must not either.
 			c.leaveOut(nameOf(u) + " (its node is not available)")
-		case u.State == api.VolumeShared:
-			if !u.IsHostPath() || api.MayHoldData(u.HostPath) {
-				c.leaveOut(nameOf(u) + " (it has no home node)")
-			}
-		case !u.Created:
-		case u.Settings().NoPoints:
-			c.leaveOut(nameOf(u) + " (" + api.RestorePointsLabel + "=never)")
-		case isSharedWithOthers(s, u, stack):
-			c.leaveOut(nameOf(u) + " (another stack uses it)")
-		case u.IsHostPath() && policy != api.PointsAlways:
-			c.leaveOut(nameOf(u) + " (only with " + api.RestorePointsLabel + "=always)")
-		default:
+		case whyNotOwn(s, u, stack) != "":
+			c.leaveOut(nameOf(u) + " (" + whyNotOwn(s, u, stack) + ")")
+		// An empty host path has to become empty again. The leader also learns of its first files only after a while.
+		case u.Created || u.IsHostPath() && u.Home != "" && !u.Awaited:
 			c.volumes = append(c.volumes, u)
 		}
 	}
-	for svc := range s.View().Services.By(store.ByStack, stack) {
-		for _, m := range api.VolumeMounts(svc.ID, &svc.Spec, 1) {
-			if !m.ReadOnly && !m.PerSlot && s.Volume(m.Name) == nil {
-				c.leaveOut("volume " + m.Name + " (it has no home node)")
-			}
-		}
+	c.gaps = data.gaps(c.volumes.Names())
+	for _, g := range c.gaps {
+		c.leaveOut(g.String())
 	}
 	slices.Sort(c.leftOut)
 	return c
+}
+
+// whyNotOwn returns the reason why a rollback of a stack must not replace some data, or "".
+func whyNotOwn(s *volumes.Survey, u *volumes.Use, stack string) string {
+	writesElsewhere := func(svc *api.Service) bool {
+		_, isElsewhere := u.Elsewhere[svc.Spec.Name]
+		return isElsewhere || orchestrator.NeedsSeveralNodes(&svc.Spec)
+	}
+	switch {
+	case u.State == api.VolumeShared:
+		return "it has no home node"
+	case isSharedWithOthers(s, u, stack):
+		return "another stack uses it"
+	case !u.IsHostPath():
+		return ""
+	case api.IsHostDirectory(u.HostPath):
+		return "it belongs to the host"
+	case slices.ContainsFunc(u.Writers, writesElsewhere):
+		return "it is written on several nodes"
+	case hasOtherWriter(s.View(), u, stack):
+		return "another service writes it"
+	}
+	return ""
+}
+
+// hasOtherWriter reports whether a service outside a stack writes to a host path on its home node. Only the host paths
+// of Compose projects have records, so this looks at the tasks.
+func hasOtherWriter(v *store.View, u *volumes.Use, stack string) bool {
+	overlaps := func(hostPath string) bool {
+		return api.MayHoldData(hostPath) && api.PathsOverlap(path.Clean(hostPath), u.HostPath)
+	}
+	isBound := func(m api.VolumeMount) bool { return !m.ReadOnly && overlaps(m.HostPath) }
+	for svc := range v.Services.All() {
+		if svc.Spec.Labels[api.StackLabel] == stack {
+			continue
+		}
+		if !slices.ContainsFunc(api.WrittenBinds(&svc.Spec), overlaps) && !slices.ContainsFunc(api.VolumeMounts(svc.ID, &svc.Spec, 1), isBound) {
+			continue
+		}
+		for t := range v.Tasks.By(store.ByService, svc.ID) {
+			if t.NodeID == u.Home && u.Home != "" {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // isOfIdleReplica reports whether a volume belongs to one of a stack's replicas that has no task.
@@ -116,15 +161,4 @@ func isVolumeOf(u *volumes.Use, stack string) bool {
 		})
 		return svc.Spec.Labels[api.StackLabel] == stack && (!u.IsHostPath() || isBound)
 	})
-}
-
-// chooseForUndo returns the data that restoring a point replaces.
-func chooseForUndo(s *volumes.Survey, restored *api.RestorePoint) (c choice) {
-	for _, part := range restored.Volumes {
-		if u := s.Volume(part.Name); u != nil && u.Created {
-			c.volumes = append(c.volumes, u)
-		}
-	}
-	c.leftOut = restored.LeftOut
-	return c
 }

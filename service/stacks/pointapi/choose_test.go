@@ -21,7 +21,7 @@ func TestPointHasTheVolumesOfSleepingReplicas(t *testing.T) {
 		labels := map[string]string{api.StackLabel: "shop"}
 		w.Put(&api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: name, Labels: labels, State: api.VolumeReady, Home: home, Created: true})
 	}
-	chosen := chooseForStack(volumes.NewSurvey(w.View()), "shop", api.PointsAuto)
+	chosen := chooseForStack(volumes.NewSurvey(w.View()), "shop", api.PointRequest{})
 	if got := chosen.volumes.Names(); !slices.Equal(got, []string{"shop_data", "shop_v2.2"}) {
 		t.Errorf("the point has the volumes %q", got)
 	}

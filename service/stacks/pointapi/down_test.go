@@ -28,7 +28,7 @@ func TestPointAfterDown(t *testing.T) {
 	release.Down = []string{"shop_db"}
 	w.Put(chunks[0])
 	w.Put(release)
-	chosen := chooseForStack(volumes.NewSurvey(w.View()), "shop", api.PointsAuto)
+	chosen := chooseForStack(volumes.NewSurvey(w.View()), "shop", api.PointRequest{})
 	if got := chosen.volumes.Names(); !slices.Equal(got, []string{"shop_data"}) {
 		t.Errorf("the point has the volumes %q", got)
 	}

@@ -48,10 +48,12 @@ func mayTakeStep(c *control.Control, stack, deployment string) error {
 	if err := c.May(access.Update, access.Services, "", stack); err != nil {
 		return err
 	}
-	if d := deployments.InProgress(c.View(), stack); d == nil || d.Status.ID != deployment {
+	d := deployments.InProgress(c.View(), stack)
+	if d == nil || d.Status.ID != deployment {
 		return refuse("Deployment %.50q is not the deployment of stack %s that is in progress", deployment, stack)
 	}
-	if isForeignID(c.View(), stack, deployment) {
+	// The restore of a backup has the ID of its deployment, and the cluster has chosen that ID.
+	if d.Status.Backup == "" && isForeignID(c.View(), stack, deployment) {
 		return refuse("ID %s of the deployment is already in use: choose a random ID", deployment)
 	}
 	return nil

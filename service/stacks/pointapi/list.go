@@ -43,7 +43,9 @@ func List(ctx context.Context, c *control.Control, stack string) ([]api.PointSta
 			continue
 		}
 		status := statusOf(p)
-		status.Problem, status.Warnings = checkRestorable(survey, p)
+		data := dataOfPoint(survey, p)
+		status.Volumes = namesOf(data.partsToRestore(p))
+		status.Problem, status.Warnings = data.checkRestorable(p)
 		for _, part := range p.Volumes {
 			if _, hasAnswered := held[part.NodeID]; !hasAnswered && status.Problem == "" {
 				status.Problem = "node " + survey.Nodes.Name(part.NodeID) + " does not answer"
@@ -116,19 +118,19 @@ func statusOf(p *api.RestorePoint) api.PointStatus {
 
 // checkRestorable returns the reason why a stack cannot get the data of its point now, or "". A volume that has moved
 // returns to the node that has the point.
-func checkRestorable(s *volumes.Survey, p *api.RestorePoint) (problem string, warnings []string) {
-	isInPoint := func(u *volumes.Use) bool {
-		return slices.ContainsFunc(p.Volumes, func(part api.PointVolume) bool { return part.Name == u.Name })
-	}
-	for _, part := range p.Volumes {
+func (d stackData) checkRestorable(p *api.RestorePoint) (problem string, warnings []string) {
+	s, parts := d.survey, d.partsToRestore(p)
+	isInPoint := func(u *volumes.Use) bool { return slices.Contains(namesOf(parts), u.Name) }
+	for _, part := range parts {
 		u, node := s.Volume(part.Name), s.Nodes.Name(part.NodeID)
 		switch {
 		case !s.Nodes.Up(part.NodeID):
 			return s.Nodes.WhyUnavailable(part.NodeID), nil
 		case u == nil:
 			continue
-		case isSharedWithOthers(s, u, p.Stack):
-			return "another stack uses " + nameOf(u) + " now", nil
+		case whyNotOwn(s, u, p.Stack) != "":
+			return fmt.Sprintf("%s cannot be replaced, because %s; if that data may stay as it is, %s",
+				nameOf(u), whyNotOwn(s, u, p.Stack), howToExclude(u.Name)), nil
 		case u.Home == "" || u.Home == part.NodeID:
 			continue
 		}
@@ -140,6 +142,9 @@ func checkRestorable(s *volumes.Survey, p *api.RestorePoint) (problem string, wa
 			return fmt.Sprintf(`%s without %s: run "shoal volume move %s %s"`, moved, nameOf(staying[0]), u.Name, node), nil
 		}
 		warnings = append(warnings, fmt.Sprintf("%s returns from node %s to node %s, which has the restore point", nameOf(u), s.Nodes.Name(u.Home), node))
+	}
+	if gaps := d.gaps(namesOf(parts)); len(gaps) > 0 {
+		return describeGaps(gaps), nil
 	}
 	return "", warnings
 }

@@ -42,13 +42,16 @@ func Make(ctx context.Context, c *control.Control, stack string, r api.PointRequ
 	if r.Policy != api.PointsAuto && r.Policy != api.PointsAlways {
 		return api.PointResult{}, control.Invalid("Policy %.50q: must be auto or always", r.Policy)
 	}
+	if r.IsForMigration {
+		r.Policy = api.PointsAlways
+	}
 	m := &maker{c: c, request: r, survey: volumes.NewSurvey(c.View())}
 	if err := m.choose(stack); err != nil {
 		return api.PointResult{}, err
 	}
 	if d := deployments.InProgress(c.View(), stack); d != nil && d.Status.RollbackTo != 0 && r.Purpose == api.PointForDeployment {
 		m.isForRollback = true
-		m.request.Policy = api.PointsAuto // The policy has chosen the data, but must not make a rollback wait.
+		m.request.Policy = api.PointsAuto // No policy makes a rollback wait.
 	}
 	if r.Purpose == api.PointForBuild {
 		if err := m.startFirstPass(ctx); err != nil {
@@ -58,6 +61,8 @@ func Make(ctx context.Context, c *control.Control, stack string, r api.PointRequ
 	}
 	if earlier, exists := c.View().RestorePoints.One(store.ByName, r.Deployment); exists {
 		m.point = api.Clone(earlier)
+	} else if len(m.chosen.gaps) > 0 && (r.IsForMigration || len(m.chosen.volumes) == 0) {
+		return api.PointResult{Skipped: describeGaps(m.chosen.gaps)}, nil
 	} else if len(m.chosen.volumes) == 0 {
 		return api.PointResult{LeftOut: m.chosen.leftOut}, nil
 	} else if err := m.reuseOneOffPoint(ctx); err != nil {
@@ -68,6 +73,9 @@ func Make(ctx context.Context, c *control.Control, stack string, r api.PointRequ
 		// No deployment repeats the request. If this fails, the stack's next point replaces the record.
 		_ = markForRemoval(context.WithoutCancel(ctx), c, m.point.ID)
 	}
+	if errors.Is(err, errNoData) {
+		return api.PointResult{}, nil
+	}
 	if _, isSkipped := errors.AsType[skipped](err); isSkipped && ctx.Err() == nil {
 		return api.PointResult{Skipped: err.Error()}, markForRemoval(ctx, c, m.point.ID)
 	}
@@ -76,6 +84,8 @@ func Make(ctx context.Context, c *control.Control, stack string, r api.PointRequ
 	}
 	return api.PointResult{Point: new(statusOf(m.point))}, nil
 }
+
+var errNoData = errors.New("the stack has no data yet")
 
 // skipped is the reason why a point cannot be made. Other errors are those of the leader.
 type skipped struct{ error }
@@ -112,15 +122,9 @@ func (m *maker) choose(stack string) error {
 	last := releases.LastDeployed(ended)
 	m.point.Release, m.point.ReleaseID = last.Number, last.Release.ID
 	switch m.request.Purpose {
-	case api.PointForDeployment, api.PointForOneOff, api.PointForBuild:
+	case api.PointForDeployment, api.PointForOneOff, api.PointForBuild, api.PointForUndo:
 		m.point.OneOff = m.request.Purpose == api.PointForOneOff
-		m.chosen = chooseForStack(m.survey, stack, m.request.Policy)
-	case api.PointForUndo:
-		for p := range m.survey.View().RestorePoints.By(store.ByStack, stack) {
-			if p.ReadBy == m.request.Deployment {
-				m.chosen = chooseForUndo(m.survey, p)
-			}
-		}
+		m.chosen = chooseForStack(m.survey, stack, m.request)
 	default:
 		return control.Invalid("Purpose %.50q: must be undo, preview, one-off, build or empty", m.request.Purpose)
 	}
@@ -181,6 +185,9 @@ func (m *maker) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(parts) == 0 {
+		return errNoData
+	}
 	m.point.Volumes, m.point.LeftOut = parts, m.chosen.leftOut
 	if err := m.store(ctx); err != nil {
 		return err
@@ -212,7 +219,8 @@ func (m *maker) store(ctx context.Context) error {
 	})
 }
 
-// measure returns the parts of the point with their sizes. The size is 0 if a volume has too many files to measure.
+// measure returns the parts of the point with their sizes. The size is 0 if a volume has too many files to measure. It
+// takes the host paths out of the choice that no task has created yet.
 func (m *maker) measure(ctx context.Context) (parts []api.PointVolume, _ error) {
 	var names, nodes []string
 	for _, u := range m.chosen.volumes {
@@ -230,6 +238,10 @@ func (m *maker) measure(ctx context.Context) (parts []api.PointVolume, _ error) 
 	if len(answers) == len(nodes) && slices.ContainsFunc(m.chosen.volumes, isUnmeasured) {
 		answers = inspect(ctx, m.c, names, nodes) // The first attempt has filled the kernel's caches.
 	}
+	m.chosen.volumes = slices.DeleteFunc(m.chosen.volumes, func(u *volumes.Use) bool {
+		facts, hasAnswered := answers[u.Home].Volumes[u.InspectName()]
+		return !u.Created && hasAnswered && !facts.Exists && facts.Lost == ""
+	})
 	var total uint64
 	for _, u := range m.chosen.volumes {
 		part := api.PointVolume{Name: u.Name, NodeID: u.Home}

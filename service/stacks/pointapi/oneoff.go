@@ -88,7 +88,7 @@ func (m *maker) mayReuse(p *api.RestorePoint) bool {
 	}
 	for _, u := range m.chosen.volumes {
 		isSaved := slices.ContainsFunc(p.Volumes, func(part api.PointVolume) bool { return part.Name == u.Name })
-		if !isSaved && m.request.Policy == api.PointsAlways {
+		if !isSaved && u.CreatedAt.Before(p.CreatedAt) { // Later data, such as that of a new dependency, is not the old release's.
 			return false
 		}
 	}

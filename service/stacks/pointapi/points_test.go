@@ -46,7 +46,9 @@ func newWorld(t *testing.T) *world {
 func (w *world) InspectVolumes(_ context.Context, names []string, _ bool, _ ...string) api.VolumeAnswers {
 	answer := api.NodeVolumes{Volumes: map[string]api.VolumeFacts{}, Free: 1 << 40}
 	for _, name := range names {
-		answer.Volumes[name] = api.VolumeFacts{Exists: true, HasData: true, Bytes: &w.bytes}
+		if name != share.Source {
+			answer.Volumes[name] = api.VolumeFacts{Exists: true, HasData: true, Bytes: &w.bytes}
+		}
 	}
 	return api.VolumeAnswers{"node1": answer}
 }
@@ -154,7 +156,7 @@ func TestPointHasOnlyTheStacksOwnData(t *testing.T) {
 	if p == nil || p.Release != 1 || !slices.Equal(p.Volumes, []string{"shop_data", "shop_uploads"}) {
 		t.Fatalf("got the point %+v", p)
 	}
-	if want := "volume common (another stack uses it); volume shop_media (shoal.restore-points=never)"; strings.Join(p.LeftOut, "; ") != want {
+	if want := "volume common (another stack uses it); volume shop_media (it is marked as needing no point)"; strings.Join(p.LeftOut, "; ") != want {
 		t.Errorf("left out: %q", p.LeftOut)
 	}
 	w.refusal = errors.New("the data may be migrated by now")

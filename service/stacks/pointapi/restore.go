@@ -81,7 +81,7 @@ func (r restorer) prepare(ctx context.Context) error {
 
 // check returns an error if a restore would fail, or would fill a disk on which the stack is still running.
 func (r restorer) check(ctx context.Context, p *api.RestorePoint) error {
-	if problem, _ := checkRestorable(volumes.NewSurvey(r.c.View()), p); problem != "" && p.Release != 0 {
+	if problem, _ := dataOfPoint(volumes.NewSurvey(r.c.View()), p).checkRestorable(p); problem != "" && p.Release != 0 {
 		return refuse("%s", problem)
 	}
 	needed := map[string]uint64{}
@@ -131,7 +131,7 @@ func (r restorer) restorationOf(p *api.RestorePoint) (volumeapi.Restoration, err
 		}
 	}
 	if p.Release != 0 {
-		for _, part := range p.Volumes {
+		for _, part := range dataOfPoint(volumes.NewSurvey(r.c.View()), p).partsToRestore(p) {
 			all.Volumes = append(all.Volumes, restoreOf(part))
 		}
 		return all, nil

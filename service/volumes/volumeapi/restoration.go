@@ -174,7 +174,8 @@ func (r Restoration) begin(v *store.View, survey *volumes.Survey, now time.Time)
 			op.Restoration = r.ID
 			op.Held = true
 			op.Discard = r.Discard
-			if !u.Created || u.Lost != "" || !survey.Nodes.IsMember(u.Home) {
+			isEmptyPath := u.IsHostPath() && m.Plan.IsForPoints() // A restore point also has the host paths without files.
+			if !u.Created && !isEmptyPath || u.Lost != "" || !survey.Nodes.IsMember(u.Home) {
 				u.Edit().Awaited = true
 			}
 		}

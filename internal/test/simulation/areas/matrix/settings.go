@@ -25,7 +25,6 @@ var settings = []setting{
 		const path = engine.LocalPaths + "/media"
 		p.mount(path, "/media")
 		p.privileges = append(p.privileges, "bind:"+path)
-		p.labels()["shoal.restore-points"] = "always" // The default leaves host paths out.
 	}},
 	{"bound-volume", func(p *project) {
 		const path = engine.LocalPaths + "/bound"
@@ -33,10 +32,10 @@ var settings = []setting{
 		p.mount("bound", "/bound")
 		p.hostDirs = append(p.hostDirs, path)
 		p.privileges = append(p.privileges, "volume-options", "bind:"+path)
-		p.labels()["shoal.restore-points"] = "always"
 	}},
 	{"nfs", func(p *project) {
 		p.compose.at("volumes", "nfs")["driver_opts"] = object{"type": "nfs", "o": "addr=files.test", "device": ":" + exportPlaceholder}
+		p.compose.at("volumes", "nfs").at("labels")["shoal.restore-points"] = "never" // No restore point can have a share.
 		p.mount("nfs", externalDir+"nfs")
 		p.privileges = append(p.privileges, "volume-options")
 		p.mountVolume()
