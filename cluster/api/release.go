@@ -30,7 +30,7 @@ type Release struct {
 	Reverts string `json:",omitempty"`
 	// SameAs is set if a deployment has failed, and the stack is back on the services of this earlier release.
 	SameAs uint64 `json:",omitempty"`
-	// WithData is true if the deployment has given the stack the data of a restore point.
+	// WithData is true if the deployment has given the stack the data of a restore point or a backup.
 	WithData bool `json:",omitempty"`
 	// Changes lists the differences from the previous release, omitting values that may be secret.
 	Changes []string `json:",omitempty"`

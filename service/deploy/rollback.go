@@ -45,7 +45,7 @@ func (d *deployment) planRollbackTo(ctx context.Context, to uint64) (*Plan, erro
 	if err != nil {
 		return nil, err
 	}
-	if d.WithData {
+	if d.WithData || d.undoesRestore(ctx, target) {
 		return plan, d.planData(ctx, plan, target)
 	}
 	d.warnOfRestoredData(ctx, plan)

@@ -71,7 +71,7 @@ func TestFullBackup(t *testing.T) {
 	replaced := backup(lost, "restore", "--stack", "shop", "--force")
 	contains(t, testbed.Must(t, replaced), "shop_data is on h1: the backup of ")
 	contains(t, replaced.Stderr, "with the writes until 2")
-	contains(t, testbed.Must(t, lost.Shoal("stack", "rollback", "--dry-run", "shop")), "does not undo the restore of backup")
+	contains(t, testbed.Must(t, lost.Shoal("stack", "rollback", "--dry-run", "shop")), "undoes all writes to", "shop_data")
 	contains(t, testbed.Must(t, lost.Shoal("exec", "shop_web", "cat", "/data/f")), "one")
 	contains(t, testbed.Must(t, lost.Shoal("http", "ls")), "in maintenance mode")
 	undelete := regexp.MustCompile(`volume undelete --force shop_data[^"]+`).FindString(replaced.Stdout)

@@ -220,20 +220,21 @@ func (h history) end(ctx context.Context, c *control.Control, r api.Release, aft
 	return r, nil
 }
 
-// dataChanges describes the data that a deployment has given a stack from a restore point, if it has.
+// dataChanges describes the data that a deployment has given a stack from a restore point or a backup, if it has.
 func dataChanges(v *store.View, stack, deployment string) []change {
+	text := "data of a backup"
 	for p := range v.RestorePoints.By(store.ByStack, stack) {
-		if p.ReadBy != deployment {
-			continue
-		}
-		text := fmt.Sprintf("data of release %d", p.Release)
-		if p.Release == 0 {
+		switch {
+		case p.ReadBy != deployment:
+		case p.Release == 0:
 			text = "data of the original stack"
+		default:
+			text = fmt.Sprintf("data of release %d", p.Release)
 		}
-		for vol := range v.Volumes.All() {
-			if vol.RestoredBy == deployment {
-				return []change{{"", changed, text}}
-			}
+	}
+	for vol := range v.Volumes.All() {
+		if vol.RestoredBy == deployment && deployment != "" {
+			return []change{{"", changed, text}}
 		}
 	}
 	return nil

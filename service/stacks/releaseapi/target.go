@@ -90,6 +90,9 @@ func (h history) earlierGood(newest *api.StoredRelease) (*api.StoredRelease, err
 		return nil, err
 	}
 	upTo := uint64(math.MaxUint64)
+	// The release before a restore differs in its data, even if it has the same services.
+	last := releases.LastDeployed(h.ended)
+	hasOtherData := last.Type == api.ReleaseOfRestore && last.WithData
 	counts := followed | changed // Manual scaling since the last deployment is not what the user wants to undo.
 	for _, r := range slices.Backward(releases.WithoutOneOffs(h.ended)) {
 		if r.Number > upTo {
@@ -97,7 +100,7 @@ func (h history) earlierGood(newest *api.StoredRelease) (*api.StoredRelease, err
 		}
 		if r.Worked() {
 			was, err := releases.StateOf(h.view, r)
-			if err != nil || kindsOf(compare(h.stack, was, is))&counts != 0 {
+			if err != nil || hasOtherData && r != last || kindsOf(compare(h.stack, was, is))&counts != 0 {
 				return r, err
 			}
 		}
