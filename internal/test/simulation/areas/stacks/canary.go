@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/simulation/play"
 	"github.com/shoal-cluster/shoal/internal/test/simulation/story"
 	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
 )
 
 // canaryTimeout is how long the operator waits for the end of a canary.
@@ -50,8 +51,11 @@ func reportsUndonePromotion(v *store.View, canary *api.Service, message string) 
 		return true
 	}
 	stable, ok := v.Services.One(store.ByName, canary.Spec.Labels[api.CanaryOfLabel])
+	// The revert of the failed deployment gives the service the promoted version again.
+	last := deployments.Last(v, canary.Spec.Labels[api.StackLabel])
+	isReverted := last != nil && last.Status.ReturnedTo != 0
 	return ok && stable.PromotedCanary == canary.Revision &&
-		!slices.Contains(stable.Spec.TaskTemplate.ContainerSpec.Env, canaryVariable) &&
+		(isReverted || !slices.Contains(stable.Spec.TaskTemplate.ContainerSpec.Env, canaryVariable)) &&
 		strings.Contains(message, "the canary was aborted, and service "+stable.Spec.Name+" keeps its version")
 }
 
