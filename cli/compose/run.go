@@ -16,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 func runCommand() command.Spec {
@@ -210,7 +211,7 @@ func (r *oneOff) prepare(ctx context.Context, d stack.Deployment) error {
 		markStopped(target)
 		target.Spec.Labels[api.OnlyForRunLabel] = "true"
 		releasePorts(&target.Spec)
-		deploy.MarkStoppedByFile(d.Stack)
+		planner.MarkStoppedByFile(d.Stack)
 		r.leaveFiles(d.Stack, nil)
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/stack"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // deployFlags returns the flags of all commands that deploy services. They include every flag of "shoal up".
@@ -213,7 +213,7 @@ func (u *upRun) applyFlags(ctx context.Context, toDeploy *compose.Stack) error {
 			markStopped(&toDeploy.Services[i])
 			toDeploy.Services[i].After = nil // A stopped service meets no condition.
 		}
-		deploy.MarkStoppedByFile(toDeploy)
+		planner.MarkStoppedByFile(toDeploy)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/registry"
 	"github.com/shoal-cluster/shoal/cli/spec"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
@@ -66,7 +66,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	case in.Bool("promote") || in.Bool("abort"):
 		return endCanary(ctx, cli, in, in.Bool("promote"))
 	case in.Changed("canary"):
-		return deploy.Retry(func() error { return runCanary(ctx, cli, in) })
+		return observe.Retry(func() error { return runCanary(ctx, cli, in) })
 	}
 	name := in.Args[0]
 	var options swarm.ServiceUpdateOptions

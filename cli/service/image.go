@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // withoutDigest returns an image reference as users write it, with the tag but without the pinned digest.
@@ -38,5 +39,5 @@ func repinImage(ctx context.Context, cli *command.CLI, task *swarm.TaskSpec, cur
 // PinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name, without querying
 // a registry.
 func PinRebuilt(ctx context.Context, cli *command.CLI, c *swarm.ContainerSpec) {
-	deploy.PinRebuilt(ctx, cli.Cluster(), c)
+	planner.PinRebuilt(ctx, cli.Cluster(), c)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
@@ -65,7 +65,7 @@ func waitForRun(ctx context.Context, cli *command.CLI, made manage.Change, name 
 // another run has started concurrently.
 func observeRun(cli *command.CLI, run uint64) observer {
 	return func(ctx context.Context, id string) (health.Observation, error) {
-		o, err := deploy.Observe(ctx, cli.Cluster(), id)
+		o, err := observe.Service(ctx, cli.Cluster(), id)
 		if err != nil || o.Service.JobStatus == nil || o.Service.JobStatus.JobIteration.Index == run {
 			return o, err
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
@@ -29,7 +30,7 @@ const folderStack = `services:
   web:
     build: .
     deploy:
-      labels: {` + deploy.FolderLabel + `: "true"}
+      labels: {` + decide.FolderLabel + `: "true"}
       update_config: {order: start-first, failure_action: rollback}
       rollback_config: {order: start-first}
 `
@@ -224,7 +225,7 @@ func reuseFolderServiceSpec(ctx context.Context, cli *command.CLI, stack string,
 		return err
 	}
 	i := slices.IndexFunc(services, func(s swarm.Service) bool { return s.Spec.Name == web.Name })
-	if i < 0 || services[i].Spec.Labels[deploy.FolderLabel] == "" || services[i].Spec.TaskTemplate.ContainerSpec == nil {
+	if i < 0 || services[i].Spec.Labels[decide.FolderLabel] == "" || services[i].Spec.TaskTemplate.ContainerSpec == nil {
 		return fmt.Errorf("stack %s was deployed from a file: use \"shoal stack deploy\" for it, or choose another name with --name", stack)
 	}
 	*web = services[i].Spec

@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/compose/encrypted"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
 
@@ -43,7 +44,7 @@ func DeployCommit(ctx context.Context, cli *command.CLI, job api.GitJob) (began 
 		if err != nil {
 			return reportEarlyFailure(ctx, cli, job.Stack, err)
 		}
-		deploy.MarkStoppedByFile(stack)
+		planner.MarkStoppedByFile(stack)
 		out.printNotes(stack)
 		return out.result(out.deployer().Deploy(ctx, stack, options))
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
 
@@ -51,7 +52,7 @@ func planCommit(ctx context.Context, cli *command.CLI, job api.GitJob, result *a
 	if err != nil {
 		return err
 	}
-	deploy.MarkStoppedByFile(stack)
+	planner.MarkStoppedByFile(stack)
 	out := &printer{cli: cli}
 	plan, err := out.deployer().Plan(ctx, stack, options)
 	if err != nil {

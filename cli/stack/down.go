@@ -103,6 +103,9 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 	if in.Bool("dry-run") {
 		return showRemoval(cli, in, what, volumes)
 	}
+	if err := checkRemoval(ctx, cli, in, what, volumes); err != nil {
+		return err
+	}
 	announceVolumes(cli, in, volumes.toRemove(in, what))
 	// This comes before the services stop, so that the stack's last release has them as they ran.
 	if what.Services == nil || len(what.Services) > 0 {
@@ -134,6 +137,21 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 		volumes.printKept(cli, usable)
 	}
 	return nil
+}
+
+// checkRemoval fails if the user's role would allow only a part of a removal.
+func checkRemoval(ctx context.Context, cli *command.CLI, in command.Input, what Removal, volumes *projectVolumes) error {
+	// The leader deletes the volumes of a preview environment.
+	if names := volumes.toRemove(in, what); len(names) > 0 && !in.Changed("preview") {
+		if rights, err := cli.Cluster().CallerRights(ctx); err == nil && !rights.All {
+			return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("nothing was removed, because %s may not remove volume %s, "+
+				"which requires the admin role: leave out --volumes", rights.Who, names[0]))
+		}
+	}
+	if what.Services != nil {
+		return nil
+	}
+	return deploy.Deployer{Cluster: cli.Cluster()}.CheckRemoval(ctx, volumes.stack)
 }
 
 // removeProject removes a stack, and waits until its tasks have stopped.

@@ -28,7 +28,7 @@ func removeServices(ctx context.Context, cli *command.CLI, in command.Input, wha
 	}
 	deployer := deploy.Deployer{Cluster: cli.Cluster(), OnEvent: func(e deploy.Event) {
 		if writing, ok := e.(deploy.Writing); ok && !in.Bool("quiet") {
-			fmt.Fprintf(cli.Out, "Removing service %s\n", writing.Operation.Name)
+			fmt.Fprintf(cli.Out, "Removing service %s\n", writing.Name)
 		}
 	}}
 	if err := deployer.RemoveServices(ctx, volumes.stack, objects); err != nil {

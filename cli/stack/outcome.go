@@ -12,6 +12,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // outcome is what --format prints for a deployment or a rollback.
@@ -34,8 +35,8 @@ func (o *outcome) record(event deploy.Event) {
 	switch e := event.(type) {
 	case deploy.Applying:
 		o.hasBegun, o.hasChanges = true, !e.Plan.Empty()
-		for _, op := range e.Plan.Operations() {
-			if op.Kind == api.KindService && outcomes[op.Verb] != "" && !slices.Contains(o.Services, op.Name) {
+		for _, op := range e.Plan.Steps() {
+			if op.Kind == api.KindService && outcomes[planner.Verb(op.Verb)] != "" && !slices.Contains(o.Services, op.Name) {
 				o.Services = append(o.Services, op.Name)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 func planFlags() flags.Set {
@@ -80,7 +81,7 @@ func planPage(p *deploy.Plan) *format.Page {
 func upPlanPage(p *deploy.Plan) *format.Page {
 	for _, c := range p.Changes {
 		if c.IsLeftover() {
-			c.Notes[0] = deploy.LeftoverNote("--remove-orphans")
+			c.Notes[0] = planner.LeftoverNote("--remove-orphans")
 		}
 	}
 	return changesPage(p, fmt.Sprintf("shoal up --if-index %d ...", p.Index))

@@ -164,11 +164,9 @@ func (s *screen) take(event deploy.Event) bool {
 		return false
 	case deploy.Notice:
 		if !s.services.isReverting {
-			return s.services.update(e, time.Now())
+			return false
 		}
-		if !s.services.update(e, time.Now()) {
-			s.closing = append(s.closing, e.Text) // The result of a cancellation belongs below the rows.
-		}
+		s.closing = append(s.closing, e.Text) // The result of a cancellation belongs below the rows.
 	case deploy.BuildSkipped, deploy.FileUpdated:
 	default:
 		return s.services.update(event, time.Now())
@@ -199,7 +197,7 @@ func (s *screen) begin(plan *deploy.Plan) {
 			s.print(path.Text)
 		}
 	}
-	s.services.plan(plan.Operations())
+	s.services.plan(plan.Steps())
 }
 
 func (s *screen) setStep(name, state string) {

@@ -9,7 +9,8 @@ import (
 	"github.com/shoal-cluster/shoal/cli/progress"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/deploy"
-	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // serviceRows turns the events of a deployment into one row for each service. It does no I/O.
@@ -30,8 +31,8 @@ type serviceRow struct {
 
 const rolledBack = "rolled back"
 
-var outcomes = map[deploy.Verb]string{
-	deploy.VerbCreate: "created", deploy.VerbUpdate: "updated", deploy.VerbRestore: rolledBack, deploy.VerbRemove: "removed",
+var outcomes = map[planner.Verb]string{
+	planner.VerbCreate: "created", planner.VerbUpdate: "updated", planner.VerbRestore: rolledBack, planner.VerbRemove: "removed",
 }
 
 func (s *serviceRows) shortName(service string) string {
@@ -48,11 +49,11 @@ func (s *serviceRows) row(service string) *serviceRow {
 	return r
 }
 
-// plan adds the rows for the services that the operations change.
-func (s *serviceRows) plan(operations []deploy.Operation) {
-	for _, op := range operations {
-		if op.Kind == api.KindService && outcomes[op.Verb] != "" {
-			s.row(op.Name).outcome = outcomes[op.Verb]
+// plan adds the rows for the services that the steps change.
+func (s *serviceRows) plan(steps []api.PlannedStep) {
+	for _, step := range steps {
+		if outcome := outcomes[planner.Verb(step.Verb)]; step.Kind == api.KindService && outcome != "" {
+			s.row(step.Name).outcome = outcome
 		}
 	}
 }
@@ -61,17 +62,16 @@ func (s *serviceRows) plan(operations []deploy.Operation) {
 func (s *serviceRows) update(event deploy.Event, now time.Time) bool {
 	switch e := event.(type) {
 	case deploy.Writing:
-		if e.Operation.Kind == api.KindService {
-			s.write(e.Operation, now)
+		if e.Kind == api.KindService {
+			s.write(e, now)
 		}
 	case deploy.Waiting:
 		if r := s.row(e.Service); r.Stage == progress.Waiting {
 			r.State = "waiting for " + s.shortName(e.Dependency)
 		}
 	case deploy.Progress:
-		for _, line := range e.Frame.Overall {
-			service, state, _ := strings.Cut(line, " ")
-			s.observe(service, strings.TrimSpace(state), e.Frame, now)
+		for _, state := range e.Services {
+			s.observe(state, now)
 		}
 	case deploy.ServiceUnchanged:
 	case deploy.Warning:
@@ -81,74 +81,72 @@ func (s *serviceRows) update(event deploy.Event, now time.Time) bool {
 			s.row(job).outcome = rolledBack + ", and not run again"
 		}
 		return isKept
-	case deploy.Notice:
-		return s.notice(e.Text, now)
+	case events.Reverting:
+		s.revert(now)
+	case events.Stopping:
+		s.stop(e, now)
 	default:
 		return false
 	}
 	return true
 }
 
-// notice handles the steps that the leader reports only as text. Any other text gets a line of its own.
-func (s *serviceRows) notice(text string, now time.Time) bool {
-	if strings.HasPrefix(text, "Rolling back stack ") {
-		s.isReverting = true
-		for _, r := range s.rows {
-			if r.Stage == progress.Waiting && r.outcome != "" {
-				r.Set(progress.Undone, "skipped", now)
-			}
+func (s *serviceRows) revert(now time.Time) {
+	s.isReverting = true
+	for _, r := range s.rows {
+		if r.Stage == progress.Waiting && r.outcome != "" {
+			r.Set(progress.Undone, "skipped", now)
 		}
-		return true
 	}
-	service, isStopping := strings.CutPrefix(text, "Stopping service ")
-	if isStopping {
-		r := s.row(service)
-		r.outcome = cmp.Or(r.outcome, "restarted")
-		r.Set(progress.Working, "stopped while the data is replaced", now)
-	}
-	return isStopping
 }
 
-func (s *serviceRows) write(op deploy.Operation, now time.Time) {
-	r := s.row(op.Name)
-	switch {
-	case strings.HasPrefix(deploy.Writing{Operation: op}.String(), "Stopping "):
+func (s *serviceRows) stop(e events.Stopping, now time.Time) {
+	r := s.row(e.Service)
+	if e.Replacement != "" {
 		r.outcome = "stopped"
 		s.complete(r, now)
-	case op.Verb == deploy.VerbRemove:
+		return
+	}
+	r.outcome = cmp.Or(r.outcome, "restarted")
+	r.Set(progress.Working, "stopped while the data is replaced", now)
+}
+
+func (s *serviceRows) write(op events.Writing, now time.Time) {
+	r := s.row(op.Name)
+	switch {
+	case op.Verb == planner.VerbRemove:
 		r.outcome = outcomes[op.Verb]
 		s.complete(r, now)
 	case s.isReverting:
 		r.outcome = rolledBack
 		r.Set(progress.Working, "rolling back", now)
-	case op.Verb != deploy.VerbResend:
+	case op.Verb != planner.VerbResend:
 		r.outcome = cmp.Or(outcomes[op.Verb], "updated")
 		r.Set(progress.Working, "starting", now)
 	}
 }
 
-// observe takes the state of a service from a line of decide.Frame.
-func (s *serviceRows) observe(service, state string, frame health.Frame, now time.Time) {
-	r := s.row(service)
+func (s *serviceRows) observe(p api.ServiceProgress, now time.Time) {
+	r := s.row(p.Name)
 	if s.isReverting && r.Stage != progress.Working {
 		return // The rollback has not changed this service.
 	}
-	switch state {
-	case "converged":
+	switch p.Result {
+	case api.ReleaseSucceeded:
 		r.hasFailed = r.hasFailed && s.isReverting
 		s.complete(r, now)
-	case rolledBack:
+	case api.ReleaseRolledBack:
 		r.hasFailed, r.outcome = true, rolledBack
 		s.complete(r, now)
-	case "failed", string(api.ReleaseUnplaceable):
-		r.hasFailed = true
-		r.Set(progress.Failed, state, now)
-	default:
-		state = cmp.Or(strings.TrimPrefix(state, "job progress: "), "starting")
-		if s.isReverting || strings.Contains(frame.Note, service+": rolling back") {
+	case "":
+		state := cmp.Or(p.State, "starting")
+		if s.isReverting || p.IsRollingBack {
 			state = "rolling back, " + state
 		}
-		r.Set(progress.Working, state+taskDetail(service, frame), now)
+		r.Set(progress.Working, state+taskDetail(p), now)
+	default:
+		r.hasFailed = true
+		r.Set(progress.Failed, string(p.Result), now)
 	}
 }
 
@@ -164,22 +162,17 @@ func (s *serviceRows) complete(r *serviceRow, now time.Time) {
 }
 
 // taskDetail says why a service is not ready yet: the error of a task, or else its state, or else the note of the update.
-func taskDetail(service string, frame health.Frame) (detail string) {
-	for _, slot := range frame.Slots {
-		switch {
-		case !strings.HasPrefix(slot.Label, service+" "):
-		case slot.Err != "":
-			return ": " + strings.Join(strings.Fields(slot.Err), " ")
-		case detail == "":
-			detail = ", one is " + slot.State
-		}
-	}
-	_, note, _ := strings.Cut("; "+frame.Note, "; "+service+": ")
-	note, _, _ = strings.Cut(note, "; ")
-	if detail == "" && note != "" && note != "rolling back" {
+func taskDetail(p api.ServiceProgress) string {
+	switch {
+	case p.Task != nil && p.Task.Err != "":
+		return ": " + strings.Join(strings.Fields(p.Task.Err), " ")
+	case p.Task != nil:
+		return ", one is " + p.Task.State
+	case p.Note != "":
+		note, _, _ := strings.Cut(p.Note, "; ") // A row has room for the first clause only.
 		return ": " + note
 	}
-	return detail
+	return ""
 }
 
 // end gives the rows their last state, after the deployment has ended.

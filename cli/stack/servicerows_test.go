@@ -8,19 +8,26 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/deploy"
-	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 func TestRowsOfAFailedDeployment(t *testing.T) {
-	step := func(verb deploy.Verb, name string) deploy.Operation {
-		return deploy.Operation{Verb: verb, Object: deploy.Object{Kind: api.KindService, Name: "shop_" + name, ID: name}}
+	write := func(verb planner.Verb, name string) deploy.Writing {
+		return deploy.Writing{Verb: verb, StackObject: api.StackObject{Kind: api.KindService, Name: "shop_" + name, ID: name}}
 	}
-	states := func(lines ...string) deploy.Progress { return deploy.Progress{Frame: health.Frame{Overall: lines}} }
+	step := func(verb planner.Verb, name string) api.PlannedStep {
+		return api.PlannedStep{Verb: string(verb), StackObject: write(verb, name).StackObject}
+	}
+	ended := func(name string, result api.ReleaseResult) api.ServiceProgress {
+		return api.ServiceProgress{Name: "shop_" + name, Result: result}
+	}
+	states := func(services ...api.ServiceProgress) deploy.Progress { return deploy.Progress{Services: services} }
 	rows := serviceRows{stack: "shop"}
 	now := time.Unix(1, 0)
-	after := func(events []deploy.Event, want ...string) {
+	after := func(reported []deploy.Event, want ...string) {
 		t.Helper()
-		for _, e := range events {
+		for _, e := range reported {
 			now = now.Add(time.Second)
 			if !rows.update(e, now) {
 				t.Errorf("%#v would get a line of its own", e)
@@ -34,11 +41,10 @@ func TestRowsOfAFailedDeployment(t *testing.T) {
 			t.Errorf("rows (-want +got):\n%s", diff)
 		}
 	}
-	rows.plan([]deploy.Operation{
-		step(deploy.VerbKeep, "db"), step(deploy.VerbUpdate, "api"), step(deploy.VerbUpdate, "job"), step(deploy.VerbCreate, "web"),
+	rows.plan([]api.PlannedStep{
+		step(planner.VerbKeep, "db"), step(planner.VerbUpdate, "api"), step(planner.VerbUpdate, "job"), step(planner.VerbCreate, "web"),
 	})
-	stuck := states("shop_db  0 out of 1 tasks")
-	stuck.Frame.Slots = []health.Slot{{Label: "shop_db 1/1", Err: "\x1b[2J is a long error"}}
+	stuck := states(api.ServiceProgress{Name: "shop_db", State: "0 out of 1 tasks", Task: &api.TaskProgress{Err: "\x1b[2J is a long error"}})
 	after([]deploy.Event{deploy.Waiting{Service: "shop_web", Dependency: "shop_job"}, stuck},
 		" · api         waiting",
 		" · job         waiting",
@@ -46,16 +52,16 @@ func TestRowsOfAFailedDeployment(t *testing.T) {
 		` » db      0s  0 out of 1 tasks: \x1b[2J i…`,
 	)
 	failure := []deploy.Event{
-		deploy.Writing{Operation: step(deploy.VerbUpdate, "api")},
-		deploy.Writing{Operation: step(deploy.VerbUpdate, "job")},
-		states("shop_db   converged", "shop_api  converged", "shop_job  failed"),
+		write(planner.VerbUpdate, "api"),
+		write(planner.VerbUpdate, "job"),
+		states(ended("db", api.ReleaseSucceeded), ended("api", api.ReleaseSucceeded), ended("job", api.ReleaseFailed)),
 	}
 	after(failure, " ✓ api     2s  updated", " ✗ job     1s  failed", " · web         waiting for job")
 	revert := []deploy.Event{
-		deploy.Notice{Text: "Rolling back stack shop to release 1"},
-		deploy.Writing{Operation: step(deploy.VerbRestore, "api")},
-		deploy.Writing{Operation: step(deploy.VerbRestore, "job")},
-		states("shop_api  converged", "shop_job  converged", "shop_web  converged"),
+		events.Reverting{Stack: "shop", To: "release 1"},
+		write(planner.VerbRestore, "api"),
+		write(planner.VerbRestore, "job"),
+		states(ended("api", api.ReleaseSucceeded), ended("job", api.ReleaseSucceeded), ended("web", api.ReleaseSucceeded)),
 	}
 	after(revert, " - api     6s  rolled back", " ✗ job     5s  failed, rolled back", " - web         skipped")
 }

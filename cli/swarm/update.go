@@ -14,7 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 func updateFlags() flags.Set {
@@ -106,7 +106,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 // the managers themselves have changed the cluster meanwhile.
 func changeCluster(ctx context.Context, api command.API, rotate swarm.UpdateFlags, change func(*swarm.Spec) error) (swarm.Swarm, error) {
 	var cluster swarm.Swarm
-	err := deploy.Retry(func() (err error) {
+	err := observe.Retry(func() (err error) {
 		if cluster, err = api.SwarmInspect(ctx); err != nil {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/shoal-cluster/shoal/cli/command"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 // Each function in this file brings the old Docker Swarm cluster closer to a desired state, and does nothing
@@ -29,7 +29,7 @@ const (
 
 // changeNode applies change to a node's current spec.
 func changeNode(ctx context.Context, conn *client.Client, id string, change func(*swarm.NodeSpec)) error {
-	return deploy.Retry(func() error {
+	return observe.Retry(func() error {
 		n, _, err := conn.NodeInspectWithRaw(ctx, id)
 		if err != nil {
 			return err
@@ -50,7 +50,7 @@ func changeServices(ctx context.Context, conn *client.Client, change func(swarm.
 		if _, changes := change(s); !changes {
 			continue
 		}
-		err := deploy.Retry(func() error {
+		err := observe.Retry(func() error {
 			now, _, err := conn.ServiceInspectWithRaw(ctx, s.ID, swarm.ServiceInspectOptions{})
 			if err != nil {
 				return err

@@ -22,7 +22,7 @@ type DeploymentRequest struct {
 	// Number orders overlapping deployments; see DeploymentHeader. If it is 0, the deployment begins when it is submitted.
 	Number uint64 `json:",omitempty"`
 
-	// Stack is a Stack of package compose, with the images that the services are to run.
+	// Stack is a Spec of package planner. The leader stores the request with the specs that its plan has chosen.
 	Stack json.RawMessage `json:",omitempty"`
 	// RollbackTo is the number of the release to return to.
 	RollbackTo uint64 `json:",omitempty"`
@@ -38,7 +38,7 @@ type DeploymentRequest struct {
 	Options  DeploymentOptions
 	// RegistryAuth has the encoded credentials for each image. If it is nil, services keep the credentials that they have.
 	RegistryAuth map[string]secret.Value `json:",omitzero"`
-	// Warnings has the warnings to report when a service is written, by the service's name.
+	// Warnings has the warnings to report when a service is written, by the service's name. The leader sets them.
 	Warnings map[string][]string `json:",omitempty"`
 	// Output is what the client has shown so far, such as the output of builds. It is the start of the deployment's log.
 	Output string `json:",omitempty"`
@@ -177,7 +177,7 @@ type DeploymentEvent struct {
 	Name    string `json:",omitempty"`
 	ID      string `json:",omitempty"`
 	Version uint64 `json:",omitempty"`
-	// Detail is the reason for a failed removal.
+	// Detail is the reason for a failed removal, or the service that takes over the data of a stopped service.
 	Detail     string              `json:",omitempty"`
 	Dependency *Dependency         `json:",omitempty"`
 	Progress   *DeploymentProgress `json:",omitempty"`
@@ -198,6 +198,10 @@ const (
 	EventWaiting       DeploymentEventType = "waiting"
 	EventReleased      DeploymentEventType = "released"
 	EventNotice        DeploymentEventType = "notice"
+	// EventStopping means that a service stops, because its data is replaced or another service takes it over.
+	EventStopping DeploymentEventType = "stopping"
+	// EventReverting means that the revert of a failed or canceled deployment begins.
+	EventReverting DeploymentEventType = "reverting"
 	// EventProgress has the state of all services. A log keeps only the last such event, and EventTasks for the history.
 	EventProgress DeploymentEventType = "progress"
 	EventTasks    DeploymentEventType = "tasks"
@@ -213,8 +217,23 @@ type DeploymentProgress struct {
 	Services []string       `json:",omitempty"`
 	Tasks    []TaskProgress `json:",omitempty"`
 	Note     string         `json:",omitempty"`
+	// States has the facts behind Services, Tasks and Note.
+	States []ServiceProgress `json:",omitempty"`
 	// Unfinished names the services that the deployment still has to change, remove or wait for. It is not stored.
 	Unfinished []string `json:",omitempty"`
+}
+
+// ServiceProgress is the state of one service during a deployment.
+type ServiceProgress struct {
+	Name string
+	// Result is empty while the deployment waits for the service. State then says how far its tasks have come.
+	Result ReleaseResult `json:",omitempty"`
+	State  string        `json:",omitempty"`
+	// IsRollingBack is set while the cluster rolls back the service's update.
+	IsRollingBack bool `json:",omitempty"`
+	// Task is a task that does not run yet, preferably one with an error. Note is a message about the whole update.
+	Task *TaskProgress `json:",omitempty"`
+	Note string        `json:",omitempty"`
 }
 
 // TaskProgress is the state of one task on its way to running.

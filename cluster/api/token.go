@@ -91,6 +91,8 @@ func (*Role) Kind() Kind { return KindRole }
 type Permission struct {
 	Allowed bool
 	Why     string // Why is the reason if the action is denied.
+	// IsOnlyLogged is set if the caller's role is in log-only mode, so that a denied action succeeds all the same.
+	IsOnlyLogged bool `json:",omitempty"`
 }
 
 // Rights lists the actions that a caller may perform, either on all objects or only on the objects of certain stacks.

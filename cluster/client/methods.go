@@ -241,6 +241,11 @@ func (c *Client) SubmitDeployment(ctx context.Context, name string, request api.
 	return Call(ctx, c, endpoint.SubmitDeployment, name, endpoint.None{}, request)
 }
 
+// PlanDeployment returns what a deployment or rollback of a stack would do, without changing anything.
+func (c *Client) PlanDeployment(ctx context.Context, name string, request api.DeploymentRequest) (api.DeploymentPlan, error) {
+	return Call(ctx, c, endpoint.PlanDeployment, name, endpoint.None{}, request)
+}
+
 // Deployments lists the last deployments of a stack, the newest first.
 func (c *Client) Deployments(ctx context.Context, name string) ([]api.DeploymentStatus, error) {
 	return Call(ctx, c, endpoint.Deployments, name, endpoint.None{}, endpoint.None{})

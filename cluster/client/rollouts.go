@@ -46,7 +46,7 @@ func (c *Client) UpdateService(
 func sendSpec[Response any](
 	ctx context.Context, c *Client, target string, spec swarm.ServiceSpec, auth string,
 ) (response Response, rollout string, err error) {
-	body, err := json.Marshal(withTaggedImage(spec))
+	body, err := json.Marshal(WithTaggedImage(spec))
 	if err != nil {
 		return response, "", fmt.Errorf("encode the spec of service %s: %w", spec.Name, err)
 	}
@@ -57,9 +57,9 @@ func sendSpec[Response any](
 	return decodeWithRollout[Response](c.Do(ctx, http.MethodPost, target, header, bytes.NewReader(body)))
 }
 
-// withTaggedImage spells the image of a spec as Docker's client does in every request, for example "app" as "app:latest".
+// WithTaggedImage spells the image of a spec as Docker's client does in every request, for example "app" as "app:latest".
 // Another spelling would replace the service's tasks, now and again at the next update by Docker's client.
-func withTaggedImage(spec swarm.ServiceSpec) swarm.ServiceSpec {
+func WithTaggedImage(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	if spec.TaskTemplate.ContainerSpec == nil {
 		return spec
 	}

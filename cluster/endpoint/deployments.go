@@ -18,6 +18,15 @@ var (
 		RunsOn:     Leader,
 		Repeatable: true,
 	})
+	PlanDeployment = declare[None, api.DeploymentRequest, api.DeploymentPlan](Spec{
+		Name:       "PlanDeployment",
+		Summary:    "returns what a deployment or rollback of a stack would do, without changing anything",
+		Method:     http.MethodPost,
+		Path:       "/shoal/stacks/{name}/deployments/preview",
+		Rights:     May(access.Read, access.Services),
+		RunsOn:     Leader,
+		Repeatable: true,
+	})
 	Deployments = declare[None, None, []api.DeploymentStatus](Spec{
 		Name:    "Deployments",
 		Summary: "lists the last deployments of a stack, the newest first",

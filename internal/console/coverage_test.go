@@ -35,6 +35,9 @@ var notInConsole = map[string][]string{
 	"it attaches the user's terminal to a new container; the console has a shell and logs for existing tasks": {
 		"CheckRunCommand", "RunCommand", "TaskOutput", "Debug",
 	},
+	"the leader takes this step when it plans or runs a deployment": {
+		"EnableIPv6", "RestoreFromPoint", "PullForService", "RollBackStack", "DryRunObjects", "ImageVolumes",
+	},
 	"the console shows the same data from another source":      {"LoginOffer", "Quota", "Policy", "Network", "RebalanceStatus", "Trash"},
 	"the console makes the same change with another operation": {"SetGitStack"},
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // deploymentRow is a deployment that the leader runs or has run.
@@ -58,7 +58,7 @@ func (v *visit) deploymentLog(id string) (deploymentLog, error) {
 			problems.addLine(e.Text)
 		}
 	}
-	if err := deploy.ErrorOf(update.Error); err != nil {
+	if err := events.ErrorOf(update.Error); err != nil {
 		output.addLine(err.Error())
 		problems.addLine(err.Error())
 	}

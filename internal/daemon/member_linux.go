@@ -19,6 +19,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/session"
 	"github.com/shoal-cluster/shoal/internal/doctor/collect"
 	"github.com/shoal-cluster/shoal/internal/events"
+	"github.com/shoal-cluster/shoal/internal/httpapi"
 	"github.com/shoal-cluster/shoal/internal/membership"
 	"github.com/shoal-cluster/shoal/internal/metrics"
 	"github.com/shoal-cluster/shoal/internal/nodenet"
@@ -129,7 +130,7 @@ func (a *assembly) addCore() {
 		a.manager.parts.Git.Dir = filepath.Join(a.cfg.DataDir, "commits")
 		a.manager.parts.Git.Deploy = a.deployCommit
 		a.manager.parts.Git.Listen = listenIn
-		a.manager.parts.API = a.apiFor
+		a.manager.parts.Deployments = httpapi.DeploymentHost(a.api)
 	}
 	a.storedImages = a.newImageStore()
 	a.fetcher = newImageFetcher(a.engine.Images, a.storedImages, a.peers, a.log)

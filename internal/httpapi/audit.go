@@ -18,6 +18,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/badinput"
 	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // Journal receives audit log entries for actions that do not change the cluster state: refused requests,
@@ -39,13 +40,9 @@ func (s *server) noteRefusal(r *request, err error) {
 	if s.journal == nil || err == nil || r.Context().Value(partKey{}) != nil {
 		return
 	}
-	why := plain(err.Error())
-	switch status := statusOf(err); {
-	case status == http.StatusForbidden || status == http.StatusUnauthorized:
-	case reads(r.Method) || status == http.StatusNotFound || status >= http.StatusInternalServerError:
+	why := refusalText(err, reads(r.Method))
+	if why == "" {
 		return
-	case errdefs.IsInvalidArgument(err):
-		why = badinput.Reason(err) // The original message quotes the invalid value, which may be a secret.
 	}
 	if answered := (*clusterRefusal)(nil); errors.As(err, &answered) {
 		return // The leader has already added the request to the audit log.
@@ -62,6 +59,18 @@ func (s *server) noteRefusal(r *request, err error) {
 		e.Stack = r.subject.Labels[api.StackLabel]
 	}
 	s.journal.Add(e)
+}
+
+// refusalText returns what the audit log says about an error, or "" if the error is not logged.
+func refusalText(err error, isRead bool) string {
+	switch status := statusOf(err); {
+	case status == http.StatusForbidden || status == http.StatusUnauthorized:
+	case isRead || status == http.StatusNotFound || status >= http.StatusInternalServerError:
+		return ""
+	case errdefs.IsInvalidArgument(err):
+		return badinput.Reason(err) // The original message quotes the invalid value, which may be a secret.
+	}
+	return feature.PlainMessage(err.Error())
 }
 
 func reads(method string) bool {

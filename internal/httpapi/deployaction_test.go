@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"fmt"
-	"net/http"
 	"slices"
 	"testing"
 
@@ -13,7 +12,7 @@ import (
 // pauseUpdate lets a deployment's update of a service pause, as the orchestrator does after a failure.
 func (s shop) pauseUpdate(key string) (wait func()) {
 	before := s.service(key).Revision
-	isUpdated := func(r *http.Request) bool { return beginsToWait(r) && s.service(key).Revision != before }
+	isUpdated := func(step write) bool { return beginsToWait(step) && s.service(key).Revision != before }
 	return s.runner.interruptAt(isUpdated, func() {
 		s.edit(key, func(n *api.Service) {
 			n.Rollouts = slices.Clone(n.Rollouts)

@@ -22,6 +22,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 )
@@ -163,7 +164,7 @@ func TestServiceThatRanOnItsDataIsNotDowngraded(t *testing.T) {
 		file := dataWithoutHome + "\n" + strings.Replace(migratingApp(version), "[api]", "[api, db]", 1) +
 			fmt.Sprintf(`  db: {image: "db:%d", volumes: ["data:/data"]}`, version)
 		return s.deploy(file, wholeStack, func(e deploy.Event) {
-			if w, ok := e.(deploy.Writing); ok && w.Operation.Name == "shop_migrate" && w.Operation.Verb != deploy.VerbRestore {
+			if w, ok := e.(deploy.Writing); ok && w.Name == "shop_migrate" && w.Verb != planner.VerbRestore {
 				eventually(t, func() bool {
 					job := s.service("migrate")
 					return job != nil && job.Spec.TaskTemplate.ContainerSpec.Image == fmt.Sprint("app:", version)
@@ -286,18 +287,36 @@ func TestInvalidDeployments(t *testing.T) {
 		`{"ID": "a", "Stack": {}, "Checkout": {"Commit": "xy"}}`: "Checkout.Commit",
 		`{"ID": "a", "Stack": {}, "Options": {"IfIndex": 1}}`:    "since the plan was made",
 		`{"ID": "a", "Stack": {}, "Color": "red"}`:               "Color",
+		`{"ID": "a", "Stack": {"Services": [{}]}}`:               "needs a ContainerSpec",
+		`{"ID": "a", "Stack": {"External": ["lan"]}}`:            "declared as external",
 	} {
 		if status, _, got := s.call("POST", "/shoal/stacks/shop/deployments", body); status != http.StatusBadRequest || !strings.Contains(got, want) {
 			t.Errorf("%s: got %d %s, want an error about %s", body, status, got, want)
 		}
 	}
 	for range 2 { // The second request is a repetition.
-		if status, _, got := s.call("POST", "/shoal/stacks/shop/deployments", `{"ID": "a", "Stack": {"Services": [{}]}}`); status != http.StatusOK {
+		if status, _, got := s.call("POST", "/shoal/stacks/shop/deployments", `{"ID": "a", "Stack": {}}`); status != http.StatusOK {
 			t.Fatalf("got %d %s", status, got)
 		}
 	}
-	if _, err := s.log(); err == nil || !strings.Contains(err.Error(), "needs a ContainerSpec") || s.last().Sequence != 1 {
+	if _, err := s.log(); err != nil || s.last().Sequence != 1 {
 		t.Errorf("the deployment %+v has ended with %v", s.last(), err)
+	}
+}
+
+func TestDeploymentsNeedUpgradedManagers(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.must(s.node.store.Update(t.Context(), func(tx *store.Tx) error {
+		node := api.Clone(slices.Collect(tx.Nodes.All())[0])
+		node.Description.Hostname, node.Features = "old", api.FeaturesOf(api.OldestVersion)
+		return tx.Put(node)
+	}))
+	for _, path := range []string{"/shoal/stacks/shop/deployments", "/shoal/stacks/shop/deployments/preview"} {
+		status, _, got := s.call("POST", path, `{"ID": "a", "Stack": {}}`)
+		if status != http.StatusBadRequest || !strings.Contains(got, "manager old runs an older version") {
+			t.Errorf("%s: got %d %s", path, status, got)
+		}
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // TestApplyDoesWhatThePlanSays deploys random versions of a stack one after the other, and rolls some back. The writes
@@ -111,18 +112,19 @@ func checkWrites(t *rapid.T, plan *deploy.Plan, writes []write) {
 	writes = slices.DeleteFunc(writes, func(w write) bool {
 		return strings.HasSuffix(w.path, "/releases") || strings.HasSuffix(w.path, "/deployments")
 	})
-	operations := slices.DeleteFunc(plan.Operations(), func(op deploy.Operation) bool { return op.Verb == deploy.VerbKeep })
+	operations := slices.DeleteFunc(plan.Steps(), func(op api.PlannedStep) bool { return op.Verb == string(planner.VerbKeep) })
 	if len(writes) != len(operations) {
 		t.Fatalf("the plan lists %d writes, but there were %d: %v", len(operations), len(writes), writes)
 	}
 	for i, op := range operations {
+		verb := planner.Verb(op.Verb)
 		var want string
 		switch {
-		case op.Verb == deploy.VerbCreate:
+		case verb == planner.VerbCreate:
 			want = fmt.Sprintf("POST /%ss/create", op.Kind)
-		case op.Verb == deploy.VerbRemove:
+		case verb == planner.VerbRemove:
 			want = fmt.Sprintf("DELETE /%ss/%s", op.Kind, op.ID)
-		case op.Verb == deploy.VerbRestore:
+		case verb == planner.VerbRestore:
 			want = fmt.Sprintf("POST /shoal/stacks/%s/rollback", plan.Stack)
 		case op.Kind == api.KindService:
 			want = fmt.Sprintf("POST /services/%s/update", op.ID)
@@ -130,7 +132,7 @@ func checkWrites(t *rapid.T, plan *deploy.Plan, writes []write) {
 			want = fmt.Sprintf("POST /shoal/%ss/%s/replace", op.Kind, op.ID)
 		}
 		w := writes[i]
-		named := op.Verb == deploy.VerbRemove || strings.Contains(w.body, fmt.Sprintf(`"Name":%q`, op.Name))
+		named := verb == planner.VerbRemove || strings.Contains(w.body, fmt.Sprintf(`"Name":%q`, op.Name))
 		if w.method+" "+w.path != want || !named {
 			t.Fatalf("write %d is %v, but the plan says: %s %s %s", i, w, op.Verb, op.Kind, op.Name)
 		}

@@ -10,12 +10,12 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
-// changingAtDryRun returns a shop whose client's first dry run of services waits until change has returned.
-func (s shop) changingAtDryRun(change func()) shop {
+// changingAfterDryRun returns a shop whose client's first submission waits until change has returned.
+func (s shop) changingAfterDryRun(change func()) shop {
 	var hasChanged atomic.Bool
 	socket := s.socket + "3"
 	s.serveAt(socket, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "/shoal/preview") && !hasChanged.Swap(true) {
+		if r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/deployments") && !hasChanged.Swap(true) {
 			change()
 		}
 		s.handler.ServeHTTP(w, r)
@@ -30,7 +30,7 @@ func TestDeploymentPlansAgainIfServicesComeOrGo(t *testing.T) {
 	t.Run("an earlier deployment creates a service", func(t *testing.T) {
 		s := newShop(t)
 		earlier := deploy.Options{Number: s.deployer.Announce(t.Context(), "shop")}
-		later := s.changingAtDryRun(func() {
+		later := s.changingAfterDryRun(func() {
 			if err := s.deploy(appVersion(1), earlier, nil); err != nil {
 				t.Errorf("the earlier deployment: %v", err)
 			}
@@ -41,7 +41,7 @@ func TestDeploymentPlansAgainIfServicesComeOrGo(t *testing.T) {
 	t.Run("a service is removed", func(t *testing.T) {
 		s := newShop(t)
 		s.must(s.deploy(appVersion(1), deploy.Options{}, nil))
-		later := s.changingAtDryRun(func() {
+		later := s.changingAfterDryRun(func() {
 			if status, _, body := s.call(http.MethodDelete, "/services/shop_web", ""); status != http.StatusOK {
 				t.Errorf("the removal: status %d: %s", status, body)
 			}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"strings"
@@ -8,15 +9,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
+
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
-
-	"github.com/docker/docker/api/types/swarm"
 )
 
 // submit starts to deploy a file, and returns when the cluster has stored the deployment.
@@ -67,9 +69,9 @@ func TestRollbackDuringADeployment(t *testing.T) {
 // holdLeaderAt makes the leader's nth request for a rollback wait until the deployment is superseded.
 func (s shop) holdLeaderAt(n int32) (isHeld func() bool) {
 	var requests atomic.Int32
-	s.runner.hook.Store(new(func(r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "/rollback") && requests.Add(1) == n {
-			<-r.Context().Done()
+	s.runner.hook.Store(new(func(ctx context.Context, step write) {
+		if strings.HasSuffix(step.path, "/rollback") && requests.Add(1) == n {
+			<-ctx.Done()
 		}
 	}))
 	return func() bool { return requests.Load() >= n }
@@ -226,7 +228,7 @@ func TestRevertCreatesPrunedServicesAgain(t *testing.T) {
 func TestRedactionIsLimited(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	large := strings.Repeat("x", deploy.MaxRedaction)
+	large := strings.Repeat("x", events.MaxRedaction)
 	for _, redaction := range []string{
 		fmt.Sprintf(`{"Values": [%q]}`, large),
 		fmt.Sprintf(`{"Parsed": [%s"a"]}`, strings.Repeat(`"a",`, 20000)),

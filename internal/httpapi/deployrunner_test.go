@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/service/deploy/executor"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/stacks/deployapi"
 )
@@ -20,8 +20,8 @@ type deploymentRunner struct {
 	t        testing.TB
 	recorder *writeRecorder
 	stop     func()
-	// hook, if set, is called before each request of a deployment is served.
-	hook atomic.Pointer[func(*http.Request)]
+	// hook, if set, is called before each write of a deployment, and when it begins to wait.
+	hook atomic.Pointer[func(context.Context, write)]
 }
 
 // runDeployments starts a deploymentRunner, which stops when the test ends.
@@ -36,33 +36,25 @@ func runDeployments(t testing.TB, node *fakeNode, handler http.Handler, recorder
 func (r *deploymentRunner) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { _ = deployapi.Run(ctx, r.node.Control(), r.handlerFor, nil) })
+	run := func(ctx context.Context, cluster executor.Cluster, job executor.Job) (executor.Outcome, error) {
+		return executor.Run(ctx, recordedCluster{cluster, r}, job)
+	}
+	running.Go(func() {
+		_ = deployapi.Run(ctx, r.node.Control(), deployapi.Parts{Host: DeploymentHost(r.handler), Run: run})
+	})
 	r.stop = func() {
 		cancel()
 		running.Wait()
 	}
 }
 
-func (r *deploymentRunner) handlerFor(caller access.Caller) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
-		if hook := r.hook.Load(); hook != nil {
-			(*hook)(request)
-		}
-		if request.Context().Err() != nil {
-			return
-		}
-		r.recorder.record(request)
-		OnBehalf(r.handler, caller).ServeHTTP(w, request)
-	})
-}
-
-// interruptAt calls do at the first request that matches. The request waits until do has returned, or until its
-// deployment is superseded. wait returns when do has returned, and fails the test if no request has matched.
-func (r *deploymentRunner) interruptAt(matches func(*http.Request) bool, do func()) (wait func()) {
+// interruptAt calls do at the first step that matches. The step waits until do has returned, or until its
+// deployment is superseded. wait returns when do has returned, and fails the test if no step has matched.
+func (r *deploymentRunner) interruptAt(matches func(write) bool, do func()) (wait func()) {
 	var hasMatched atomic.Bool
 	done := make(chan struct{})
-	r.hook.Store(new(func(request *http.Request) {
-		if !matches(request) || hasMatched.Swap(true) {
+	r.hook.Store(new(func(ctx context.Context, step write) {
+		if !matches(step) || hasMatched.Swap(true) {
 			return
 		}
 		go func() {
@@ -71,18 +63,18 @@ func (r *deploymentRunner) interruptAt(matches func(*http.Request) bool, do func
 		}()
 		select {
 		case <-done:
-		case <-request.Context().Done():
+		case <-ctx.Done():
 		}
 	}))
 	return func() {
 		if !hasMatched.Load() {
-			r.t.Fatal("the deployment has not made the expected request")
+			r.t.Fatal("the deployment has not taken the expected step")
 		}
 		<-done
 	}
 }
 
-func updatesService(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/update") }
+func updatesService(step write) bool { return strings.HasSuffix(step.path, "/update") }
 
-// beginsToWait matches the request with which a deployment begins to observe the services that it has written.
-func beginsToWait(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/nodes") }
+// beginsToWait matches the step with which a deployment begins to observe the services that it has written.
+func beginsToWait(step write) bool { return strings.HasSuffix(step.path, "/nodes") }

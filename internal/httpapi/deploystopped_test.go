@@ -9,6 +9,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 func TestUnattendedDeploymentKeepsServicesStopped(t *testing.T) {
@@ -31,7 +32,7 @@ func TestUnattendedDeploymentKeepsServicesStopped(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		deploy.MarkStoppedByFile(stack)
+		planner.MarkStoppedByFile(stack)
 		options := deploy.Options{Unattended: true, ResolveImage: deploy.ResolveNever, Timeout: time.Minute, Detach: !wantStopped}
 		if err := deployer.Deploy(t.Context(), stack, options); err != nil {
 			t.Fatal(err)

@@ -93,17 +93,21 @@ func (w *writeRecorder) record(r *http.Request) {
 		return
 	}
 	var body []byte
-	// The body of a submission is left out, because the leader's own requests show what it contains.
+	// The body of a submission is left out, because the leader's steps show what it contains.
 	// The body of a one-off command does not end before the response.
 	if r.Body != nil && !strings.HasSuffix(r.URL.Path, "/deployments") && r.Header.Get("Content-Type") != endpoint.MediaExec {
 		body, _ = io.ReadAll(r.Body)
 		r.Body = io.NopCloser(bytes.NewReader(body))
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	path := apiVersionPrefix.ReplaceAllString(r.URL.Path, "")
 	query := strings.ReplaceAll(r.URL.RawQuery, "=true", "=1") // The API reads both the same way.
-	w.writes = append(w.writes, write{r.Method, path, query, strings.TrimSpace(string(body))})
+	w.add(write{r.Method, path, query, strings.TrimSpace(string(body))})
+}
+
+func (w *writeRecorder) add(step write) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.writes = append(w.writes, step)
 }
 
 // take returns the writes since the last call.

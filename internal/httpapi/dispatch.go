@@ -16,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 	"github.com/shoal-cluster/shoal/cluster/rpc/routes"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // route is one API endpoint.
@@ -134,27 +135,6 @@ func admits(r *route, c caller) error {
 	return nil
 }
 
-// permits returns the access check that decides whether a caller with restricted permissions may call an API
-// endpoint at all. Permissions for individual objects are checked later, when the objects are known. See
-// control.Control.
-func permits(rights endpoint.Rights) control.AccessCheck {
-	return func(c *control.Control) error {
-		switch rights.Rule {
-		case endpoint.SomeObjects:
-			err := c.MayAnywhere(rights.Verb, rights.Kind)
-			if err != nil && rights.OrVerb != "" && c.MayAnywhere(rights.OrVerb, rights.Kind) == nil {
-				return nil
-			}
-			return err
-		case endpoint.AllObjects:
-			return c.MayEverywhere(rights.Verb, rights.Kind)
-		case endpoint.Admin:
-			return c.MayEverything()
-		}
-		return nil // Requests that are forwarded to Docker Engine (the rule endpoint.Engine) are checked later, in engine.pass.
-	}
-}
-
 func (s *server) admit(route *route, r *request) error {
 	c := callerOf(r.Context())
 	if err := admits(route, c); err != nil {
@@ -167,7 +147,7 @@ func (s *server) admit(route *route, r *request) error {
 		}
 		own, err := state.As(c.Caller)
 		if err == nil {
-			err = permits(route.Who)(own)
+			err = feature.Permits(route.Who)(own)
 		}
 		if err != nil {
 			return err

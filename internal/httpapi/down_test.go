@@ -230,3 +230,15 @@ func TestReturningServiceStopsOnlyItsReplacement(t *testing.T) {
 		})
 	}
 }
+
+func TestRemovalChecksAllRightsFirst(t *testing.T) {
+	u := newWikiUser(t)
+	u.run("wiki", u.token("--role deploy --stack wiki dev")+"down --volumes", 1, "nothing was removed", "volume wiki_data", "admin role")
+	u.write("role.yaml", "rules:\n  - {verbs: [read], kinds: ['*']}\n  - {verbs: [remove], kinds: [service]}\n")
+	u.run(".", "role set remover role.yaml", 0)
+	remover := u.token("--role remover remover")
+	for _, command := range []string{"down", "stack rm wiki"} {
+		u.run("wiki", remover+command, 1, "nothing was removed from stack wiki")
+	}
+	u.runsImage(1)
+}

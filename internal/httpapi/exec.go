@@ -16,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
@@ -72,7 +73,7 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 	defer cancel()
 	node, err := s.execs.TaskExec(ctx, t.NodeID, t.ID, opts)
 	if errdefs.IsUnavailable(err) {
-		return unavailable("%s", strings.ReplaceAll(plain(err.Error()), t.NodeID, control.NodeName(r.control.Store.View(), t.NodeID)))
+		return unavailable("%s", strings.ReplaceAll(feature.PlainMessage(err.Error()), t.NodeID, control.NodeName(r.control.Store.View(), t.NodeID)))
 	} else if err != nil {
 		return err
 	}
@@ -101,7 +102,7 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 	}
 	if err != nil {
 		// Send an error result, so that the client does not treat a command with an unknown outcome as successful.
-		_ = api.WriteFrameJSON(flushing{w, rc}, api.FrameResult, api.ExecResult{Error: plain(err.Error())})
+		_ = api.WriteFrameJSON(flushing{w, rc}, api.FrameResult, api.ExecResult{Error: feature.PlainMessage(err.Error())})
 	}
 	_ = node.Close()
 	// Keep reading the request for a while. If the connection were closed now, a client that is still sending

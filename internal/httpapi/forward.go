@@ -132,7 +132,8 @@ func (s *server) forwardToLeader(w http.ResponseWriter, r *request, route *route
 		return err
 	}
 	limit := maxBody
-	if r.Method == endpoint.SubmitDeployment.Method && route.Pattern == endpoint.SubmitDeployment.Path {
+	hasStack := route.Pattern == endpoint.SubmitDeployment.Path || route.Pattern == endpoint.PlanDeployment.Path
+	if hasStack && r.Method == http.MethodPost {
 		limit = api.MaxDeploymentRequest
 	}
 	// The body is buffered for further attempts.

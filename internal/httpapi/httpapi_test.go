@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/internal/daemon/features"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 func TestRequests(t *testing.T) {
@@ -264,7 +265,7 @@ func TestPlain(t *testing.T) {
 		"open /x: permission denied by policy":                                              "open /x: permission denied by policy",
 		"not found":                                                                         "not found",
 	} {
-		if got := plain(msg); got != want {
+		if got := feature.PlainMessage(msg); got != want {
 			t.Errorf("%q became %q, want %q", msg, got, want)
 		}
 	}

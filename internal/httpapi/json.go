@@ -9,13 +9,13 @@ import (
 	"mime"
 	"net/http"
 	"reflect"
-	"strings"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/badinput"
 	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // maxBody is the size limit for the body of API requests about the cluster. The limit does not apply to
@@ -102,28 +102,11 @@ func writeJSON(w http.ResponseWriter, status int, v any) error {
 // writeError answers in Docker's format, with the error's reason as additional fields. The content type has no
 // charset, because clients compare the whole header.
 func writeError(w http.ResponseWriter, err error) {
-	body := api.ErrorResponse{Message: plain(err.Error())}
+	body := api.ErrorResponse{Message: feature.PlainMessage(err.Error())}
 	if reason := api.ErrorReason(err); reason != nil {
 		body.Reason = *reason
 	}
 	_ = writeJSON(w, statusOf(err), body) // fails only if the client disconnected
-}
-
-// kinds lists the errdefs errors whose texts appear at the end of messages that wrap them. Clients do not
-// need these texts, because they get the HTTP status.
-var kinds = []error{
-	errdefs.ErrInvalidArgument, errdefs.ErrNotFound, errdefs.ErrAlreadyExists, errdefs.ErrPermissionDenied,
-	errdefs.ErrUnauthenticated, errdefs.ErrFailedPrecondition, errdefs.ErrConflict, errdefs.ErrUnavailable, errdefs.ErrDataLoss,
-}
-
-// plain removes trailing errdefs texts, such as ": not found", from an error message.
-func plain(msg string) string {
-	for _, k := range kinds {
-		if cut, ok := strings.CutSuffix(msg, ": "+k.Error()); ok && cut != "" {
-			return plain(cut)
-		}
-	}
-	return msg
 }
 
 // statusOf converts an error to an HTTP status code. It is the only place that does this conversion.

@@ -13,6 +13,7 @@ import (
 	timetypes "github.com/docker/docker/api/types/time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/task/logstream"
 )
@@ -30,13 +31,18 @@ type logRequest struct {
 	perTask bool
 }
 
-// writeLogs writes the existing lines, and then follows the engines' logs from there if that was requested.
-func (s *server) writeLogs(r *request, q logRequest, out *logWriter) {
+func (s *server) newLogMerger(c *control.Control, q logRequest, out *logWriter) *logMerger {
 	m := &logMerger{logs: s.logs, opts: q.opts, out: out, places: map[string]*place{}}
 	m.source = func(taskID string) (serviceapi.LogSource, bool) {
-		src, _, err := serviceapi.FindLogSource(r.control.Refreshed(), taskID)
+		src, _, err := serviceapi.FindLogSource(c.Refreshed(), taskID)
 		return src, err == nil
 	}
+	return m
+}
+
+// writeLogs writes the existing lines, and then follows the engines' logs from there if that was requested.
+func (s *server) writeLogs(r *request, q logRequest, out *logWriter) {
+	m := s.newLogMerger(r.control, q, out)
 	err := out.flush()
 	if err == nil {
 		err = s.writeHistory(r.Context(), m, q)

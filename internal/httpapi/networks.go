@@ -224,14 +224,13 @@ func (s *server) networkCreate(w http.ResponseWriter, r *request) error {
 	if json.Unmarshal(body, &req) != nil {
 		return s.engine.pass(w, r) // Let the Docker engine reject the invalid JSON.
 	}
-	taken := errdefs.ErrAlreadyExists.WithMessage("network with name " + req.Name + " already exists")
 	if r.version.less(optionalIPv6) && req.EnableIPv6 != nil && !*req.EnableIPv6 {
 		req.EnableIPv6 = nil // Older clients always send false, so treat it as unset.
 	}
 	if !networkapi.ClusterNetwork(req) {
 		for _, n := range s.node.Networks() {
 			if n.Spec.Name == req.Name {
-				return taken
+				return networkNameTaken(req.Name)
 			}
 		}
 		return s.engine.pass(w, r)
@@ -239,18 +238,30 @@ func (s *server) networkCreate(w http.ResponseWriter, r *request) error {
 	if !s.managing() {
 		return notManager(s.node.Status())
 	}
-	// Ignore errors, because an unavailable Docker engine must not prevent the creation of a cluster network.
-	local, _, _ := s.engineNetworks(r.Context(), filters.Args{})
-	for _, n := range local {
-		if _, part := n.Labels[labelNetwork]; n.Name == req.Name && !part && !isPredefined(req.Name) {
-			return taken
-		}
+	if err := s.checkNetworkName(r.Context(), req.Name); err != nil {
+		return err
 	}
 	created, err := askCluster(s, r, endpoint.CreateNetwork, feature.Body[network.CreateRequest]{Body: req})
 	if err != nil {
 		return err
 	}
 	return writeJSON(w, http.StatusCreated, created)
+}
+
+// checkNetworkName fails if a new network of the cluster would have the name of one of the engine's own networks.
+func (s *server) checkNetworkName(ctx context.Context, name string) error {
+	// Ignore errors, because an unavailable Docker engine must not prevent the creation of a cluster network.
+	local, _, _ := s.engineNetworks(ctx, filters.Args{})
+	for _, n := range local {
+		if _, part := n.Labels[labelNetwork]; n.Name == name && !part && !isPredefined(name) {
+			return networkNameTaken(name)
+		}
+	}
+	return nil
+}
+
+func networkNameTaken(name string) error {
+	return errdefs.ErrAlreadyExists.WithMessage("network with name " + name + " already exists")
 }
 
 // isPredefined reports whether a name is that of a network that every Docker engine has. A request to create

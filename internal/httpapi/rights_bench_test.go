@@ -11,6 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // BenchmarkRights measures the same small request for a local user with full access and for a token that is
@@ -55,7 +56,7 @@ func BenchmarkRecheck(b *testing.B) {
 	login := access.Caller{Means: access.Login, Issuer: i.URL, Name: "ann", Groups: []string{"team49"}, Expires: time.Now().Add(time.Hour)}
 	for name, caller := range map[string]access.Caller{"token": token, "login with 50 roles": login} {
 		b.Run(name, func(b *testing.B) {
-			again := &checks{node: w.node, caller: caller, list: []control.AccessCheck{permits(endpoint.May(access.Read, access.Services)), c.ServiceCheck("shop", access.Read)}}
+			again := &checks{node: w.node, caller: caller, list: []control.AccessCheck{feature.Permits(endpoint.May(access.Read, access.Services)), c.ServiceCheck("shop", access.Read)}}
 			for s := range c.View().Services.By(store.ByName, "shop") {
 				again.list[1] = c.ServiceCheck(s.ID, access.Read)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
@@ -86,7 +87,7 @@ func (s *server) runLike(w http.ResponseWriter, r *request) error {
 		err = lost
 	}
 	if err != nil {
-		result = api.ExecResult{ExitCode: api.ExitNotRun, Error: plain(err.Error())}
+		result = api.ExecResult{ExitCode: api.ExitNotRun, Error: feature.PlainMessage(err.Error())}
 	}
 	end()
 	_ = api.WriteFrameJSON(run, api.FrameResult, result) // This write fails only if the client has disconnected.

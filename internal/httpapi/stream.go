@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // A response can last as long as its client wants, for example a followed log, a command in a task, or a
@@ -58,7 +59,9 @@ func (r *request) forwarded(w http.ResponseWriter) (out http.ResponseWriter, don
 // accessLost is the error that ends a streamed response after its caller has lost permission to read it.
 type accessLost struct{ why error }
 
-func (e *accessLost) Error() string { return "this stream was closed: " + plain(e.why.Error()) }
+func (e *accessLost) Error() string {
+	return "this stream was closed: " + feature.PlainMessage(e.why.Error())
+}
 func (e *accessLost) Unwrap() error { return e.why }
 
 // lost returns the reason why the caller may no longer read the response, or nil if the caller still has access.
@@ -128,7 +131,7 @@ func (c *checks) failuresToEnd() int {
 // response. The cancellation cause is an accessLost error.
 func (s *server) whileAllowed(r *request, route *route) context.CancelFunc {
 	c := callerOf(r.Context())
-	r.checks = &checks{node: s.node, caller: c.Caller, list: []control.AccessCheck{permits(route.Who)}}
+	r.checks = &checks{node: s.node, caller: c.Caller, list: []control.AccessCheck{feature.Permits(route.Who)}}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	r.Request = r.WithContext(ctx)
 	checks, path := r.checks, r.URL.Path

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 )
 
 // The network API accepts only clients with a certificate from the cluster, or clients with a token if the
@@ -96,7 +97,7 @@ func asRemote(h http.Handler, g ClientAuth) http.Handler {
 		known, err := g.VerifyClient(chain)
 		if err != nil {
 			w.Header().Set("Connection", "close")
-			writeError(w, errdefs.ErrUnauthenticated.WithMessage("this client's certificate is no longer accepted: "+plain(err.Error())+
+			writeError(w, errdefs.ErrUnauthenticated.WithMessage("this client's certificate is no longer accepted: "+feature.PlainMessage(err.Error())+
 				"; get another certificate with \"shoal client-cert\" on a manager"))
 			return
 		}

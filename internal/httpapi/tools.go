@@ -15,6 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
@@ -216,7 +217,7 @@ func (s *server) tryTasks(w http.ResponseWriter, r *request, target serviceapi.T
 			shouldRetry = true
 		}
 		if failure == nil {
-			why := strings.ReplaceAll(plain(err.Error()), task.NodeID, selected.Node)
+			why := strings.ReplaceAll(feature.PlainMessage(err.Error()), task.NodeID, selected.Node)
 			failure = unavailable("task %s on node %s: %s", selected.Task, selected.Node, why)
 		}
 	}

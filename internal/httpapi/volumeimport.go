@@ -9,6 +9,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/control/feature"
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
@@ -37,7 +38,7 @@ func (s *server) importVolume(w http.ResponseWriter, r *request) error {
 	target := api.ToolTarget{Node: control.NodeName(r.control.View(), nodeID)}
 	node, err := s.tools.OpenTool(r.Context(), nodeID, api.ToolRequest{Import: &api.JobVolume{Name: name, Labels: options.Labels}})
 	if err != nil {
-		return unavailable("node %s: %s", target.Node, plain(err.Error()))
+		return unavailable("node %s: %s", target.Node, feature.PlainMessage(err.Error()))
 	}
 	finish := func() error { return volumeapi.FinishImport(r.Context(), r.control, name, nodeID, options) }
 	relayTool(w, r, &finishingStream{ReadWriteCloser: node, finish: finish}, target)

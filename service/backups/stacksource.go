@@ -13,7 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/executor"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
@@ -24,14 +24,14 @@ import (
 
 // Sources returns the function with which the deployment of a restore reads its backup. self is the ID of this node.
 func Sources(open Opener, self string) deployapi.Backups {
-	return func(c *control.Control, d *api.StoredDeployment) (deploy.Backup, func()) {
+	return func(c *control.Control, d *api.StoredDeployment) (executor.Backup, func()) {
 		id := d.Status.ID
 		r := &restorer{leader: leader{Control: c, open: open, self: self}, activity: activityOf(c, id), id: id}
 		return &stackSource{restorer: r, deployment: control.Deployment{Stack: d.Status.Stack, Number: d.Number}}, r.closeArchive
 	}
 }
 
-// stackSource implements deploy.Backup for one run of a deployment.
+// stackSource implements executor.Backup for one run of a deployment.
 type stackSource struct {
 	*restorer
 	deployment control.Deployment

@@ -83,5 +83,5 @@ func (p *Project) addressUsers() map[netip.Addr]string {
 	return users
 }
 
-// AddressUser returns the key of a service whose settings contain an IP address, or "".
-func (s *Stack) AddressUser(address netip.Addr) string { return s.addressUsers[address] }
+// AddressUsers maps each IP address in the settings of a service to that service.
+func (s *Stack) AddressUsers() map[netip.Addr]string { return s.addressUsers }

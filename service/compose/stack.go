@@ -283,17 +283,26 @@ func (s *Stack) Has(name string) bool {
 	return slices.ContainsFunc(s.Services, func(s Service) bool { return s.Spec.Name == name })
 }
 
-// Precede adds a dependency so that one service (the "first" parameter) is deployed before another service
-// (the "then" parameter), unless that order would create a dependency cycle.
-func (s *Stack) Precede(first, then string) {
-	i := slices.IndexFunc(s.Services, func(s Service) bool { return s.Key == then })
-	if i < 0 || first == then {
-		return
+// Precede adds dependencies so that the service with the key first is deployed before other services. It leaves out the
+// services that first depends on, because that order would be a cycle.
+func (s *Stack) Precede(first string, then ...string) {
+	byKey := make(map[string]*Service, len(s.Services))
+	for i := range s.Services {
+		byKey[s.Services[i].Key] = &s.Services[i]
 	}
-	was := s.Services[i].After
-	s.Services[i].After = append(slices.Clip(was), Dependency{Key: first, Condition: Applied})
-	if _, err := s.Order(); err != nil {
-		s.Services[i].After = was
+	// Whatever remains in byKey after this walk can follow first.
+	for todo := []string{first}; len(todo) > 0; todo = todo[1:] {
+		if earlier := byKey[todo[0]]; earlier != nil {
+			delete(byKey, todo[0])
+			for _, d := range earlier.After {
+				todo = append(todo, d.Key)
+			}
+		}
+	}
+	for _, key := range then {
+		if later := byKey[key]; later != nil {
+			later.After = append(slices.Clip(later.After), Dependency{Key: first, Condition: Applied})
+		}
 	}
 }
 

@@ -176,7 +176,7 @@ func (c *Control) CanI(v access.Verb, k access.Kind, stack string) (api.Permissi
 	if allowed {
 		return api.Permission{Allowed: true}, nil
 	}
-	return api.Permission{Why: c.rights.Reason(v, k, "", stack)}, nil
+	return api.Permission{Why: c.rights.Reason(v, k, "", stack), IsOnlyLogged: c.rights.LogOnly}, nil
 }
 
 // Rights returns every action that the caller may perform in at least one stack.

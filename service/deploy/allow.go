@@ -11,6 +11,8 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/rules/isolation"
 )
 
@@ -49,10 +51,10 @@ func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowan
 	a := newAllower(run.stack, services, networks)
 	a.isPreview = preview >= 0
 	for _, s := range services {
-		if hasEnded(s, tasks) {
+		if observe.HasEnded(s, tasks) {
 			continue // An update would run a migration again.
 		}
-		d.emit(Writing{Operation: Operation{Verb: VerbUpdate, Object: Object{api.KindService, s.Spec.Name, s.ID}}})
+		d.emit(Writing{Verb: planner.VerbUpdate, StackObject: Object{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID}})
 		err := run.editService(ctx, s.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec { return a.allow(spec, allowed) })
 		if err != nil {
 			return nil, fmt.Errorf("failed to update service %s: %w", s.Spec.Name, err)
@@ -132,4 +134,15 @@ func withAutoDomain(addresses []string, domain string) []string {
 		}
 	}
 	return addresses
+}
+
+func (d *deployment) editService(ctx context.Context, id string, edit func(swarm.ServiceSpec) swarm.ServiceSpec) error {
+	return observe.Retry(func() error {
+		now, err := d.cluster.ServiceWithReason(ctx, id)
+		if err != nil {
+			return err
+		}
+		_, err = d.docker.ServiceUpdate(ctx, id, now.Version, edit(now.Spec), swarm.ServiceUpdateOptions{})
+		return err
+	})
 }

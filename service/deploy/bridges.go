@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,46 +20,67 @@ import (
 // That creates a bridge on one node. If nothing would be lost, a deployment replaces it by an overlay network with the same
 // name, to which plain containers can attach, too.
 
-// findLocalNetwork returns the network with a name that only the connected node has.
-func (p *planner) findLocalNetwork(name string) (network.Summary, bool) {
-	i := slices.IndexFunc(p.networks, func(n network.Summary) bool { return n.Scope == "local" && n.Name == name })
-	if i < 0 {
-		return network.Summary{}, false
+// findBridges returns the external networks of the stack that are bridges of the connected node, and that the deployment
+// can replace. The error names the other local networks, and says how the user can replace them.
+func (d *submission) findBridges(ctx context.Context) (bridges []network.Summary, wrong error) {
+	if len(d.stack.External) == 0 {
+		return nil, nil
 	}
-	return p.networks[i], true
+	networks, err := d.docker.NetworkList(ctx, network.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range d.stack.External {
+		find := func(scope string) int {
+			return slices.IndexFunc(networks, func(n network.Summary) bool { return n.Scope == scope && n.Name == name })
+		}
+		_, isPredefined := api.Predefined(name)
+		local := find("local")
+		if local < 0 || find("swarm") >= 0 || isPredefined || !container.NetworkMode(name).IsUserDefined() {
+			continue
+		}
+		wrong = errors.Join(wrong, d.checkBridge(ctx, networks[local]))
+		bridges = append(bridges, networks[local])
+	}
+	return bridges, wrong
 }
 
-// planLocalNetwork plans to replace an external network that is local to a node, or explains how the user can do that.
-func (p *planner) planLocalNetwork(ctx context.Context, local network.Summary) error {
+// checkBridge returns an error unless the deployment can replace an external network that is local to a node.
+func (d *submission) checkBridge(ctx context.Context, local network.Summary) error {
 	if local.Driver != network.NetworkBridge {
 		const text = `network %q is declared as external, but it is a %s network of one node: replace it with "shoal network rm %[1]s" ` +
 			`and "shoal network create --scope swarm -d %[2]s %[1]s", to which you must add the network's other options`
-		return p.stack.ErrorAt("network", local.Name, text, local.Name, local.Driver)
+		return d.stack.ErrorAt("network", local.Name, text, local.Name, local.Driver)
 	}
-	if why := p.whyBridgeStays(ctx, local); why != "" {
+	if why := d.whyBridgeStays(ctx, local); why != "" {
 		const text = `network %q is declared as external, but it is a bridge on one node%s: once no container is connected to it, ` +
 			`replace it with "shoal network rm %[1]s" and "shoal network create -d overlay --attachable%[3]s %[1]s"`
-		return p.stack.ErrorAt("network", local.Name, text, local.Name, why, p.overlayFlags(local))
+		return d.stack.ErrorAt("network", local.Name, text, local.Name, why, d.overlayFlags(local))
 	}
-	p.result.bridges = append(p.result.bridges, local)
-	p.created.Networks = append(p.created.Networks, network.CreateRequest{Name: local.Name, CreateOptions: overlayFor(local)})
-	p.result.addQuestions(api.Question{
-		Kind: api.QuestionLocalNetwork, Subject: local.Name,
-		Text: fmt.Sprintf("the external network %s is an unused bridge on one node, so it is replaced by an attachable overlay network "+
-			"with the same name and another subnet", local.Name),
-	})
 	return nil
 }
 
+// addBridges adds the replacement of bridges to a plan, with a question for each.
+func (p *Plan) addBridges(bridges []network.Summary) {
+	p.bridges = bridges
+	for _, bridge := range bridges {
+		p.addQuestions(api.Question{
+			Kind: api.QuestionLocalNetwork, Subject: bridge.Name,
+			Text: fmt.Sprintf("the external network %s is an unused bridge on one node, so it is replaced by an attachable overlay network "+
+				"with the same name and another subnet", bridge.Name),
+		})
+	}
+}
+
 // overlayFlags returns the flags of "network create" that keep what services rely on in a bridge.
-func (p *planner) overlayFlags(bridge network.Summary) (flags string) {
+func (d *submission) overlayFlags(bridge network.Summary) (flags string) {
 	if bridge.Internal {
 		flags += " --internal"
 	}
 	if bridge.EnableIPv6 {
 		flags += " --ipv6"
 	}
-	if p.hasFixedAddressOn(bridge.Name) {
+	if d.hasFixedAddressOn(bridge.Name) {
 		for _, pool := range bridge.IPAM.Config {
 			flags += " --subnet " + pool.Subnet
 		}
@@ -67,11 +89,11 @@ func (p *planner) overlayFlags(bridge network.Summary) (flags string) {
 }
 
 // whyBridgeStays returns the end of a sentence that says why a deployment must not replace a bridge, or "".
-func (p *planner) whyBridgeStays(ctx context.Context, bridge network.Summary) string {
+func (d *submission) whyBridgeStays(ctx context.Context, bridge network.Summary) string {
 	switch {
-	case p.stack.Semantics != compose.ComposeSemantics || p.Unattended || p.isPinned:
+	case d.stack.Semantics != compose.ComposeSemantics || d.Unattended:
 		return ", which services cannot use"
-	case p.hasFixedAddressOn(bridge.Name):
+	case d.hasFixedAddressOn(bridge.Name):
 		return ", and services need its subnet"
 	}
 	for option := range bridge.Options {
@@ -83,7 +105,7 @@ func (p *planner) whyBridgeStays(ctx context.Context, bridge network.Summary) st
 		return ", and belongs to the Docker Compose project " + project
 	}
 	// Stopped containers count, too. They refer to the network by its ID, and would not start again.
-	users, err := p.docker.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("network", bridge.Name))})
+	users, err := d.docker.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("network", bridge.Name))})
 	switch {
 	case err != nil:
 		return ", and its containers cannot be listed"
@@ -93,9 +115,9 @@ func (p *planner) whyBridgeStays(ctx context.Context, bridge network.Summary) st
 	return ""
 }
 
-func (p *planner) hasFixedAddressOn(name string) bool {
+func (d *submission) hasFixedAddressOn(name string) bool {
 	isFixed := func(a swarm.NetworkAttachmentConfig) bool { return a.Target == name && api.FixedAddress(a).IsValid() }
-	return slices.ContainsFunc(p.stack.Services, func(s compose.Service) bool { return slices.ContainsFunc(s.Spec.TaskTemplate.Networks, isFixed) })
+	return slices.ContainsFunc(d.stack.Services, func(s compose.Service) bool { return slices.ContainsFunc(s.Spec.TaskTemplate.Networks, isFixed) })
 }
 
 // overlayFor returns the options of the overlay network that replaces a bridge.
@@ -110,7 +132,7 @@ func overlayFor(bridge network.Summary) network.CreateOptions {
 // planWithNetworks returns the plan of a deployment. If the plan replaces bridges, it does that once the plan is accepted,
 // and plans again: the leader runs the rest, and does not see the connected node's networks.
 func (d *submission) planWithNetworks(ctx context.Context) (*Plan, error) {
-	plan, err := d.plan(ctx, planInputs{mounted: d.mounted})
+	plan, err := d.plan(ctx, d.stack)
 	if err != nil || len(plan.bridges) == 0 || plan.Refused() != nil {
 		return plan, err
 	}
@@ -125,5 +147,5 @@ func (d *submission) planWithNetworks(ctx context.Context) (*Plan, error) {
 			return nil, fmt.Errorf("create the overlay network %s in place of the removed bridge: %w", bridge.Name, err)
 		}
 	}
-	return d.plan(ctx, planInputs{mounted: d.mounted})
+	return d.plan(ctx, d.stack)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/service/buildcontext"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
 
@@ -180,7 +181,7 @@ func (b *imageBuild) keep(receipts []api.BuildReceipt) {
 		b.options = record.Options // A label without options stays as it is.
 	}
 	b.use(b.had.Labels[compose.LabelImage], inputs, receipts)
-	keepImage(b.spec, *b.had)
+	planner.KeepImage(b.spec, *b.had)
 }
 
 // share gives the service the image of another build with the same inputs. If it already runs that image under another
@@ -220,15 +221,12 @@ func (d *imageBuilder) build(ctx context.Context) error {
 	})
 }
 
-// plannedTag stands for the tag of an image that a deployment would build.
-const plannedTag = ":" + api.PlannedBuildTag
-
 // planBuilds finds out which images would be built, without building them. It returns a note for each service
 // that would get such an image, keyed by service name.
 func (d *imageBuilder) planBuilds(ctx context.Context) (map[string]string, error) {
 	notes := map[string]string{}
 	err := d.setImages(ctx, true, func(b *imageBuild) error {
-		b.use(api.BuildRepository(d.stack.Name, b.spec.Name)+plannedTag, b.inputs, nil)
+		b.use(api.BuildRepository(d.stack.Name, b.spec.Name)+planner.PlannedTag, b.inputs, nil)
 		notes[b.spec.Name] = b.note()
 		return nil
 	}, func(b, source *imageBuild) {
@@ -237,7 +235,7 @@ func (d *imageBuilder) planBuilds(ctx context.Context) (map[string]string, error
 		}
 	})
 	for _, s := range d.stack.Services {
-		if from := d.Options.Build.From; from != "" && strings.HasSuffix(s.Spec.Labels[compose.LabelImage], plannedTag) {
+		if from := d.Options.Build.From; from != "" && strings.HasSuffix(s.Spec.Labels[compose.LabelImage], planner.PlannedTag) {
 			notes[s.Spec.Name] = "gets its image from stack " + from
 		}
 	}

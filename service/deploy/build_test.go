@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
 )
 
@@ -69,6 +70,18 @@ func TestNoBuildSaysWhyThereIsNoImage(t *testing.T) {
 		d := &imageBuilder{deployment: &deployment{stack: stack}}
 		if got := fmt.Sprint(d.keepEarlierBuilds([]*imageBuild{d.newBuild(&stack.Services[0])}, services)); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestAlwaysBuildsUnchangedFiles(t *testing.T) {
+	for _, always := range []bool{false, true} {
+		p := cannedLeader{}.submission(t, "services: {web: {build: .}}")
+		p.Options.Build.Always = always
+		b := p.builder().newBuild(&p.stack.Services[0])
+		b.had, b.inputs, b.plan = b.spec, "same", api.BuildPlan{Inputs: "same", Held: true}
+		if b.current() == always {
+			t.Errorf("with Always=%t, the image is kept: %t", always, b.current())
 		}
 	}
 }

@@ -102,17 +102,6 @@ func TestPlanOfAnotherImageDoesNotCount(t *testing.T) {
 	}
 }
 
-func TestBuildReplacesAnImageThatWasSetByHand(t *testing.T) {
-	const built = "shoal.internal/shop/web:first"
-	service, had := &compose.Service{Spec: *specWithBuild(built)}, specWithBuild(built)
-	had.TaskTemplate.ContainerSpec.Image = "nginx:1"
-	p := &planner{deployment: &deployment{stack: &compose.Stack{}}}
-	p.image(t.Context(), service, *had, "")
-	if got := service.Spec.TaskTemplate.ContainerSpec.Image; got != built {
-		t.Errorf("the deployment has built %s, but the service keeps %s", built, got)
-	}
-}
-
 func TestPlanShowsNoReceipts(t *testing.T) {
 	was, is := specWithBuild(""), specWithBuild("")
 	was.Labels[api.BuildInputsLabel] = "hash tag linux/amd64,id,signed"

@@ -5,6 +5,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // BuildOutdated means that a service keeps its image because of BuildOptions.Keep, although its files have changed.
@@ -13,8 +14,6 @@ type BuildOutdated struct{ Service string }
 func (e BuildOutdated) String() string {
 	return "service " + e.Service + " is outdated, and keeps its deployed image: to build and deploy it from these files, add --build"
 }
-
-func (BuildOutdated) event() {}
 
 // keepOutdated gives a service of BuildOptions.Keep its deployed image instead of a new build, and reports whether it has.
 func (d *imageBuilder) keepOutdated(b *imageBuild) bool {
@@ -27,7 +26,7 @@ func (d *imageBuilder) keepOutdated(b *imageBuild) bool {
 			b.spec.Labels[label] = value
 		}
 	}
-	keepImage(b.spec, *b.deployed)
+	planner.KeepImage(b.spec, *b.deployed)
 	if !b.isInactive && b.plan.Inputs != b.inputs {
 		d.emit(BuildOutdated{Service: b.spec.Name})
 	}

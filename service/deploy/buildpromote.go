@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // promote gives services the images that the stack in BuildOptions.From has built for its services of the same names.
@@ -72,7 +73,7 @@ func (d *imageBuilder) promote(ctx context.Context, builds []*imageBuild, isDryR
 
 func (d *imageBuilder) promoteImage(ctx context.Context, b *imageBuild, source endpoint.ReleasedBuild, isDryRun bool) (endpoint.ReleasedBuild, error) {
 	if isDryRun {
-		source.Image = api.BuildRepository(d.stack.Name, b.spec.Name) + plannedTag
+		source.Image = api.BuildRepository(d.stack.Name, b.spec.Name) + planner.PlannedTag
 		return source, nil
 	}
 	return d.cluster.PromoteImage(ctx, endpoint.Promotion{BuildSubject: b.subject, From: d.Options.Build.From, Image: source.Image})

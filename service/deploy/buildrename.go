@@ -7,15 +7,18 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // inheritImage lets a new service of a group keep the image of a service that has left the files, if that image was built
 // from the same inputs. A rename then changes no image, so it cannot upgrade a database, and a failed one can be reverted.
 func (d *imageBuilder) inheritImage(ctx context.Context, group []*imageBuild, services []swarm.Service) {
-	isNew := func(b *imageBuild) bool { return !b.isInactive && (b.deployed == nil || isReplaced(*b.deployed)) }
+	isNew := func(b *imageBuild) bool {
+		return !b.isInactive && (b.deployed == nil || planner.IsReplaced(*b.deployed))
+	}
 	hasImage := func(b *imageBuild) bool { return !isNew(b) && b.current() }
 	i := slices.IndexFunc(group, isNew)
-	if i < 0 || !d.hasCompleteFiles() || slices.ContainsFunc(group, hasImage) {
+	if i < 0 || !planner.HasCompleteFiles(d.stack, d.Prune, d.IgnoreOrphans) || slices.ContainsFunc(group, hasImage) {
 		return
 	}
 	b := group[i]
@@ -37,13 +40,13 @@ func (d *imageBuilder) formerSpecs(b *imageBuild, services []swarm.Service) (spe
 	}
 	image := ""
 	for _, s := range services {
-		if isDormant(s.Spec) || api.BuildRecordOf(s.Spec.Labels).Hash() != b.inputs {
+		if planner.IsDormant(s.Spec) || api.BuildRecordOf(s.Spec.Labels).Hash() != b.inputs {
 			continue
 		}
-		if image != "" && image != imageOf(&s.Spec) {
+		if image != "" && image != planner.ImageOf(&s.Spec) {
 			return nil
 		}
-		image = imageOf(&s.Spec)
+		image = planner.ImageOf(&s.Spec)
 		if !d.stack.Defines(s.Spec.Name) {
 			specs = append(specs, &s.Spec)
 		}

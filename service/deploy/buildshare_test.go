@@ -20,6 +20,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
 
@@ -259,7 +260,7 @@ func TestRenamedServiceKeepsItsImage(t *testing.T) {
 	p.deploys("c", "c=c:2 worker=c:2")
 
 	rename("d")
-	p.specs["shop_c"] = replacedSpec(p.specs["shop_c"], "shop_other")
+	p.specs["shop_c"] = planner.ReplacedSpec(p.specs["shop_c"], "shop_other")
 	p.deploys("d", "d=d:3 worker=d:3")
 
 	rename("e")
@@ -270,7 +271,7 @@ func TestRenamedServiceKeepsItsImage(t *testing.T) {
 
 	// A service that gets its former name back does not return to its older image.
 	rename("d")
-	p.specs["shop_d"] = replacedSpec(older, "shop_e")
+	p.specs["shop_d"] = planner.ReplacedSpec(older, "shop_e")
 	p.deploys("", "d=e:4 worker=e:4")
 
 	// The files may be only a part of the stack.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 func TestChoosePoint(t *testing.T) {
@@ -20,7 +21,7 @@ func TestChoosePoint(t *testing.T) {
 }
 
 func TestPointOfACommandNamesItsRelease(t *testing.T) {
-	text := pointNotice("shop", api.PointRequest{Purpose: api.PointForOneOff}, &api.PointStatus{ID: "p1", Release: 7}).Text
+	text := events.PointSaved("shop", api.PointRequest{Purpose: api.PointForOneOff}, &api.PointStatus{ID: "p1", Release: 7}).Text
 	if !strings.Contains(text, "rollback --to 7 --with-data --from-point p1 shop") {
 		t.Error(text)
 	}

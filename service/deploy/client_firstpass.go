@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // buildImages builds the stack's images. A new image for a deployed service is followed by a restore point, so the nodes
@@ -20,7 +21,7 @@ func (d *submission) buildImages(ctx context.Context) error {
 		specs = append(specs, s.Spec)
 		hasData = hasData || api.WritesMounts(&s.Spec)
 	}
-	policy := cmp.Or(d.RestorePoints, pointPolicy(specs, d.stack.Semantics == compose.ComposeSemantics))
+	policy := cmp.Or(d.RestorePoints, planner.PointPolicy(specs, d.stack.Semantics == compose.ComposeSemantics))
 	builder := d.askingBuilder()
 	if policy == api.PointsNever || !hasData && !d.stack.IsPartial || d.asPreview != nil {
 		return builder.build(ctx)

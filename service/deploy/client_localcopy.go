@@ -34,8 +34,6 @@ func (e Copying) String() string {
 	return fmt.Sprintf("Copying %s: %s of %s", what, units.HumanSize(float64(e.Sent)), units.HumanSize(float64(e.Total)))
 }
 
-func (Copying) event() {}
-
 // copyProgressInterval is the time between two Copying events of one directory.
 const copyProgressInterval = 2 * time.Second
 
@@ -57,23 +55,23 @@ func (d *submission) copyLocalContent(ctx context.Context, plan *Plan) error {
 // importOf returns the volume of a local directory, and asks for the node on which the dry run has placed its services.
 func (p *Plan) importOf(local compose.LocalCopy) (volume string, options api.VolumeImport) {
 	options.Bytes = uint64(local.Content.Bytes)
-	for _, op := range p.operations {
-		if op.service == nil {
+	for _, step := range p.steps {
+		if step.Spec == nil {
 			continue
 		}
-		mounts := api.VolumeMounts(op.ID, &op.service.Spec, 1)
+		mounts := api.VolumeMounts(step.ID, step.Spec, 1)
 		i := slices.IndexFunc(mounts, func(m api.VolumeMount) bool { return m.Labels[api.ProjectPathLabel] == local.Path })
 		if i < 0 {
 			continue
 		}
 		volume = mounts[i].Name
 		options.Labels = mounts[i].Labels
-		options.Constraints = append(options.Constraints, api.DataGroupOf(op.service.Spec.Labels).Constraints...)
-		if placement := op.service.Spec.TaskTemplate.Placement; placement != nil {
+		options.Constraints = append(options.Constraints, api.DataGroupOf(step.Spec.Labels).Constraints...)
+		if placement := step.Spec.TaskTemplate.Placement; placement != nil {
 			options.Constraints = append(options.Constraints, placement.Constraints...)
 		}
 		for _, c := range p.Changes {
-			if c.Name == op.Name && c.Preview != nil {
+			if c.Name == step.Name && c.Preview != nil {
 				options.Nodes = append(options.Nodes, slices.Sorted(maps.Keys(c.Preview.Nodes))...)
 			}
 		}

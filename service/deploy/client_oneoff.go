@@ -9,6 +9,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // SaveBeforeCommand makes a restore point before a one-off command runs a new image, which counts as a migration of a
@@ -16,31 +18,31 @@ import (
 // hour adopts the point. After an error, the command must not run.
 func (d Deployer) SaveBeforeCommand(ctx context.Context, stack string, specs []swarm.ServiceSpec, policy api.PointPolicy) error {
 	request := api.PointRequest{
-		Policy:         cmp.Or(policy, pointPolicy(specs, true)),
+		Policy:         cmp.Or(policy, planner.PointPolicy(specs, true)),
 		Purpose:        api.PointForOneOff,
 		IsForMigration: true,
-		Needs:          needsOf(specs),
+		Needs:          planner.PointNeeds(specs),
 	}
 	if request.Policy == api.PointsNever {
 		return nil
 	}
 	if d.isDeploying(ctx, stack) { // The data may already belong to the next release.
-		return refuseWithoutPoint("a deployment of stack " + stack + " is in progress")
+		return events.RefuseWithoutPoint("a deployment of stack " + stack + " is in progress")
 	}
 	switch result, err := d.Cluster.MakeRestorePoint(ctx, stack, request); {
 	case err != nil:
-		return errors.Join(ctx.Err(), refuseWithoutPoint(d.explain(err)))
+		return errors.Join(ctx.Err(), events.RefuseWithoutPoint(d.explain(err)))
 	case result.Skipped != "":
-		return refuseWithoutPoint(result.Skipped)
+		return events.RefuseWithoutPoint(result.Skipped)
 	case result.Point != nil:
-		d.emit(pointNotice(stack, request, result.Point))
+		d.emit(events.PointSaved(stack, request, result.Point))
 	}
 	return nil
 }
 
 // changesServices reports whether a plan changes a service that does not only exist for one-off commands.
 func (p *Plan) changesServices() bool {
-	return slices.ContainsFunc(p.operations, func(op Operation) bool {
-		return op.service != nil && op.Verb != VerbKeep && op.Verb != VerbResend && !api.IsOnlyForRun(op.service.Spec.Labels)
+	return slices.ContainsFunc(p.steps, func(step api.PlannedStep) bool {
+		return step.Spec != nil && planner.Verb(step.Verb).Changes() && !api.IsOnlyForRun(step.Spec.Labels)
 	})
 }

@@ -114,7 +114,7 @@ func (d *submission) askForPreview(ctx context.Context) (api.StackPreview, error
 		if !told {
 			d.emit(PreviewWaiting{Stack: made.Stack})
 		}
-		if !notify.Sleep(ctx, nodesInterval) {
+		if !notify.Sleep(ctx, 2*time.Second) {
 			return made, ctx.Err()
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/lb/route"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // This file decides which published ports and external networks a preview environment gets. The leader refuses those that
@@ -51,7 +52,7 @@ func (c *previewConverter) whyUnpublished(s *swarm.ServiceSpec, p swarm.PortConf
 		return "the port is in host mode"
 	case api.HostIPsOf(s.Labels).Restrict():
 		return "the service binds a port to a specific IP address"
-	case c.stack.Semantics == compose.ComposeSemantics && slices.Contains(unboundDatabasePorts(s), p):
+	case c.stack.Semantics == compose.ComposeSemantics && slices.Contains(planner.UnboundDatabasePorts(s), p):
 		return "the port of a database must name the IP address 0.0.0.0"
 	}
 	return ""

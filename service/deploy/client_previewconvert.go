@@ -15,6 +15,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // previewConverter converts a stack to a preview environment that does not interfere with the original stack,
@@ -224,7 +225,7 @@ func (c *previewConverter) dropFixedAddress(s *swarm.ServiceSpec, a *swarm.Netwo
 		return
 	}
 	delete(a.DriverOpts, api.FixedAddressOption)
-	if user := c.stack.AddressUser(addr); user != "" {
+	if user := c.stack.AddressUsers()[addr]; user != "" {
 		c.refuse(s, "service %s uses the address %s, which belongs to the original stack: use the service's name instead, "+
 			"in an override Compose file for previews", user, addr)
 		return
@@ -255,7 +256,7 @@ func (c *previewConverter) mounts(s *swarm.ServiceSpec) {
 			c.volume(m)
 		}
 	}
-	for slot := range max(1, min(api.Replicas(s.Mode), maxListedSlots)) {
+	for slot := range max(1, min(api.Replicas(s.Mode), planner.MaxListedSlots)) {
 		for _, m := range api.VolumeMounts("", s, slot+1) {
 			if m.Labels[compose.LabelNamespace] == c.stack.Name && !slices.Contains(c.volumes, m.Name) {
 				c.volumes = append(c.volumes, m.Name)
@@ -281,10 +282,6 @@ func (c *previewConverter) keepImageVolumes(stack string, deployed []swarm.Servi
 		}
 	}
 }
-
-// maxListedSlots limits the number of task slots whose volumes the client reports to the managers. The
-// managers already know the volumes of running tasks.
-const maxListedSlots = 20
 
 func (c *previewConverter) volume(m *mount.Mount) {
 	o := api.Clone(cmp.Or(m.VolumeOptions, &mount.VolumeOptions{}))

@@ -7,11 +7,9 @@ import (
 	"slices"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/compose/projectdir"
@@ -21,7 +19,6 @@ import (
 type PathMounted struct{ compose.MountedPath }
 
 func (e PathMounted) String() string { return e.Text }
-func (PathMounted) event()           {}
 
 // attachFiles adds the files of a Compose project to the stack. It must run before anything else changes the stack.
 // deployed has the fields for questions, and attachFiles adds the state of the cluster.
@@ -86,20 +83,6 @@ func (d *submission) addVolumes(ctx context.Context, deployed *compose.Deployed)
 	return nil
 }
 
-// askAboutEmptiedFiles adds a question for each directory of writable project files that becomes empty. Its files may be
-// part of a database that only another checkout has.
-func (p *planner) askAboutEmptiedFiles() {
-	for _, op := range p.result.operations {
-		isEmpty := func(m compose.MountedPath) bool { return m.EmptyArchive == op.Name }
-		if op.secret == nil || op.Verb == VerbResend || !slices.ContainsFunc(p.mounted, isEmpty) {
-			continue
-		}
-		path := op.secret.Labels[api.ProjectPathLabel]
-		text := path + " is empty here, but was deployed with files: containers keep only the files that they have written there"
-		p.result.addQuestions(api.Question{Kind: api.QuestionReplaceData, Subject: path, Text: text})
-	}
-}
-
 // markPreviewFiles puts the ID of a preview environment into its writable mounts of project files.
 func (d *submission) markPreviewFiles(id string) error {
 	for _, s := range d.stack.Services {
@@ -161,34 +144,4 @@ func (p *Plan) describePaths(mounted []compose.MountedPath) {
 			}
 		}
 	}
-}
-
-// hiddenFileWarnings returns the nodes' warnings that files which containers wrote hide newer files of the project.
-func hiddenFileWarnings(ctx context.Context, cluster *client.Client, s swarm.Service) (warnings []string) {
-	if !slices.ContainsFunc(api.ProjectMounts(s.Spec.Labels), func(m api.ProjectMount) bool { return !m.Unwritten }) {
-		return nil
-	}
-	// An error is ignored, because the service has converged.
-	tasks, _ := cluster.TasksWithReasons(ctx, filters.NewArgs(filters.Arg("service", s.ID)))
-	for _, t := range tasks {
-		if t.Status.State != swarm.TaskStateRunning {
-			continue
-		}
-		for _, note := range api.NotesWith(api.TaskWarnings(t.Status, t.Reason), api.ReasonHiddenFiles) {
-			warning := fmt.Sprintf("service %s: node %s: %s", s.Spec.Name, hostnameOf(ctx, cluster, t.NodeID), note.Text)
-			if !slices.Contains(warnings, warning) {
-				warnings = append(warnings, warning)
-			}
-		}
-	}
-	return warnings
-}
-
-// hostnameOf returns the hostname of a node, or its ID if the caller may not read the node.
-func hostnameOf(ctx context.Context, cluster *client.Client, nodeID string) string {
-	nodes, err := cluster.NodesWithReasons(ctx, filters.NewArgs(filters.Arg("id", nodeID)))
-	if err != nil || len(nodes) == 0 {
-		return nodeID
-	}
-	return nodes[0].Description.Hostname
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // ErrDeclined is the error with which Deployer.Ask cancels a change.
@@ -63,24 +64,23 @@ func (d *submission) askingBuilder() *imageBuilder {
 }
 
 // askAhead plans a copy of the stack with placeholders for the images that do not exist yet, and asks its questions.
-func (d *submission) askAhead(ctx context.Context, builds []*imageBuild) (err error) {
-	ahead := *d.deployment
-	ahead.OnEvent = nil
-	if ahead.stack, err = cloneStack(d.stack); err != nil {
+func (d *submission) askAhead(ctx context.Context, builds []*imageBuild) error {
+	ahead, err := planner.CloneStack(d.stack)
+	if err != nil {
 		return err
 	}
 	for _, group := range buildGroups(builds) {
-		image := api.BuildRepository(d.stack.Name, serviceToBuild(group).spec.Name) + plannedTag
+		image := api.BuildRepository(d.stack.Name, serviceToBuild(group).spec.Name) + planner.PlannedTag
 		for _, b := range group {
-			i := slices.IndexFunc(ahead.stack.Services, func(s compose.Service) bool { return s.Spec.Name == b.spec.Name })
+			i := slices.IndexFunc(ahead.Services, func(s compose.Service) bool { return s.Spec.Name == b.spec.Name })
 			if i >= 0 && b.spec.Labels[api.BuildInputsLabel] == "" {
 				planned := *b
-				planned.spec = &ahead.stack.Services[i].Spec
+				planned.spec = &ahead.Services[i].Spec
 				planned.use(image, b.recipe, nil)
 			}
 		}
 	}
-	plan, err := ahead.plan(ctx, planInputs{mounted: d.mounted})
+	plan, err := d.plan(ctx, ahead)
 	if err != nil || plan.Refused() != nil {
 		return nil // The placeholders may be the cause. If not, the real plan has the same error.
 	}
@@ -101,17 +101,5 @@ func (d Deployer) withAnswers(confirmed []api.Question) Deployer {
 
 // addQuestions adds the questions that the plan does not have yet.
 func (p *Plan) addQuestions(questions ...api.Question) {
-	for _, q := range questions {
-		if !slices.ContainsFunc(p.Questions, func(had api.Question) bool { return had.ID() == q.ID() }) {
-			p.Questions = append(p.Questions, q)
-		}
-	}
-}
-
-// takeQuestions adds the questions of the leader's dry run to the plan, and drops those that do not apply.
-func (p *planner) takeQuestions(preview *api.Preview) {
-	preview.Questions = slices.DeleteFunc(preview.Questions, func(q api.Question) bool {
-		return q.FormerService != "" && p.stack.Defines(q.FormerService)
-	})
-	p.result.addQuestions(preview.Questions...)
+	p.Questions = planner.AddQuestions(p.Questions, questions...)
 }

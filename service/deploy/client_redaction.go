@@ -8,22 +8,8 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
-
-// MaxRedaction limits the RedactionSize of a deployment, because the leader indexes each value in many encodings.
-const MaxRedaction = 4 << 20
-
-// valueOverhead is added to the size of each value, which limits the number of values.
-const valueOverhead = 256
-
-// RedactionSize returns the size that counts against MaxRedaction, in bytes.
-func RedactionSize(r api.Redaction) int {
-	size := len(r.Public)
-	for _, value := range slices.Concat(r.Values, r.Parsed) {
-		size += len(value.Reveal()) + valueOverhead
-	}
-	return size
-}
 
 // redactionOf returns as much of a redactor as fits into MaxRedaction, and the number of values that do not fit. Short
 // values come first, because programs print passwords more often than whole files.
@@ -35,9 +21,9 @@ func redactionOf(redactor *redact.Redactor) (r api.Redaction, omitted int) {
 	}
 	texts := secret.RevealAll(values)
 	slices.SortFunc(texts, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
-	room := MaxRedaction
+	room := events.MaxRedaction
 	for _, text := range slices.Compact(texts) {
-		size := sentSize(text) + valueOverhead
+		size := sentSize(text) + events.ValueOverhead
 		switch {
 		case size > room:
 			omitted++

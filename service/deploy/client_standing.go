@@ -56,7 +56,7 @@ func (d *submission) readKnownWarnings(ctx context.Context) {
 func (d *submission) isKnown(event Event) bool {
 	switch e := event.(type) {
 	case Writing:
-		d.lastWritten = e.Operation.Name
+		d.lastWritten = e.Name
 	case ServiceUnchanged:
 		d.lastWritten = e.Name
 	case Warning:

@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // submission is the client's half of a deployment. It takes the steps that need files, a registry or the user, and hands
@@ -23,6 +23,8 @@ type submission struct {
 	isRollback bool
 	// asPreview is nil unless the stack is deployed as a preview environment of another stack.
 	asPreview *stackPreview
+	// auths caches the results of Options.RegistryAuth, which may run a credential helper.
+	auths map[string]secret.Value
 	// confirmed holds the IDs of the questions that were already asked.
 	confirmed []string
 	// mounted says what has become of the relative paths.
@@ -41,7 +43,7 @@ func (d Deployer) newSubmission(stack *compose.Stack, options Options) (*submiss
 	if err != nil {
 		return nil, err
 	}
-	s := &submission{deployment: shared}
+	s := &submission{deployment: shared, auths: map[string]secret.Value{}}
 	s.OnEvent = func(e Event) {
 		s.shown.add(e)
 		if !s.isKnown(e) {
@@ -112,7 +114,7 @@ func (d *submission) prepare(ctx context.Context, plan *Plan) error {
 // submit hands the deployment to the leader. If the caller may not supersede the stack's current deployment, submit waits
 // until that deployment has finished.
 func (d *submission) submit(ctx context.Context, plan *Plan) error {
-	request, err := d.requestFor(plan)
+	request, err := d.submissionFor(ctx, plan)
 	if err != nil {
 		return err
 	}
@@ -121,6 +123,16 @@ func (d *submission) submit(ctx context.Context, plan *Plan) error {
 	for isFirst := true; ; isFirst = false {
 		request.Options.Partial = mayWait && !d.coversRunning(ctx)
 		err := d.send(ctx, request)
+		if api.ReasonOf(err).Code == api.ReasonOutOfSequence {
+			// Another deployment has changed the services since the plan was made, so the leader needs further digests.
+			if _, err := d.askLeader(ctx, d.stack, &plan.input); err != nil {
+				return err
+			}
+			if request, err = d.submissionFor(ctx, plan); err != nil {
+				return err
+			}
+			continue
+		}
 		if d.Number != 0 && !d.OneOff && api.ReasonOf(err).Code == api.ReasonStackBusy {
 			if err := d.awaitTurn(ctx); err != nil {
 				return err
@@ -159,72 +171,44 @@ func (d *submission) send(ctx context.Context, request api.DeploymentRequest) er
 	}
 }
 
-// requestFor returns the request with which the leader does what a plan says.
-func (d *submission) requestFor(plan *Plan) (request api.DeploymentRequest, err error) {
-	request = api.DeploymentRequest{
-		ID: d.id, Number: d.Number, RollbackTo: plan.release, Source: d.stack.Source, Checkout: d.stack.Checkout,
-		Output: d.Decrypted.Text(d.shown.text),
+// newRequest returns the fields that all requests of the deployment have.
+func (d *submission) newRequest() api.DeploymentRequest {
+	request := api.DeploymentRequest{
+		ID: d.id, Number: d.Number, Source: d.stack.Source, Checkout: d.stack.Checkout,
 		Options: api.DeploymentOptions{
 			Prune: d.Prune, IgnoreOrphans: d.IgnoreOrphans, Unattended: d.Unattended, Detach: d.Detach, Timeout: d.Timeout,
-			IfIndex: d.IfIndex, Rollback: decide.RollbackPolicy(d.stack, d.RollBackOnFailure), Points: d.RestorePoints, FromPoint: plan.point,
+			IfIndex: d.IfIndex, Rollback: decide.RollbackPolicy(d.stack, d.RollBackOnFailure), Points: d.RestorePoints,
 		},
 	}
 	request.Options.CopyData = d.asPreview != nil && d.asPreview.withData
-	var omitted int
-	if request.Redaction, omitted = redactionOf(d.Decrypted); omitted > 0 {
-		d.warn(fmt.Sprintf("the decrypted values take more than %d MiB: the longest values (%d) are not redacted in the "+
-			"deployment's log if a task prints them", MaxRedaction>>20, omitted))
-	}
-	if plan.release != 0 {
-		return request, nil
-	}
-	request.Warnings = map[string][]string{}
-	if d.RegistryAuth != nil {
-		request.RegistryAuth = map[string]secret.Value{}
-	}
-	for _, op := range plan.operations {
-		if op.service == nil {
-			continue
-		}
-		if len(op.warnings) > 0 {
-			request.Warnings[op.Name] = op.warnings
-		}
-		if !op.auth.IsZero() {
-			request.RegistryAuth[op.service.Spec.TaskTemplate.ContainerSpec.Image] = op.auth
-		}
-	}
-	stack := plan.pinnedStack()
-	if stack.Sources != nil && stack.Sources.Compose {
-		stack.Sources = d.withWarnings(*stack.Sources, plan)
-	}
 	if d.OneOff {
 		request.Source = api.SourceOneOff
-		if len(plan.existing) > 0 && !plan.changesServices() {
-			stack.Sources = nil // The working copy must not replace the files and values that the services were deployed from.
-		}
 	}
-	request.Stack, err = json.Marshal(stack)
-	return request, err
+	return request
 }
 
-// pinnedStack returns the stack with the specs that the plan has chosen. Planning it again needs neither the client's
-// files nor a registry, and gives the same specs.
-func (p *Plan) pinnedStack() *compose.Stack {
-	stack := *p.stack
-	stack.Services, stack.Inactive = nil, nil
-	for _, s := range p.stack.Services {
-		for _, op := range p.operations {
-			if op.service != nil && op.service.Key == s.Key {
-				s = *op.service
-			}
-		}
-		if s.Build != nil {
-			// The leader only compares builds. The rest may be secret.
-			s.Build = &compose.Build{Context: s.Build.Context, File: s.Build.File}
-		}
-		stack.Services = append(stack.Services, s)
+// submissionFor returns the request with which the leader does what a plan says.
+func (d *submission) submissionFor(ctx context.Context, plan *Plan) (request api.DeploymentRequest, err error) {
+	redaction, omitted := redactionOf(d.Decrypted)
+	if omitted > 0 {
+		d.warn(fmt.Sprintf("the decrypted values take more than %d MiB: the longest values (%d) are not redacted in the "+
+			"deployment's log if a task prints them", events.MaxRedaction>>20, omitted))
 	}
-	return &stack
+	if plan.release != 0 {
+		request = d.newRequest()
+		request.RollbackTo, request.Options.FromPoint = plan.release, plan.point
+	} else {
+		stack := *d.stack
+		if stack.Sources != nil && stack.Sources.Compose {
+			stack.Sources = d.withWarnings(*stack.Sources, plan)
+		}
+		if d.OneOff && len(plan.existing) > 0 && !plan.changesServices() {
+			stack.Sources = nil // The working copy must not replace the files and values that the services were deployed from.
+		}
+		request, err = d.requestFor(ctx, &stack, plan.input)
+	}
+	request.Output, request.Redaction = d.Decrypted.Text(d.shown.text), redaction
+	return request, err
 }
 
 // maxTranscript limits the part of a deployment's log that the client sends, in bytes.

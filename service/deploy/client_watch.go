@@ -6,16 +6,17 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 const (
@@ -49,7 +50,7 @@ func (d Deployer) Watch(ctx context.Context, deployment api.DeploymentStatus) er
 	w := &watcher{deployment: run}
 	return w.watch(ctx, func(e api.DeploymentEvent) (stop bool) {
 		if e.Type != api.EventProgress && e.Type != api.EventStopWaiting {
-			d.emit(eventOf(deployment.Stack, e))
+			d.emit(events.FromLog(deployment.Stack, e))
 		}
 		return false
 	})
@@ -79,7 +80,7 @@ func (d Deployer) Cancel(ctx context.Context, stack string, options Options) (ap
 	}
 	isRollingBack := status.Phase == api.DeploymentRollingBack
 	err = w.watch(ctx, func(e api.DeploymentEvent) (stop bool) {
-		isRollingBack = isRollingBack || e.Type == api.EventNotice
+		isRollingBack = isRollingBack || e.Type == api.EventNotice || e.Type == api.EventReverting
 		if isRollingBack {
 			w.emitUnlessLogged(e)
 		}
@@ -112,7 +113,7 @@ func (d *submission) awaitSubmitted(ctx context.Context, plan *Plan) error {
 		limited, cancel = context.WithTimeout(ctx, d.Timeout+reportWithin)
 	}
 	defer cancel()
-	unwritten := slices.DeleteFunc(plan.Operations(), func(op Operation) bool { return op.service == nil })
+	unwritten := slices.DeleteFunc(plan.Steps(), func(step api.PlannedStep) bool { return step.Spec == nil })
 	var timedOut *api.DeploymentError
 	w := &watcher{deployment: d.deployment}
 	err := w.watch(limited, func(e api.DeploymentEvent) (stop bool) {
@@ -121,7 +122,7 @@ func (d *submission) awaitSubmitted(ctx context.Context, plan *Plan) error {
 			return true
 		}
 		if e.Type == api.EventUnchanged || e.Type == api.EventWriting && e.Kind == api.KindService {
-			unwritten = slices.DeleteFunc(unwritten, func(op Operation) bool { return op.Name == e.Name })
+			unwritten = slices.DeleteFunc(unwritten, func(step api.PlannedStep) bool { return step.Name == e.Name })
 		}
 		w.emitUnlessLogged(e)
 		return false
@@ -130,7 +131,7 @@ func (d *submission) awaitSubmitted(ctx context.Context, plan *Plan) error {
 	case timedOut != nil:
 		return d.errorOf(ctx, timedOut)
 	case errors.Is(err, errStoppedWaiting) && ctx.Err() == nil:
-		return &RolloutError{Result: api.ReleaseTimedOut, Next: "not finished after " + d.Timeout.String() + "\n" + howToFollow(d.stack.Name)}
+		return &RolloutError{Result: api.ReleaseTimedOut, Next: "not finished after " + d.Timeout.String() + "\n" + events.HowToFollow(d.stack.Name)}
 	case errors.Is(err, errStoppedWaiting):
 		d.emit(Detached{Stack: d.stack.Name})
 		d.emit(Notice{Text: fmt.Sprintf("Follow the deployment with `shoal stack watch %s`, or revert it with `shoal stack cancel %[1]s`.", d.stack.Name)})
@@ -143,12 +144,8 @@ func (d *submission) awaitSubmitted(ctx context.Context, plan *Plan) error {
 	return err
 }
 
-func howToFollow(stack string) string {
-	return fmt.Sprintf("the cluster continues the deployment: follow it with 'shoal stack watch %s', or revert it with 'shoal stack cancel %[1]s'", stack)
-}
-
 func (d *watcher) emitUnlessLogged(e api.DeploymentEvent) {
-	event := eventOf(d.stack.Name, e)
+	event := events.FromLog(d.stack.Name, e)
 	if _, isLogged := event.(Logged); !isLogged {
 		d.emit(event)
 	}
@@ -169,7 +166,7 @@ func (d *watcher) watch(ctx context.Context, handle func(api.DeploymentEvent) (s
 		case errdefs.IsNotFound(err):
 			return errdefs.ErrConflict.WithMessage("the deployment no longer exists: stack " + d.stack.Name + " was removed, or the cluster was restored")
 		case err != nil:
-			return fmt.Errorf("%w\n%s", err, howToFollow(d.stack.Name))
+			return fmt.Errorf("%w\n%s", err, events.HowToFollow(d.stack.Name))
 		}
 		answered, d.status = time.Now(), update.Status
 		for _, e := range update.Events {
@@ -187,32 +184,16 @@ func (d *watcher) watch(ctx context.Context, handle func(api.DeploymentEvent) (s
 // isLeaderLost reports whether a request has failed because no leader could be reached.
 func isLeaderLost(err error) bool { return unreachable(err) || errdefs.IsUnavailable(err) }
 
-// eventOf returns the event for an entry in the log of a stack's deployment.
-func eventOf(stack string, e api.DeploymentEvent) Event {
-	object := Object{Kind: e.Kind, Name: e.Name, ID: e.ID}
-	switch {
-	case e.Type == api.EventWarning:
-		return Warning{Text: e.Text}
-	case e.Type == api.EventOutput, e.Type == api.EventTasks, e.Type == api.EventStopWaiting:
-		return Logged{Text: strings.TrimSuffix(e.Text, "\n")}
-	case e.Type == api.EventWriting:
-		return Writing{Operation: Operation{Verb: Verb(e.Verb), Object: object, text: e.Text}}
-	case e.Type == api.EventUnchanged:
-		return ServiceUnchanged{Name: e.Name, ID: e.ID}
-	case e.Type == api.EventFileUpdated:
-		return FileUpdated{Kind: e.Kind, Name: e.Name, Version: e.Version}
-	case e.Type == api.EventRemovalFailed:
-		return RemovalFailed{Object: object, Reason: e.Detail}
-	case e.Type == api.EventWaiting && e.Dependency != nil:
-		return Waiting{Service: e.Name, Dependency: e.Dependency.Service, Condition: compose.Condition(e.Dependency.Condition)}
-	case e.Type == api.EventReleased && e.Release != nil:
-		return Released{Stack: stack, Release: *e.Release}
-	case e.Type == api.EventProgress && e.Progress != nil:
-		frame := health.Frame{Overall: e.Progress.Services, Note: e.Progress.Note}
-		for _, t := range e.Progress.Tasks {
-			frame.Slots = append(frame.Slots, health.Slot{Label: t.Label, State: t.State, Step: t.Step, Err: t.Err})
-		}
-		return Progress{Frame: frame}
-	}
-	return Notice{Text: e.Text}
+// errorOf returns the error for the stored failure of a deployment, or nil.
+func (d *deployment) errorOf(ctx context.Context, stored *api.DeploymentError) error {
+	return events.ErrorWithTasks(stored, func(id string) (swarm.Task, error) {
+		task, _, err := d.docker.TaskInspectWithRaw(ctx, id)
+		return task, err
+	})
+}
+
+// unreachable reports whether an API request failed without getting any response from the daemon.
+func unreachable(err error) bool {
+	_, answered := errors.AsType[*client.Error](err)
+	return err != nil && !answered
 }

@@ -10,22 +10,18 @@ package deploy
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"maps"
 	"net/http"
-	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/swarm"
 	dockerclient "github.com/docker/docker/client"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // Deployer deploys stacks to one cluster, with the permissions of its API client. It is safe for concurrent use.
@@ -190,7 +186,7 @@ func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deploym
 		return nil, fmt.Errorf("a preview must be loaded under its own stack name %s, not as %s", p.Stack(), stack.Name)
 	}
 	run.id = api.NewID()
-	run.stack, err = cloneStack(stack)
+	run.stack, err = planner.CloneStack(stack)
 	return run, err
 }
 
@@ -292,45 +288,4 @@ func (d Deployer) explain(err error) string {
 		return err.Error()
 	}
 	return d.Explain(err)
-}
-
-// StackFilter returns a filter for the objects of a stack.
-func StackFilter(name string) filters.Args {
-	return filters.NewArgs(filters.Arg("label", compose.LabelNamespace+"="+name))
-}
-
-// cloneStack copies all parts of a stack that a deployment modifies. The sources stay shared, because Options.RegistryAuth
-// may add warnings to them.
-func cloneStack(stack *compose.Stack) (*compose.Stack, error) {
-	clone := *stack
-	clone.Secrets, clone.Configs = slices.Clone(stack.Secrets), slices.Clone(stack.Configs)
-	clone.Networks, clone.Services = slices.Clone(stack.Networks), slices.Clone(stack.Services)
-	for i := range clone.Networks {
-		options := &clone.Networks[i].Options
-		options.Labels = maps.Clone(options.Labels)
-	}
-	for i := range clone.Services {
-		s := &clone.Services[i]
-		s.After = slices.Clone(s.After)
-		if s.Build != nil {
-			s.Build = api.Clone(s.Build)
-		}
-		var err error
-		if s.Spec, err = cloneSpec(s.Spec); err != nil {
-			return nil, err
-		}
-	}
-	return &clone, nil
-}
-
-// cloneSpec returns a deep copy of a spec.
-func cloneSpec(spec swarm.ServiceSpec) (clone swarm.ServiceSpec, err error) {
-	raw, err := json.Marshal(spec)
-	if err == nil {
-		err = json.Unmarshal(raw, &clone)
-	}
-	if err != nil {
-		return clone, fmt.Errorf("copy the spec of service %s: %w", spec.Name, err)
-	}
-	return clone, nil
 }

@@ -3,16 +3,12 @@ package deploy
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
-	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // This file is about the services that "down" removes, and that a later deployment creates again.
@@ -64,57 +60,4 @@ func (d *deployment) servicesWithImages(ctx context.Context) ([]swarm.Service, e
 		services = append(services, swarm.Service{Spec: spec})
 	}
 	return services, err
-}
-
-// findReturning finds the services that the plan creates again after "down".
-func (p *planner) findReturning(ctx context.Context) error {
-	isMissing := func(s compose.Service) bool {
-		had := p.had[s.Spec.Name]
-		return had.ID == "" || api.IsOnlyForRun(had.Spec.Labels)
-	}
-	isProject := p.stack.Semantics == compose.ComposeSemantics || p.KeepImagesAfterDown
-	if !isProject || !slices.ContainsFunc(p.stack.Services, isMissing) {
-		return nil
-	}
-	down, err := p.DownServices(ctx, p.stack.Name)
-	p.result.returning = map[string]swarm.ServiceSpec{}
-	for _, s := range p.stack.Services {
-		if spec, wasDown := down[s.Spec.Name]; wasDown && isMissing(s) {
-			p.result.returning[spec.Name] = spec
-		}
-	}
-	return err
-}
-
-// lastSpec returns the spec that a service has, or had before "down". It is empty for a new service.
-func (p *Plan) lastSpec(name string, had swarm.Service) swarm.ServiceSpec {
-	if spec, returns := p.returning[name]; returns && had.ID == "" {
-		return spec
-	}
-	return had.Spec
-}
-
-// imageAfterDown chooses the image of a returning service as if the service had kept running, and warns if its tag has moved.
-func (p *planner) imageAfterDown(ctx context.Context, service *compose.Service, auth string) (warnings []string) {
-	written, last := copyOf(service.Spec), p.result.returning[service.Spec.Name]
-	warnings = p.image(ctx, service, last, auth)
-	kept := imageOf(&service.Spec)
-	if p.resolveMode(*service) != ResolveChanged || kept != imageOf(&last) || !hasDigest(kept) || !namesImage(imageOf(&written), kept) {
-		return warnings
-	}
-	found := p.lookUp(ctx, &written, kept, auth)
-	if _, isFromNodes := specs.CutRebuilt(found.image); found.failure != nil || isFromNodes || p.isSameImage(ctx, kept, found.image, auth) {
-		return warnings
-	}
-	return append(warnings, fmt.Sprintf(`service %s keeps the image that it had before "down", although the tag %s has moved: `+
-		`to upgrade, add "--pull always" to your up command`, last.Name, imageOf(&written)))
-}
-
-// sinceDown returns the releases after the last "down", given the history with the newest release first. A failed or
-// canceled deployment must not start a release that the user has taken down.
-func sinceDown(history []api.Release) []api.Release {
-	if i := slices.IndexFunc(history, func(r api.Release) bool { return r.TakenDown }); i >= 0 {
-		return history[:i]
-	}
-	return history
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/compose"
 )
@@ -199,4 +200,22 @@ func (d *submission) checkNotRemoved(ctx context.Context, before stackOrder) err
 
 func waitingNotice(stack string) Notice {
 	return Notice{Text: fmt.Sprintf("Waiting for the deployment of stack %s that is in progress; 'shoal stack cancel %[1]s' stops it", stack)}
+}
+
+// coversRunning reports whether the submission may supersede the deployment in progress. After an error, it may not.
+func (d *submission) coversRunning(ctx context.Context) bool {
+	if d.OneOff {
+		return false
+	}
+	running, err := d.newestDeployment(ctx, d.stack.Name)
+	if err != nil || running.Phase != api.DeploymentRunning || running.GoesBack() {
+		return false
+	}
+	update, err := d.Cluster.DeploymentEvents(ctx, running.ID, endpoint.DeploymentEventsParams{})
+	i := slices.IndexFunc(update.Events, func(e api.DeploymentEvent) bool { return e.Progress != nil })
+	if err != nil || i < 0 {
+		return false
+	}
+	unfinished := update.Events[i].Progress.Unfinished
+	return len(unfinished) > 0 && !slices.ContainsFunc(unfinished, func(name string) bool { return !d.stack.Has(name) })
 }

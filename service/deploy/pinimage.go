@@ -3,7 +3,6 @@ package deploy
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,50 +14,12 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/registryauth"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // resolveTimeout limits how long to wait for the registry to resolve an image tag. A service can be created
 // without the result, and a Docker Engine without internet access takes half a minute to fail.
 const resolveTimeout = 10 * time.Second
-
-// resolvedImage is the result of asking a registry about an image.
-type resolvedImage struct {
-	// image has the digest, unless the lookup has failed.
-	image     string
-	platforms []swarm.Platform
-	// failure is the error of the lookup. onNodes is set if some node has an image of that name all the same.
-	failure  error
-	onNodes  bool
-	warnings []string
-}
-
-// pin gives a task the image and its platforms.
-func (r resolvedImage) pin(task *swarm.TaskSpec) {
-	task.ContainerSpec.Image = r.image
-	if len(r.platforms) == 0 {
-		return
-	}
-	if task.Placement == nil {
-		task.Placement = &swarm.Placement{}
-	}
-	task.Placement.Platforms = slices.Clone(r.platforms)
-}
-
-// isOnlyOnNodes reports whether the registry has answered that it has no such image, and a node has it. Registries also
-// deny access to a repository that does not exist.
-func (r resolvedImage) isOnlyOnNodes() bool {
-	isDenied := errdefs.IsUnauthorized(r.failure) || errdefs.IsPermissionDenied(r.failure)
-	return r.onNodes && (errdefs.IsNotFound(r.failure) || isDenied)
-}
-
-// cause says why the lookup has failed.
-func (r resolvedImage) cause() string {
-	text := r.failure.Error()
-	if registryauth.IsExpired(text) {
-		return registryauth.ExpiredLogin
-	}
-	return strings.TrimSpace(strings.TrimPrefix(text, "Error response from daemon: "))
-}
 
 // PinImage adds the digest that the image's tag has in the registry, so that all nodes run the same image. If the registry
 // does not answer, the image stays as it is, and PinImage returns a warning to print once the service exists.
@@ -75,25 +36,23 @@ func RepinImage(
 ) (warnings []string) {
 	image := task.ContainerSpec.Image
 	found := resolveImage(ctx, docker, cluster, image, auth)
-	if found.failure != nil && hasDigest(current) && !hasDigest(image) && namesImage(image, current) {
+	if found.Failure != "" && planner.HasDigest(current) && !planner.HasDigest(image) && planner.NamesImage(image, current) {
 		task.ContainerSpec.Image = current
-		return []string{fmt.Sprintf("the service keeps its current image: cannot look up image %s in its registry: %s", image, found.cause())}
+		return []string{fmt.Sprintf("the service keeps its current image: cannot look up image %s in its registry: %s", image, found.Failure)}
 	}
-	if found.image != current && !hasDigest(image) && IsSameImage(ctx, cluster, current, found.image, auth) {
+	if found.Image != current && !planner.HasDigest(image) && planner.IsSameImage(ctx, cluster, current, found.Image, auth) {
 		task.ContainerSpec.Image = current
 		return nil
 	}
-	found.pin(task)
-	return found.warnings
+	found.Pin(task)
+	return found.Warnings
 }
 
-func hasDigest(image string) bool { return strings.Contains(image, "@") }
-
 // resolveImage asks the registry for the digest and the platforms of an image.
-func resolveImage(ctx context.Context, docker *dockerclient.Client, cluster *client.Client, written, auth string) resolvedImage {
+func resolveImage(ctx context.Context, docker *dockerclient.Client, cluster *client.Client, written, auth string) planner.Lookup {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	result := resolvedImage{image: written}
+	result := planner.Lookup{Image: written}
 	named, err := reference.ParseNormalizedNamed(written)
 	if err != nil {
 		return result // Let the server reject the invalid image name, because the server's error message is better.
@@ -102,17 +61,25 @@ func resolveImage(ctx context.Context, docker *dockerclient.Client, cluster *cli
 	image := reference.FamiliarString(named)
 	found, err := docker.DistributionInspect(ctx, image, auth)
 	if err != nil {
-		result.failure = err
-		if !dockerclient.IsErrConnectionFailed(err) { // The next request will report a connection failure.
-			names, known := imageNodes(ctx, cluster, image)
-			result.onNodes = len(names) > 0
-			result.warnings = unpinnedWarnings(image, result, known)
+		result.Failure = strings.TrimSpace(strings.TrimPrefix(err.Error(), "Error response from daemon: "))
+		result.IsLoginExpired = registryauth.IsExpired(err.Error())
+		if result.IsLoginExpired {
+			result.Failure = registryauth.ExpiredLogin
 		}
+		if dockerclient.IsErrConnectionFailed(err) { // The next request will report a connection failure.
+			return result
+		}
+		nodes, known := imageNodes(ctx, cluster, image)
+		// Registries also deny access to a repository that does not exist.
+		isDenied := errdefs.IsUnauthorized(err) || errdefs.IsPermissionDenied(err)
+		result.IsOnlyOnNodes = len(nodes) > 0 && (errdefs.IsNotFound(err) || isDenied)
+		result.IsMissing = len(nodes) == 0 && errdefs.IsNotFound(err)
+		result.Warnings = unpinnedWarnings(image, result.IsLoginExpired, nodes, known)
 		return result
 	}
 	if _, pinned := named.(reference.Canonical); !pinned {
 		if canonical, err := reference.WithDigest(named, found.Descriptor.Digest); err == nil {
-			result.image = reference.FamiliarString(canonical)
+			result.Image = reference.FamiliarString(canonical)
 		}
 	}
 	for _, p := range found.Platforms {
@@ -122,18 +89,18 @@ func resolveImage(ctx context.Context, docker *dockerclient.Client, cluster *cli
 		if strings.EqualFold(arch, "arm") {
 			arch = ""
 		}
-		result.platforms = append(result.platforms, swarm.Platform{Architecture: arch, OS: p.OS})
+		result.Platforms = append(result.Platforms, swarm.Platform{Architecture: arch, OS: p.OS})
 	}
 	return result
 }
 
 // unpinnedWarnings returns the warnings for a service that gets an image without a digest. nodesKnown is false if the
 // daemon cannot tell which nodes have the image.
-func unpinnedWarnings(image string, r resolvedImage, nodesKnown bool) []string {
+func unpinnedWarnings(image string, isLoginExpired bool, nodes []string, nodesKnown bool) []string {
 	switch {
-	case registryauth.IsExpired(r.failure.Error()):
+	case isLoginExpired:
 		return []string{fmt.Sprintf("image %s could not be checked: %s", image, registryauth.ExpiredLogin)}
-	case r.onNodes:
+	case len(nodes) > 0:
 		return nil // No warning is needed, because the other nodes get the image from a node that has it.
 	case nodesKnown:
 		return []string{fmt.Sprintf("image %s was not found on any node and could not be verified in a registry: "+
@@ -157,13 +124,4 @@ func imageNodes(ctx context.Context, cluster *client.Client, image string) (name
 		names = *found.Nodes
 	}
 	return names, *found.Known
-}
-
-// PinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name, without querying
-// a registry. If the request fails, the image reference is left unchanged.
-func PinRebuilt(ctx context.Context, cluster *client.Client, c *swarm.ContainerSpec) {
-	found, err := cluster.RebuiltImage(ctx, endpoint.RebuiltImageParams{Image: c.Image})
-	if err == nil && found.Descriptor != nil && found.Descriptor.Digest != "" {
-		c.Image += "@" + found.Descriptor.Digest
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -126,20 +127,31 @@ func followLinks(path string) string {
 	return path
 }
 
-// askAboutAnonymousVolumes adds a question for each anonymous volume that a new service has had under Docker Compose.
-func (p *planner) askAboutAnonymousVolumes(ctx context.Context) {
+// createdServices returns the specs of the services that a plan creates, by their names in the Compose files.
+func (d *deployment) createdServices(plan *Plan) map[string]*swarm.ServiceSpec {
+	keys := map[string]string{}
+	for _, s := range d.stack.Services {
+		keys[s.Spec.Name] = s.Key
+	}
 	created := map[string]*swarm.ServiceSpec{}
-	for _, op := range p.result.operations {
-		if op.service != nil && op.Verb == VerbCreate && len(compose.AnonymousVolumes(&op.service.Spec)) > 0 {
-			created[op.service.Key] = &op.service.Spec
+	for _, step := range plan.steps {
+		if step.Spec != nil && step.ID == "" {
+			created[keys[step.Name]] = step.Spec
 		}
 	}
+	return created
+}
+
+// askAboutAnonymousVolumes adds a question for each anonymous volume that a new service has had under Docker Compose.
+func (d *deployment) askAboutAnonymousVolumes(ctx context.Context, plan *Plan) {
+	created := d.createdServices(plan)
+	maps.DeleteFunc(created, func(_ string, spec *swarm.ServiceSpec) bool { return len(compose.AnonymousVolumes(spec)) == 0 })
 	if len(created) == 0 {
 		return
 	}
-	for _, c := range p.plainContainers(ctx) {
+	for _, c := range d.plainContainers(ctx) {
 		spec := created[c.Labels[labelComposeService]]
-		if spec == nil || c.Labels[labelComposeProject] != p.stack.Name || strings.EqualFold(c.Labels[labelComposeOneOff], "true") {
+		if spec == nil || c.Labels[labelComposeProject] != d.stack.Name || strings.EqualFold(c.Labels[labelComposeOneOff], "true") {
 			continue
 		}
 		for _, m := range c.Mounts {
@@ -147,40 +159,35 @@ func (p *planner) askAboutAnonymousVolumes(ctx context.Context) {
 			if next == "" || api.IsScratchPath(m.Destination) || api.HasNoHome(spec.Labels, m.Destination) || !anonymousName().MatchString(m.Name) {
 				continue
 			}
-			if _, err := p.cluster.Volume(ctx, next, endpoint.VolumeParams{}); err == nil {
+			if _, err := d.cluster.Volume(ctx, next, endpoint.VolumeParams{}); err == nil {
 				continue // The service has run before, and returns to its own data.
 			}
 			text := fmt.Sprintf(`service %s starts with a new volume at %s, and not with the anonymous volume of Docker Compose's `+
 				`container %s: to keep that data, run "docker stop %[3]s", declare a volume with "{external: true, name: %s}", and mount it at %[2]s, `+
 				`in a file that only this stack uses`,
 				spec.Name, m.Destination, containerName(c), m.Name)
-			p.result.addQuestions(api.Question{Kind: api.QuestionReplaceData, Subject: m.Name, Text: text})
+			plan.addQuestions(api.Question{Kind: api.QuestionReplaceData, Subject: m.Name, Text: text})
 		}
 	}
 }
 
 // warnOfReturningContainers warns if a new service takes the place of a container of Docker Compose with "restart: always".
 // The engine starts such a container at the next boot even if it was stopped, and it then competes for data and ports.
-func (p *planner) warnOfReturningContainers(ctx context.Context) {
-	created := map[string]string{}
-	for _, op := range p.result.operations {
-		if op.service != nil && op.Verb == VerbCreate {
-			created[op.service.Key] = op.service.Spec.Name
-		}
-	}
+func (d *deployment) warnOfReturningContainers(ctx context.Context, plan *Plan) {
+	created := d.createdServices(plan)
 	if len(created) == 0 {
 		return
 	}
-	for _, c := range p.plainContainers(ctx) {
+	for _, c := range d.plainContainers(ctx) {
 		service := created[c.Labels[labelComposeService]]
-		if service == "" || c.Labels[labelComposeProject] != p.stack.Name {
+		if service == nil || c.Labels[labelComposeProject] != d.stack.Name {
 			continue
 		}
-		details, err := p.docker.ContainerInspect(ctx, c.ID)
+		details, err := d.docker.ContainerInspect(ctx, c.ID)
 		if err != nil || details.ContainerJSONBase == nil || details.HostConfig == nil || !details.HostConfig.RestartPolicy.IsAlways() {
 			continue // The container may have been removed since it was listed.
 		}
-		p.warnAbout(service, fmt.Sprintf(`Docker Compose's container %s has "restart: always", so Docker starts it again after a reboot, `+
+		plan.warnAbout(service.Name, fmt.Sprintf(`Docker Compose's container %s has "restart: always", so Docker starts it again after a reboot, `+
 			`with the service's data and ports: run "docker update --restart=no %[1]s" on its node, or remove the container`, containerName(c)))
 	}
 }

@@ -3,14 +3,12 @@ package deploy
 import (
 	"fmt"
 	"maps"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/service/compose"
 )
 
@@ -45,7 +43,7 @@ func TestLocalWriters(t *testing.T) {
 	} {
 		leader := withComposeContainer(tt.project, tt.state, tt.mount)
 		leader["/volumes"] = fmt.Sprintf(`{"Volumes":[{"Name":"bound","Options":{"o":"bind","device":%q}}]}`, dir)
-		p := &submission{deployment: leader.planner(t).deployment}
+		p := leader.submission(t, "")
 		p.mounted = []compose.MountedPath{{Path: "./data", InitialData: dir}}
 		var asked string
 		err := p.checkLocalWriters(t.Context(), func(q api.Question) (api.Answer, error) {
@@ -63,80 +61,56 @@ func TestLocalWriters(t *testing.T) {
 }
 
 func TestAnonymousVolumeOfDockerCompose(t *testing.T) {
-	s := compose.Service{Key: "db", Spec: specWith("db")}
+	s := compose.Service{Key: "db", Spec: *specWithBuild("db")}
 	s.Spec.Name = "shop_db"
 	s.KeepImageVolumes([]string{"/data"})
 	for name, tt := range map[string]struct {
 		project, target string
-		verb            Verb
+		id              string
 		answers         cannedLeader
 		asks            bool
 	}{
-		"first deployment": {"shop", "/data", VerbCreate, nil, true},
-		"later deployment": {"shop", "/data", VerbUpdate, nil, false},
-		"other project":    {"blog", "/data", VerbCreate, nil, false},
-		"other path":       {"shop", "/other", VerbCreate, nil, false},
-		"limited token":    {"shop", "/data", VerbCreate, cannedLeader{"/can-i": `{}`}, false},
-		"after down":       {"shop", "/data", VerbCreate, cannedLeader{compose.AnonymousVolumes(&s.Spec)["/data"]: `{}`}, false},
+		"first deployment": {"shop", "/data", "", nil, true},
+		"later deployment": {"shop", "/data", "existing", nil, false},
+		"other project":    {"blog", "/data", "", nil, false},
+		"other path":       {"shop", "/other", "", nil, false},
+		"limited token":    {"shop", "/data", "", cannedLeader{"/can-i": `{}`}, false},
+		"after down":       {"shop", "/data", "", cannedLeader{compose.AnonymousVolumes(&s.Spec)["/data"]: `{}`}, false},
 	} {
 		leader := withComposeContainer(tt.project, "exited", fmt.Sprintf(`{"Name":"%064d","Destination":%q}`, 1, tt.target))
 		maps.Copy(leader, tt.answers)
-		p := leader.planner(t)
-		p.result.operations = []Operation{{Verb: tt.verb, service: &s}}
-		p.askAboutAnonymousVolumes(t.Context())
-		if (len(p.result.Questions) > 0) != tt.asks {
-			t.Errorf("%s: the questions are %v", name, p.result.Questions)
+		p := leader.submission(t, "")
+		p.stack.Services = []compose.Service{s}
+		plan := &Plan{steps: []api.PlannedStep{{StackObject: api.StackObject{Name: s.Spec.Name, ID: tt.id}, Spec: &s.Spec}}}
+		p.askAboutAnonymousVolumes(t.Context(), plan)
+		if (len(plan.Questions) > 0) != tt.asks {
+			t.Errorf("%s: the questions are %v", name, plan.Questions)
 		}
 	}
 }
 
 func TestContainerThatReturnsAfterReboot(t *testing.T) {
-	s := compose.Service{Key: "db", Spec: specWith("db")}
+	s := compose.Service{Key: "db", Spec: *specWithBuild("db")}
 	s.Spec.Name = "shop_db"
 	for name, tt := range map[string]struct {
 		project, policy string
-		verb            Verb
+		id              string
 		warns           bool
 	}{
-		"always":           {"shop", "always", VerbCreate, true},
-		"unless-stopped":   {"shop", "unless-stopped", VerbCreate, false},
-		"other project":    {"blog", "always", VerbCreate, false},
-		"later deployment": {"shop", "always", VerbUpdate, false},
+		"always":           {"shop", "always", "", true},
+		"unless-stopped":   {"shop", "unless-stopped", "", false},
+		"other project":    {"blog", "always", "", false},
+		"later deployment": {"shop", "always", "existing", false},
 	} {
 		leader := withComposeContainer(tt.project, "exited", "")
 		leader["/containers/1/json"] = fmt.Sprintf(`{"Id":"1","HostConfig":{"RestartPolicy":{"Name":%q}}}`, tt.policy)
-		p := leader.planner(t)
-		p.result.operations = []Operation{{Verb: tt.verb, service: &s}}
-		p.warnOfReturningContainers(t.Context())
-		warnings := strings.Join(p.result.warnings, "\n")
+		p := leader.submission(t, "")
+		p.stack.Services = []compose.Service{s}
+		plan := &Plan{steps: []api.PlannedStep{{StackObject: api.StackObject{Name: s.Spec.Name, ID: tt.id}, Spec: &s.Spec}}}
+		p.warnOfReturningContainers(t.Context(), plan)
+		warnings := strings.Join(plan.warnings, "\n")
 		if strings.Contains(warnings, "docker update --restart=no db-1") != tt.warns {
 			t.Errorf("%s: the warnings are %q", name, warnings)
 		}
-	}
-}
-
-// conflictingLeader answers that the name in a request is taken.
-type conflictingLeader struct{ cannedLeader }
-
-func (l conflictingLeader) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := l.cannedLeader.RoundTrip(r)
-	if err == nil && r.Method == http.MethodPost {
-		response.StatusCode = http.StatusConflict
-	}
-	return response, err
-}
-
-func TestNetworkOfDockerCompose(t *testing.T) {
-	stack := &compose.Stack{Name: "shop", Semantics: compose.ComposeSemantics}
-	d, err := Deployer{Cluster: client.New("http://shoal", conflictingLeader{})}.newDeployment(stack, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	a := &applier{execution: &execution{deployment: d}, ids: newObjectIDs()}
-	op := Operation{network: &compose.Network{}}
-	op.Kind, op.Name = api.KindNetwork, "shop_default"
-	err = a.createObject(t.Context(), op)
-	if err == nil || !strings.Contains(err.Error(), "docker compose -p shop down") {
-		t.Errorf("the error does not say what to do: %v", err)
 	}
 }

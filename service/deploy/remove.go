@@ -10,13 +10,17 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // ErrNothingFound is the error of Remove for a stack that does not exist.
@@ -35,6 +39,9 @@ func (d Deployer) Remove(ctx context.Context, stack string) error {
 func (d Deployer) remove(ctx context.Context, stack string, keepsReleases bool) error {
 	run, err := d.newDeployment(&compose.Stack{Name: stack}, Options{})
 	if err != nil {
+		return err
+	}
+	if err := run.checkRemoval(ctx); err != nil {
 		return err
 	}
 	followed, err := run.unfollow(ctx) // Stop deploying from git first, or the next commit would recreate the stack.
@@ -99,8 +106,8 @@ func (d *deployment) removeAll(ctx context.Context, objects []Object) error {
 		api.KindNetwork: d.removeNetwork,
 	}
 	return RemoveInOrder(objects, func(o Object) error {
-		d.emit(Writing{Operation: Operation{Verb: VerbRemove, Object: o}})
-		err := d.wrote(removers[o.Kind](ctx, o.ID))
+		d.emit(Writing{Verb: planner.VerbRemove, StackObject: o})
+		err := removers[o.Kind](ctx, o.ID)
 		if err != nil && !errdefs.IsNotFound(err) {
 			d.emit(RemovalFailed{Object: o, Reason: d.explain(err)})
 		}
@@ -116,28 +123,28 @@ func (d *deployment) stackObjects(ctx context.Context) (objects []Object, err er
 		return nil, err
 	}
 	for _, o := range services {
-		objects = append(objects, Object{api.KindService, o.Spec.Name, o.ID})
+		objects = append(objects, Object{Kind: api.KindService, Name: o.Spec.Name, ID: o.ID})
 	}
 	networks, err := d.docker.NetworkList(ctx, network.ListOptions{Filters: ofStack})
 	if err != nil {
 		return nil, err
 	}
 	for _, o := range networks {
-		objects = append(objects, Object{api.KindNetwork, o.Name, o.ID})
+		objects = append(objects, Object{Kind: api.KindNetwork, Name: o.Name, ID: o.ID})
 	}
 	secrets, err := d.docker.SecretList(ctx, swarm.SecretListOptions{Filters: ofStack})
 	if err != nil {
 		return nil, err
 	}
 	for _, o := range secrets {
-		objects = append(objects, Object{api.KindSecret, o.Spec.Name, o.ID})
+		objects = append(objects, Object{Kind: api.KindSecret, Name: o.Spec.Name, ID: o.ID})
 	}
 	configs, err := d.docker.ConfigList(ctx, swarm.ConfigListOptions{Filters: ofStack})
 	if err != nil {
 		return nil, err
 	}
 	for _, o := range configs {
-		objects = append(objects, Object{api.KindConfig, o.Spec.Name, o.ID})
+		objects = append(objects, Object{Kind: api.KindConfig, Name: o.Spec.Name, ID: o.ID})
 	}
 	return objects, nil
 }
@@ -195,21 +202,41 @@ func (d *deployment) removeNetwork(ctx context.Context, id string) error {
 
 // WaitRemoved waits until all tasks of a removed stack have ended.
 func (d Deployer) WaitRemoved(ctx context.Context, stack string) error {
-	answered := time.Now()
 	for {
-		tasks, err := d.Cluster.TasksWithReasons(ctx, StackFilter(stack))
-		switch {
-		case unreachable(err) && time.Since(answered) < unreachableTimeout:
-		case err != nil:
+		tasks, err := patientClient{d.Cluster}.TasksWithReasons(ctx, StackFilter(stack))
+		if err != nil || !slices.ContainsFunc(tasks, func(t api.TaskWithReason) bool { return !api.Terminal(t.Status.State) }) {
 			return err
-		default:
-			answered = time.Now()
-			if !slices.ContainsFunc(tasks, func(t api.TaskWithReason) bool { return !api.Terminal(t.Status.State) }) {
-				return nil
-			}
 		}
 		if !notify.Sleep(ctx, pollInterval) {
 			return ctx.Err()
+		}
+	}
+}
+
+const (
+	// pollInterval is short enough for a fluid display, and long enough not to load the managers.
+	pollInterval = 100 * time.Millisecond
+	// unreachableTimeout is how long the daemon may be unreachable, for example while it restarts.
+	unreachableTimeout = 15 * time.Second
+)
+
+func (d *deployment) stops() observe.Stops {
+	wait := func(ctx context.Context) error {
+		notify.Sleep(ctx, pollInterval)
+		return ctx.Err()
+	}
+	return observe.Stops{Stack: d.stack.Name, Services: patientClient{d.cluster}, Nodes: d.docker, Wait: wait}
+}
+
+// patientClient repeats a request for tasks while the daemon is unreachable.
+type patientClient struct{ *client.Client }
+
+// TasksWithReasons implements observe.Services.
+func (c patientClient) TasksWithReasons(ctx context.Context, f filters.Args) ([]api.TaskWithReason, error) {
+	for began := time.Now(); ; {
+		tasks, err := c.Client.TasksWithReasons(ctx, f)
+		if !unreachable(err) || time.Since(began) >= unreachableTimeout || !notify.Sleep(ctx, pollInterval) {
+			return tasks, err
 		}
 	}
 }

@@ -6,17 +6,14 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // ServiceChange returns the spec that the plan gives to an existing service, with its image pinned, and the names of the
 // Compose fields that change. The spec is empty if the plan has no such service.
 func (p *Plan) ServiceChange(name string) (spec swarm.ServiceSpec, fields []string) {
-	for _, op := range p.operations {
-		if op.service != nil && op.Name == name {
-			spec, _ = p.ids.insert(op.service.Spec)
-			spec, _ = compose.Keep(spec, op.had.Spec)
-			return spec, compose.ChangedFields(op.had.Spec, spec, nil)
+	for _, step := range p.steps {
+		if step.Spec != nil && step.Name == name {
+			return *step.Spec, step.ChangedFields
 		}
 	}
 	return spec, nil
@@ -27,14 +24,14 @@ func (p *Plan) ServiceChange(name string) (spec swarm.ServiceSpec, fields []stri
 func (p *Plan) EditedFiles(spec swarm.ServiceSpec) (names []string) {
 	secrets, configs := api.FileIDs(spec.TaskTemplate.ContainerSpec)
 	used := slices.Concat(secrets, configs)
-	for _, op := range p.operations {
-		isReplaced := func(c Change) bool { return c.Kind == string(op.Kind) && c.Name == op.Name && c.Action == Replace }
+	for _, step := range p.steps {
+		isReplaced := func(c Change) bool { return c.Kind == string(step.Kind) && c.Name == step.Name && c.Action == Replace }
 		switch {
-		case !slices.Contains(used, op.ID) || !slices.ContainsFunc(p.Changes, isReplaced):
-		case op.secret != nil && op.secret.Labels[api.ProjectPathLabel] != "":
-			names = append(names, op.secret.Labels[api.ProjectPathLabel])
+		case !slices.Contains(used, step.ID) || !slices.ContainsFunc(p.Changes, isReplaced):
+		case step.ProjectPath != "":
+			names = append(names, step.ProjectPath)
 		default:
-			names = append(names, string(op.Kind)+" "+op.Name)
+			names = append(names, string(step.Kind)+" "+step.Name)
 		}
 	}
 	return slices.Compact(names)

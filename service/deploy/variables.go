@@ -61,9 +61,7 @@ func (d Deployer) PlanVariables(ctx context.Context, stack string, change api.Va
 		return planned, options.Decrypted.Error(err)
 	}
 	planned.Plan.Redact(options.Decrypted)
-	for i, refusal := range planned.Plan.refusals {
-		planned.Plan.refusals[i] = options.Decrypted.Error(refusal)
-	}
+	planned.Plan.refused = options.Decrypted.Error(planned.Plan.refused)
 	return planned, nil
 }
 
@@ -71,7 +69,6 @@ func (d Deployer) PlanVariables(ctx context.Context, stack string, change api.Va
 type VariablesChanged struct{ api.VariableResult }
 
 func (VariablesChanged) String() string { return "" }
-func (VariablesChanged) event()         {}
 
 // ChangeVariables stores a change of a stack's variables, and deploys the services that it affects. It stores nothing if
 // the cluster would refuse that deployment. It first waits for a deployment that is in progress.

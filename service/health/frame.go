@@ -23,6 +23,8 @@ type Frame struct {
 	// counts down, and the final message afterwards.
 	Verify    string
 	Remaining time.Duration
+	// VerifiedAt is the exact end of that countdown.
+	VerifiedAt time.Time
 	// Job is set if the tasks are meant to complete, so that there is nothing to verify.
 	Job bool
 

@@ -191,6 +191,7 @@ func (w *Watch) observe(o Observation, now time.Time) (f Frame, done bool, err e
 	default:
 		f.Verify = "Waiting"
 		f.Remaining = time.Duration(math.Ceil(remaining.Seconds())) * time.Second
+		f.VerifiedAt = now.Add(remaining)
 	}
 	return f, false, nil
 }

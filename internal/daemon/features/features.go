@@ -53,8 +53,8 @@ type Parts struct {
 	AuditKeeper  *audit.Keeper
 	AuditSender  *audit.Sender
 	Git          gitapi.Leader
-	// API answers the requests of the deployments that the leader runs.
-	API deployapi.API
+	// Deployments serves the deployments that the leader runs.
+	Deployments deployapi.Host
 	// Links asks nodes which IP addresses are already in use on their local networks.
 	Links floatingip.Links
 	// Disks returns the file systems of the nodes that answer, by node ID.
@@ -86,7 +86,7 @@ func All(p Parts) feature.List {
 		imagecopies.Feature(p.ImageCopies),
 		releaseapi.Feature(),
 		pointapi.Feature(),
-		deployapi.Feature(p.API, backups.Sources(archive.Open, p.NodeID)),
+		deployapi.Feature(p.Deployments, backups.Sources(archive.Open, p.NodeID)),
 		variableapi.Feature(),
 		gitapi.Feature(p.Git),
 		hookapi.Feature(newRegistries),

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	shoalrelease "github.com/shoal-cluster/shoal/cluster/lib/release"
 	"github.com/shoal-cluster/shoal/internal/test/datadir"
 	"github.com/shoal-cluster/shoal/internal/test/releasetest"
@@ -78,7 +79,7 @@ func useStacks(t *testing.T, binary string, h *testbed.Host, name string) {
 		t.Helper()
 		return runClient(t, binary, h, args...)
 	}
-	web := deployWithClient(t, binary, h, name, 1)
+	web := deployWithClient(t, binary, h, h, name, 1)
 	contains(t, shoal("exec", web, "sh", "-c", "echo $SETTING $(cat /run/secrets/password)"), "three sesame")
 	contains(t, shoal("service", "logs", web), "listening on")
 	contains(t, shoal("service", "ps", web), web+".1", "Running")
@@ -115,9 +116,10 @@ func useCluster(t *testing.T, binary string, h *testbed.Host, name string) {
 }
 
 // deployWithClient plans, deploys, updates and rolls back a stack, and updates its service. It returns the name of
-// the service. The first release has the given number of replicas, and the second release has one. If the client is too
-// old to plan and deploy, the host's own client does that.
-func deployWithClient(t *testing.T, binary string, h *testbed.Host, name string, replicas int) string {
+// the service. The first release has the given number of replicas, and the second release has one. While a manager runs
+// the last release, that works only if the client, the host and the leader all do. Otherwise the deployment must be
+// refused, and the client creates the stack's objects one by one.
+func deployWithClient(t *testing.T, binary string, h, leader *testbed.Host, name string, replicas int) string {
 	shoal := func(args ...string) string {
 		t.Helper()
 		return runClient(t, binary, h, args...)
@@ -129,28 +131,43 @@ func deployWithClient(t *testing.T, binary string, h *testbed.Host, name string,
 		contains(t, fmt.Sprint(service(t, h, web).Spec.TaskTemplate.ContainerSpec.Env), "SETTING="+value)
 	}
 	files.write(t, "password", "sesame")
-	deployer := binary
-	if isTooOldToDeploy(t, binary, h) {
+	files.write(t, "stack.yml", fmt.Sprintf(clientStack, "one", replicas))
+	deploy := []string{"stack", "deploy", "--resolve-image", "never", "-c", path, name}
+	released := buildReleased(t)
+	switch {
+	case isTooOldToDeploy(t, binary, h):
 		refusesDeployments(t, binary, h, name+"-refused")
-		deployer = h.ShoalBinary()
-	}
-	for _, setting := range []string{"one", "two"} {
-		files.write(t, "stack.yml", fmt.Sprintf(clientStack, setting, replicas))
-		replicas = 1
-		contains(t, runClient(t, deployer, h, "stack", "plan", "--resolve-image", "never", "-c", path, name), web)
-		runClient(t, deployer, h, "stack", "deploy", "--resolve-image", "never", "-c", path, name)
+		createStackObjects(t, binary, h, name, filepath.Join(files.dir, "password"))
+	case binary != released || leader.ShoalBinary() != released:
+		refused(t, h.Run(t.Context(), append([]string{binary}, deploy...)...), "runs", "shoal swarm upgrade")
+		createStackObjects(t, binary, h, name, filepath.Join(files.dir, "password"))
+	default:
+		contains(t, shoal("stack", "plan", "--resolve-image", "never", "-c", path, name), web)
+		shoal(deploy...)
+		files.write(t, "stack.yml", fmt.Sprintf(clientStack, "two", 1))
+		shoal(deploy...)
+		hasSetting("two")
+		contains(t, shoal("stack", "rollback", name), "Release 3 of stack "+name+": succeeded")
+		contains(t, shoal("stack", "history", name), "rollback to 1")
 	}
 	contains(t, shoal("stack", "ls"), name)
-	hasSetting("two")
-	contains(t, shoal("stack", "rollback", name), "Release 3 of stack "+name+": succeeded")
 	hasSetting("one")
-	contains(t, shoal("stack", "history", name), "rollback to 1")
 	shoal("service", "update", "--detach", "--no-resolve-image", "--env-add", "SETTING=four", web)
 	shoal("service", "rollback", "--detach", web)
 	hasSetting("one")
 	shoal("service", "update", "--no-resolve-image", "--env-add", "SETTING=three", web)
 	contains(t, shoal("service", "inspect", web), "SETTING=three")
 	return web
+}
+
+// createStackObjects creates what clientStack describes. It fails if a refused deployment has left any of these objects.
+func createStackObjects(t *testing.T, binary string, h *testbed.Host, name, passwordFile string) {
+	label := "--label=" + api.StackLabel + "=" + name
+	runClient(t, binary, h, "network", "create", "--driver", "overlay", label, name+"_default")
+	runClient(t, binary, h, "secret", "create", label, name+"_password", passwordFile)
+	runClient(t, binary, h, "service", "create", "--no-resolve-image", label, "--name", name+"_web", "--env", "SETTING=one",
+		"--network", name+"_default", "--secret", "source="+name+"_password,target=password",
+		"--update-monitor", "300ms", "--rollback-monitor", "300ms", "--stop-grace-period", "100ms", testbed.WebV1)
 }
 
 // createWithClient creates a service outside of any stack, waits until it runs, and removes it.
@@ -203,7 +220,7 @@ func useAllClients(t *testing.T, name string, leader, follower *testbed.Host) {
 		running.Go(func() {
 			t.Run(c.title, func(t *testing.T) {
 				name := fmt.Sprint(name, i)
-				deployWithClient(t, c.binary, c.host, name, c.replicas)
+				deployWithClient(t, c.binary, c.host, leader, name, c.replicas)
 				removeWithClient(t, c.binary, c.host, name)
 				createWithClient(t, c.binary, c.host, name+"-alone")
 			})

@@ -1,30 +1,34 @@
-// Package mockleader lets a mock of the API run deployments.
+// Package mockleader lets a mock of the API plan and run deployments.
 package mockleader
 
 import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"strings"
 	"sync"
 
+	"github.com/containerd/errdefs/pkg/errhttp"
+
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/client"
-	"github.com/shoal-cluster/shoal/cluster/lib/inprocess"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/deploy/executor"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
-// runner runs submitted deployments against a mock API, as the leader does against its own API.
+// runner plans and runs deployments against a mock API, as the leader does against its own state.
 type runner struct {
-	cluster *client.Client
+	mock http.Handler
 	// results has an api.DeploymentUpdate for the ID of each deployment.
 	results sync.Map
 }
 
 // WithDeployments adds the endpoints for deployments to a mock API.
 func WithDeployments(mock http.Handler) http.Handler {
-	leader := &runner{cluster: client.New("http://shoal", inprocess.Transport{Handler: mock})}
+	leader := &runner{mock: mock}
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /shoal/stacks/{name}/deployments", leader.submit)
+	mux.HandleFunc("POST "+endpoint.PlanDeployment.Path, leader.handle(plan))
+	mux.HandleFunc("POST "+endpoint.SubmitDeployment.Path, leader.handle(leader.submit))
 	mux.HandleFunc("GET /shoal/deployments/{id}", func(w http.ResponseWriter, r *http.Request) {
 		if result, ok := leader.results.Load(r.PathValue("id")); ok {
 			_ = json.NewEncoder(w).Encode(result)
@@ -36,27 +40,58 @@ func WithDeployments(mock http.Handler) http.Handler {
 	return mux
 }
 
+func (l *runner) handle(answer func(context.Context, *cluster, planner.Input) (any, error)) http.HandlerFunc {
+	serve := func(r *http.Request) (any, error) {
+		var request api.DeploymentRequest
+		if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
+			return nil, err
+		}
+		in, err := planner.InputOf(r.PathValue("name"), &request)
+		if err != nil {
+			return nil, err
+		}
+		k, err := newCluster(l.mock, in.Stack.Name)
+		if err != nil {
+			return nil, err
+		}
+		return answer(r.Context(), k, in)
+	}
+	return func(w http.ResponseWriter, r *http.Request) {
+		response, err := serve(r)
+		w.Header().Set("Content-Type", "application/json")
+		if err != nil {
+			w.WriteHeader(errhttp.ToHTTP(err))
+			response = api.ErrorResponse{Message: strings.TrimPrefix(err.Error(), "Error response from daemon: ")}
+		}
+		_ = json.NewEncoder(w).Encode(response)
+	}
+}
+
+func plan(ctx context.Context, k *cluster, in planner.Input) (any, error) {
+	return planner.DryRun(ctx, k, in)
+}
+
 // submit answers when the deployment has ended. It abandons a deployment whose submitter has stopped waiting.
-func (l *runner) submit(w http.ResponseWriter, r *http.Request) {
-	ctx, abandon := context.WithCancel(r.Context())
+func (l *runner) submit(ctx context.Context, k *cluster, in planner.Input) (_ any, err error) {
+	ctx, abandon := context.WithCancel(ctx)
 	defer abandon()
 	log := eventList{abandon: abandon}
-	job := deploy.Job{Stack: r.PathValue("name"), Journal: &log, IsLastAttempt: true}
-	if err := json.NewDecoder(r.Body).Decode(&job.Request); err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
+	job := executor.Job{Stack: in.Stack.Name, Request: *in.DeploymentRequest, Journal: &log, IsLastAttempt: true}
+	if in.RollbackTo == 0 {
+		if job.Request, err = planner.Pin(ctx, k, in); err != nil {
+			return nil, err
+		}
 	}
-	outcome, err := deploy.Deployer{Cluster: l.cluster}.Run(ctx, job)
+	outcome, err := executor.Run(ctx, k, job)
 	if err != nil && ctx.Err() == nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
-		return
+		return nil, err
 	}
 	status := api.DeploymentStatus{ID: job.Request.ID, Stack: job.Stack, Phase: api.DeploymentFinished, Result: outcome.Result}
 	l.results.Store(status.ID, api.DeploymentUpdate{Status: status, Events: log.events, Error: outcome.Error})
-	_ = json.NewEncoder(w).Encode(status)
+	return status, nil
 }
 
-// eventList is a deploy.Journal without checkpoints.
+// eventList is an executor.Journal without checkpoints.
 type eventList struct {
 	events  []api.DeploymentEvent
 	abandon func()

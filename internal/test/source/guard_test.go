@@ -114,6 +114,7 @@ var unguardedWriters = map[string]string{
 	"service/stacks/releaseapi.removeUnusedOrigins": unusedData,
 	"service/stacks/releaseapi.numberDeployment":    mayDeploy,
 	"service/stacks/releaseapi.update":              mayDeploy,
+	"service/stacks/releaseapi.SetOrigin":           mayDeploy,
 	"service/stacks/releaseapi.withFirstOrigin":     mayDeploy,
 	"service/stacks/releaseapi.write":               mayDeploy,
 

@@ -114,3 +114,6 @@ func WaysOut(stack string, hasRestorePoint bool) string {
 	}
 	return forward + ", or return to the earlier data with 'shoal stack rollback --with-data " + stack + "'"
 }
+
+// FolderLabel marks a service that "shoal deploy" created from a folder, without a stack file.
+const FolderLabel = "com.shoal.build.folder"

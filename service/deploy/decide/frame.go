@@ -3,6 +3,9 @@ package decide
 import (
 	"fmt"
 	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/health"
@@ -29,7 +32,7 @@ func Frame(followers []*Follower) health.Frame {
 			all.Note = strings.TrimPrefix(all.Note+"; "+name+": "+note, "; ")
 		}
 		for _, slot := range f.Frame.Slots {
-			if slot.State != "running" && (slot.State != "" || slot.Err != "") {
+			if isUnready(slot) {
 				slot.Label = name + " " + slot.Label
 				all.Slots = append(all.Slots, slot)
 			}
@@ -59,4 +62,42 @@ func (f *Follower) state() string {
 		state += ", verifying that the tasks are stable"
 	}
 	return state
+}
+
+// States returns the facts behind Frame, for clients that show a row for each service.
+func States(followers []*Follower) (states []api.ServiceProgress) {
+	for _, f := range followers {
+		states = append(states, f.progress())
+	}
+	return states
+}
+
+func (f *Follower) progress() api.ServiceProgress {
+	p := api.ServiceProgress{Name: f.Service.Spec.Name}
+	switch {
+	case f.Done() && f.awaitsRetry():
+		p.State = f.state()
+		return p
+	case f.Result == health.Succeeded:
+		p.Result = api.ReleaseSucceeded
+		return p
+	case f.Done():
+		p.Result, _ = f.Outcome(0, time.Time{})
+		return p
+	}
+	p.State, p.IsRollingBack = strings.TrimPrefix(f.state(), "job progress: "), f.RollingBack()
+	if !p.IsRollingBack {
+		p.Note = f.Frame.Note
+	}
+	for _, slot := range f.Frame.Slots {
+		isBetter := p.Task == nil || p.Task.Err == "" && slot.Err != ""
+		if isUnready(slot) && isBetter {
+			p.Task = new(api.TaskProgress(slot))
+		}
+	}
+	return p
+}
+
+func isUnready(slot health.Slot) bool {
+	return slot.State != string(swarm.TaskStateRunning) && (slot.State != "" || slot.Err != "")
 }

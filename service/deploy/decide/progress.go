@@ -33,6 +33,9 @@ func (p *Progress) TakeNext() (Step, bool) {
 	return step, true
 }
 
+// HasNext reports whether TakeNext would return a step.
+func (p *Progress) HasNext() bool { return slices.ContainsFunc(p.Pending, p.ready) }
+
 func (p *Progress) ready(step Step) bool {
 	return !slices.ContainsFunc(step.Service.After, func(d compose.Dependency) bool { return !p.Satisfied(d) })
 }
@@ -49,7 +52,7 @@ func (p *Progress) Finished() bool {
 	if slices.ContainsFunc(p.Followers, func(f *Follower) bool { return !f.Done() }) {
 		return false
 	}
-	return !slices.ContainsFunc(p.Pending, p.ready)
+	return !p.HasNext()
 }
 
 // Recheck makes the deployment look at the unchanged services once more, because the update of another service may have

@@ -4,5 +4,5 @@ package admission
 var (
 	UnusedVerdicts     = unusedVerdicts
 	VerdictAge         = verdictAge
-	HandleImageVolumes = handleImageVolumes
+	HandleImageVolumes = ImageVolumes
 )

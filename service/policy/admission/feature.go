@@ -24,9 +24,9 @@ func Feature() feature.Feature {
 			feature.Handle(endpoint.AddScanReport, handleReport),
 			feature.Find(endpoint.Policy, Policy),
 			feature.Act(endpoint.RemovePolicy, RemovePolicy),
-			feature.Handle(endpoint.ImageVolumes, handleImageVolumes),
-			feature.Handle(endpoint.CompareImages, handleCompareImages),
-			feature.Handle(endpoint.RebuiltImage, handleRebuiltImage),
+			feature.Handle(endpoint.ImageVolumes, ImageVolumes),
+			feature.Handle(endpoint.CompareImages, CompareImages),
+			feature.Handle(endpoint.RebuiltImage, FindRebuiltImage),
 		},
 		NodeCalls: []feature.NodeCall{feature.Answer(NeededImagesCall, answerNeededImages)},
 		Jobs:      []feature.Job{{Name: "unused image verdicts", Run: CollectVerdicts}},
@@ -51,10 +51,10 @@ func handleReport(
 	return endpoint.ImageDigest{Digest: digest}, err
 }
 
-// handleRebuiltImage handles the API request for the digest of an image that was rebuilt on the nodes. The
+// FindRebuiltImage handles the API request for the digest of an image that was rebuilt on the nodes. The
 // response has the format of a registry digest lookup. Its list of platforms is empty, so that a service is
 // not restricted to the platforms of the nodes that answered.
-func handleRebuiltImage(
+func FindRebuiltImage(
 	ctx context.Context, c *control.Control, in feature.Query[endpoint.RebuiltImageParams],
 ) (endpoint.RebuiltImageInfo, error) {
 	image := in.Params.Image

@@ -12,9 +12,9 @@ import (
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
-// handleImageVolumes handles the API request for the VOLUME instructions of an image. An image that neither the
+// ImageVolumes handles the API request for the VOLUME instructions of an image. An image that neither the
 // registry nor a node can describe is no error here, because creating a service with that image reports the cause.
-func handleImageVolumes(
+func ImageVolumes(
 	ctx context.Context, c *control.Control, in feature.Query[endpoint.ImageVolumesParams],
 ) (endpoint.ImageVolumePaths, error) {
 	image, onlyOnNodes := specs.CutRebuilt(in.Params.Image)

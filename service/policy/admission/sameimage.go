@@ -14,7 +14,8 @@ import (
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
-func handleCompareImages(
+// CompareImages handles the API request that compares two digests of an image.
+func CompareImages(
 	ctx context.Context, c *control.Control, in feature.Query[endpoint.CompareImagesParams],
 ) (endpoint.ImageComparison, error) {
 	image := in.Params.Image

@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
@@ -38,7 +38,7 @@ func (c Client) report(ctx context.Context, name string, seen health.Observation
 	var cause []string
 	outcome, task := err.Error(), c.culprit(ctx, seen, err)
 	if task != nil {
-		cause, outcome = deploy.Diagnose(ctx, c.Docker, name, *task, seen.Update(), outcome)
+		cause, outcome = observe.Diagnose(ctx, c.Docker, name, *task, seen.Update(), outcome)
 	}
 	lines := append(cause, outcome, nextStep(name, seen, task, c.rollbackCommand(ctx, name), err))
 	return reportedError{err, slices.DeleteFunc(lines, func(line string) bool { return line == "" })}

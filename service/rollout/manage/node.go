@@ -11,7 +11,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 // ChangeNode applies change to a node's current spec, and updates the node if change returns true. It retries on
@@ -19,7 +19,7 @@ import (
 func (c Client) ChangeNode(
 	ctx context.Context, name string, change func(*swarm.NodeSpec) (do bool, err error),
 ) (node swarm.Node, err error) {
-	err = deploy.Retry(func() error {
+	err = observe.Retry(func() error {
 		if node, _, err = c.Docker.NodeInspectWithRaw(ctx, name); err != nil {
 			return err
 		}

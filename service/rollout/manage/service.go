@@ -13,7 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
@@ -29,7 +29,7 @@ type Change struct {
 func (c Client) ChangeService(
 	ctx context.Context, name string, options *swarm.ServiceUpdateOptions, change func(now *swarm.Service) (nothing string, err error),
 ) (made Change, nothing string, err error) {
-	err = deploy.Retry(func() error {
+	err = observe.Retry(func() error {
 		service, _, err := c.Docker.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
 		if err != nil {
 			return err
@@ -143,7 +143,7 @@ func (c Client) Stop(ctx context.Context, name string) (made Change, nothing str
 
 // IsUnfinished reports whether a stopped service still has tasks, or a started service does not run all its tasks yet.
 func (c Client) IsUnfinished(ctx context.Context, id string) (bool, error) {
-	seen, err := deploy.Observe(ctx, c.Cluster, id)
+	seen, err := observe.Service(ctx, c.Cluster, id)
 	if err != nil {
 		return false, err
 	}
@@ -156,7 +156,7 @@ func (c Client) IsUnfinished(ctx context.Context, id string) (bool, error) {
 		return false, nil
 	}
 	// A caller who may not list the nodes gets the last known states of the tasks.
-	seen.Down, _ = deploy.DownNodes(ctx, c.Docker)
+	seen.Down, _ = observe.DownNodes(ctx, c.Docker)
 	return !health.RunsAllTasks(seen), nil
 }
 
@@ -199,7 +199,7 @@ func (c Client) rollBack(
 	ctx context.Context, name string, send func(swarm.Service) (swarm.ServiceUpdateResponse, string, error),
 ) (made Change, err error) {
 	same := Unchanged()
-	err = deploy.Retry(func() error {
+	err = observe.Retry(func() error {
 		service, _, err := c.Docker.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
 		if err != nil {
 			return err

@@ -8,7 +8,7 @@ import (
 
 	dockerclient "github.com/docker/docker/client"
 
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
@@ -24,7 +24,7 @@ const (
 
 // WaitOptions control Wait. All fields are optional.
 type WaitOptions struct {
-	// Observe returns the state of the service. The default is deploy.Observe.
+	// Observe returns the state of the service. The default is observe.Service.
 	Observe func(ctx context.Context, id string) (health.Observation, error)
 	// Show receives the progress about ten times a second.
 	Show func(health.Frame) error
@@ -47,10 +47,10 @@ func (e UnplaceableError) Error() string {
 // service has converged or its update has failed. If ctx is canceled first, Wait returns ctx.Err(), and the
 // cluster continues the update.
 func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, options WaitOptions) error {
-	observe := options.Observe
-	if observe == nil {
-		observe = func(ctx context.Context, id string) (health.Observation, error) {
-			return deploy.Observe(ctx, c.Cluster, id)
+	look := options.Observe
+	if look == nil {
+		look = func(ctx context.Context, id string) (health.Observation, error) {
+			return observe.Service(ctx, c.Cluster, id)
 		}
 	}
 	poll := time.NewTicker(PollEvery)
@@ -63,11 +63,11 @@ func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, 
 	)
 	for {
 		if time.Since(nodesAt) >= nodesEvery {
-			if down, err := deploy.DownNodes(ctx, c.Docker); err == nil {
+			if down, err := observe.DownNodes(ctx, c.Docker); err == nil {
 				nodes, nodesAt = down, time.Now()
 			}
 		}
-		seen, err := observe(ctx, id)
+		seen, err := look(ctx, id)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -100,7 +100,7 @@ func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, 
 			case result != nil:
 				return c.report(ctx, name, seen, result)
 			case done:
-				c.warn(deploy.TaskWarnings(ctx, c.Cluster, seen.Service)...)
+				c.warn(observe.TaskWarnings(ctx, c.Cluster, seen.Service)...)
 				return nil
 			case crashes:
 				options.OnCrashLoop(c.report(ctx, name, seen, errCrashLoop).Error())
@@ -125,7 +125,7 @@ func (c Client) withBeforeOutput(ctx context.Context, seen health.Observation, e
 	if gone != nil {
 		return err
 	}
-	lines := deploy.LastOutput(ctx, c.Docker, t, deploy.BeforeLines)
+	lines := observe.LastOutput(ctx, c.Docker, t, observe.BeforeLines)
 	if len(lines) == 0 {
 		return err
 	}

@@ -12,7 +12,7 @@ var (
 	CheckTimeout  = checkTimeout
 	DockerService = dockerService
 	DockerTask    = dockerTask
-	HandlePull    = handlePull
+	HandlePull    = Pull
 	Reask         = maxRechecks
 )
 

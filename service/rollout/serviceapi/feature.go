@@ -34,7 +34,7 @@ func Feature(newRegistries func() Registries) feature.Feature {
 			feature.Handle(endpoint.PromoteCanary, handlePromote),
 			feature.Find(endpoint.JobRuns, Runs),
 			feature.Act(endpoint.RunJob, Run),
-			feature.Handle(endpoint.PullForService, handlePull),
+			feature.Handle(endpoint.PullForService, Pull),
 			feature.Act(endpoint.CheckRunCommand, handleCheckRunCommand),
 			feature.Submit(endpoint.DryRunServices, Preview),
 			feature.Submit(endpoint.DryRunObjects, Refusals),
@@ -55,9 +55,14 @@ func handleExplain(ctx context.Context, c *control.Control, in feature.Query[end
 	if in.Params.From != "" {
 		return ExplainConnection(c, in.Params.From, in.Ref)
 	}
-	e, err := Explain(c, in.Ref)
+	return ExplainWithProbes(ctx, c, in.Ref)
+}
+
+// ExplainWithProbes is like Explain, but also asks the nodes whether the service's tasks listen on their ports.
+func ExplainWithProbes(ctx context.Context, c *control.Control, ref string) (api.Explanation, error) {
+	e, err := Explain(c, ref)
 	if err == nil {
-		e.SetNotes(withProbedPorts(ctx, c, in.Ref, e.CodedNotes))
+		e.SetNotes(withProbedPorts(ctx, c, ref, e.CodedNotes))
 	}
 	return e, err
 }

@@ -15,9 +15,9 @@ import (
 // pullNodeTimeout is how long a pull waits for a node that accepts its task.
 const pullNodeTimeout = 5 * time.Second
 
-// handlePull pulls an image with a one-off task that is never started. The task follows the service's data, and is
+// Pull pulls an image with a one-off task that is never started. The task follows the service's data, and is
 // subject to the same access rules and policies as "shoal run". The result has no error if no node has tried the pull.
-func handlePull(ctx context.Context, c *control.Control, in feature.Body[endpoint.PullRequest]) (endpoint.PullResult, error) {
+func Pull(ctx context.Context, c *control.Control, in feature.Body[endpoint.PullRequest]) (endpoint.PullResult, error) {
 	if in.Body.Image == "" {
 		return endpoint.PullResult{}, control.Invalid(`field Image is "": name the image to pull`)
 	}

@@ -13,13 +13,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/client"
-	"github.com/shoal-cluster/shoal/cluster/lib/inprocess"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/executor"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
@@ -37,10 +35,10 @@ const (
 // errOutdated is the error of a write by a run that a later run, a later deployment or a cancellation has replaced.
 var errOutdated = errors.New("the deployment was changed in the meantime")
 
-// execution is one run of a deployment. It implements deploy.Journal.
+// execution is one run of a deployment. It implements executor.Journal.
 type execution struct {
-	c       *control.Control
-	backups Backups
+	c     *control.Control
+	parts Parts
 	// began is the deployment at the start of the run.
 	began *api.StoredDeployment
 	log   *deployments.Log
@@ -49,8 +47,8 @@ type execution struct {
 }
 
 // execute runs a deployment until it has a result, and stores the result.
-func execute(ctx context.Context, c *control.Control, handler API, backups Backups, d *api.StoredDeployment) error {
-	e := &execution{c: c, backups: backups, began: d, logged: notify.NewChan()}
+func execute(ctx context.Context, c *control.Control, parts Parts, d *api.StoredDeployment) error {
+	e := &execution{c: c, parts: parts, began: d, logged: notify.NewChan()}
 	if err := e.update(ctx, func(tx *store.Tx, d *api.StoredDeployment) error {
 		if d.Runs == 0 {
 			d.CrashedBefore = deployments.CrashedBefore(&tx.View, d, c.Now())
@@ -69,7 +67,7 @@ func execute(ctx context.Context, c *control.Control, handler API, backups Backu
 	e.log = c.Deployments.Open(e.began, earlier)
 	defer e.log.Close()
 
-	outcome, err := e.runWhileStoringLog(ctx, handler)
+	outcome, err := e.runWhileStoringLog(ctx)
 	if err != nil {
 		// The next run begins with the stored log. If the leader is lost, the last events are lost with it.
 		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
@@ -82,7 +80,7 @@ func execute(ctx context.Context, c *control.Control, handler API, backups Backu
 	return e.storeOutcome(ctx, outcome)
 }
 
-func (e *execution) runWhileStoringLog(ctx context.Context, handler API) (deploy.Outcome, error) {
+func (e *execution) runWhileStoringLog(ctx context.Context) (executor.Outcome, error) {
 	var storing sync.WaitGroup
 	defer storing.Wait()
 	meanwhile, stop := context.WithCancel(ctx)
@@ -96,10 +94,10 @@ func (e *execution) runWhileStoringLog(ctx context.Context, handler API) (deploy
 			}
 		}
 	})
-	return e.run(ctx, handler)
+	return e.run(ctx)
 }
 
-func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcome, err error) {
+func (e *execution) run(ctx context.Context) (outcome executor.Outcome, err error) {
 	d := e.began
 	defer func() {
 		// The stack comes from a client, and must not be able to stop the daemon.
@@ -118,7 +116,7 @@ func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcom
 	if d.Runs == 1 && request.Output != "" {
 		e.Log(api.DeploymentEvent{Type: api.EventOutput, Text: request.Output})
 	}
-	job := deploy.Job{
+	job := executor.Job{
 		Stack: d.Status.Stack, Request: request, Journal: e, Checkpoint: d.Checkpoint.Reveal(),
 		Elapsed: e.c.Now().Sub(d.Status.Time), IsLastAttempt: d.Runs >= maxRetries,
 		RunningAfter: func() map[string][]api.Dependency { return releases.Dependencies(e.c.View(), d.Status.Stack) },
@@ -128,7 +126,7 @@ func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcom
 		job.AwaitImages = func(ctx context.Context) []string { return await(ctx, job.Stack) }
 	}
 	if request.Backup != "" {
-		backup, done := e.backups(e.c, d)
+		backup, done := e.parts.Backups(e.c, d)
 		defer done()
 		job.Backup = backup
 	}
@@ -142,21 +140,23 @@ func (e *execution) run(ctx context.Context, handler API) (outcome deploy.Outcom
 			Reason: &api.Reason{Code: api.ReasonCanceled, Name: d.Status.Stack},
 		}
 	}
-	deployer := deploy.Deployer{Cluster: client.New("http://shoal", inprocess.Transport{Handler: handler(caller)})}
-	return deployer.Run(ctx, job)
+	feed := e.c.Watch(api.KindService, api.KindTask, api.KindNode)
+	defer feed.Close()
+	deployment := control.Deployment{Stack: job.Stack, Number: d.Number}
+	return e.parts.Run(ctx, &cluster{leader: e.c, caller: caller, host: e.parts.Host, deployment: deployment, feed: feed}, job)
 }
 
-func failed(why string) deploy.Outcome {
-	return deploy.Outcome{Result: api.ReleaseFailed, Problem: why, Error: &api.DeploymentError{Message: why}}
+func failed(why string) executor.Outcome {
+	return executor.Outcome{Result: api.ReleaseFailed, Problem: why, Error: &api.DeploymentError{Message: why}}
 }
 
-// Log implements deploy.Journal.
+// Log implements executor.Journal.
 func (e *execution) Log(event api.DeploymentEvent) {
 	e.log.Add(event)
 	e.logged.Notify()
 }
 
-// Save implements deploy.Journal.
+// Save implements executor.Journal.
 func (e *execution) Save(ctx context.Context, phase api.DeploymentPhase, checkpoint []byte) error {
 	return e.update(ctx, func(tx *store.Tx, d *api.StoredDeployment) error {
 		d.Status.Phase, d.Checkpoint = phase, secret.NewBytes(checkpoint)
@@ -188,7 +188,7 @@ func (e *execution) storeLog(ctx context.Context) error {
 }
 
 // closeRelease ends a release that the run has left open, for example because the submitter's token was removed.
-func (e *execution) closeRelease(ctx context.Context, outcome deploy.Outcome) error {
+func (e *execution) closeRelease(ctx context.Context, outcome executor.Outcome) error {
 	status := e.began.Status
 	open := releases.Open(e.c.View(), status.Stack)
 	if open == nil || open.Release.ID != status.ID && open.Reverts != status.ID {
@@ -208,7 +208,7 @@ func (e *execution) closeRelease(ctx context.Context, outcome deploy.Outcome) er
 // maxProblem limits the line that describes a failure in the list of deployments.
 const maxProblem = 500
 
-func (e *execution) storeOutcome(ctx context.Context, outcome deploy.Outcome) error {
+func (e *execution) storeOutcome(ctx context.Context, outcome executor.Outcome) error {
 	return e.update(ctx, func(tx *store.Tx, d *api.StoredDeployment) error {
 		s := &d.Status
 		s.Result, s.Problem, s.EndedAt = outcome.Result, fmt.Sprintf("%.*s", maxProblem, outcome.Problem), e.c.Now().UTC()

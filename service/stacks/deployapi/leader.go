@@ -27,7 +27,7 @@ type worker struct {
 
 // Run runs and watches the stored deployments while this manager is the leader. A stack has at most one worker, so a
 // deployment begins only when the one that it supersedes has stopped.
-func Run(ctx context.Context, c *control.Control, handler API, backups Backups) error {
+func Run(ctx context.Context, c *control.Control, parts Parts) error {
 	feed := c.Watch(api.KindDeployment, api.KindDeploymentOrder)
 	defer feed.Close()
 	var running sync.WaitGroup
@@ -61,7 +61,7 @@ func Run(ctx context.Context, c *control.Control, handler API, backups Backups) 
 			running.Go(func() {
 				defer returned.Add(stack)
 				defer stop()
-				if err := advance(work, c, handler, backups, d); err != nil && work.Err() == nil {
+				if err := advance(work, c, parts, d); err != nil && work.Err() == nil {
 					c.Log.Warn("cannot continue a deployment; retrying", zap.String("stack", stack), zap.Error(err))
 					notify.Sleep(work, retryDelay)
 				}
@@ -83,14 +83,14 @@ func isSuperseded(v *store.View, d *api.StoredDeployment) bool {
 }
 
 // advance takes a deployment to its next phase.
-func advance(ctx context.Context, c *control.Control, handler API, backups Backups, d *api.StoredDeployment) error {
+func advance(ctx context.Context, c *control.Control, parts Parts, d *api.StoredDeployment) error {
 	switch {
 	case isSuperseded(c.View(), d):
 		return finish(ctx, c, d.ID)
 	case d.Status.Phase == api.DeploymentWatching:
 		return watch(ctx, c, d)
 	}
-	return execute(ctx, c, handler, backups, d)
+	return execute(ctx, c, parts, d)
 }
 
 // finish finishes a deployment with the result that it has.

@@ -1,6 +1,7 @@
 package deployapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,12 +17,57 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/control/feature"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
-// handleSubmit reads the body itself, because a deployment may be larger than other requests.
+// readRequest reads the body itself, because a deployment may be larger than other requests.
+func readRequest(r feature.Request) (request api.DeploymentRequest, err error) {
+	if err := requireUpgradedManagers(r.Control.View()); err != nil {
+		return request, err
+	}
+	body := json.NewDecoder(http.MaxBytesReader(nil, r.HTTP.Body, api.MaxDeploymentRequest))
+	body.DisallowUnknownFields()
+	err = body.Decode(&request)
+	if _, isTooLarge := errors.AsType[*http.MaxBytesError](err); isTooLarge {
+		const text = "the specs, secrets and configs of the stack take more than %d MiB: split the stack"
+		return request, control.Invalid(text, api.MaxDeploymentRequest>>20)
+	}
+	if err != nil {
+		return request, control.Invalid("invalid JSON: %v", err)
+	}
+	return request, validate(&request)
+}
+
+// requireUpgradedManagers refuses deployments while a manager could become the leader that would not know how to continue them.
+func requireUpgradedManagers(v *store.View) error {
+	for _, n := range v.Managers() {
+		if !n.Supports(api.Version07) {
+			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+				`stacks cannot be deployed or rolled back while manager %s runs an older version of shoal: upgrade it with "shoal swarm upgrade", `+
+					`or demote it with "shoal node demote %[1]s"`, cmp.Or(n.Spec.Name, n.Description.Hostname, n.ID)))
+		}
+	}
+	return nil
+}
+
+func handlePlan(r feature.Request) (any, error) {
+	if err := checkStack(r.Control, access.Read, r.Ref); err != nil {
+		return nil, err
+	}
+	request, err := readRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	in, err := planner.InputOf(r.Ref, &request)
+	if err != nil {
+		return nil, err
+	}
+	return planner.DryRun(r.HTTP.Context(), &cluster{leader: r.Control, caller: r.Control.Caller()}, in)
+}
+
 func handleSubmit(r feature.Request) (any, error) {
 	verb := access.Update
 	if r.Control.MayOnlyCreate(r.Ref) {
@@ -30,17 +76,8 @@ func handleSubmit(r feature.Request) (any, error) {
 	if err := checkStack(r.Control, verb, r.Ref); err != nil {
 		return nil, err
 	}
-	var request api.DeploymentRequest
-	body := json.NewDecoder(http.MaxBytesReader(nil, r.HTTP.Body, api.MaxDeploymentRequest))
-	body.DisallowUnknownFields()
-	err := body.Decode(&request)
-	if _, isTooLarge := errors.AsType[*http.MaxBytesError](err); isTooLarge {
-		return nil, control.Invalid("the specs, secrets and configs of the stack take more than %d MiB: split the stack", api.MaxDeploymentRequest>>20)
-	}
+	request, err := readRequest(r)
 	if err != nil {
-		return nil, control.Invalid("invalid JSON: %v", err)
-	}
-	if err := validate(&request); err != nil {
 		return nil, err
 	}
 	if verb == access.Create && (request.RollbackTo != 0 || request.Options.CopyData) {
@@ -52,7 +89,22 @@ func handleSubmit(r feature.Request) (any, error) {
 	if err := checkRestoredVariables(r.Control.View(), r.Ref, &request); err != nil {
 		return nil, err
 	}
+	if request, err = pin(r.HTTP.Context(), r.Control, r.Ref, request); err != nil {
+		return nil, err
+	}
 	return r.Control.SubmitDeployment(r.HTTP.Context(), r.Ref, request)
+}
+
+// pin returns a request with the specs that the leader's plan chooses.
+func pin(ctx context.Context, c *control.Control, stack string, request api.DeploymentRequest) (api.DeploymentRequest, error) {
+	if _, isRepeated := c.View().Deployments.One(store.ByName, request.ID); isRepeated || request.RollbackTo != 0 {
+		return request, nil
+	}
+	in, err := planner.InputOf(stack, &request)
+	if err != nil {
+		return request, err
+	}
+	return planner.Pin(ctx, &cluster{leader: c, caller: c.Caller()}, in)
 }
 
 // checkIndex refuses a request whose plan is outdated, before it can supersede the deployment that has outdated it.
@@ -101,7 +153,7 @@ var (
 	validCommit = lazyregexp.New(`^[0-9a-f]{0,64}$`)
 )
 
-// validate checks what is stored outside the request. The stack itself is checked when the leader plans the deployment.
+// validate checks what is stored outside the request. The planner checks the stack.
 func validate(r *api.DeploymentRequest) error {
 	switch {
 	case !validID().MatchString(r.ID):
@@ -118,8 +170,8 @@ func validate(r *api.DeploymentRequest) error {
 		return control.Invalid("Options.Points %.50q of the deployment: must be auto, always, never or empty", r.Options.Points)
 	case len(r.Source) > maxSource:
 		return control.Invalid("Source %.50q of the deployment: must have at most %d bytes", r.Source, maxSource)
-	case deploy.RedactionSize(r.Redaction) > deploy.MaxRedaction:
-		return control.Invalid("Redaction of the deployment takes %d bytes: must take at most %d MiB", deploy.RedactionSize(r.Redaction), deploy.MaxRedaction>>20)
+	case events.RedactionSize(r.Redaction) > events.MaxRedaction:
+		return control.Invalid("Redaction of the deployment takes %d bytes: must take at most %d MiB", events.RedactionSize(r.Redaction), events.MaxRedaction>>20)
 	case !validCommit().MatchString(r.Checkout.Commit):
 		return control.Invalid("Checkout.Commit %.70q of the deployment: must be the hash of a commit", r.Checkout.Commit)
 	case !control.OneOf(r.Checkout.State, "", api.CheckoutClean, api.CheckoutModified):

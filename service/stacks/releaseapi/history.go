@@ -24,8 +24,6 @@ type history struct {
 	// or nil if there is none.
 	ended []*api.StoredRelease
 	open  *api.StoredRelease
-	// origin, if set, is the folder of the deployment that is ending. It is stored with the result.
-	origin api.Origin
 }
 
 func historyOf(v *store.View, stack string) history {
@@ -216,7 +214,7 @@ func (h history) write(ctx context.Context, c *control.Control, r api.Release, s
 		for _, chunk := range chunks {
 			err = errors.Join(err, tx.Put(chunk))
 		}
-		if err := errors.Join(err, h.putOrigin(tx), releases.Put(tx, new(*next))); err != nil {
+		if err := errors.Join(err, releases.Put(tx, new(*next))); err != nil {
 			return err
 		}
 		return deleteAll(tx, surplus(&tx.View, h.stack))

@@ -45,7 +45,7 @@ func validOrigin(o api.Origin) error {
 }
 
 // withFirstOrigin calls begin, which opens a release, and gives a new stack its origin. The release comes first, so that
-// removeUnusedOrigins leaves that origin alone. An existing stack gets a new origin only with the result; see putOrigin.
+// removeUnusedOrigins leaves that origin alone. An existing stack gets a new origin only from SetOrigin.
 func withFirstOrigin(ctx context.Context, c *control.Control, stack string, origin api.Origin, begin func() error) error {
 	// A new stack must not inherit the origin of a removed stack. Stacks without any origin skip this search.
 	if releases.Origin(c.View(), stack) != origin {
@@ -62,13 +62,16 @@ func withFirstOrigin(ctx context.Context, c *control.Control, stack string, orig
 	return c.Store.Update(ctx, func(tx *store.Tx) error { return releases.PutOrigin(tx, stack, origin) })
 }
 
-// putOrigin stores the origin of a deployment that has succeeded or changed the stack. The origin decides from which
-// folder "down --volumes" works, so a deployment that is refused must not change it.
-func (h history) putOrigin(tx *store.Tx) error {
-	if h.origin == (api.Origin{}) || h.origin == releases.Origin(&tx.View, h.stack) {
+// SetOrigin stores the folder of a deployment that is about to take its first step. The origin decides from which folder
+// "down --volumes" works, so a deployment that is refused must not change it.
+func SetOrigin(ctx context.Context, c *control.Control, stack string, origin api.Origin) error {
+	if err := errors.Join(c.May(access.Update, access.Services, "", stack), validOrigin(origin)); err != nil {
+		return err
+	}
+	if origin == (api.Origin{}) || origin == releases.Origin(c.View(), stack) {
 		return nil
 	}
-	return releases.PutOrigin(tx, h.stack, h.origin)
+	return c.Store.Update(ctx, func(tx *store.Tx) error { return releases.PutOrigin(tx, stack, origin) })
 }
 
 // removeUnusedOrigins deletes the origins of the stacks of which nothing is left.

@@ -19,6 +19,7 @@ func TestOrigin(t *testing.T) {
 	deployFrom := func(origin api.Origin, changes func()) uint64 {
 		id := api.NewID()
 		w.record(api.Deployment{ID: id, Result: api.ReleaseDeploying, Origin: origin})
+		w.must(releaseapi.SetOrigin(t.Context(), w.Control, "shop", origin))
 		changes()
 		return w.record(api.Deployment{ID: id, Result: api.ReleaseSucceeded, Origin: origin}).Number
 	}

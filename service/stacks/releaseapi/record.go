@@ -57,9 +57,6 @@ func Record(ctx context.Context, c *control.Control, stack string, d api.Deploym
 		return made, refused(ctx, c, stack, r)
 	}
 	err = edit(c, stack, func(h history) (err error) {
-		if r.Type != api.ReleaseOfOneOff {
-			h.origin = d.Origin
-		}
 		made, err = h.end(ctx, c, r, d.After)
 		return err
 	})
@@ -272,11 +269,6 @@ func (h history) endUnchanged(ctx context.Context, c *control.Control, r api.Rel
 			return nil
 		}
 		hasSucceeded := control.OneOf(r.Result, api.ReleaseSucceeded, api.ReleaseConverging)
-		if hasSucceeded {
-			if err := h.putOrigin(tx); err != nil {
-				return err
-			}
-		}
 		last, _ := tx.Releases.Get(releases.LastDeployed(h.ended).Meta.ID) // The marks may have changed it.
 		next := *last
 		if last.Result == api.ReleaseUnfinished && r.Result == api.ReleaseSucceeded && r.Source != "" && r.Source == last.Source {

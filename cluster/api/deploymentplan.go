@@ -1,0 +1,66 @@
+package api
+
+import "github.com/docker/docker/api/types/swarm"
+
+// DeploymentPlan is what the leader would do for a DeploymentRequest.
+type DeploymentPlan struct {
+	// Lookups lists the images about which the client must ask their registries. If it is set, the other fields are empty,
+	// and the client repeats its request with the answers.
+	Lookups []string `json:",omitempty"`
+	// Problems name the missing and invalid objects that prevent a plan. If it is set, the other fields are empty.
+	Problems []PlanProblem `json:",omitempty"`
+
+	// Index identifies the state that the plan is based on; see DeploymentOptions.IfIndex.
+	Index uint64
+	// Changes describes the plan for people, and Steps lists what the leader does, in order.
+	Changes []PlannedChange `json:",omitempty"`
+	Steps   []PlannedStep   `json:",omitempty"`
+	// Refusals are the reasons why the cluster would refuse the deployment.
+	Refusals []PlanProblem `json:",omitempty"`
+	// Questions are for the user, before the deployment is submitted.
+	Questions []Question `json:",omitempty"`
+	// Notes are about the whole stack, and are shown by a dry run.
+	Notes []string `json:",omitempty"`
+	// Warnings are about this deployment. FileWarnings apply until the stack's files change.
+	Warnings     []string `json:",omitempty"`
+	FileWarnings []string `json:",omitempty"`
+	// Existing names the services that the stack has. Orphans are those that the files do not define, and that keep running.
+	Existing []string `json:",omitempty"`
+	Orphans  []string `json:",omitempty"`
+}
+
+// PlanProblem says what is wrong with an object of a stack. A client finds the object's position in its files.
+type PlanProblem struct {
+	Kind Kind
+	Name string
+	Text string
+}
+
+// PlannedChange describes what a deployment would do to one object.
+type PlannedChange struct {
+	Kind, Name, Action string
+	// Differences has the field names of the API, and FileDifferences those of a stack file.
+	Differences     []string `json:",omitempty"`
+	FileDifferences []string `json:",omitempty"`
+	Notes           []string `json:",omitempty"`
+	Preview         *Preview `json:",omitempty"`
+	// IsLeftover is set for a service that the files do not define, and that the deployment keeps.
+	IsLeftover bool `json:",omitempty"`
+}
+
+// PlannedStep is one step of a DeploymentPlan.
+type PlannedStep struct {
+	Verb string
+	StackObject
+	// ProjectPath is set for a secret that holds project files.
+	ProjectPath string `json:",omitempty"`
+	// Spec is the spec that a service gets, and ChangedFields names the fields of a stack file in which it differs.
+	Spec          *swarm.ServiceSpec `json:",omitempty"`
+	ChangedFields []string           `json:",omitempty"`
+}
+
+// StackObject identifies a network, secret, config or service of a stack. ID is empty if the object does not exist yet.
+type StackObject struct {
+	Kind     Kind
+	Name, ID string
+}

@@ -1,0 +1,171 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs/pkg/errhttp"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
+	"github.com/shoal-cluster/shoal/service/health"
+)
+
+// eventLogger writes events into a deployment's log, without secrets.
+type eventLogger struct {
+	journal Journal
+	secrets *redact.Redactor
+	// last is the last progress that was logged.
+	last events.Progress
+}
+
+// redactorOf returns nil if there is nothing to redact.
+func redactorOf(r api.Redaction) *redact.Redactor {
+	if len(r.Values)+len(r.Parsed) == 0 {
+		return nil
+	}
+	secrets := &redact.Redactor{}
+	secrets.AddPublic(r.Public)
+	secrets.Add(r.Values...)
+	for _, value := range r.Parsed {
+		secrets.AddParsed(value)
+	}
+	return secrets
+}
+
+func (d *execution) emit(event events.Event) { d.logger.log(event) }
+
+func (d *execution) warn(warnings ...string) {
+	for _, text := range warnings {
+		d.emit(events.Warning{Text: text})
+	}
+}
+
+// writing returns the event for the start of a step.
+func writing(op planner.Operation) events.Writing {
+	return events.Writing{Verb: op.Verb, StackObject: op.StackObject, Version: op.Version}
+}
+
+func (l *eventLogger) log(event events.Event) {
+	switch e := event.(type) {
+	case events.Progress:
+		l.logProgress(e)
+		return
+	case events.Warning:
+		event = events.Warning{Text: l.secrets.Text(e.Text)}
+	case events.Logged:
+		event = events.Logged{Text: l.secrets.Text(e.Text)}
+	}
+	l.journal.Log(events.ToLog(event))
+}
+
+// maxLoggedTasks limits the tasks in a progress event, which must fit into the log.
+const maxLoggedTasks = 100
+
+func (l *eventLogger) logProgress(now events.Progress) {
+	frame, last := &now.Frame, l.last.Frame
+	frame.Slots = frame.Slots[:min(len(frame.Slots), maxLoggedTasks)]
+	isSame := slices.Equal(frame.Overall, last.Overall) && slices.Equal(frame.Slots, last.Slots) && frame.Note == last.Note
+	if isSame && slices.Equal(now.Unfinished, l.last.Unfinished) {
+		return
+	}
+	if lines := health.Changes(last, *frame); len(lines) > 0 {
+		l.journal.Log(api.DeploymentEvent{Type: api.EventTasks, Text: l.secrets.Text(strings.Join(lines, "\n"))})
+	}
+	l.last = now
+	entry := events.ToLog(now)
+	progress := entry.Progress
+	progress.Note = l.secrets.Text(progress.Note)
+	for i, task := range progress.Tasks {
+		progress.Tasks[i].Err = l.secrets.Text(task.Err)
+	}
+	for i, state := range progress.States {
+		progress.States[i].Note = l.secrets.Text(state.Note)
+		switch {
+		case i >= maxLoggedTasks:
+			progress.States[i].Task = nil
+		case state.Task != nil:
+			state.Task.Err = l.secrets.Text(state.Task.Err)
+		}
+	}
+	l.journal.Log(entry)
+}
+
+// maxStoredError limits the total length of the texts in a stored error, which must fit into the log. maxErrorText
+// limits each text, so that one long line of a task's output does not displace the rest.
+const (
+	maxStoredError = 24 << 10
+	maxErrorText   = 8 << 10
+)
+
+// storedError returns the error of a deployment in the form that is stored and sent, or nil.
+func (d *execution) storedError(err error) *api.DeploymentError {
+	if err == nil {
+		return nil
+	}
+	room := maxStoredError
+	fit := func(text string) string {
+		text = d.Decrypted.Error(errors.New(text)).Error()
+		if limit := min(room, maxErrorText); len(text) > limit {
+			text = strings.ToValidUTF8(text[:limit], "") + "..."
+		}
+		room = max(0, room-len(text))
+		return text
+	}
+	report, isRollout := errors.AsType[*events.RolloutError](err)
+	if !isRollout {
+		return &api.DeploymentError{Message: fit(err.Error()), Status: errhttp.ToHTTP(err), Reason: api.ErrorReason(err)}
+	}
+	stored := &api.DeploymentError{Result: report.Result, Skipped: report.Skipped, Next: fit(report.Next)}
+	for _, s := range report.Services {
+		failed := api.FailedService{Name: s.Name, Result: s.Result, Reason: fit(s.Reason), Outcome: fit(s.Outcome)}
+		if s.Task != nil {
+			failed.TaskID = s.Task.ID
+		}
+		stored.Services = append(stored.Services, failed)
+	}
+	for i, s := range report.Services {
+		if len(s.Details) > 0 && room > 0 {
+			stored.Services[i].Details = strings.Split(fit(strings.Join(s.Details, "\n")), "\n")
+		}
+	}
+	return stored
+}
+
+const (
+	// maxLoggedMigrations limits the tasks whose output is logged, because a job can have thousands.
+	maxLoggedMigrations = 20
+	outputTimeout       = 5 * time.Second
+)
+
+// logMigrations adds the output of completed jobs and pre-update commands to the deployment's log. The output of a failed
+// task is part of the deployment's error.
+func (w *waiter) logMigrations(ctx context.Context, f *decide.Follower, o health.Observation) {
+	if !f.Changed() {
+		return
+	}
+	for _, t := range o.Tasks {
+		isMigration := api.Job(o.Service.Spec.Mode) || t.Labels[api.OneOffLabel] == string(api.OneOffBefore)
+		if !isMigration || t.Status.State != swarm.TaskStateComplete || w.ended[t.ID] || w.logged[t.ID] || len(w.logged) >= maxLoggedMigrations {
+			continue
+		}
+		if w.logged == nil {
+			w.logged = map[string]bool{}
+		}
+		w.logged[t.ID] = true
+		limited, cancel := context.WithTimeout(ctx, outputTimeout)
+		lines := observe.LastOutput(limited, w.cluster, t, observe.BeforeLines)
+		cancel()
+		if len(lines) > 0 {
+			w.emit(events.Logged{Text: "Output of " + f.Service.Spec.Name + ":\n" + strings.Join(lines, "\n")})
+		}
+	}
+}

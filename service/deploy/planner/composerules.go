@@ -1,0 +1,198 @@
+package planner
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
+	"github.com/shoal-cluster/shoal/service/health"
+)
+
+// The rules in this file apply under compose.ComposeSemantics. They are the part of "docker compose up" that depends
+// on the state of the cluster.
+
+// recreateJobs removes the services that become a job or stop being one, so that the plan creates them again. The
+// cluster cannot change a service's mode, and the mode follows from the depends_on of other services.
+func (p *planner) recreateJobs() (checks []serviceCheck) {
+	if p.stack.Semantics != compose.ComposeSemantics {
+		return nil
+	}
+	for _, s := range p.stack.Services {
+		name := s.Spec.Name
+		if had, exists := p.had[name]; exists && api.Job(had.Spec.Mode) != api.Job(s.Spec.Mode) {
+			checks = append(checks, p.removeService(had))
+			p.result.describe(api.StackObject{Kind: api.KindService, Name: name}, Remove, "its mode changes, so it is created again; its volumes are kept")
+			delete(p.had, name)
+		}
+	}
+	return checks
+}
+
+// applyComposeRules completes the spec of a service's operation, and returns notes for the plan.
+func (p *planner) applyComposeRules(ctx context.Context, op Operation) (notes []string, err error) {
+	if p.stack.Semantics != compose.ComposeSemantics {
+		return nil, nil
+	}
+	if notes, err = p.adaptToCluster(ctx, op); err != nil {
+		return nil, err
+	}
+	p.markForManagers(op)
+	setDefaultParallelism(op)
+	return notes, nil
+}
+
+// markForManagers gives a service the labels with which the managers and the nodes apply their part of the rules. Nodes
+// read the labels that a task was created with, so an existing service gets them only together with new tasks.
+func (p *planner) markForManagers(op Operation) {
+	spec := &op.Service.Spec
+	if !api.HasComposeRules(op.Had.Spec.Labels) && op.ID != "" && !p.replacesTasks(op, *spec) {
+		return
+	}
+	labels := map[string]string{api.ComposeLabel: "true"}
+	startsFirst := spec.UpdateConfig != nil && spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
+	if op.Service.DefaultOrder && startsFirst && !health.IsServer(*spec) {
+		labels[api.DefaultOrderLabel] = "true"
+	}
+	maps.Copy(labels, spec.Labels)
+	spec.Labels = labels
+}
+
+// adaptToCluster changes the spec of a service's operation according to what the cluster has, and returns notes for the plan.
+func (p *planner) adaptToCluster(ctx context.Context, op Operation) (notes []string, err error) {
+	notes = p.keepImageVolumes(ctx, op)
+	continued, err := p.chooseAnonymousVolumes(ctx, op)
+	if err != nil {
+		return nil, err
+	}
+	notes = append(notes, continued...)
+	for _, note := range notes {
+		p.result.Warnings = append(p.result.Warnings, "service "+op.Name+": "+note)
+	}
+	if op.ID == "" || p.replacesTasks(op, op.Service.Spec) {
+		return notes, nil
+	}
+	why, err := p.restartReason(ctx, op)
+	if why == "" {
+		return notes, err
+	}
+	op.Service.Spec.TaskTemplate.ForceUpdate = op.Had.Spec.TaskTemplate.ForceUpdate + 1
+	return append(notes, "started again: "+why), nil
+}
+
+// replacesTasks reports whether updating an existing service to a spec gives it new tasks.
+func (p *planner) replacesTasks(op Operation, spec swarm.ServiceSpec) bool {
+	spec, _ = p.result.IDs.Insert(p.withGenerations(spec))
+	spec, _ = compose.Keep(spec, op.Had.Spec)
+	return p.usesNewVersion(spec) || slices.ContainsFunc(compose.Differences(op.Had.Spec, spec), compose.Difference.Replaces)
+}
+
+// keepImageVolumes mounts named volumes at the VOLUME paths of a service's image, so that their data survives updates.
+// It looks at the image only if the service gets new tasks anyway: a new mount would otherwise replace the tasks, and
+// discard the data that it is meant to keep. Jobs, canaries and manual previews are temporary, and keep nothing.
+// It returns warnings about data that is not kept.
+func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings []string) {
+	spec := op.Service.Spec
+	if api.Job(spec.Mode) || spec.Labels[api.CanaryOfLabel] != "" || p.IsPreview && !p.Unattended {
+		return nil
+	}
+	last := p.result.lastSpec(op.Name, op.Had)
+	kept := compose.KeptImageVolumes(last)
+	unchanged := *op.Service
+	p.mountImageVolumes(&unchanged, kept)
+	image := spec.TaskTemplate.ContainerSpec.Image
+	if strings.HasSuffix(image, PlannedTag) || op.ID != "" && !p.replacesTasks(op, unchanged.Spec) {
+		*op.Service = unchanged
+		return nil
+	}
+	found, err := p.cluster.ImageVolumes(ctx, endpoint.ImageVolumesParams{
+		Image:        image,
+		Registry:     p.resolveMode(*op.Service) != ResolveNever,
+		RegistryAuth: op.Auth.Reveal(),
+	})
+	if err != nil || !found.Known {
+		*op.Service = unchanged
+		if SameImage(spec, last) && (len(kept) > 0 || op.ID == "" && image == ImageOf(&last)) {
+			return nil
+		}
+		// Such an update fails, and has its own warning. A new service starts as soon as someone provides the image.
+		if op.ID != "" && p.Lookups[image].IsMissing {
+			return nil
+		}
+		return []string{"the cluster could not read the VOLUME paths of image " + image + ": data at a path that the Compose file " +
+			"does not list in volumes is lost when a task is replaced"}
+	}
+	// A scratch path that has a volume keeps it, because the application may rely on that by now.
+	p.mountImageVolumes(op.Service, slices.DeleteFunc(slices.Clone(found.Paths), func(path string) bool {
+		return api.HasNoHome(spec.Labels, path) || api.IsScratchPath(path) && !slices.Contains(kept, path)
+	}))
+	if op.ID == "" || !SameImage(spec, op.Had.Spec) {
+		return nil
+	}
+	for _, path := range compose.KeptImageVolumes(op.Service.Spec) {
+		if !compose.MountsPath(&op.Had.Spec, path) {
+			warnings = append(warnings, "the VOLUME path "+path+" gets a new volume: data that the current tasks have written there is lost")
+		}
+	}
+	return warnings
+}
+
+// mountImageVolumes is compose.Service.KeepImageVolumes with the names that the volumes of a preview environment need.
+func (p *planner) mountImageVolumes(s *compose.Service, paths []string) {
+	had := len(s.Spec.TaskTemplate.ContainerSpec.Mounts)
+	s.KeepImageVolumes(paths)
+	if !p.IsPreview {
+		return
+	}
+	added := s.Spec.TaskTemplate.ContainerSpec.Mounts[had:]
+	for i := range added {
+		added[i].Source += api.PreviewVolumeSuffix
+	}
+}
+
+// restartReason returns why a service must get new tasks although its spec does not change them, or "".
+func (p *planner) restartReason(ctx context.Context, op Operation) (string, error) {
+	if op.Had.Spec.Labels[api.ScheduleLabel] != "" || health.Scheduled(op.Had) {
+		return "", nil
+	}
+	for _, d := range op.Service.After {
+		name := p.stack.Name + "_" + d.Key
+		replaced := func(c api.PlannedChange) bool {
+			return c.Kind == string(api.KindService) && c.Name == name && c.Action == Replace
+		}
+		if d.Restart && slices.ContainsFunc(p.result.Changes, replaced) {
+			return "its dependency " + name + " is updated", nil
+		}
+	}
+	isJob := api.Job(op.Had.Spec.Mode)
+	if isJob && len(op.Service.After) == 0 || !isJob && !health.MayStayExited(op.Had.Spec) {
+		return "", nil
+	}
+	seen, err := observe.Service(ctx, p.cluster, op.ID)
+	if err != nil {
+		return "", err
+	}
+	// Failed jobs have their own rule, which never interrupts a running task: see jobFailed.
+	if why, err := p.stepReason(ctx, op, seen); err != nil || why != "" || isJob {
+		return why, err
+	}
+	return health.NeedsRestart(seen), nil
+}
+
+// resolveMode returns when the registry is asked about the image of a service. Of the deployment's option and the
+// service's pull_policy, "never" takes precedence, and then "always".
+func (p *planner) resolveMode(s compose.Service) ResolveMode {
+	switch {
+	case p.ResolveImage == ResolveNever || s.Pull == compose.PullNever:
+		return ResolveNever
+	case s.Pull == compose.PullAlways:
+		return ResolveAlways
+	}
+	return p.ResolveImage
+}

@@ -1,0 +1,199 @@
+// Package planner compares a stack with the cluster, and returns the steps that make the two equal. Only the leader plans.
+// A plan follows from its Input and from what the Cluster reports, and making it changes neither.
+package planner
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
+	"github.com/shoal-cluster/shoal/service/health"
+)
+
+// purpose says how much of a plan is needed.
+type purpose int
+
+const (
+	// forDryRun chooses the specs, and has the cluster check all steps.
+	forDryRun purpose = iota
+	// forPinning only chooses the specs.
+	forPinning
+	// forRunning takes the specs as they are, and has the cluster check all steps.
+	forRunning
+)
+
+// planner compares a stack with the cluster.
+type planner struct {
+	ClientInput
+	api.DeploymentOptions
+	cluster Cluster
+	request *api.DeploymentRequest
+	purpose purpose
+	// stack is a copy of the input's stack, to which the plan adds the order of the services.
+	stack  *compose.Stack
+	result *Plan
+
+	// The field had holds the stack's services as they were before the deployment, by name. The field updates
+	// holds the status of each service's last update.
+	had     map[string]swarm.Service
+	updates map[string]health.Update
+	// rolledBack holds the images that each service was rolled back from.
+	rolledBack map[string][]string
+	// These are all networks, secrets and configs that the client can see.
+	networks []network.Summary
+	secrets  []swarm.Secret
+	configs  []swarm.Config
+
+	// created holds the objects that are created before the services, without data. Some may exist already.
+	// A secret or config that gets a new version has placeholder data.
+	created api.NewObjects
+	// rebuilt caches, by image name, the pinned references of images that were rebuilt on the nodes.
+	rebuilt map[string]string
+	// compared caches the results of isSameImage.
+	compared map[[2]string]bool
+	// volumes caches the result of stackVolumes.
+	volumes []api.VolumeStatus
+	// generations holds the generation of each anonymous volume, by its prefix.
+	generations map[string]string
+	// renewed is the set of the services that are planned so far, and that are created or get new tasks.
+	renewed map[string]bool
+	// ownRefusals holds the reasons of refuseService, by service.
+	ownRefusals map[string][]string
+}
+
+// newPlanner reads the stack's services.
+func newPlanner(ctx context.Context, cluster Cluster, in Input) (*planner, error) {
+	stack, err := CloneStack(in.Stack)
+	if err != nil {
+		return nil, err
+	}
+	p := &planner{
+		ClientInput:       in.Client,
+		DeploymentOptions: in.Options,
+		cluster:           cluster,
+		request:           in.DeploymentRequest,
+		stack:             stack,
+		result:            &Plan{Stack: stack, IDs: NewIDs(nil, nil)},
+		had:               map[string]swarm.Service{},
+		updates:           map[string]health.Update{},
+		rolledBack:        map[string][]string{},
+		renewed:           map[string]bool{},
+		rebuilt:           map[string]string{},
+		compared:          map[[2]string]bool{},
+		ownRefusals:       map[string][]string{},
+	}
+	services, err := cluster.ServicesWithReasons(ctx, observe.StackFilter(stack.Name))
+	for _, s := range services {
+		s.Spec = p.withoutMasks(s.Spec)
+		p.had[s.Spec.Name] = s.Service
+		p.result.Existing = append(p.result.Existing, s.Spec.Name)
+		p.result.Present = append(p.result.Present, s.Spec)
+		p.rolledBack[s.Spec.Name] = s.RolledBackImages
+		p.updates[s.Spec.Name] = health.NewUpdate(s.UpdateStatus, s.Reason)
+	}
+	p.generations = currentGenerations(p.had)
+	return p, err
+}
+
+// makePlan compares the stack with the services that the planner has read, and with the rest of the cluster.
+func (p *planner) makePlan(ctx context.Context) error {
+	if err := p.checkStack(ctx); err != nil || len(p.result.Problems) > 0 {
+		return err
+	}
+	p.created.Volumes = p.stack.Volumes
+	// Services that --prune removes come first in the plan, because removing them frees ports and resources.
+	// postponeRemovals may move them to the end.
+	var checks []serviceCheck
+	for _, name := range slices.Sorted(maps.Keys(p.had)) {
+		if p.Prune && !p.stack.Defines(name) {
+			checks = append(checks, p.removeService(p.had[name]))
+		}
+	}
+	checks = append(checks, p.recreateJobs()...)
+	services, err := p.serviceOperations(ctx)
+	if err != nil || len(p.result.Lookups) > 0 {
+		return err
+	}
+	p.planNetworks()
+	if err := p.planSecrets(ctx); err != nil {
+		return err
+	}
+	p.askAboutEmptiedFiles()
+	p.planConfigs()
+	changed, err := p.planServices(ctx, services)
+	if err != nil {
+		return err
+	}
+	if p.purpose != forRunning {
+		p.refuseDatabasePorts()
+	}
+	if p.purpose == forPinning {
+		return nil
+	}
+	p.describeGroups()
+	p.describeLeftovers()
+	if p.purpose == forDryRun {
+		p.askAboutOverridePorts()
+		p.warnOfRevertedChanges(ctx)
+		p.warnOfChangedVariables(ctx)
+		p.warnOfLostDomains(ctx)
+	}
+	if checks, err = p.planTakeovers(ctx, p.had, append(checks, changed...)); err != nil {
+		return err
+	}
+	if checks, err = p.postponeRemovals(ctx, checks); err != nil {
+		return err
+	}
+	return p.dryRun(ctx, checks)
+}
+
+// listObjects reads the networks, secrets and configs of the cluster.
+func (p *planner) listObjects(ctx context.Context) (err error) {
+	if p.networks, err = p.cluster.Networks(ctx); err != nil {
+		return err
+	}
+	if p.secrets, err = p.cluster.Secrets(ctx); err != nil {
+		return err
+	}
+	if p.configs, err = p.cluster.Configs(ctx); err != nil {
+		return err
+	}
+	p.result.IDs = NewIDs(p.secrets, p.configs)
+	return nil
+}
+
+// removeService adds a step that removes a service to the deployment plan. The calling function must add the
+// description of that step that users see.
+func (p *planner) removeService(s swarm.Service) serviceCheck {
+	p.result.Operations = append(p.result.Operations, Operation{Verb: VerbRemove, StackObject: api.StackObject{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID}})
+	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: s.Spec.Name}}
+	return serviceCheck{request: api.PreviewRequest{ID: s.ID, Remove: true, Spec: spec}}
+}
+
+// LeftoverNote returns the first note about a leftover, which names the flag that removes it.
+func LeftoverNote(flag string) string {
+	return "not in the Compose file: use " + flag + " to remove this service"
+}
+
+// describeLeftovers adds an entry to the deployment plan for each of the stack's existing services that is
+// not in the Compose file. The entry says that the service is removed if pruning is enabled, and left
+// unchanged otherwise.
+func (p *planner) describeLeftovers() {
+	for _, name := range slices.Sorted(maps.Keys(p.had)) {
+		service := api.StackObject{Kind: api.KindService, Name: name}
+		switch {
+		case p.stack.Defines(name):
+		case p.Prune:
+			p.result.describe(service, Remove)
+		default:
+			p.result.describe(service, Unchanged, LeftoverNote("--prune"))
+			p.result.Changes[len(p.result.Changes)-1].IsLeftover = true
+		}
+	}
+}

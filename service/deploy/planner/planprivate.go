@@ -1,0 +1,78 @@
+package planner
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/rules/masking"
+)
+
+// hideDeployedValues redacts from the differences of a plan the values that the running services have got from env files
+// and variables. These values may come from another checkout, so the client does not know that they are private.
+func hideDeployedValues(ctx context.Context, cluster State, plan *Plan) error {
+	if !slices.ContainsFunc(plan.Changes, func(c api.PlannedChange) bool { return len(c.Differences) > 0 }) {
+		return nil
+	}
+	private, err := cluster.DeployedValues(ctx, plan.Stack.Name)
+	switch {
+	case errdefs.IsPermissionDenied(err):
+		hideOldEnvironment(plan)
+		return nil
+	case err != nil:
+		return fmt.Errorf("cannot tell which values the dry run must hide: %w", err)
+	}
+	var secrets redact.Redactor
+	secrets.AddPublic(plan.Stack.Name)
+	secrets.Add(private.Values...)
+	editDifferences(plan, func(_, values string) string { return secrets.Text(values) })
+	return nil
+}
+
+// maskedPlanNote is the note in the plan of a role that may not deploy.
+const maskedPlanNote = "your role may not see the deployed values of environments, commands, labels and configs, " +
+	"so this plan does not show whether they change"
+
+// withoutMasks returns the spec of a running service as a plan compares it. A role that may not deploy gets masks, which
+// would otherwise all count as changes.
+func (p *planner) withoutMasks(running swarm.ServiceSpec) swarm.ServiceSpec {
+	i := slices.IndexFunc(p.stack.Services, func(s compose.Service) bool { return s.Spec.Name == running.Name })
+	if i < 0 || !masking.IsInSpec(&running) {
+		return running
+	}
+	if !slices.Contains(p.result.Notes, maskedPlanNote) {
+		p.result.Notes = append(p.result.Notes, maskedPlanNote)
+	}
+	return masking.AssumeUnchanged(running, p.stack.Services[i].Spec)
+}
+
+// hideOldEnvironment hides all values of environment variables that a plan changes or removes.
+func hideOldEnvironment(plan *Plan) {
+	editDifferences(plan, func(field, values string) string {
+		isVariable := strings.Contains(field, " environment") || strings.Contains(field, ".Env[")
+		if isVariable && !strings.HasPrefix(field, "+") {
+			return secret.Placeholder
+		}
+		return values
+	})
+}
+
+// editDifferences replaces the values in each difference of a plan. field begins with the sign of the difference.
+func editDifferences(plan *Plan, edit func(field, values string) string) {
+	for _, c := range plan.Changes {
+		for _, list := range [][]string{c.Differences, c.FileDifferences} {
+			for i, text := range list {
+				field, values, _ := strings.Cut(text, ": ")
+				list[i] = field + ": " + edit(field, values)
+			}
+		}
+	}
+}
