@@ -141,6 +141,7 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 	if err != nil {
 		return err
 	}
+	deployments := httpapi.DeploymentHost(handler)
 	if platform.Observer != nil {
 		handler = platform.Observer.WrapAPI(handler)
 	}
@@ -158,6 +159,7 @@ func RunOn(ctx context.Context, cfg Config, platform Platform, log *zap.Logger) 
 		browsers:     viewers,
 		events:       hub,
 		api:          handler,
+		deployments:  deployments,
 		journal:      journal,
 		metrics:      figures,
 		images:       images,

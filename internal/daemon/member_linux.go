@@ -19,10 +19,10 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/session"
 	"github.com/shoal-cluster/shoal/internal/doctor/collect"
 	"github.com/shoal-cluster/shoal/internal/events"
-	"github.com/shoal-cluster/shoal/internal/httpapi"
 	"github.com/shoal-cluster/shoal/internal/membership"
 	"github.com/shoal-cluster/shoal/internal/metrics"
 	"github.com/shoal-cluster/shoal/internal/nodenet"
+	"github.com/shoal-cluster/shoal/service/stacks/deployapi"
 	"github.com/shoal-cluster/shoal/task"
 	"github.com/shoal-cluster/shoal/task/builder"
 	"github.com/shoal-cluster/shoal/task/docker"
@@ -40,14 +40,15 @@ import (
 
 // host contains the daemon's components that keep running when the node joins or leaves a cluster.
 type host struct {
-	cfg      Config
-	platform Platform
-	leases   Leases
-	features []api.Feature // features that this daemon supports
-	engine   *docker.Engine
-	mesh     *mesh
-	events   *events.Hub
-	api      http.Handler // also answers requests that other managers forward
+	cfg         Config
+	platform    Platform
+	leases      Leases
+	features    []api.Feature // features that this daemon supports
+	engine      *docker.Engine
+	mesh        *mesh
+	events      *events.Hub
+	api         http.Handler // also answers requests that other managers forward
+	deployments deployapi.Host
 	// journal collects the events on this node for the audit log.
 	journal *audit.Collector
 	// certificates queues the built-in reverse proxy's requests for TLS certificates.
@@ -130,7 +131,7 @@ func (a *assembly) addCore() {
 		a.manager.parts.Git.Dir = filepath.Join(a.cfg.DataDir, "commits")
 		a.manager.parts.Git.Deploy = a.deployCommit
 		a.manager.parts.Git.Listen = listenIn
-		a.manager.parts.Deployments = httpapi.DeploymentHost(a.api)
+		a.manager.parts.Deployments = a.deployments
 	}
 	a.storedImages = a.newImageStore()
 	a.fetcher = newImageFetcher(a.engine.Images, a.storedImages, a.peers, a.log)
