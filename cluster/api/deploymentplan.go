@@ -12,6 +12,9 @@ type DeploymentPlan struct {
 
 	// Index identifies the state that the plan is based on; see DeploymentOptions.IfIndex.
 	Index uint64
+	// ImageFacts is what the leader has read about images. The client submits it with the stack, so that the deployment gets the
+	// specs of this plan even if a registry no longer answers.
+	ImageFacts ImageFacts `json:",omitzero"`
 	// Changes describes the plan for people, and Steps lists what the leader does, in order.
 	Changes []PlannedChange `json:",omitempty"`
 	Steps   []PlannedStep   `json:",omitempty"`
@@ -63,4 +66,12 @@ type PlannedStep struct {
 type StackObject struct {
 	Kind     Kind
 	Name, ID string
+}
+
+// ImageFacts are answers of registries and engines that a plan depends on.
+type ImageFacts struct {
+	// Volumes has the paths of the VOLUME instructions of each image.
+	Volumes map[string][]string `json:",omitempty"`
+	// Same says whether all nodes run the same image for two references. Its keys are the two references, with a space between them.
+	Same map[string]bool `json:",omitempty"`
 }

@@ -116,7 +116,7 @@ func (d *submission) clientInput(bridges []network.Summary) planner.ClientInput 
 	return input
 }
 
-// askLeader returns the leader's plan. It asks registries about the images that the plan needs, and adds their answers to input.
+// askLeader returns the leader's plan. It asks registries about the images that the plan needs, and adds all answers to input.
 func (d *submission) askLeader(ctx context.Context, stack *compose.Stack, input *planner.ClientInput) (api.DeploymentPlan, error) {
 	for {
 		request, err := d.requestFor(ctx, stack, *input)
@@ -124,8 +124,12 @@ func (d *submission) askLeader(ctx context.Context, stack *compose.Stack, input 
 			return api.DeploymentPlan{}, err
 		}
 		made, err := d.cluster.PlanDeployment(ctx, stack.Name, request)
-		if err != nil || len(made.Lookups) == 0 {
+		if err != nil {
 			return made, err
+		}
+		if len(made.Lookups) == 0 {
+			input.ImageFacts = made.ImageFacts
+			return made, nil
 		}
 		for _, image := range made.Lookups {
 			if _, isAnswered := input.Lookups[image]; isAnswered {

@@ -111,12 +111,8 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 		*op.Service = unchanged
 		return nil
 	}
-	found, err := p.cluster.ImageVolumes(ctx, endpoint.ImageVolumesParams{
-		Image:        image,
-		Registry:     p.resolveMode(*op.Service) != ResolveNever,
-		RegistryAuth: op.Auth.Reveal(),
-	})
-	if err != nil || !found.Known {
+	paths, isKnown := p.volumePaths(ctx, op)
+	if !isKnown {
 		*op.Service = unchanged
 		if SameImage(spec, last) && (len(kept) > 0 || op.ID == "" && image == ImageOf(&last)) {
 			return nil
@@ -129,7 +125,7 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 			"does not list in volumes is lost when a task is replaced"}
 	}
 	// A scratch path that has a volume keeps it, because the application may rely on that by now.
-	p.mountImageVolumes(op.Service, slices.DeleteFunc(slices.Clone(found.Paths), func(path string) bool {
+	p.mountImageVolumes(op.Service, slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
 		return api.HasNoHome(spec.Labels, path) || api.IsScratchPath(path) && !slices.Contains(kept, path)
 	}))
 	if op.ID == "" || !SameImage(spec, op.Had.Spec) {
@@ -141,6 +137,24 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 		}
 	}
 	return warnings
+}
+
+// volumePaths returns the VOLUME paths of a service's image, and false if neither a node nor the registry tells them.
+func (p *planner) volumePaths(ctx context.Context, op Operation) ([]string, bool) {
+	image := ImageOf(&op.Service.Spec)
+	if paths, isKnown := p.images.Volumes[image]; isKnown {
+		return paths, true
+	}
+	found, err := p.cluster.ImageVolumes(ctx, endpoint.ImageVolumesParams{
+		Image:        image,
+		Registry:     p.resolveMode(*op.Service) != ResolveNever,
+		RegistryAuth: op.Auth.Reveal(),
+	})
+	if err != nil || !found.Known {
+		return nil, false
+	}
+	p.images.Volumes[image] = found.Paths
+	return found.Paths, true
 }
 
 // mountImageVolumes is compose.Service.KeepImageVolumes with the names that the volumes of a preview environment need.

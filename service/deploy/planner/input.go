@@ -44,6 +44,8 @@ type ClientInput struct {
 	NewNetworks []network.CreateRequest `json:",omitempty"`
 	// Lookups has the answers to api.DeploymentPlan.Lookups, by image.
 	Lookups map[string]Lookup `json:",omitempty"`
+	// ImageFacts is from the plan that the client has accepted.
+	ImageFacts api.ImageFacts `json:",omitzero"`
 }
 
 // Input is a request with its stack decoded.

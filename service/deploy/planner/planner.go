@@ -55,8 +55,8 @@ type planner struct {
 	created api.NewObjects
 	// rebuilt caches, by image name, the pinned references of images that were rebuilt on the nodes.
 	rebuilt map[string]string
-	// compared caches the results of isSameImage.
-	compared map[[2]string]bool
+	// images has the client's ImageFacts, and those that the planner has read since.
+	images api.ImageFacts
 	// volumes caches the result of stackVolumes.
 	volumes []api.VolumeStatus
 	// generations holds the generation of each anonymous volume, by its prefix.
@@ -85,9 +85,11 @@ func newPlanner(ctx context.Context, cluster Cluster, in Input) (*planner, error
 		rolledBack:        map[string][]string{},
 		renewed:           map[string]bool{},
 		rebuilt:           map[string]string{},
-		compared:          map[[2]string]bool{},
+		images:            api.ImageFacts{Volumes: map[string][]string{}, Same: map[string]bool{}},
 		ownRefusals:       map[string][]string{},
 	}
+	maps.Copy(p.images.Volumes, in.Client.ImageFacts.Volumes)
+	maps.Copy(p.images.Same, in.Client.ImageFacts.Same)
 	services, err := cluster.ServicesWithReasons(ctx, observe.StackFilter(stack.Name))
 	for _, s := range services {
 		s.Spec = p.withoutMasks(s.Spec)

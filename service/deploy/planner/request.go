@@ -118,6 +118,7 @@ func planStack(ctx context.Context, cluster Cluster, in Input, purpose purpose) 
 		p.purpose = purpose
 		listed := maps.Clone(p.had) // makePlan deletes the services that it recreates.
 		err := p.makePlan(ctx)
+		p.result.ImageFacts = p.images
 		if err != nil || len(p.result.Refusals) == 0 || try == observe.ChangeTries {
 			return p.result, err
 		}

@@ -179,6 +179,26 @@ func TestPinnedRequestNeedsNoClient(t *testing.T) {
 	}
 }
 
+func TestPinKeepsTheVolumesOfTheAcceptedPlan(t *testing.T) {
+	const file = "services: {db: {image: 'db:1'}}"
+	plan, err := DryRun(t.Context(), withImagePaths("/data"), inputOf(t, file, api.DeploymentOptions{}, ClientInput{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	withoutRegistry := fakeCluster{}
+	request, err := Pin(t.Context(), withoutRegistry, inputOf(t, file, api.DeploymentOptions{}, ClientInput{ImageFacts: plan.ImageFacts}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	in, err := InputOf("shop", &request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if spec := in.Stack.Services[0].Spec; !compose.MountsPath(&spec, "/data") {
+		t.Errorf("the stored spec has the mounts %+v, want one at /data", spec.TaskTemplate.ContainerSpec.Mounts)
+	}
+}
+
 func TestLimitsComeBeforePlanning(t *testing.T) {
 	for services, want := range map[int]string{
 		api.MaxPreviews + 1: "1001 services of the stack would change, but at most 1000 can change at once: deploy some of the services first",

@@ -26,11 +26,11 @@ func IsSameImage(ctx context.Context, cluster ImageComparer, current, next, auth
 
 // isSameImage is IsSameImage, but gives all services of a plan the same answer.
 func (p *planner) isSameImage(ctx context.Context, current, next, auth string) bool {
-	pair := [2]string{current, next}
-	if _, isKnown := p.compared[pair]; !isKnown {
-		p.compared[pair] = IsSameImage(ctx, p.cluster, current, next, auth)
+	pair := current + " " + next
+	if _, isKnown := p.images.Same[pair]; !isKnown {
+		p.images.Same[pair] = IsSameImage(ctx, p.cluster, current, next, auth)
 	}
-	return p.compared[pair]
+	return p.images.Same[pair]
 }
 
 // isOnlyNewIndex reports whether the tag of a service has a new digest that would replace its tasks for nothing.
