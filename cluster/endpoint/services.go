@@ -250,6 +250,8 @@ type PullRequest struct {
 
 // PullResult is the response of PullForService.
 type PullResult struct {
+	// IsPulled is set if the node has the image now.
+	IsPulled bool `json:",omitempty"`
 	// Error says why the node cannot get the image.
 	Error string `json:",omitempty"`
 }

@@ -39,8 +39,8 @@ func (w *waiter) announceUpdates(ctx context.Context) {
 	}
 }
 
-// pullAhead pulls the new image of a service, so that the service is not down during the pull. It reports false if the image
-// is not available.
+// pullAhead pulls the new image of a service, so that the service is not down during the pull. It reports whether the
+// service's node has the image.
 func (w *waiter) pullAhead(ctx context.Context, op planner.Operation) bool {
 	image := planner.ImageOf(&op.Service.Spec)
 	if image == planner.ImageOf(&op.Had.Spec) {
@@ -48,10 +48,8 @@ func (w *waiter) pullAhead(ctx context.Context, op planner.Operation) bool {
 	}
 	ctx, cancel := w.withTimeout(ctx)
 	defer cancel()
-	// An error says nothing about the image. Neither does a pull without the new credentials.
-	pulled, _ := w.cluster.PullForService(ctx, op.ID, endpoint.PullRequest{Image: image})
-	hasNewAuth := op.Auth.Reveal() != "" || w.release != 0
-	return ctx.Err() == nil && (pulled.Error == "" || hasNewAuth)
+	pulled, err := w.cluster.PullForService(ctx, op.ID, endpoint.PullRequest{Image: image})
+	return err == nil && pulled.IsPulled
 }
 
 // withdrawUpdates ends the announcements of the selected services. A service that was stopped early then runs again.

@@ -62,7 +62,10 @@ func awaitPull(ctx context.Context, c *control.Control, taskID string) (endpoint
 		if ok && t.StatusReason().Code == api.ReasonNoImage {
 			return endpoint.PullResult{Error: t.Status.Err}, nil
 		}
-		if _, ended := RunResult(v, taskID, c.Now()); ended || t.Status.State == swarm.TaskStateReady || isLate && t.NodeID == "" {
+		if ok && t.Status.State == swarm.TaskStateReady {
+			return endpoint.PullResult{IsPulled: true}, nil
+		}
+		if _, ended := RunResult(v, taskID, c.Now()); ended || isLate && t.NodeID == "" {
 			return endpoint.PullResult{}, nil
 		}
 	}

@@ -75,8 +75,10 @@ func StopsEarly(had, next *swarm.ServiceSpec, listening *api.Listening) bool {
 			return false
 		}
 	}
-	// A task that new constraints move to another node runs until its replacement does.
-	return slices.Equal(constraints(had), constraints(next)) && StopsFirst(next, listening)
+	// A task that new constraints move to another node runs until its replacement does. A task also serves until its
+	// pre-update command has succeeded.
+	isReplacedInPlace := slices.Equal(constraints(had), constraints(next))
+	return isReplacedInPlace && next.Labels[api.BeforeLabel] == "" && StopsFirst(next, listening)
 }
 
 // StopsFirst reports whether the order of an update to a spec is stop-first for a task. listening may be nil.

@@ -51,6 +51,7 @@ func TestStopsEarly(t *testing.T) {
 		"has two replicas":             {had: two},
 		"gets two replicas":            {next: two},
 		"moves":                        {next: moved},
+		"has a pre-update command":     {next: labeled(api.BeforeLabel)},
 		"job":                          {next: swarm.ServiceSpec{Mode: swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}}},
 		"scheduled":                    {had: labeled(api.ScheduleLabel)},
 		"sidecar":                      {had: labeled(api.SidecarOfLabel)},
