@@ -78,6 +78,7 @@ func rollBack(ctx context.Context, cli *command.CLI, in command.Input, o *outcom
 	out := newPrinter(cli, in)
 	options := optionsOf(cli, in)
 	options.WithData = in.Bool("with-data")
+	options.KeepData = in.Changed("with-data") && !options.WithData
 	options.FromPoint = in.Text("from-point")
 	if options.FromPoint != "" && !options.WithData {
 		return errors.New("--from-point needs --with-data")

@@ -90,9 +90,7 @@ func startRollback(ctx context.Context, o *operation, withData bool) error {
 	}
 	options := deploy.Options{IfIndex: &index, Timeout: deployTimeout, NoGitWarning: true, WithData: withData, OnlySubmit: true}
 	deployer := deploy.Deployer{Cluster: o.Cluster} // The confirmation has shown the warnings.
-	if withData {
-		deployer.Ask = confirmsPoint(o.form.Get("point"))
-	}
+	deployer.Ask = confirmsPoint(o.form.Get("point"))
 	return o.report("The rollback has started.", deployer.Rollback(ctx, stack, to, options))
 }
 

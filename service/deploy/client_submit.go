@@ -196,7 +196,7 @@ func (d *submission) submissionFor(ctx context.Context, plan *Plan) (request api
 	}
 	if plan.release != 0 {
 		request = d.newRequest()
-		request.RollbackTo, request.Options.FromPoint = plan.release, plan.point
+		request.RollbackTo, request.Options.FromPoint = plan.release, plan.point.ID
 	} else {
 		stack := *d.stack
 		if stack.Sources != nil && stack.Sources.Compose {

@@ -92,6 +92,8 @@ type Options struct {
 	RestorePoints api.PointPolicy
 	// WithData makes a rollback return the stack's data, too, from the restore point of the release.
 	WithData bool
+	// KeepData leaves the data as it is even if the rollback undoes a restore.
+	KeepData bool
 	// FromPoint is the ID of the point for WithData. The default is the release's newest point.
 	FromPoint string
 

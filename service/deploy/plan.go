@@ -32,8 +32,8 @@ type Plan struct {
 	bridges []network.Summary
 	// release is the number of the stack release that a rollback restores. It is 0 for an ordinary deployment.
 	release uint64
-	// point is the ID of the restore point whose data a rollback restores, if any.
-	point string
+	// point is the restore point whose data a rollback restores, if any.
+	point api.PointStatus
 }
 
 // planOf converts the leader's plan. release is as in Plan.

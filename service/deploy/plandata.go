@@ -32,7 +32,7 @@ func (d *deployment) planData(ctx context.Context, plan *Plan, target api.Rollba
 		point.Warnings = append(point.Warnings, fmt.Sprintf("data is from release %d, and includes what the deployments after release %d have "+
 			"written: for the data from before them, add --to %[2]d", point.Release, target.To.Number))
 	}
-	plan.point = point.ID
+	plan.point = point
 	plan.addQuestions(undoQuestion(d.stack.Name, point, time.Now()))
 	return nil
 }

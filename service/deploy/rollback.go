@@ -2,7 +2,9 @@ package deploy
 
 import (
 	"context"
+	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
@@ -10,8 +12,8 @@ import (
 )
 
 // Rollback returns a stack's services, secrets and configs to an earlier release, and waits like Deploy. If to is 0, it
-// returns to the release that worked last before the current one. Only WithData, FromPoint, Detach, Timeout, IfIndex,
-// OnlySubmit, OnlyNewWarnings and NoGitWarning of the options apply.
+// returns to the release that worked last before the current one. Only WithData, KeepData, FromPoint, Detach, Timeout,
+// IfIndex, OnlySubmit, OnlyNewWarnings and NoGitWarning of the options apply.
 func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options Options) error {
 	run, err := d.newSubmission(&compose.Stack{Name: stack}, options)
 	if err != nil {
@@ -25,7 +27,13 @@ func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options
 	// The announcement also brings the history up to date, which decides the default target.
 	run.takeNumber(ctx, api.ReleasePreparing)
 	defer d.KeepAlive(ctx, run.stack.Name, run.Number)()
-	return run.launch(ctx, func() (*Plan, error) { return run.planRollbackTo(ctx, to) })
+	return run.launch(ctx, func() (*Plan, error) {
+		plan, err := run.planRollbackTo(ctx, to)
+		if err == nil && !options.WithData && d.Ask == nil {
+			err = checkUnaskedUndo(stack, plan.point, time.Now())
+		}
+		return plan, err
+	})
 }
 
 // planRollbackTo returns the plan for rolling back to a release, or to the default target if to is 0.
@@ -39,10 +47,16 @@ func (d *deployment) planRollbackTo(ctx context.Context, to uint64) (*Plan, erro
 		return nil, err
 	}
 	plan := planOf(d.stack, target.To.Number, made)
-	if d.WithData || d.undoesRestore(ctx, target) {
+	switch {
+	case d.WithData:
 		return plan, d.planData(ctx, plan, target)
+	case d.KeepData || !d.undoesRestore(ctx, target):
+		d.warnOfRestoredData(ctx, plan)
+	default:
+		if err := d.planData(ctx, plan, target); err != nil {
+			return nil, fmt.Errorf("%w\nThis rollback undoes a restore. To keep the present data, add --with-data=false", err)
+		}
 	}
-	d.warnOfRestoredData(ctx, plan)
 	return plan, nil
 }
 

@@ -2,7 +2,11 @@ package deploy
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
@@ -32,4 +36,17 @@ func releaseBeforeRestore(history []api.Release) uint64 {
 		return 0 // A preview has got a copy of the original's data.
 	}
 	return history[1].Number
+}
+
+// maxUnaskedUndo limits the writes that a rollback undoes although nobody has asked for the data, or confirmed it.
+const maxUnaskedUndo = time.Hour
+
+// checkUnaskedUndo refuses such a rollback if its point is too old. The point is zero if the rollback keeps the data.
+func checkUnaskedUndo(stack string, point api.PointStatus, now time.Time) error {
+	if point.ID == "" || now.Sub(point.Time) <= maxUnaskedUndo {
+		return nil
+	}
+	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("nothing was changed, because this rollback of stack %s undoes a restore, "+
+		"and so all writes since %s: add --with-data to return the earlier data, or --with-data=false to keep the present data",
+		stack, point.Time.UTC().Format(time.RFC3339)))
 }
