@@ -48,7 +48,7 @@ type Volume struct {
 	Identified bool         `json:",omitempty"`
 	// Lost explains why the home node no longer has the volume's data. It is empty if the data is present.
 	Lost string `json:",omitempty"`
-	// RepairedAt is when the volume's lost data last became available again, which clears the Lost field.
+	// RepairedAt is when the volume was last restored, or its lost data became available again, which clears the Lost field.
 	// Tasks that failed before that time are restarted without waiting for their restart backoff.
 	RepairedAt time.Time `json:",omitzero"`
 	// Prunable is true if "docker volume prune" would remove the volume once no container uses it, according

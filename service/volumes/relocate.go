@@ -271,7 +271,7 @@ func (p *planner) arrived(g Group, op *api.VolumeOperation, aside []string) {
 			}
 		}
 		if op.Kind == api.OperationRestore {
-			v.RestoredBy = op.Restoration
+			v.RestoredBy, v.RepairedAt = op.Restoration, p.now.UTC()
 		}
 		switch {
 		case u.IsHostPath():

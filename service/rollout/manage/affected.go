@@ -44,7 +44,7 @@ func (c Client) WaitForTasks(ctx context.Context, names []string) error {
 		return api.Job(s.Spec.Mode) || health.Scheduled(s.Service) || !slices.Contains(names, s.Spec.Name)
 	})
 	watch := func(name string) *health.Watch { return health.WatchRollout(name, "") }
-	return c.waitForAll(ctx, services, WaitOptions{Observe: c.observeTasks}, watch)
+	return c.waitForAll(ctx, services, WaitOptions{Observe: c.observeTasks, IsAfterRepair: true}, watch)
 }
 
 // observeTasks returns a service without its updates, and with the tasks of all its revisions.

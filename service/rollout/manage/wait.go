@@ -3,9 +3,11 @@ package manage
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/docker/docker/api/types/swarm"
 	dockerclient "github.com/docker/docker/client"
 
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
@@ -20,6 +22,8 @@ const (
 	nodesEvery = 2 * time.Second
 	// UnreachableFor is how long the daemon may be unreachable, for example while it restarts.
 	UnreachableFor = 15 * time.Second
+	// noTasksFor is how long the orchestrator may need to create the tasks of a service.
+	noTasksFor = 10 * time.Second
 )
 
 // WaitOptions control Wait. All fields are optional.
@@ -32,6 +36,9 @@ type WaitOptions struct {
 	OnCrashLoop func(report string)
 	// EndsOnCrashLoop makes such failures the result of the wait.
 	EndsOnCrashLoop bool
+	// IsAfterRepair is set if the service itself has not changed, but something that its tasks need. Only failures during
+	// the wait count then, and the wait ends if the service gets no tasks.
+	IsAfterRepair bool
 }
 
 // UnplaceableError is the error that Wait returns if tasks of a service could not be scheduled on any node
@@ -60,6 +67,8 @@ func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, 
 		nodesAt  time.Time
 		answered = time.Now()
 		stuck    time.Time // stuck is the time since which tasks have been unschedulable, or zero.
+		idle     time.Time // idle is the time since which the service has had no task that is meant to run, or zero.
+		earlier  map[string]bool
 	)
 	for {
 		if time.Since(nodesAt) >= nodesEvery {
@@ -83,7 +92,17 @@ func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, 
 			if !done && !stuck.IsZero() && answered.Sub(stuck) >= health.UnplaceableFor {
 				result = UnplaceableError{Service: name}
 			}
-			crashes := !seen.Update().InProgress() && health.InCrashLoop(seen)
+			if options.IsAfterRepair {
+				if earlier == nil {
+					earlier = taskIDs(seen)
+				}
+				idle = health.Since(idle, !done && !slices.ContainsFunc(seen.Tasks, isWanted), answered)
+				if !idle.IsZero() && answered.Sub(idle) >= noTasksFor {
+					c.warn(fmt.Sprintf("service %s gets no tasks: see 'shoal service explain %[1]s'", name))
+					return nil
+				}
+			}
+			crashes := !seen.Update().InProgress() && health.InCrashLoop(withoutTasks(seen, earlier))
 			if crashes && result == nil && options.EndsOnCrashLoop {
 				result = errKeepsFailing
 			}
@@ -113,6 +132,23 @@ func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, 
 		case <-poll.C:
 		}
 	}
+}
+
+func isWanted(t swarm.Task) bool {
+	return t.DesiredState == swarm.TaskStateRunning || t.DesiredState == swarm.TaskStateReady
+}
+
+func taskIDs(seen health.Observation) map[string]bool {
+	ids := map[string]bool{}
+	for _, t := range seen.Tasks {
+		ids[t.ID] = true
+	}
+	return ids
+}
+
+func withoutTasks(seen health.Observation, ids map[string]bool) health.Observation {
+	seen.Tasks = slices.DeleteFunc(slices.Clone(seen.Tasks), func(t swarm.Task) bool { return ids[t.ID] })
+	return seen
 }
 
 // withBeforeOutput appends the output of a failed pre-update command to the error of an update.
