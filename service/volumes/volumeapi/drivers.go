@@ -82,7 +82,11 @@ func (c driverChange) check(v *store.View, nodeID string, facts api.VolumeFacts)
 		return nil
 	case c.stack != "" && facts.Labels[api.StackLabel] != c.stack:
 		return nil
-	case api.IsShareOrMemory(c.want.Name, c.want.Options) && (isSamePlace || have.kind == "tmpfs" || have.kind != "" && c.replacesShare(want)):
+	case api.IsShareOrMemory(c.want.Name, c.want.Options) && (isSamePlace || have.kind == "tmpfs"):
+		if c.had != nil && isMountedWithoutOptions(v, c.name) {
+			return refuse("the options of volume %s cannot be changed, because another service mounts it without options, and would "+
+				"keep the old ones: give all services the same driver_opts, or give the volume a new name", c.name)
+		}
 		return v.RequireVersion(api.Version07, "a change of the options of volume "+c.name)
 	}
 	return refuse("volume %s exists on node %s with another driver or other options, which cannot be changed without leaving its "+
@@ -90,9 +94,16 @@ func (c driverChange) check(v *store.View, nodeID string, facts api.VolumeFacts)
 		c.name, control.NodeName(v, nodeID))
 }
 
-// replacesShare reports whether a change replaces a share with a share of another type.
-func (c driverChange) replacesShare(want place) bool {
-	return c.had != nil && api.IsShareOrMemory(c.had.Name, c.had.Options) && want.kind != "tmpfs"
+// isMountedWithoutOptions reports whether a service mounts a volume that it does not define, such as an external one.
+func isMountedWithoutOptions(v *store.View, name string) bool {
+	for s := range v.Services.All() {
+		if slices.ContainsFunc(api.VolumeMounts("", &s.Spec, 1), func(m api.VolumeMount) bool { return m.Name == name }) {
+			if _, isDefined := driversOf(&s.Spec)[name]; !isDefined {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // place is where a volume has its data, as far as api.VolumeFacts tell. It is zero for the engine's own directory.

@@ -24,7 +24,7 @@ func TestChangeOfDriverOptions(t *testing.T) {
 		facts            api.VolumeFacts
 	}{
 		"another server":                   {had: nfs("a"), want: nfs("b"), facts: share},
-		"another type of share":            {had: nfs("a"), want: options{"type": "cifs", "device": "//a/data"}, facts: share},
+		"another type of share":            {had: nfs("a"), want: options{"type": "cifs", "device": "//a/data"}, facts: share, isRefused: true},
 		"a larger tmpfs":                   {had: tmpfs("1m"), want: tmpfs("8m"), facts: memory},
 		"from a tmpfs to a share":          {had: tmpfs("1m"), want: nfs("a"), facts: memory},
 		"from a share to a tmpfs":          {had: nfs("a"), want: tmpfs("1m"), facts: share, isRefused: true},
@@ -72,5 +72,20 @@ func TestRemovedDriverOptionsOfARemovedStack(t *testing.T) {
 		if got := previews[0].Refused; strings.Contains(got, "volume data exists on node n2") != isRefused {
 			t.Errorf("a volume of stack %q: got %q, want a refusal: %t", creator, got, isRefused)
 		}
+	}
+}
+
+func TestNewOptionsDoNotSplitASharedVolume(t *testing.T) {
+	w := newWorld(t)
+	spec := func(server string) swarm.ServiceSpec {
+		options := map[string]string{"type": "nfs", "o": "addr=" + server, "device": ":/data"}
+		return controltest.Spec("db", mounts("data", api.StackLabel+"=shop"), driverOptions(options))
+	}
+	s := w.Create(spec("a"))
+	w.Create(controltest.Spec("reader", mounts("data")))
+	w.answers["node2"].Volumes["data"] = api.VolumeFacts{Exists: true, Driver: "nfs"}
+	err := serviceapi.Update(t.Context(), w.Control, s.ID, serviceapi.UpdateRequest{Version: s.Version, Spec: spec("b")})
+	if err == nil || !strings.Contains(err.Error(), "another service mounts it without options") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }
