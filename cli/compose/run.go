@@ -2,6 +2,7 @@ package compose
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -72,7 +73,7 @@ func prepareOneOff(ctx context.Context, cli *command.CLI, in command.Input, opti
 			KeepBuilds:  r.deployedServices,
 		})
 		if err == nil {
-			return r, r.saveData(ctx)
+			return r, r.saveDataOrUndo(ctx)
 		}
 		if !r.wasOvertaken(ctx, err) {
 			return nil, err
@@ -99,6 +100,35 @@ func (r *oneOff) findKnownImages(ctx context.Context) error {
 	for _, s := range r.project.services {
 		r.knownImages = append(r.knownImages, s.Spec.TaskTemplate.ContainerSpec.Image)
 	}
+	return err
+}
+
+// saveDataOrUndo takes the command's image out of the project again if the data cannot be saved. The next try would otherwise
+// find the image, and run the command without a restore point.
+func (r *oneOff) saveDataOrUndo(ctx context.Context) error {
+	err := r.saveData(ctx)
+	if err != nil && r.isDeployedForRun {
+		return errors.Join(err, r.undoService(context.WithoutCancel(ctx)))
+	}
+	return err
+}
+
+func (r *oneOff) undoService(ctx context.Context) error {
+	docker, err := r.cli.API()
+	if err != nil {
+		return err
+	}
+	name := r.project.fullName(r.key)
+	if r.earlierImage == "" {
+		return docker.ServiceRemove(ctx, name)
+	}
+	// Earlier commands may still run in the service.
+	s, _, err := docker.ServiceInspectWithRaw(ctx, name, swarm.ServiceInspectOptions{})
+	if err != nil {
+		return err
+	}
+	s.Spec.TaskTemplate.ContainerSpec.Image = r.earlierImage
+	_, err = docker.ServiceUpdate(ctx, s.ID, s.Version, s.Spec, swarm.ServiceUpdateOptions{})
 	return err
 }
 
@@ -184,6 +214,9 @@ type oneOff struct {
 	key      string
 	options  api.RunOptions
 	deployer deploy.Deployer
+	// isDeployedForRun is set if the service exists only for one-off commands. earlierImage is its image before this command, if any.
+	isDeployedForRun bool
+	earlierImage     string
 	// knownImages has the images of the services before the command, including the services that are down.
 	knownImages []string
 	// fileSpecs has the selected services as the Compose files describe them. Their labels apply to the restore point.
@@ -208,6 +241,10 @@ func (r *oneOff) prepare(ctx context.Context, d stack.Deployment) error {
 	target := &d.Stack.Services[slices.IndexFunc(d.Stack.Services, isTarget)]
 	had := r.before(*target)
 	if had == nil {
+		r.isDeployedForRun = true
+		if earlier := r.project.find(r.key); earlier != nil {
+			r.earlierImage = earlier.Spec.TaskTemplate.ContainerSpec.Image
+		}
 		markStopped(target)
 		target.Spec.Labels[api.OnlyForRunLabel] = "true"
 		releasePorts(&target.Spec)

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/shoal-cluster/shoal/internal/test/testbed"
@@ -63,6 +64,19 @@ func (u advisedUser) followNoPoint() {
 	u.succeeds(upWithoutPull + " " + u.find(u.fails(upWithoutPull), `add (--restore-point \w+)`))
 	contains(u.T, service(u.T, u.host, u.stack+"_web").Spec.TaskTemplate.ContainerSpec.Image, testbed.WebV2)
 	u.hasRows("order")
+}
+
+// followRefusedCommand repeats a migration that gets no restore point. The first try must leave nothing that lets it run.
+func (u advisedUser) followRefusedCommand() {
+	const mounts = "volumes: ['data:/data', '/mnt:/host']"
+	const run = "shoal compose run %s --entrypoint sh migrate -c 'echo migrated >> /data/rows'"
+	u.startWithOrder(mounts)
+	u.define(testbed.WebV1, mounts+"\n  migrate: {image: '"+testbed.WebV2+"', volumes: ['data:/data']}")
+	u.fails(fmt.Sprintf(run, ""))
+	flag := u.find(u.fails(fmt.Sprintf(run, "")), `add (--restore-point \w+)`)
+	u.hasRows("order")
+	u.succeeds(fmt.Sprintf(run, flag))
+	u.hasRows("order migrated")
 }
 
 func (u advisedUser) followUndelete() {

@@ -23,6 +23,7 @@ func TestAdvice(t *testing.T) {
 		"with-data":        advisedUser.followDataRollback,
 		"from-point":       advisedUser.followCommandPoint,
 		"no-point":         advisedUser.followNoPoint,
+		"refused-command":  advisedUser.followRefusedCommand,
 		"undelete":         advisedUser.followUndelete,
 		"half-initialized": advisedUser.followStartOver,
 	} {
