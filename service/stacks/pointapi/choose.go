@@ -81,6 +81,8 @@ func whyNotOwn(s *volumes.Survey, u *volumes.Use, stack string) string {
 		return ""
 	case api.IsHostDirectory(u.HostPath):
 		return "it belongs to the host"
+	case isOnOldNode(s.View(), u):
+		return "its node runs an older version of shoal"
 	case slices.ContainsFunc(u.Writers, writesElsewhere):
 		return "it is written on several nodes"
 	case hasOtherWriter(s.View(), u, stack):
@@ -161,4 +163,10 @@ func isVolumeOf(u *volumes.Use, stack string) bool {
 		})
 		return svc.Spec.Labels[api.StackLabel] == stack && (!u.IsHostPath() || isBound)
 	})
+}
+
+// isOnOldNode reports whether the home node of a host path cannot make points of host paths.
+func isOnOldNode(v *store.View, u *volumes.Use) bool {
+	n, isKnown := v.Nodes.Get(u.Home)
+	return isKnown && !n.Supports(api.Version07)
 }
