@@ -67,8 +67,12 @@ func (l *eventLogger) log(event events.Event) {
 	l.journal.Log(events.ToLog(event))
 }
 
-// maxLoggedTasks limits the tasks in a progress event, which must fit into the log.
-const maxLoggedTasks = 100
+// maxLoggedTasks limits the tasks in a progress event, which must fit into the log. maxLoggedStates limits the states of
+// services, which only a terminal shows.
+const (
+	maxLoggedTasks  = 100
+	maxLoggedStates = 200
+)
 
 func (l *eventLogger) logProgress(now events.Progress) {
 	frame, last := &now.Frame, l.last.Frame
@@ -87,6 +91,7 @@ func (l *eventLogger) logProgress(now events.Progress) {
 	for i, task := range progress.Tasks {
 		progress.Tasks[i].Err = l.secrets.Text(task.Err)
 	}
+	progress.States = progress.States[:min(len(progress.States), maxLoggedStates)]
 	for i, state := range progress.States {
 		progress.States[i].Note = l.secrets.Text(state.Note)
 		switch {

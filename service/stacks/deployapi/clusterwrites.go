@@ -37,10 +37,17 @@ func write[T any](
 		k.condition = nil
 		return result, rollout, nil
 	}
-	step := k.caller.Entry(string(verb), string(kind), name)
-	step.Stack = k.deployment.Stack
-	k.host.NoteRefusal(step, err)
-	return result, "", err
+	return result, "", k.noted(err, verb, kind, name)
+}
+
+// noted returns the error of a step, and adds a refusal to the audit log.
+func (k *cluster) noted(err error, verb access.Verb, kind access.Kind, name string) error {
+	if err != nil {
+		step := k.caller.Entry(string(verb), string(kind), name)
+		step.Stack = k.deployment.Stack
+		k.host.NoteRefusal(step, err)
+	}
+	return err
 }
 
 // writeOnly is write for an operation without a result.
@@ -164,20 +171,22 @@ func (k *cluster) RestoreFromPoint(ctx context.Context, stack string, request ap
 
 // RecordRelease implements executor.History.
 func (k *cluster) RecordRelease(ctx context.Context, stack string, report api.Deployment) (api.Release, error) {
-	return read(ctx, k, mayUpdateServices, func(ctx context.Context, c *control.Control) (api.Release, error) {
+	release, err := read(ctx, k, mayUpdateServices, func(ctx context.Context, c *control.Control) (api.Release, error) {
 		report, err := deepCopy(report)
 		if err != nil {
 			return api.Release{}, err
 		}
 		return releaseapi.Record(ctx, c, stack, report)
 	})
+	return release, k.noted(err, access.Update, access.Services, stack)
 }
 
 // MakeRestorePoint implements executor.History.
 func (k *cluster) MakeRestorePoint(ctx context.Context, stack string, request api.PointRequest) (api.PointResult, error) {
-	return call(ctx, k, endpoint.MakeRestorePoint.Rights, func(ctx context.Context, c *control.Control) (api.PointResult, error) {
+	made, err := call(ctx, k, endpoint.MakeRestorePoint.Rights, func(ctx context.Context, c *control.Control) (api.PointResult, error) {
 		return pointapi.Make(ctx, c, stack, request)
 	})
+	return made, k.noted(err, access.Update, access.Services, stack)
 }
 
 // PullForService implements executor.Cluster.
