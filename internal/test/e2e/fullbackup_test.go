@@ -71,6 +71,12 @@ func TestFullBackup(t *testing.T) {
 	replaced := backup(lost, "restore", "--stack", "shop", "--force")
 	contains(t, testbed.Must(t, replaced), "shop_data is on h1: the backup of ")
 	contains(t, replaced.Stderr, "with the writes until 2")
+	// The point from before the restore lacks a directory of the host, so the user must choose.
+	partial := lost.Shoal("stack", "rollback", "--dry-run", "shop").Stderr
+	contains(t, partial, "does not cover host path", "--with-data=false")
+	kept := testbed.Must(t, lost.Shoal("stack", "rollback", "--dry-run", "--with-data=false", "shop"))
+	contains(t, kept, "does not undo the restore")
+	testbed.Must(t, lost.Shoal(strings.Fields(regexp.MustCompile(`volume update [^']+`).FindString(partial))...))
 	contains(t, testbed.Must(t, lost.Shoal("stack", "rollback", "--dry-run", "shop")), "undoes all writes to", "shop_data")
 	contains(t, testbed.Must(t, lost.Shoal("exec", "shop_web", "cat", "/data/f")), "one")
 	contains(t, testbed.Must(t, lost.Shoal("http", "ls")), "in maintenance mode")
