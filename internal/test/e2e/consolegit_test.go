@@ -51,7 +51,9 @@ func gitInBrowser(t *testing.T, v *viewer, bed *testbed.Bed) {
 
 	// The new container cannot start, so the update fails however slow the machine is.
 	const moved = `, entrypoint: ["/moved-in-${NAME}"]`
-	broken := repo.Commit("Move the program", "compose.yml", shopFile(testbed.WebV1, moved)+"}")
+	// With pause, the failed commit stays in place for the rollback below.
+	paused := strings.Replace(shopFile(testbed.WebV1, moved), "monitor:", "failure_action: pause, monitor:", 1)
+	broken := repo.Commit("Move the program", "compose.yml", paused+"}")
 	v.click("a[href='deploy-git?stack=shop']")
 	v.click("button[value=plan]")
 	v.sees("tasks are replaced", "/moved-in-spring") // The variable has kept its value.
