@@ -40,7 +40,7 @@ func TestFormats(t *testing.T) {
 		},
 		"release-kinds":     []Kind{KindRelease, KindStackOrigin, KindDeploymentOrder, KindDataVersion},
 		"stored-deployment": new(StoredDeployment), "deployment-log": new(DeploymentLog),
-		"deployment-plan": new(DeploymentPlan),
+		"deployment-plan":    new(DeploymentPlan),
 		"deployment-request": new(DeploymentRequest), "deployment-update": new(DeploymentUpdate),
 		"deployment-words": []string{
 			string(KindDeployment), string(KindDeploymentLog), string(DeploymentRunning), string(DeploymentRollingBack),

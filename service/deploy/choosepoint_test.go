@@ -29,8 +29,10 @@ func TestPointOfACommandNamesItsRelease(t *testing.T) {
 
 func TestUnclearTargetListsThePoints(t *testing.T) {
 	history := []api.Release{
-		{Number: 4, Type: api.ReleaseOfRollback, RollbackTo: 1}, {Number: 3, Result: api.ReleaseFailed},
-		{Number: 2, Type: api.ReleaseOfOneOff}, {Number: 1},
+		{Number: 4, Type: api.ReleaseOfRollback, RollbackTo: 1},
+		{Number: 3, Result: api.ReleaseFailed},
+		{Number: 2, Type: api.ReleaseOfOneOff},
+		{Number: 1},
 	}
 	noon := time.Date(2027, 1, 2, 12, 0, 0, 0, time.Local)
 	points := []api.PointStatus{{Release: 3, Time: noon}, {Release: 1, Time: noon}, {ID: "older", Release: 1, Time: noon}}

@@ -22,7 +22,7 @@ func TestEmptyMountBelowImageVolume(t *testing.T) {
 		"the mount is somewhere else": {"/dumps", empty, filled, false},
 	} {
 		s := compose.Service{Spec: swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{
-			Mounts: []mount.Mount{mount.Mount{Type: mount.TypeVolume, Source: "data", Target: tt.target}},
+			Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: tt.target}},
 		}}}}
 		s.KeepImageVolumes([]string{"/db"})
 		s.Spec.TaskTemplate.ContainerSpec.Mounts[1].Source = "image"
