@@ -96,7 +96,7 @@ func (p *progress) awaitServices(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := m.WaitForTasks(ctx, services); err != nil {
+	if err := m.WaitForTasks(ctx, services, p.kind != api.OperationMove); err != nil {
 		return fmt.Errorf("%s: the %s has finished, but not all services run with the data\n%w", p.names, p.kind, err)
 	}
 	return nil

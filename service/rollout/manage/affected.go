@@ -34,8 +34,8 @@ func (c Client) WaitForFile(ctx context.Context, id string, updated []string) er
 }
 
 // WaitForTasks waits until the tasks of the named services run, regardless of the services' updates. Jobs are left out,
-// because they need not run now.
-func (c Client) WaitForTasks(ctx context.Context, names []string) error {
+// because they need not run now. isAfterRepair is as in WaitOptions.
+func (c Client) WaitForTasks(ctx context.Context, names []string, isAfterRepair bool) error {
 	services, err := c.readable(ctx, names)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (c Client) WaitForTasks(ctx context.Context, names []string) error {
 		return api.Job(s.Spec.Mode) || health.Scheduled(s.Service) || !slices.Contains(names, s.Spec.Name)
 	})
 	watch := func(name string) *health.Watch { return health.WatchRollout(name, "") }
-	return c.waitForAll(ctx, services, WaitOptions{Observe: c.observeTasks, IsAfterRepair: true}, watch)
+	return c.waitForAll(ctx, services, WaitOptions{Observe: c.observeTasks, IsAfterRepair: isAfterRepair, EndsWithoutTasks: true}, watch)
 }
 
 // observeTasks returns a service without its updates, and with the tasks of all its revisions.

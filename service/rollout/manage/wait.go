@@ -36,9 +36,10 @@ type WaitOptions struct {
 	OnCrashLoop func(report string)
 	// EndsOnCrashLoop makes such failures the result of the wait.
 	EndsOnCrashLoop bool
-	// IsAfterRepair is set if the service itself has not changed, but something that its tasks need. Only failures during
-	// the wait count then, and the wait ends if the service gets no tasks.
+	// IsAfterRepair is set if the tasks have got other data, so that only failures during the wait count.
 	IsAfterRepair bool
+	// EndsWithoutTasks ends the wait with a warning if the service gets no tasks.
+	EndsWithoutTasks bool
 }
 
 // UnplaceableError is the error that Wait returns if tasks of a service could not be scheduled on any node
@@ -92,10 +93,10 @@ func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, 
 			if !done && !stuck.IsZero() && answered.Sub(stuck) >= health.UnplaceableFor {
 				result = UnplaceableError{Service: name}
 			}
-			if options.IsAfterRepair {
-				if earlier == nil {
-					earlier = taskIDs(seen)
-				}
+			if options.IsAfterRepair && earlier == nil {
+				earlier = taskIDs(seen)
+			}
+			if options.EndsWithoutTasks {
 				idle = health.Since(idle, !done && !slices.ContainsFunc(seen.Tasks, isWanted), answered)
 				if !idle.IsZero() && answered.Sub(idle) >= noTasksFor {
 					c.warn(fmt.Sprintf("service %s gets no tasks: see 'shoal service explain %[1]s'", name))
