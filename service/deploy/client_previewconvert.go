@@ -305,7 +305,8 @@ func (c *previewConverter) volume(m *mount.Mount) {
 	labels := map[string]string{compose.LabelNamespace: c.stack.Name}
 	for label, value := range o.Labels {
 		// The labels that are dropped configure volume replication and backups.
-		if label == api.HomeLabel || label == api.VolumeOverlapLabel || !strings.HasPrefix(label, api.SettingPrefix) {
+		isKept := label == api.HomeLabel || label == api.VolumeOverlapLabel || label == api.RestorePointsLabel
+		if isKept || !strings.HasPrefix(label, api.SettingPrefix) {
 			labels[label] = value
 		}
 	}
