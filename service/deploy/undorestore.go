@@ -38,7 +38,7 @@ func releaseBeforeRestore(history []api.Release) uint64 {
 	return history[1].Number
 }
 
-// maxUnaskedUndo limits the writes that a rollback undoes although nobody has asked for the data, or confirmed it.
+// maxUnaskedUndo limits the writes that a rollback undoes without --with-data and without a confirmation.
 const maxUnaskedUndo = time.Hour
 
 // checkUnaskedUndo refuses such a rollback if its point is too old. The point is zero if the rollback keeps the data.

@@ -37,7 +37,7 @@ func checkPrevious(v *store.View, s *api.Service) error {
 const recoveredAfter = 5 * time.Minute
 
 // forgetRecovered clears the failure of the revision that a service leaves, if the revision has worked since. That happens
-// if the cause lay outside the service, and nobody has resumed the paused update. old is nil for a new service.
+// if the cause lay outside the service, and the update is still paused. old is nil for a new service.
 func forgetRecovered(v *store.View, s, old *api.Service, now time.Time) {
 	if old == nil || old.Revision == s.Revision || old.RouteErrors != nil || !slices.Contains(old.FailedRevisions, old.Revision) {
 		return
