@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/bounded"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // YesFlag returns --yes, which every command that calls Asker needs.
@@ -68,7 +69,7 @@ func (c *CLI) WarnOnce(ctx context.Context, questions []api.Question) error {
 }
 
 func (c *CLI) confirmOnce(ctx context.Context, ask func(context.Context, api.Question) (api.Answer, error), questions []api.Question) error {
-	confirmer := deploy.Deployer{Ask: ask, OnEvent: func(e deploy.Event) { c.Warnf("%s", e) }}
+	confirmer := deploy.Deployer{Ask: ask, OnEvent: func(e events.Event) { c.Warnf("%s", e) }}
 	for _, q := range questions {
 		if slices.Contains(c.confirmed, q.Text) {
 			continue

@@ -9,6 +9,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/stack"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // warnOfEditedFiles names the edited files that restarted services do not get. With Docker Compose, a restart reads them.
@@ -46,7 +47,7 @@ func (p *project) planSilently(ctx context.Context, in command.Input, services [
 	}
 	// The error is ignored, because a restart needs neither deployable files nor the right to deploy.
 	_ = stack.Up(ctx, p.cli, in, stack.UpHooks{NoRelease: true, DeploysNothing: true, Edit: func(d stack.Deployment) (err error) {
-		d.Options.ResolveImage, d.Options.RegistryAuth = deploy.ResolveNever, nil
+		d.Options.ResolveImage, d.Options.RegistryAuth = planner.ResolveNever, nil
 		plan, err = d.Deployer.Plan(ctx, d.Stack, d.Options)
 		d.Stack.Services = nil
 		return err

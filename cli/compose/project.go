@@ -13,7 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
 	"github.com/shoal-cluster/shoal/service/rules/stoporder"
 )
@@ -87,11 +87,11 @@ func openServices(ctx context.Context, cli *command.CLI, in command.Input, names
 
 // refresh reads the services and their tasks again. It replaces the elements of p.services, and does not change them.
 func (p *project) refresh(ctx context.Context) error {
-	services, err := p.cli.Cluster().ServicesWithReasons(ctx, deploy.StackFilter(p.Stack))
+	services, err := p.cli.Cluster().ServicesWithReasons(ctx, observe.StackFilter(p.Stack))
 	if err != nil {
 		return err
 	}
-	tasks, err := p.cli.Cluster().TasksWithReasons(ctx, deploy.StackFilter(p.Stack))
+	tasks, err := p.cli.Cluster().TasksWithReasons(ctx, observe.StackFilter(p.Stack))
 	if err != nil {
 		return err
 	}

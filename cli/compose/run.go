@@ -17,6 +17,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
@@ -291,7 +292,7 @@ func filesOf(spec swarm.ServiceSpec) (names []string) {
 // compare builds the service's image, and finds out how the service differs from the Compose files.
 func (r *oneOff) compare(ctx context.Context, d stack.Deployment, had *deployed, isTarget func(compose.Service) bool) error {
 	d.Options.Build.Keep = filter(r.deployedServices(), func(name string) bool { return name != had.Spec.Name })
-	d.Deployer.OnEvent = func(e deploy.Event) {
+	d.Deployer.OnEvent = func(e events.Event) {
 		if _, isOutdated := e.(deploy.BuildOutdated); !isOutdated { // The deployment of the dependencies reports that.
 			r.deployer.OnEvent(e)
 		}

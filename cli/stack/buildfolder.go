@@ -20,6 +20,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
@@ -220,7 +221,7 @@ func folderBuild(dir string, in command.Input) (*compose.Build, error) {
 // A folder deployment has no stack file that defines the service, so the settings from earlier commands are
 // kept.
 func reuseFolderServiceSpec(ctx context.Context, cli *command.CLI, stack string, web *swarm.ServiceSpec) error {
-	services, err := cli.Client.ServiceList(ctx, swarm.ServiceListOptions{Filters: deploy.StackFilter(stack)})
+	services, err := cli.Client.ServiceList(ctx, swarm.ServiceListOptions{Filters: observe.StackFilter(stack)})
 	if err != nil || len(services) == 0 {
 		return err
 	}

@@ -70,7 +70,7 @@ func commitOptions(cli *command.CLI, job api.GitJob) (deploy.Options, error) {
 	}
 	return deploy.Options{
 		Prune:        job.Prune,
-		ResolveImage: deploy.ResolveMode(job.ResolveImage),
+		ResolveImage: planner.ResolveMode(job.ResolveImage),
 		Build:        build,
 		Timeout:      job.ConvergeWithin(),
 		NoGitWarning: true,

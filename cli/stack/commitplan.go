@@ -68,7 +68,7 @@ func planCommit(ctx context.Context, cli *command.CLI, job api.GitJob, result *a
 		}
 	}
 	for _, c := range plan.Changes {
-		if c.Action != deploy.Unchanged {
+		if c.Action != planner.Unchanged {
 			result.Changes = append(result.Changes, api.GitPlanChange{
 				Kind: c.Kind, Name: c.Name, Action: c.Action, FileDifferences: c.FileDifferences(), Notes: c.Notes, Preview: c.Preview,
 			})

@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 func deployFlags() flags.Set {
@@ -34,7 +35,7 @@ func deployFlags() flags.Set {
 }
 
 func resolveMode(value string) (string, error) {
-	if deploy.ResolveMode(value).Valid() {
+	if planner.ResolveMode(value).Valid() {
 		return value, nil
 	}
 	//nolint:staticcheck // ST1005: Docker's words
@@ -108,7 +109,7 @@ func loadStack(ctx context.Context, cli *command.CLI, in command.Input, onlyPlan
 func optionsOf(cli *command.CLI, in command.Input) deploy.Options {
 	options := deploy.Options{
 		Prune:        in.Bool("prune"),
-		ResolveImage: deploy.ResolveMode(in.Text("resolve-image")),
+		ResolveImage: planner.ResolveMode(in.Text("resolve-image")),
 		RetryImages:  in.Bool("retry-images"),
 		Build:        deploy.BuildOptions{All: in.Bool("build"), NoCache: in.Bool("no-cache"), Pull: in.Bool("pull")},
 		Detach:       in.Bool("detach"),

@@ -20,6 +20,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // DownCommand returns the "shoal down" command.
@@ -165,9 +166,9 @@ func removeProject(ctx context.Context, cli *command.CLI, in command.Input, stac
 	}
 	deployer := newPrinter(cli, in).deployer()
 	show := deployer.OnEvent
-	var failures []deploy.Event
-	deployer.OnEvent = func(e deploy.Event) {
-		if _, failed := e.(deploy.RemovalFailed); failed {
+	var failures []events.Event
+	deployer.OnEvent = func(e events.Event) {
+		if _, failed := e.(events.RemovalFailed); failed {
 			failures = append(failures, e)
 		} else if !in.Bool("quiet") {
 			show(e)

@@ -10,6 +10,8 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 // removeServices removes some services of a project. The networks, secrets and configs stay for the others.
@@ -19,15 +21,15 @@ func removeServices(ctx context.Context, cli *command.CLI, in command.Input, wha
 		return err
 	}
 	removed := map[string]bool{}
-	var objects []deploy.Object
+	var objects []api.StackObject
 	for _, s := range services {
 		if slices.Contains(what.Services, s.Spec.Name) {
-			objects = append(objects, deploy.Object{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID})
+			objects = append(objects, api.StackObject{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID})
 			removed[s.ID] = true
 		}
 	}
-	deployer := deploy.Deployer{Cluster: cli.Cluster(), OnEvent: func(e deploy.Event) {
-		if writing, ok := e.(deploy.Writing); ok && !in.Bool("quiet") {
+	deployer := deploy.Deployer{Cluster: cli.Cluster(), OnEvent: func(e events.Event) {
+		if writing, ok := e.(events.Writing); ok && !in.Bool("quiet") {
 			fmt.Fprintf(cli.Out, "Removing service %s\n", writing.Name)
 		}
 	}}
@@ -44,7 +46,7 @@ func removeServices(ctx context.Context, cli *command.CLI, in command.Input, wha
 func awaitRemoval(ctx context.Context, cli *command.CLI, stack string, services map[string]bool) error {
 	remains := func(t api.TaskWithReason) bool { return services[t.ServiceID] && !api.Terminal(t.Status.State) }
 	for {
-		tasks, err := cli.Cluster().TasksWithReasons(ctx, deploy.StackFilter(stack))
+		tasks, err := cli.Cluster().TasksWithReasons(ctx, observe.StackFilter(stack))
 		if err != nil || !slices.ContainsFunc(tasks, remains) {
 			return err
 		}

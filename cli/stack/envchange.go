@@ -17,6 +17,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 func runEnvSet(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -119,7 +120,7 @@ func changeVariables(ctx context.Context, cli *command.CLI, in command.Input, st
 	if in.Bool("dry-run") {
 		return showVariablePlan(ctx, cli, deployer, stack, change)
 	}
-	deployer.OnEvent = func(e deploy.Event) {
+	deployer.OnEvent = func(e events.Event) {
 		if stored, ok := e.(deploy.VariablesChanged); ok && !out.quiet {
 			fmt.Fprintln(cli.Out, describeChange(stack, change, stored.Changed))
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // printer shows the events of a deployment.
@@ -52,7 +53,7 @@ func (p *printer) deployer() deploy.Deployer {
 	return deploy.Deployer{Cluster: p.cli.Cluster(), OnEvent: p.show, Explain: p.cli.Explain, Ask: p.ask}
 }
 
-func (p *printer) show(event deploy.Event) {
+func (p *printer) show(event events.Event) {
 	if p.outcome != nil {
 		p.outcome.record(event)
 	}
@@ -66,7 +67,7 @@ func (p *printer) show(event deploy.Event) {
 	p.printEvent(event)
 }
 
-func (p *printer) printEvent(event deploy.Event) {
+func (p *printer) printEvent(event events.Event) {
 	if _, ok := event.(deploy.Detached); ok {
 		p.err = command.ErrInterrupted
 	}
@@ -74,17 +75,17 @@ func (p *printer) printEvent(event deploy.Event) {
 		return
 	}
 	switch e := event.(type) {
-	case deploy.Progress:
+	case events.Progress:
 		p.showProgress(e)
-	case deploy.Warning:
+	case events.Warning:
 		warn(p.cli, e.Text)
 		p.display = nil // Restart the progress display below the warning.
 	case deploy.BuildOutdated:
 		warn(p.cli, e.String())
-	case deploy.RemovalFailed:
+	case events.RemovalFailed:
 		command.PrintError(p.cli.Err, e.String())
 		p.display = nil
-	case deploy.Waiting, deploy.Detached, deploy.Released, deploy.Logged:
+	case events.Waiting, deploy.Detached, events.Released, events.Logged:
 		if !p.quiet {
 			p.printLine(p.cli.Out, e)
 		}
@@ -129,14 +130,14 @@ func warn(cli *command.CLI, warnings ...string) {
 	}
 }
 
-func (p *printer) printLine(to io.Writer, e deploy.Event) {
+func (p *printer) printLine(to io.Writer, e events.Event) {
 	if text := e.String(); text != "" {
 		fmt.Fprintln(to, text)
 		p.display = nil // Restart the progress display below the lines that were just printed.
 	}
 }
 
-func (p *printer) showProgress(e deploy.Progress) {
+func (p *printer) showProgress(e events.Progress) {
 	if p.quiet || p.detach || p.err != nil {
 		return
 	}
@@ -150,7 +151,7 @@ func (p *printer) showProgress(e deploy.Progress) {
 
 // result returns the error of a deployment or rollback, with the exit code.
 func (p *printer) result(err error) error {
-	rollout, ok := errors.AsType[*deploy.RolloutError](err)
+	rollout, ok := errors.AsType[*events.RolloutError](err)
 	if errors.Is(p.err, command.ErrInterrupted) {
 		return p.err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
@@ -31,7 +32,7 @@ type outcome struct {
 	isDetached           bool
 }
 
-func (o *outcome) record(event deploy.Event) {
+func (o *outcome) record(event events.Event) {
 	switch e := event.(type) {
 	case deploy.Applying:
 		o.hasBegun, o.hasChanges = true, !e.Plan.Empty()
@@ -40,7 +41,7 @@ func (o *outcome) record(event deploy.Event) {
 				o.Services = append(o.Services, op.Name)
 			}
 		}
-	case deploy.Released:
+	case events.Released:
 		if e.Release.Reverts == "" {
 			o.Release = e.Release.Number
 		}
@@ -51,7 +52,7 @@ func (o *outcome) record(event deploy.Event) {
 
 // resultOf returns the result of a deployment that has begun, and has returned err.
 func resultOf(err error) api.ReleaseResult {
-	rollout, isRollout := errors.AsType[*deploy.RolloutError](err)
+	rollout, isRollout := errors.AsType[*events.RolloutError](err)
 	switch code := api.ReasonOf(err).Code; {
 	case err == nil:
 		return api.ReleaseSucceeded
@@ -126,7 +127,7 @@ func (p *printer) finish(ctx context.Context, err error) error {
 		p.err = drawErr
 	}
 	stack := p.screen.services.stack
-	rollout, isRollout := errors.AsType[*deploy.RolloutError](err)
+	rollout, isRollout := errors.AsType[*events.RolloutError](err)
 	switch {
 	case err == nil || ctx.Err() != nil:
 	case isRollout && rollout.Result != api.ReleaseTimedOut:

@@ -71,7 +71,7 @@ func showPlan(
 	return nil
 }
 
-var marks = map[string]string{deploy.Unchanged: "=", deploy.Create: "+", deploy.InPlace: "~", deploy.Replace: "!", deploy.Remove: "-"}
+var marks = map[string]string{planner.Unchanged: "=", planner.Create: "+", planner.InPlace: "~", planner.Replace: "!", planner.Remove: "-"}
 
 func planPage(p *deploy.Plan) *format.Page {
 	return changesPage(p, fmt.Sprintf("shoal stack deploy --if-index %d ... %s", p.Index, p.Stack))
@@ -95,11 +95,11 @@ func changesPage(p *deploy.Plan, deployCommand string) *format.Page {
 		count[c.Action]++
 		text := fmt.Sprintf("%s %s %s", marks[c.Action], c.Kind, c.Name)
 		switch c.Action {
-		case deploy.Replace:
+		case planner.Replace:
 			text += ": tasks are replaced"
-		case deploy.InPlace:
+		case planner.InPlace:
 			text += ": changes in place"
-		case deploy.Remove:
+		case planner.Remove:
 			text += ": is removed"
 		}
 		out.Line("%s", text)
@@ -124,7 +124,7 @@ func changesPage(p *deploy.Plan, deployCommand string) *format.Page {
 		out.Line("warning: %s", q.Text)
 	}
 	out.Line("Create %d, change in place %d, replace %d, remove %d; %d unchanged.",
-		count[deploy.Create], count[deploy.InPlace], count[deploy.Replace], count[deploy.Remove], count[deploy.Unchanged])
+		count[planner.Create], count[planner.InPlace], count[planner.Replace], count[planner.Remove], count[planner.Unchanged])
 	isRefused := slices.ContainsFunc(p.Changes, func(c deploy.Change) bool { return c.Preview != nil && c.Preview.Refused != "" })
 	if !isRefused && deployCommand != "" {
 		out.Line("To deploy only if the stack has not changed since this plan: %s", deployCommand)

@@ -18,6 +18,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 // This file has what all commands of a Compose project share: finding the project, and checking that its stack is its own.
@@ -199,7 +200,7 @@ func stackServices(ctx context.Context, cli *command.CLI, stack string) ([]swarm
 	if err != nil {
 		return nil, err
 	}
-	return docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: deploy.StackFilter(stack)})
+	return docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: observe.StackFilter(stack)})
 }
 
 // lookupTimeout keeps a cluster that does not answer from delaying an error message for long.

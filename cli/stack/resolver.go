@@ -14,7 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 // Project is the Compose project that the folder, the variables and SelectionFlags select.
@@ -156,6 +156,6 @@ func isTaken(ctx context.Context, cli *command.CLI, name string) bool {
 	if err == nil && s.Spec.Name == name || err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
 		return true
 	}
-	members, err := cli.Cluster().ServicesWithReasons(ctx, deploy.StackFilter(name))
+	members, err := cli.Cluster().ServicesWithReasons(ctx, observe.StackFilter(name))
 	return err != nil || len(members) > 0
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 func progressFlag() *flags.Flag {
@@ -121,7 +123,7 @@ func (s *screen) check(err error) {
 }
 
 // show updates the rows. If they do not represent the event, printLines prints it above them.
-func (s *screen) show(event deploy.Event, printLines func(deploy.Event)) {
+func (s *screen) show(event events.Event, printLines func(events.Event)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.take(event) {
@@ -132,7 +134,7 @@ func (s *screen) show(event deploy.Event, printLines func(deploy.Event)) {
 }
 
 // take reports whether the screen has all that there is to show of an event.
-func (s *screen) take(event deploy.Event) bool {
+func (s *screen) take(event events.Event) bool {
 	switch e := event.(type) {
 	case deploy.BuildStarted:
 		s.node = e.Node
@@ -154,7 +156,7 @@ func (s *screen) take(event deploy.Event) bool {
 	case deploy.Applying:
 		s.begin(e.Plan)
 		return false
-	case deploy.Released:
+	case events.Released:
 		if e.Release.Result == api.ReleaseSucceeded { // The error describes any other result.
 			s.closing = append(s.closing, e.String())
 		}
@@ -162,12 +164,12 @@ func (s *screen) take(event deploy.Event) bool {
 		s.check(s.block.Show(nil, time.Now())) // This also erases the "^C".
 		s.keepRows()
 		return false
-	case deploy.Notice:
+	case events.Notice:
 		if !s.services.isReverting {
 			return false
 		}
 		s.closing = append(s.closing, e.Text) // The result of a cancellation belongs below the rows.
-	case deploy.BuildSkipped, deploy.FileUpdated:
+	case deploy.BuildSkipped, events.FileUpdated:
 	default:
 		return s.services.update(event, time.Now())
 	}
@@ -192,7 +194,9 @@ func (s *screen) begin(plan *deploy.Plan) {
 	}
 	s.printTitle()
 	for _, path := range s.paths {
-		getsNewService := func(c deploy.Change) bool { return c.Action == deploy.Create && slices.Contains(path.Services, c.Name) }
+		getsNewService := func(c deploy.Change) bool {
+			return c.Action == planner.Create && slices.Contains(path.Services, c.Name)
+		}
 		if path.IsNewVolume || path.InitialData != "" || slices.ContainsFunc(plan.Changes, getsNewService) {
 			s.print(path.Text)
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/shoal-cluster/shoal/cli/progress"
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
@@ -59,22 +58,22 @@ func (s *serviceRows) plan(steps []api.PlannedStep) {
 }
 
 // update reports whether the rows represent an event, so that it needs no line of its own.
-func (s *serviceRows) update(event deploy.Event, now time.Time) bool {
+func (s *serviceRows) update(event events.Event, now time.Time) bool {
 	switch e := event.(type) {
-	case deploy.Writing:
+	case events.Writing:
 		if e.Kind == api.KindService {
 			s.write(e, now)
 		}
-	case deploy.Waiting:
+	case events.Waiting:
 		if r := s.row(e.Service); r.Stage == progress.Waiting {
 			r.State = "waiting for " + s.shortName(e.Dependency)
 		}
-	case deploy.Progress:
+	case events.Progress:
 		for _, state := range e.Services {
 			s.observe(state, now)
 		}
-	case deploy.ServiceUnchanged:
-	case deploy.Warning:
+	case events.ServiceUnchanged:
+	case events.Warning:
 		// Each rollback of a project with a migration has this warning, so it is no news.
 		job, _, isKept := strings.Cut(strings.TrimPrefix(e.Text, "job "), " does not run again, ")
 		if isKept {

@@ -7,14 +7,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 func TestRowsOfAFailedDeployment(t *testing.T) {
-	write := func(verb planner.Verb, name string) deploy.Writing {
-		return deploy.Writing{Verb: verb, StackObject: api.StackObject{Kind: api.KindService, Name: "shop_" + name, ID: name}}
+	write := func(verb planner.Verb, name string) events.Writing {
+		return events.Writing{Verb: verb, StackObject: api.StackObject{Kind: api.KindService, Name: "shop_" + name, ID: name}}
 	}
 	step := func(verb planner.Verb, name string) api.PlannedStep {
 		return api.PlannedStep{Verb: string(verb), StackObject: write(verb, name).StackObject}
@@ -22,10 +21,10 @@ func TestRowsOfAFailedDeployment(t *testing.T) {
 	ended := func(name string, result api.ReleaseResult) api.ServiceProgress {
 		return api.ServiceProgress{Name: "shop_" + name, Result: result}
 	}
-	states := func(services ...api.ServiceProgress) deploy.Progress { return deploy.Progress{Services: services} }
+	states := func(services ...api.ServiceProgress) events.Progress { return events.Progress{Services: services} }
 	rows := serviceRows{stack: "shop"}
 	now := time.Unix(1, 0)
-	after := func(reported []deploy.Event, want ...string) {
+	after := func(reported []events.Event, want ...string) {
 		t.Helper()
 		for _, e := range reported {
 			now = now.Add(time.Second)
@@ -45,19 +44,19 @@ func TestRowsOfAFailedDeployment(t *testing.T) {
 		step(planner.VerbKeep, "db"), step(planner.VerbUpdate, "api"), step(planner.VerbUpdate, "job"), step(planner.VerbCreate, "web"),
 	})
 	stuck := states(api.ServiceProgress{Name: "shop_db", State: "0 out of 1 tasks", Task: &api.TaskProgress{Err: "\x1b[2J is a long error"}})
-	after([]deploy.Event{deploy.Waiting{Service: "shop_web", Dependency: "shop_job"}, stuck},
+	after([]events.Event{events.Waiting{Service: "shop_web", Dependency: "shop_job"}, stuck},
 		" · api         waiting",
 		" · job         waiting",
 		" · web         waiting for job",
 		` » db      0s  0 out of 1 tasks: \x1b[2J i…`,
 	)
-	failure := []deploy.Event{
+	failure := []events.Event{
 		write(planner.VerbUpdate, "api"),
 		write(planner.VerbUpdate, "job"),
 		states(ended("db", api.ReleaseSucceeded), ended("api", api.ReleaseSucceeded), ended("job", api.ReleaseFailed)),
 	}
 	after(failure, " ✓ api     2s  updated", " ✗ job     1s  failed", " · web         waiting for job")
-	revert := []deploy.Event{
+	revert := []events.Event{
 		events.Reverting{Stack: "shop", To: "release 1"},
 		write(planner.VerbRestore, "api"),
 		write(planner.VerbRestore, "job"),

@@ -16,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // UpCommand returns the "shoal up" command.
@@ -267,7 +268,7 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 	options = deploy.Options{
 		Prune: in.Bool("remove-orphans") || in.Bool("prune"),
 		// Like docker compose up, do not upgrade a running service only because its tag has moved in the registry.
-		ResolveImage: deploy.ResolveChanged,
+		ResolveImage: planner.ResolveChanged,
 		RetryImages:  in.Bool("retry-images"),
 		// A stack that comes from an OCI artifact could name any of the user's directories as its build context.
 		Build:     deploy.BuildOptions{ReadFiles: files.source == "", All: true, Never: in.Bool("no-build"), NoCache: in.Bool("no-cache")},
@@ -281,11 +282,11 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 	options.Build.From, options.Build.AcceptsDifferences = in.Text("images-from"), in.Bool("yes")
 	switch in.Text("pull") {
 	case "always":
-		options.ResolveImage = deploy.ResolveAlways
+		options.ResolveImage = planner.ResolveAlways
 		options.RequireRegistry = true
 		options.Build.Pull = true
 	case "never":
-		options.ResolveImage = deploy.ResolveNever
+		options.ResolveImage = planner.ResolveNever
 	}
 	if in.Changed("if-index") {
 		options.IfIndex = new(flags.Get[uint64](in.Set, "if-index"))

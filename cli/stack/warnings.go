@@ -9,6 +9,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/rules/standing"
 )
 
@@ -41,7 +42,7 @@ func warnOfUnchanged(ctx context.Context, cli *command.CLI, plan *deploy.Plan) {
 			continue // The plan has the orphans of the local files.
 		}
 		isUnchanged := func(c deploy.Change) bool {
-			return c.Kind == string(api.KindService) && c.Name == w.Service && c.Action == deploy.Unchanged
+			return c.Kind == string(api.KindService) && c.Name == w.Service && c.Action == planner.Unchanged
 		}
 		text := cli.Decrypted.Text(standing.About(w.Service, w.Text))
 		if slices.ContainsFunc(plan.Changes, isUnchanged) && !slices.Contains(texts, text) {

@@ -29,6 +29,8 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // draft is a stack file that a user is editing in the web console, together with its plan and problems.
@@ -331,8 +333,8 @@ func (d *draft) plan(v *visit) {
 	}
 	var warnings []string
 	warn := func(text string) { warnings = append(warnings, text) }
-	deployer := deploy.Deployer{Cluster: v.cluster, OnEvent: func(event deploy.Event) {
-		if warning, ok := event.(deploy.Warning); ok {
+	deployer := deploy.Deployer{Cluster: v.cluster, OnEvent: func(event events.Event) {
+		if warning, ok := event.(events.Warning); ok {
 			warn(warning.Text)
 		}
 	}}
@@ -398,7 +400,7 @@ func (d *draft) Lines() (lines []draftLine) {
 // stay the same.
 func (d *draft) Changes(unchanged bool) (list []deploy.Change) {
 	for _, c := range d.Plan.Changes {
-		if (c.Action == deploy.Unchanged) == unchanged {
+		if (c.Action == planner.Unchanged) == unchanged {
 			list = append(list, c)
 		}
 	}
@@ -413,13 +415,13 @@ func (d *draft) Refused() bool {
 // actionWords describes in words what a planned action does to an object.
 func actionWords(action string) string {
 	switch action {
-	case deploy.Create:
+	case planner.Create:
 		return "new"
-	case deploy.InPlace:
+	case planner.InPlace:
 		return "changes in place"
-	case deploy.Replace:
+	case planner.Replace:
 		return "tasks are replaced"
-	case deploy.Remove:
+	case planner.Remove:
 		return "is removed"
 	}
 	return ""

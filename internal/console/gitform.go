@@ -15,7 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/git"
 )
 
@@ -42,7 +42,7 @@ func newGitDraft(v *visit, stack string) (*gitDraft, error) {
 	}
 	current, err := v.gitStatus(stack)
 	d := &gitDraft{Current: current}
-	d.Stack, d.ResolveImage = stack, string(deploy.ResolveChanged)
+	d.Stack, d.ResolveImage = stack, string(planner.ResolveChanged)
 	if current != nil {
 		d.GitSpec = current.GitSpec
 		// The stack already sends these secrets with every poll, so the form starts with the box checked.

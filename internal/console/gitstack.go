@@ -11,6 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // gitStatus returns the git status of a stack, or nil if the stack does not deploy from git.
@@ -63,19 +64,19 @@ func readGitSpec(form url.Values, current *api.GitStatus) (spec api.GitSpec, err
 
 // resolveModeOf returns when commits look up the tags of images. Unless the user asks for it, a push does not upgrade an
 // image that the commit has not changed, such as that of a database.
-func resolveModeOf(form url.Values, current *api.GitStatus) deploy.ResolveMode {
+func resolveModeOf(form url.Values, current *api.GitStatus) planner.ResolveMode {
 	switch {
 	case form.Has("update-images"):
-		return deploy.ResolveAlways
-	case current != nil && current.ResolveImage == string(deploy.ResolveNever):
-		return deploy.ResolveNever
+		return planner.ResolveAlways
+	case current != nil && current.ResolveImage == string(planner.ResolveNever):
+		return planner.ResolveNever
 	}
-	return deploy.ResolveChanged
+	return planner.ResolveChanged
 }
 
 // updatesImages reports whether each commit updates all images whose tags have moved.
 func updatesImages(spec api.GitSpec) bool {
-	return spec.ResolveImage == "" || spec.ResolveImage == string(deploy.ResolveAlways)
+	return spec.ResolveImage == "" || spec.ResolveImage == string(planner.ResolveAlways)
 }
 
 // gitCommand returns the command that deploys a stack from git with the given settings.

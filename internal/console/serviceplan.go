@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
@@ -17,7 +18,7 @@ import (
 // addChanges shows the changes of a plan on the confirmation page.
 func (c *confirmation) addChanges(changes ...deploy.Change) {
 	for _, change := range changes {
-		if change.Action != deploy.Unchanged {
+		if change.Action != planner.Unchanged {
 			c.Changes = append(c.Changes, change)
 		}
 	}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 // invalidField returns the error for a form field whose value breaks a rule.
@@ -106,7 +108,7 @@ func confirmsPoint(id string) func(context.Context, api.Question) (api.Answer, e
 
 func planStackRemoval(v *visit, c *confirmation) error {
 	stack := c.Fields.Get("stack")
-	services, listErr := v.conn.ServiceList(v.Context(), swarm.ServiceListOptions{Filters: deploy.StackFilter(stack)})
+	services, listErr := v.conn.ServiceList(v.Context(), swarm.ServiceListOptions{Filters: observe.StackFilter(stack)})
 	previews, previewErr := v.cluster.StackPreviews(v.Context())
 	git, gitErr := v.gitStatus(stack)
 	if err := errors.Join(listErr, previewErr, gitErr); err != nil {
@@ -128,6 +130,6 @@ func planStackRemoval(v *visit, c *confirmation) error {
 }
 
 func removeStack(ctx context.Context, o *operation) error {
-	deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: func(e deploy.Event) { o.print(e.String()) }}
+	deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: func(e events.Event) { o.print(e.String()) }}
 	return deployer.Remove(ctx, o.form.Get("stack"))
 }

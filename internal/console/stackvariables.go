@@ -10,6 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // variableActions returns the buttons for the variables on the page of a stack.
@@ -88,7 +89,7 @@ func changeVariables(read func(*operation) (api.VariableChange, error)) actionFu
 		if o.form.Has("later") {
 			change.NoDeploy, report = true, "The change was submitted, and takes effect in the next deployment."
 		}
-		deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: func(event deploy.Event) {
+		deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: func(event events.Event) {
 			if text := event.String(); text != "" {
 				o.print(text)
 			}

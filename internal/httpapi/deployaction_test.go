@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // pauseUpdate lets a deployment's update of a service pause, as the orchestrator does after a failure.
@@ -44,7 +45,7 @@ func TestOnlyTheFailedServicesActionPreventsARevert(t *testing.T) {
 			t.Run(fmt.Sprint(name, ", later=", crashesLater), func(t *testing.T) {
 				t.Parallel()
 				s := newShop(t)
-				deployVersion := func(version int, onEvent func(deploy.Event)) error {
+				deployVersion := func(version int, onEvent func(events.Event)) error {
 					return s.deploy(fmt.Sprintf(file, version, c.ofFailed, c.ofOther), deploy.Options{RollBackOnFailure: c.isForced}, onEvent)
 				}
 				s.must(deployVersion(1, nil))

@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // composeProject deploys and plans the stack "app" with the options of "shoal up".
@@ -27,7 +28,7 @@ func newComposeProject(t *testing.T) composeProject {
 	return p
 }
 
-var composeOptions = deploy.Options{Detach: true, ResolveImage: deploy.ResolveChanged}
+var composeOptions = deploy.Options{Detach: true, ResolveImage: planner.ResolveChanged}
 
 func (p composeProject) load(services string) *compose.Stack {
 	p.test.Helper()
@@ -77,12 +78,12 @@ func TestComposePlans(t *testing.T) {
 		services string
 		want     []string
 	}{
-		{db + web, []string{deploy.Unchanged, deploy.Unchanged}},
-		{db + "web: {image: web, pull_policy: always}", []string{deploy.Unchanged, deploy.Replace}},
-		{db + follows("true"), []string{deploy.Unchanged, deploy.Unchanged}},
-		{"db: {image: 'db:2'}, " + follows("true"), []string{deploy.Replace, deploy.Replace}},
-		{"db: {image: 'db:2'}, " + follows("false"), []string{deploy.Replace, deploy.Unchanged}},
-		{db + awaitsJob, []string{deploy.Remove, deploy.Create, deploy.Unchanged}},
+		{db + web, []string{planner.Unchanged, planner.Unchanged}},
+		{db + "web: {image: web, pull_policy: always}", []string{planner.Unchanged, planner.Replace}},
+		{db + follows("true"), []string{planner.Unchanged, planner.Unchanged}},
+		{"db: {image: 'db:2'}, " + follows("true"), []string{planner.Replace, planner.Replace}},
+		{"db: {image: 'db:2'}, " + follows("false"), []string{planner.Replace, planner.Unchanged}},
+		{db + awaitsJob, []string{planner.Remove, planner.Create, planner.Unchanged}},
 	} {
 		var got []string
 		for _, c := range p.plan(tt.services).Changes {

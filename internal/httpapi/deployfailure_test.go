@@ -14,6 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 )
 
@@ -66,7 +67,7 @@ func TestNextDeploymentWaitsForAMigration(t *testing.T) {
 			var waits atomic.Bool
 			result := make(chan error, 1)
 			go func() {
-				result <- s.deploy(migratingApp(3), wholeStack, func(e deploy.Event) {
+				result <- s.deploy(migratingApp(3), wholeStack, func(e events.Event) {
 					if strings.Contains(e.String(), "running migration of shop_migrate") {
 						waits.Store(true)
 					}

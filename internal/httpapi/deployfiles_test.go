@@ -15,6 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // filesProject is a Compose project with project files and a data directory. It is deployed with a token that is
@@ -27,7 +28,7 @@ type filesProject struct {
 }
 
 func newFilesProject(t *testing.T) *filesProject {
-	p := &filesProject{world: newWorld(t), dir: t.TempDir(), options: deploy.Options{ResolveImage: deploy.ResolveNever, Detach: true}}
+	p := &filesProject{world: newWorld(t), dir: t.TempDir(), options: deploy.Options{ResolveImage: planner.ResolveNever, Detach: true}}
 	runDeployments(t, p.node, p.handler, &writeRecorder{})
 	token := p.token(api.TokenRequest{Name: "ci", Role: access.Deploy, Stacks: []string{"site"}})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

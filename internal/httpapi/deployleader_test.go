@@ -22,6 +22,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
@@ -79,14 +80,14 @@ func (s shop) wantHistory(want string) {
 
 // log returns what "stack watch" shows of the last deployment.
 func (s shop) log() (text string, err error) {
-	watcher := deploy.Deployer{Cluster: s.deployer.Cluster, OnEvent: func(e deploy.Event) { text += e.String() + "\n" }}
+	watcher := deploy.Deployer{Cluster: s.deployer.Cluster, OnEvent: func(e events.Event) { text += e.String() + "\n" }}
 	err = watcher.Watch(s.t.Context(), s.last().Status)
 	return text, err
 }
 
 func wantRollout(t *testing.T, err error, result api.ReleaseResult, text string) {
 	t.Helper()
-	report, ok := errors.AsType[*deploy.RolloutError](err)
+	report, ok := errors.AsType[*events.RolloutError](err)
 	if !ok || report.Result != result || !strings.Contains(err.Error(), text) {
 		t.Fatalf("got %#v: %[1]v\nwant the result %q with %q", err, result, text)
 	}
@@ -163,8 +164,8 @@ func TestServiceThatRanOnItsDataIsNotDowngraded(t *testing.T) {
 	deployWithDB := func(version int, end func()) error {
 		file := dataWithoutHome + "\n" + strings.Replace(migratingApp(version), "[api]", "[api, db]", 1) +
 			fmt.Sprintf(`  db: {image: "db:%d", volumes: ["data:/data"]}`, version)
-		return s.deploy(file, wholeStack, func(e deploy.Event) {
-			if w, ok := e.(deploy.Writing); ok && w.Name == "shop_migrate" && w.Verb != planner.VerbRestore {
+		return s.deploy(file, wholeStack, func(e events.Event) {
+			if w, ok := e.(events.Writing); ok && w.Name == "shop_migrate" && w.Verb != planner.VerbRestore {
 				eventually(t, func() bool {
 					job := s.service("migrate")
 					return job != nil && job.Spec.TaskTemplate.ContainerSpec.Image == fmt.Sprint("app:", version)
@@ -250,7 +251,7 @@ func TestDeploymentShowsNoSecrets(t *testing.T) {
 	stack := &compose.Stack{Name: "shop", Services: []compose.Service{{Key: "migrate", Spec: spec}}}
 	ended := make(chan error, 1)
 	go func() {
-		ended <- s.deployer.Deploy(t.Context(), stack, deploy.Options{ResolveImage: deploy.ResolveNever, Decrypted: secrets})
+		ended <- s.deployer.Deploy(t.Context(), stack, deploy.Options{ResolveImage: planner.ResolveNever, Decrypted: secrets})
 	}()
 	eventually(t, func() bool { return s.service("migrate") != nil })
 	job := s.service("migrate")

@@ -12,6 +12,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // addJobTask stores a task for the current run of the job "migrate".
@@ -44,7 +45,7 @@ func TestDeploymentRetriesOnlyFailedJobs(t *testing.T) {
 			s.must(s.deploy(file, options, nil))
 			s.addJobTask(c.before)
 			run := s.service("migrate").JobStatus.JobIteration
-			s.must(s.deploy(file, options, func(e deploy.Event) {
+			s.must(s.deploy(file, options, func(e events.Event) {
 				applying, ok := e.(deploy.Applying)
 				if !ok {
 					return
@@ -120,17 +121,17 @@ func TestPruneWaitsForCommand(t *testing.T) {
 						n.SetRollouts(nil)
 					})
 				}
-				s.must(s.deploy(file(1, "old"), deploy.Options{}, once[deploy.Progress](succeed)))
+				s.must(s.deploy(file(1, "old"), deploy.Options{}, once[events.Progress](succeed)))
 
 				options, warned := deploy.Options{Prune: true, Detach: detach}, false
-				fail := once[deploy.Progress](func() { s.rollBack("web", api.ReasonBeforeFailed) })
-				err := s.deploy(file(2, "new"), options, func(e deploy.Event) {
+				fail := once[events.Progress](func() { s.rollBack("web", api.ReasonBeforeFailed) })
+				err := s.deploy(file(2, "new"), options, func(e events.Event) {
 					fail(e)
-					warning, _ := e.(deploy.Warning)
+					warning, _ := e.(events.Warning)
 					warned = warned || strings.Contains(warning.Text, "shop_old")
 				})
 				if detach && err == nil { // The leader continues the deployment.
-					fail(deploy.Progress{})
+					fail(events.Progress{})
 					_, err = s.log()
 				}
 				if stays := s.service("old") != nil; stays != c.stays || warned != c.stays {
@@ -139,10 +140,10 @@ func TestPruneWaitsForCommand(t *testing.T) {
 				if !c.stays {
 					return
 				}
-				if _, ok := errors.AsType[*deploy.RolloutError](err); !ok {
+				if _, ok := errors.AsType[*events.RolloutError](err); !ok {
 					t.Errorf("the deployment ended with %v", err)
 				}
-				s.must(s.deploy(file(3, "new"), options, once[deploy.Progress](succeed)))
+				s.must(s.deploy(file(3, "new"), options, once[events.Progress](succeed)))
 				s.wantImages("new=other:1 web=app:3")
 			})
 		}
@@ -157,7 +158,7 @@ services:
   migrate: {image: "app:2", deploy: {mode: replicated-job}}
   web: {image: "app:2", depends_on: {migrate: {condition: service_completed_successfully}}}
 `
-	s.must(s.deploy(file, deploy.Options{Prune: true}, once[deploy.Progress](func() {
+	s.must(s.deploy(file, deploy.Options{Prune: true}, once[events.Progress](func() {
 		s.wantImages("migrate=app:2 old=other:1 web=app:1")
 		s.addJobTask(swarm.TaskStateComplete)
 	})))

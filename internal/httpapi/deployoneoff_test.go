@@ -9,6 +9,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // oneOff returns the options with which a one-off command starts its dependencies.
@@ -92,7 +93,7 @@ func TestCancelBeforeTheSubmission(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	s.succeed(1, wholeStack)
-	err := s.deploy(migratingApp(2), wholeStack, func(e deploy.Event) {
+	err := s.deploy(migratingApp(2), wholeStack, func(e events.Event) {
 		if _, ok := e.(deploy.Applying); ok {
 			time.Sleep(4 * time.Second) // Without heartbeats, the leader forgets a client after three seconds.
 			_, err := s.deployer.Cancel(t.Context(), "shop", deploy.Options{})

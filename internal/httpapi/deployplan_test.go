@@ -23,7 +23,7 @@ func TestApplyDoesWhatThePlanSays(t *testing.T) {
 	_, recorder := recordWrites(t)
 	deployer := deploy.Deployer{Cluster: client.NewUnix(recorder.socket)}
 	ctx, dir, stacks := t.Context(), t.TempDir(), 0
-	options := deploy.Options{ResolveImage: deploy.ResolveNever, Detach: true}
+	options := deploy.Options{ResolveImage: planner.ResolveNever, Detach: true}
 
 	apply := func(t *rapid.T, plan *deploy.Plan, err error, run func(deploy.Options) error) {
 		if err != nil {
@@ -72,7 +72,7 @@ func TestApplyDoesWhatThePlanSays(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, c := range again.Changes {
-				if c.Kind == "service" && c.Action != deploy.Unchanged {
+				if c.Kind == "service" && c.Action != planner.Unchanged {
 					t.Fatalf("after the rollback, the plan of the first stack has %+v", c)
 				}
 			}
@@ -152,7 +152,7 @@ func TestApplyRejectsOutdatedPlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	options := deploy.Options{ResolveImage: deploy.ResolveNever, Detach: true}
+	options := deploy.Options{ResolveImage: planner.ResolveNever, Detach: true}
 	plan, err := deployer.Plan(t.Context(), stack, options)
 	if err != nil {
 		t.Fatal(err)

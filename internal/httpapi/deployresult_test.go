@@ -18,6 +18,8 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // shop deploys a stack of that name to the real handlers. The tasks of its services run immediately.
@@ -38,7 +40,7 @@ func newShop(t *testing.T) shop {
 }
 
 // deploy deploys a Compose file. onEvent may be nil.
-func (s shop) deploy(file string, options deploy.Options, onEvent func(deploy.Event)) error {
+func (s shop) deploy(file string, options deploy.Options, onEvent func(events.Event)) error {
 	s.t.Helper()
 	project, err := compose.Load(s.t.Context(), compose.Input{Name: "shop", Files: []string{"-"}, Stdin: strings.NewReader(file), Dir: s.t.TempDir()})
 	s.must(err)
@@ -56,7 +58,7 @@ func (s shop) deploy(file string, options deploy.Options, onEvent func(deploy.Ev
 		}
 		spec.UpdateConfig = &update
 	}
-	options.ResolveImage = deploy.ResolveNever
+	options.ResolveImage = planner.ResolveNever
 	s.deployer.OnEvent = onEvent
 	return s.deployer.Deploy(s.t.Context(), stack, options)
 }
@@ -112,9 +114,9 @@ func (s shop) history() []api.Release {
 }
 
 // once returns an event handler that calls do at the first event of type E.
-func once[E deploy.Event](do func()) func(deploy.Event) {
+func once[E events.Event](do func()) func(events.Event) {
 	done := false
-	return func(e deploy.Event) {
+	return func(e events.Event) {
 		if _, ok := e.(E); ok && !done {
 			done = true
 			do()
@@ -159,7 +161,7 @@ func TestLaterDeploymentWins(t *testing.T) {
 					s.runner.interruptAt(beginsToWait, later)
 				}
 				// The client of the earlier deployment gets its result after the later deployment has ended.
-				onEvent := once[deploy.Writing](func() { <-laterEnded })
+				onEvent := once[events.Writing](func() { <-laterEnded })
 				if err := s.deploy(appVersion(3), options, onEvent); !errdefs.IsConflict(err) {
 					t.Errorf("the earlier deployment ended with %v", err)
 				}
@@ -223,11 +225,11 @@ configs:
 					n.SetRollouts(nil)
 				})
 			}
-			s.must(s.deploy(file(1), deploy.Options{}, once[deploy.Progress](succeed)))
+			s.must(s.deploy(file(1), deploy.Options{}, once[events.Progress](succeed)))
 			key := s.service("a-worker").Spec.TaskTemplate.ContainerSpec.Configs[0].ConfigID
 
-			err := s.deploy(file(2), deploy.Options{Detach: detach}, once[deploy.Progress](func() { s.rollBack("web", api.ReasonBeforeFailed) }))
-			if failure, ok := errors.AsType[*deploy.RolloutError](err); !ok || failure.Result != api.ReleaseRolledBack || len(failure.Skipped) != 4 {
+			err := s.deploy(file(2), deploy.Options{Detach: detach}, once[events.Progress](func() { s.rollBack("web", api.ReasonBeforeFailed) }))
+			if failure, ok := errors.AsType[*events.RolloutError](err); !ok || failure.Result != api.ReleaseRolledBack || len(failure.Skipped) != 4 {
 				t.Fatalf("the deployment ended with %v", err)
 			}
 			s.wantImages("a-worker=app:1 api=api:1 front=front:1 optional=optional:1 other=other:2 web=app:1")
@@ -238,7 +240,7 @@ configs:
 				t.Errorf("the last release is %+v", last)
 			}
 
-			s.must(s.deploy(file(3), deploy.Options{Detach: detach}, once[deploy.Progress](succeed)))
+			s.must(s.deploy(file(3), deploy.Options{Detach: detach}, once[events.Progress](succeed)))
 			s.wantImages("a-worker=app:3 api=api:3 front=front:3 optional=optional:3 other=other:3 web=app:3")
 		})
 	}
@@ -251,7 +253,7 @@ func TestOldTasksSatisfyNoDependency(t *testing.T) {
 	wait := s.runner.interruptAt(beginsToWait, func() { s.rollBack("db", api.ReasonTaskFailed) })
 	err := s.deploy(fmt.Sprintf(file, 2), deploy.Options{}, nil)
 	wait()
-	if failure, ok := errors.AsType[*deploy.RolloutError](err); !ok || failure.Result != api.ReleaseRolledBack {
+	if failure, ok := errors.AsType[*events.RolloutError](err); !ok || failure.Result != api.ReleaseRolledBack {
 		t.Errorf("the deployment ended with %v", err)
 	}
 	s.wantImages("db=db:1 web=app:1")
@@ -263,8 +265,8 @@ func TestNewBuildReceiptIsNoUpdate(t *testing.T) {
 	s.must(s.deploy(fmt.Sprintf(file, 1, "first"), deploy.Options{}, nil))
 	s.must(s.deploy(fmt.Sprintf(file, 2, "second"), deploy.Options{}, nil))
 	was := s.service("web")
-	s.must(s.deploy(fmt.Sprintf(file, 2, "third"), deploy.Options{}, func(e deploy.Event) {
-		if _, ok := e.(deploy.Writing); ok {
+	s.must(s.deploy(fmt.Sprintf(file, 2, "third"), deploy.Options{}, func(e events.Event) {
+		if _, ok := e.(events.Writing); ok {
 			t.Errorf("the deployment reports: %s", e)
 		}
 	}))
@@ -301,7 +303,7 @@ services:
 			})
 			err := s.deploy(file, deploy.Options{}, nil)
 			wait()
-			failure, ok := errors.AsType[*deploy.RolloutError](err)
+			failure, ok := errors.AsType[*events.RolloutError](err)
 			if promote && err != nil || !promote && (!ok || failure.Result != api.ReleaseRolledBack) {
 				t.Errorf("the deployment ended with %v", err)
 			}

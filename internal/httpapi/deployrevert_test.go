@@ -246,7 +246,7 @@ func TestRedactionIsLimited(t *testing.T) {
 	secrets.AddParsed(secret.New(password))
 	secrets.AddPublic(large)
 	var shown string
-	s.must(s.deploy(appVersion(1), deploy.Options{Decrypted: secrets}, func(e deploy.Event) { shown += e.String() }))
+	s.must(s.deploy(appVersion(1), deploy.Options{Decrypted: secrets}, func(e events.Event) { shown += e.String() }))
 	if !strings.Contains(shown, "the longest values (1) are not redacted") {
 		t.Errorf("the output has no warning: %s", shown)
 	}

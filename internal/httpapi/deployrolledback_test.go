@@ -13,6 +13,8 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/registryauth"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // movingTag is a cluster whose engine resolves every tag to the image that was pushed last. Images are numbered.
@@ -73,8 +75,8 @@ func (m *movingTag) deploy(fields string, options deploy.Options) (warnings stri
 	if err != nil {
 		return "", err
 	}
-	deployer := deploy.Deployer{Cluster: client.NewUnix(m.socket), OnEvent: func(e deploy.Event) {
-		if w, ok := e.(deploy.Warning); ok {
+	deployer := deploy.Deployer{Cluster: client.NewUnix(m.socket), OnEvent: func(e events.Event) {
+		if w, ok := e.(events.Warning); ok {
 			warnings += w.Text + "\n"
 		}
 	}}
@@ -120,7 +122,7 @@ func TestDeploymentOfARolledBackImage(t *testing.T) {
 	}{
 		"same file":                   {same, same, byHand, "retried"},
 		"same file, forced":           {same, same, forced, "retried"},
-		"forced, as by shoal up":      {same, same, deploy.Options{RetryImages: true, ResolveImage: deploy.ResolveChanged}, "retried"},
+		"forced, as by shoal up":      {same, same, deploy.Options{RetryImages: true, ResolveImage: planner.ResolveChanged}, "retried"},
 		"more replicas":               {same, same + ", deploy: {replicas: 2}", fromGit, "kept"},
 		"changed service":             {same, withA, byHand, "retried"},
 		"other tag":                   {otherTag, otherTag, byHand, "retried"},

@@ -9,14 +9,15 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 func TestUnattendedDeploymentKeepsServicesStopped(t *testing.T) {
 	u := newProjectUser(t, nil)
 	var warnings string
-	deployer := deploy.Deployer{Cluster: client.NewUnix(u.recorder.socket), OnEvent: func(e deploy.Event) {
-		if warning, ok := e.(deploy.Warning); ok {
+	deployer := deploy.Deployer{Cluster: client.NewUnix(u.recorder.socket), OnEvent: func(e events.Event) {
+		if warning, ok := e.(events.Warning); ok {
 			warnings += warning.Text
 		}
 	}}
@@ -33,7 +34,7 @@ func TestUnattendedDeploymentKeepsServicesStopped(t *testing.T) {
 			t.Fatal(err)
 		}
 		planner.MarkStoppedByFile(stack)
-		options := deploy.Options{Unattended: true, ResolveImage: deploy.ResolveNever, Timeout: time.Minute, Detach: !wantStopped}
+		options := deploy.Options{Unattended: true, ResolveImage: planner.ResolveNever, Timeout: time.Minute, Detach: !wantStopped}
 		if err := deployer.Deploy(t.Context(), stack, options); err != nil {
 			t.Fatal(err)
 		}

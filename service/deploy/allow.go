@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/rules/isolation"
@@ -24,7 +25,7 @@ func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowan
 	if err != nil {
 		return nil, err
 	}
-	services, err := run.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(stack)})
+	services, err := run.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: observe.StackFilter(stack)})
 	if err != nil {
 		return nil, err
 	}
@@ -40,11 +41,11 @@ func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowan
 	if len(services) == 0 {
 		return nil, fmt.Errorf("stack %s has no isolated services: only a preview, or a copy from a backup, has restrictions", stack)
 	}
-	networks, err := run.docker.NetworkList(ctx, network.ListOptions{Filters: StackFilter(stack)})
+	networks, err := run.docker.NetworkList(ctx, network.ListOptions{Filters: observe.StackFilter(stack)})
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := run.docker.TaskList(ctx, swarm.TaskListOptions{Filters: StackFilter(stack)})
+	tasks, err := run.docker.TaskList(ctx, swarm.TaskListOptions{Filters: observe.StackFilter(stack)})
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +55,7 @@ func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowan
 		if observe.HasEnded(s, tasks) {
 			continue // An update would run a migration again.
 		}
-		d.emit(Writing{Verb: planner.VerbUpdate, StackObject: Object{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID}})
+		d.emit(events.Writing{Verb: planner.VerbUpdate, StackObject: api.StackObject{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID}})
 		err := run.editService(ctx, s.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec { return a.allow(spec, allowed) })
 		if err != nil {
 			return nil, fmt.Errorf("failed to update service %s: %w", s.Spec.Name, err)

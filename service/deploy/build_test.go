@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // A stack that is deployed from the web console or from an OCI artifact has no local files to build from, but
@@ -31,7 +32,7 @@ func TestBuildWithoutFiles(t *testing.T) {
 			}
 			var warnings strings.Builder
 			stack.Source = source
-			d := &imageBuilder{deployment: &deployment{Deployer: Deployer{OnEvent: func(e Event) { fmt.Fprintln(&warnings, e) }}, stack: stack}}
+			d := &imageBuilder{deployment: &deployment{Deployer: Deployer{OnEvent: func(e events.Event) { fmt.Fprintln(&warnings, e) }}, stack: stack}}
 			builds, err := d.wantedBuilds()
 			got := "warning: " + warnings.String()
 			if err != nil {

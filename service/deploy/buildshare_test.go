@@ -20,6 +20,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
@@ -121,8 +122,8 @@ func (p *buildProject) begin() *imageBuilder {
 		p.t.Fatal(err)
 	}
 	p.built, p.warnings = nil, ""
-	deployer := Deployer{Cluster: client.New(placeholderURL, p), OnEvent: func(e Event) {
-		if w, ok := e.(Warning); ok {
+	deployer := Deployer{Cluster: client.New(placeholderURL, p), OnEvent: func(e events.Event) {
+		if w, ok := e.(events.Warning); ok {
 			p.warnings += w.Text + "\n"
 		}
 	}}

@@ -17,6 +17,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/tunnel"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // Copying is the progress of copying a local directory into its new volume.
@@ -109,7 +110,7 @@ func (d *submission) importVolume(ctx context.Context, local compose.LocalCopy, 
 // copyProgress reports the bytes that are written through it.
 type copyProgress struct {
 	to       io.Writer
-	emit     func(Event)
+	emit     func(events.Event)
 	state    Copying
 	reported time.Time
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/rules/isolation"
 )
 
@@ -21,13 +22,13 @@ func (d *submission) isolatePreview(ctx context.Context, c *previewConverter, ha
 	if !hasData {
 		return nil
 	}
-	running, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
+	running, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: observe.StackFilter(d.stack.Name)})
 	if err != nil {
 		return err
 	}
 	c.keepImageVolumes(d.stack.Name, running)
 	if c.withData {
-		originals, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(c.of)})
+		originals, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: observe.StackFilter(c.of)})
 		if err != nil {
 			return err
 		}

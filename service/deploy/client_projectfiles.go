@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/compose/projectdir"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 // PathMounted says what has become of a relative path that services mount: project files or a volume.
@@ -26,7 +27,7 @@ func (d *submission) attachFiles(ctx context.Context, deployed compose.Deployed)
 	if !d.stack.MountsProjectPaths() {
 		return nil
 	}
-	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
+	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: observe.StackFilter(d.stack.Name)})
 	if err != nil {
 		return err
 	}

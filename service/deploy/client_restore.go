@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // awaitRestore waits while the stack is being restored from a backup, because a plan depends on the restored services.
@@ -19,12 +20,12 @@ func (d *submission) awaitRestore(ctx context.Context) error {
 			return nil
 		}
 		if isFirst {
-			d.emit(Notice{Text: fmt.Sprintf("Waiting until stack %s is restored from backup %s; 'shoal stack cancel %[1]s' ends the restore",
+			d.emit(events.Notice{Text: fmt.Sprintf("Waiting until stack %s is restored from backup %s; 'shoal stack cancel %[1]s' ends the restore",
 				stack, newest.Backup)})
 		}
 		if d.Timeout > 0 && !d.Unattended && time.Since(began) >= d.Timeout {
 			text := fmt.Sprintf("nothing was changed, because stack %s is still being restored after %s", stack, d.Timeout)
-			return &RolloutError{Result: api.ReleaseTimedOut, Next: text}
+			return &events.RolloutError{Result: api.ReleaseTimedOut, Next: text}
 		}
 		if !notify.Sleep(ctx, retryInterval) {
 			return ctx.Err()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/rules/standing"
 )
 
@@ -53,13 +54,13 @@ func (d *submission) readKnownWarnings(ctx context.Context) {
 
 // isKnown reports whether an event is a warning that the user has seen. It must get all events in order, because a warning
 // in the response to a write does not name its service.
-func (d *submission) isKnown(event Event) bool {
+func (d *submission) isKnown(event events.Event) bool {
 	switch e := event.(type) {
-	case Writing:
+	case events.Writing:
 		d.lastWritten = e.Name
-	case ServiceUnchanged:
+	case events.ServiceUnchanged:
 		d.lastWritten = e.Name
-	case Warning:
+	case events.Warning:
 		return d.known.Has(e.Text) || d.known.Has(d.Decrypted.Text(e.Text)) || d.known.Has(standing.About(d.lastWritten, e.Text))
 	}
 	return false

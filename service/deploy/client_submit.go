@@ -44,7 +44,7 @@ func (d Deployer) newSubmission(stack *compose.Stack, options Options) (*submiss
 		return nil, err
 	}
 	s := &submission{deployment: shared, auths: map[string]secret.Value{}}
-	s.OnEvent = func(e Event) {
+	s.OnEvent = func(e events.Event) {
 		s.shown.add(e)
 		if !s.isKnown(e) {
 			d.emit(e)
@@ -144,7 +144,7 @@ func (d *submission) submit(ctx context.Context, plan *Plan) error {
 			return err
 		}
 		if isFirst {
-			d.emit(Notice{Text: fmt.Sprintf("Waiting until the current deployment of stack %s has finished, up to five minutes "+
+			d.emit(events.Notice{Text: fmt.Sprintf("Waiting until the current deployment of stack %s has finished, up to five minutes "+
 				"after its success, because your role may not update services: see 'shoal stack deployments %[1]s'", d.stack.Name)})
 		}
 		// The watch for crashes after a success ends within minutes, so it does not count against the timeout.
@@ -217,13 +217,13 @@ const maxTranscript = 32 << 10
 // transcript keeps the end of the text that a client has shown.
 type transcript struct{ text string }
 
-func (t *transcript) add(event Event) {
+func (t *transcript) add(event events.Event) {
 	switch e := event.(type) {
 	case BuildOutput:
 		t.text += e.Text
-	case Warning:
+	case events.Warning:
 		t.text += "WARNING: " + e.Text + "\n"
-	case Progress:
+	case events.Progress:
 	default:
 		if text := e.String(); text != "" {
 			t.text += text + "\n"

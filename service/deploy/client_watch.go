@@ -67,7 +67,7 @@ func (d Deployer) Cancel(ctx context.Context, stack string, options Options) (ap
 	earlier := d.logSoFar(ctx, stack)
 	status, err := d.Cluster.CancelDeployment(ctx, stack)
 	if err == nil && status.HasEnded() {
-		d.emit(Notice{Text: "Canceled the deployment of stack " + stack + " during its build or upload: no service was changed"})
+		d.emit(events.Notice{Text: "Canceled the deployment of stack " + stack + " during its build or upload: no service was changed"})
 		return status, nil
 	}
 	if err != nil || options.Detach {
@@ -87,7 +87,7 @@ func (d Deployer) Cancel(ctx context.Context, stack string, options Options) (ap
 		return false
 	})
 	if api.ReasonOf(err).Code == api.ReasonCanceled {
-		d.emit(Notice{Text: err.Error()})
+		d.emit(events.Notice{Text: err.Error()})
 		return w.status, nil
 	}
 	return w.status, err
@@ -131,10 +131,10 @@ func (d *submission) awaitSubmitted(ctx context.Context, plan *Plan) error {
 	case timedOut != nil:
 		return d.errorOf(ctx, timedOut)
 	case errors.Is(err, errStoppedWaiting) && ctx.Err() == nil:
-		return &RolloutError{Result: api.ReleaseTimedOut, Next: "not finished after " + d.Timeout.String() + "\n" + events.HowToFollow(d.stack.Name)}
+		return &events.RolloutError{Result: api.ReleaseTimedOut, Next: "not finished after " + d.Timeout.String() + "\n" + events.HowToFollow(d.stack.Name)}
 	case errors.Is(err, errStoppedWaiting):
 		d.emit(Detached{Stack: d.stack.Name})
-		d.emit(Notice{Text: fmt.Sprintf("Follow the deployment with `shoal stack watch %s`, or revert it with `shoal stack cancel %[1]s`.", d.stack.Name)})
+		d.emit(events.Notice{Text: fmt.Sprintf("Follow the deployment with `shoal stack watch %s`, or revert it with `shoal stack cancel %[1]s`.", d.stack.Name)})
 		if len(unwritten) == 0 {
 			return nil
 		}
@@ -146,7 +146,7 @@ func (d *submission) awaitSubmitted(ctx context.Context, plan *Plan) error {
 
 func (d *watcher) emitUnlessLogged(e api.DeploymentEvent) {
 	event := events.FromLog(d.stack.Name, e)
-	if _, isLogged := event.(Logged); !isLogged {
+	if _, isLogged := event.(events.Logged); !isLogged {
 		d.emit(event)
 	}
 }

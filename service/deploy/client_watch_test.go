@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 func TestCancelShowsOnlyTheRollback(t *testing.T) {
@@ -42,7 +43,7 @@ func TestCancelShowsOnlyTheRollback(t *testing.T) {
 	}))
 	defer leader.Close()
 	var shown []string
-	d := Deployer{Cluster: client.New(leader.URL, leader.Client().Transport), OnEvent: func(e Event) { shown = append(shown, e.String()) }}
+	d := Deployer{Cluster: client.New(leader.URL, leader.Client().Transport), OnEvent: func(e events.Event) { shown = append(shown, e.String()) }}
 	if _, err := d.Cancel(t.Context(), "shop", Options{}); err != nil {
 		t.Fatal(err)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
@@ -30,7 +31,7 @@ type Deployer struct {
 	Cluster *client.Client
 	// OnEvent is an optional callback that receives the deployment's progress events. It runs on the
 	// goroutine that called the Deployer's method.
-	OnEvent func(Event)
+	OnEvent func(events.Event)
 	// Explain returns the text for an error that becomes part of a warning or of another error. The default is err.Error().
 	Explain func(err error) string
 	// Ask lets the user decide a question before any service changes. It returns one of the question's choices, api.AnswerYes
@@ -45,7 +46,7 @@ type Options struct {
 	// IgnoreOrphans says that other Compose files define further services of the project.
 	IgnoreOrphans bool
 	// ResolveImage says when the registry is asked for the digest of an image. The default is ResolveAlways.
-	ResolveImage ResolveMode
+	ResolveImage planner.ResolveMode
 	// KeepImagesAfterDown chooses the images of the services that "down" has removed as if these services still existed.
 	KeepImagesAfterDown bool
 	// RequireRegistry refuses the deployment if a registry that is asked does not answer. By default, that is a warning,
@@ -170,7 +171,7 @@ type deployment struct {
 }
 
 func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deployment, error) {
-	options.ResolveImage = cmp.Or(options.ResolveImage, ResolveAlways)
+	options.ResolveImage = cmp.Or(options.ResolveImage, planner.ResolveAlways)
 	if !options.ResolveImage.Valid() {
 		return nil, fmt.Errorf("invalid mode %q for resolving images: use always, changed or never", options.ResolveImage)
 	}
@@ -273,7 +274,7 @@ func (d *deployment) wrote(err error) error {
 	return err
 }
 
-func (d Deployer) emit(e Event) {
+func (d Deployer) emit(e events.Event) {
 	if d.OnEvent != nil {
 		d.OnEvent(e)
 	}
@@ -281,7 +282,7 @@ func (d Deployer) emit(e Event) {
 
 func (d Deployer) warn(warnings ...string) {
 	for _, text := range warnings {
-		d.emit(Warning{Text: text})
+		d.emit(events.Warning{Text: text})
 	}
 }
 

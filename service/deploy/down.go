@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 // This file is about the services that "down" removes, and that a later deployment creates again.
@@ -48,7 +49,7 @@ func (d Deployer) DownServices(ctx context.Context, stack string) (map[string]sw
 
 // servicesWithImages returns the services of the stack, and those whose images the deployment keeps after "down".
 func (d *deployment) servicesWithImages(ctx context.Context) ([]swarm.Service, error) {
-	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: StackFilter(d.stack.Name)})
+	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: observe.StackFilter(d.stack.Name)})
 	if err != nil || !d.KeepImagesAfterDown {
 		return services, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // Of two overlapping deployments of a stack, the one that began later wins; see api.DeploymentHeader.
@@ -156,7 +157,7 @@ func (d *submission) awaitTurn(ctx context.Context) error {
 		}
 		if d.Timeout > 0 && time.Since(began) >= d.Timeout {
 			text := fmt.Sprintf("nothing was changed, because another deployment of stack %s is still in progress after %s", stack, d.Timeout)
-			return &RolloutError{Result: api.ReleaseTimedOut, Next: text}
+			return &events.RolloutError{Result: api.ReleaseTimedOut, Next: text}
 		}
 		if !notify.Sleep(ctx, retryInterval) {
 			return ctx.Err()
@@ -198,8 +199,8 @@ func (d *submission) checkNotRemoved(ctx context.Context, before stackOrder) err
 	return nil
 }
 
-func waitingNotice(stack string) Notice {
-	return Notice{Text: fmt.Sprintf("Waiting for the deployment of stack %s that is in progress; 'shoal stack cancel %[1]s' stops it", stack)}
+func waitingNotice(stack string) events.Notice {
+	return events.Notice{Text: fmt.Sprintf("Waiting for the deployment of stack %s that is in progress; 'shoal stack cancel %[1]s' stops it", stack)}
 }
 
 // coversRunning reports whether the submission may supersede the deployment in progress. After an error, it may not.

@@ -107,7 +107,7 @@ func (p *Plan) Release() uint64 { return p.release }
 
 // Empty reports whether the cluster already matches the stack.
 func (p *Plan) Empty() bool {
-	return !slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Action != Unchanged })
+	return !slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Action != planner.Unchanged })
 }
 
 // Unplaceable reports whether the deployment plan would create tasks that cannot be scheduled on any node.

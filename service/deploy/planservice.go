@@ -16,7 +16,7 @@ func (d Deployer) PlanService(ctx context.Context, current api.ServiceWithReason
 	compared := api.PlannedChange{Kind: string(api.KindService), Name: current.Spec.Name}
 	planner.Compare(&compared, current.Spec, spec, health.NewUpdate(current.UpdateStatus, current.Reason), nil)
 	change := changeOf(compared)
-	if change.Action == Unchanged {
+	if change.Action == planner.Unchanged {
 		return change, nil
 	}
 	previews, err := d.Cluster.DryRunServices(ctx, []api.PreviewRequest{{ID: current.ID, Spec: spec}})

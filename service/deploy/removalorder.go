@@ -11,7 +11,7 @@ import (
 )
 
 // RemoveServices removes some services of a stack as TakeDown does, each after those of them that depend on it have exited.
-func (d Deployer) RemoveServices(ctx context.Context, stack string, services []Object) error {
+func (d Deployer) RemoveServices(ctx context.Context, stack string, services []api.StackObject) error {
 	run, err := d.newDeployment(&compose.Stack{Name: stack}, Options{})
 	if err != nil {
 		return err
@@ -21,7 +21,7 @@ func (d Deployer) RemoveServices(ctx context.Context, stack string, services []O
 
 // orderOfRemoval notes in the stack's last release that services are removed, and returns its depends_on entries. Without
 // the entries, the services stop at the same time.
-func (d *deployment) orderOfRemoval(ctx context.Context, objects []Object) map[string][]api.Dependency {
+func (d *deployment) orderOfRemoval(ctx context.Context, objects []api.StackObject) map[string][]api.Dependency {
 	services, _ := splitServices(objects)
 	if len(services) == 0 {
 		return nil
@@ -35,10 +35,10 @@ var errStillStopping = errors.New("some services still run")
 
 // removeDependentsFirst removes services in the reverse of their start order, and then the other objects. A service is not
 // removed before its dependents have exited, because its DNS name and its IP address go with it.
-func (d *deployment) removeDependentsFirst(ctx context.Context, objects []Object, after map[string][]api.Dependency) error {
+func (d *deployment) removeDependentsFirst(ctx context.Context, objects []api.StackObject, after map[string][]api.Dependency) error {
 	services, others := splitServices(objects)
 	var failed error
-	err := d.stops().InOrder(ctx, services, after, func(stage []Object) error {
+	err := d.stops().InOrder(ctx, services, after, func(stage []api.StackObject) error {
 		failed = d.removeAll(ctx, stage)
 		return failed // A service that remains keeps its dependencies.
 	})
@@ -48,7 +48,7 @@ func (d *deployment) removeDependentsFirst(ctx context.Context, objects []Object
 	return errors.Join(failed, d.removeAll(ctx, others))
 }
 
-func splitServices(objects []Object) (services, others []Object) {
+func splitServices(objects []api.StackObject) (services, others []api.StackObject) {
 	for _, o := range objects {
 		if o.Kind == api.KindService {
 			services = append(services, o)

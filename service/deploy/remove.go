@@ -19,6 +19,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
@@ -83,9 +84,9 @@ func (d Deployer) remove(ctx context.Context, stack string, keepsReleases bool) 
 // longer exists does not count as an error.
 //
 // The leader also uses this function when it removes an expired preview environment.
-func RemoveInOrder(objects []Object, remove func(Object) error) error {
+func RemoveInOrder(objects []api.StackObject, remove func(api.StackObject) error) error {
 	kinds := []api.Kind{api.KindService, api.KindSecret, api.KindConfig, api.KindNetwork}
-	compare := func(a, b Object) int {
+	compare := func(a, b api.StackObject) int {
 		return cmp.Or(cmp.Compare(slices.Index(kinds, a.Kind), slices.Index(kinds, b.Kind)), strings.Compare(a.Name, b.Name))
 	}
 	var failed []error
@@ -98,53 +99,53 @@ func RemoveInOrder(objects []Object, remove func(Object) error) error {
 }
 
 // removeAll removes objects through the API, and reports each as an event.
-func (d *deployment) removeAll(ctx context.Context, objects []Object) error {
+func (d *deployment) removeAll(ctx context.Context, objects []api.StackObject) error {
 	removers := map[api.Kind]func(ctx context.Context, id string) error{
 		api.KindService: d.docker.ServiceRemove,
 		api.KindSecret:  d.docker.SecretRemove,
 		api.KindConfig:  d.docker.ConfigRemove,
 		api.KindNetwork: d.removeNetwork,
 	}
-	return RemoveInOrder(objects, func(o Object) error {
-		d.emit(Writing{Verb: planner.VerbRemove, StackObject: o})
+	return RemoveInOrder(objects, func(o api.StackObject) error {
+		d.emit(events.Writing{Verb: planner.VerbRemove, StackObject: o})
 		err := removers[o.Kind](ctx, o.ID)
 		if err != nil && !errdefs.IsNotFound(err) {
-			d.emit(RemovalFailed{Object: o, Reason: d.explain(err)})
+			d.emit(events.RemovalFailed{Object: o, Reason: d.explain(err)})
 		}
 		return err
 	})
 }
 
 // stackObjects lists the objects that have the stack's label.
-func (d *deployment) stackObjects(ctx context.Context) (objects []Object, err error) {
-	ofStack := StackFilter(d.stack.Name)
+func (d *deployment) stackObjects(ctx context.Context) (objects []api.StackObject, err error) {
+	ofStack := observe.StackFilter(d.stack.Name)
 	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: ofStack})
 	if err != nil {
 		return nil, err
 	}
 	for _, o := range services {
-		objects = append(objects, Object{Kind: api.KindService, Name: o.Spec.Name, ID: o.ID})
+		objects = append(objects, api.StackObject{Kind: api.KindService, Name: o.Spec.Name, ID: o.ID})
 	}
 	networks, err := d.docker.NetworkList(ctx, network.ListOptions{Filters: ofStack})
 	if err != nil {
 		return nil, err
 	}
 	for _, o := range networks {
-		objects = append(objects, Object{Kind: api.KindNetwork, Name: o.Name, ID: o.ID})
+		objects = append(objects, api.StackObject{Kind: api.KindNetwork, Name: o.Name, ID: o.ID})
 	}
 	secrets, err := d.docker.SecretList(ctx, swarm.SecretListOptions{Filters: ofStack})
 	if err != nil {
 		return nil, err
 	}
 	for _, o := range secrets {
-		objects = append(objects, Object{Kind: api.KindSecret, Name: o.Spec.Name, ID: o.ID})
+		objects = append(objects, api.StackObject{Kind: api.KindSecret, Name: o.Spec.Name, ID: o.ID})
 	}
 	configs, err := d.docker.ConfigList(ctx, swarm.ConfigListOptions{Filters: ofStack})
 	if err != nil {
 		return nil, err
 	}
 	for _, o := range configs {
-		objects = append(objects, Object{Kind: api.KindConfig, Name: o.Spec.Name, ID: o.ID})
+		objects = append(objects, api.StackObject{Kind: api.KindConfig, Name: o.Spec.Name, ID: o.ID})
 	}
 	return objects, nil
 }
@@ -177,7 +178,7 @@ func (d *deployment) forget(ctx context.Context) bool {
 		d.emit(PreviewRemoved{Stack: d.stack.Name})
 	}
 	if answer.WasDown {
-		d.emit(Notice{Text: "Removing the releases and restore points of stack " + d.stack.Name})
+		d.emit(events.Notice{Text: "Removing the releases and restore points of stack " + d.stack.Name})
 	}
 	return answer.Preview || answer.WasDown
 }
@@ -203,7 +204,7 @@ func (d *deployment) removeNetwork(ctx context.Context, id string) error {
 // WaitRemoved waits until all tasks of a removed stack have ended.
 func (d Deployer) WaitRemoved(ctx context.Context, stack string) error {
 	for {
-		tasks, err := patientClient{d.Cluster}.TasksWithReasons(ctx, StackFilter(stack))
+		tasks, err := patientClient{d.Cluster}.TasksWithReasons(ctx, observe.StackFilter(stack))
 		if err != nil || !slices.ContainsFunc(tasks, func(t api.TaskWithReason) bool { return !api.Terminal(t.Status.State) }) {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // ServiceChange returns the spec that the plan gives to an existing service, with its image pinned, and the names of the
@@ -25,7 +26,9 @@ func (p *Plan) EditedFiles(spec swarm.ServiceSpec) (names []string) {
 	secrets, configs := api.FileIDs(spec.TaskTemplate.ContainerSpec)
 	used := slices.Concat(secrets, configs)
 	for _, step := range p.steps {
-		isReplaced := func(c Change) bool { return c.Kind == string(step.Kind) && c.Name == step.Name && c.Action == Replace }
+		isReplaced := func(c Change) bool {
+			return c.Kind == string(step.Kind) && c.Name == step.Name && c.Action == planner.Replace
+		}
 		switch {
 		case !slices.Contains(used, step.ID) || !slices.ContainsFunc(p.Changes, isReplaced):
 		case step.ProjectPath != "":

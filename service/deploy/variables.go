@@ -14,6 +14,8 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // Inputs returns what the cluster adds to the Compose files of a stack, for compose.Input.Cluster. It returns nil if the
@@ -30,7 +32,7 @@ func (d Deployer) Inputs(ctx context.Context, stack string) (*compose.ClusterInp
 		return d.Cluster.UseStackInputs(ctx, stack, request)
 	}
 	services := func() (specs []swarm.ServiceSpec, err error) {
-		found, err := d.Cluster.ServicesWithReasons(ctx, StackFilter(stack))
+		found, err := d.Cluster.ServicesWithReasons(ctx, observe.StackFilter(stack))
 		for _, s := range found {
 			specs = append(specs, s.Spec)
 		}
@@ -124,7 +126,7 @@ func (d Deployer) planAfterDeployment(ctx context.Context, stack string, change 
 // redeploymentOf returns the stack of a result, or nil, and the options to deploy it with.
 func redeploymentOf(result api.VariableResult, given Options) (*compose.Stack, Options, error) {
 	// Only an image that the change names is looked up. The other services keep theirs.
-	options := Options{ResolveImage: ResolveChanged, IgnoreOrphans: true, Detach: given.Detach, Timeout: given.Timeout, Decrypted: new(redact.Redactor)}
+	options := Options{ResolveImage: planner.ResolveChanged, IgnoreOrphans: true, Detach: given.Detach, Timeout: given.Timeout, Decrypted: new(redact.Redactor)}
 	options.OnlyNewWarnings, options.OnlySubmit = given.OnlyNewWarnings, given.OnlySubmit
 	if len(result.Stack) == 0 {
 		return nil, options, nil

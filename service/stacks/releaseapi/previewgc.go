@@ -162,7 +162,7 @@ func RemoveObjects(ctx context.Context, c *control.Control, stack string) (isRun
 	if err := removeDependentsFirst(ctx, c, stack); err != nil {
 		return true, err
 	}
-	left = deploy.RemoveInOrder(stackObjects(c.View(), stack), func(o deploy.Object) error {
+	left = deploy.RemoveInOrder(stackObjects(c.View(), stack), func(o api.StackObject) error {
 		switch o.Kind {
 		case api.KindService:
 			return serviceapi.Remove(ctx, c, o.ID)
@@ -178,15 +178,15 @@ func RemoveObjects(ctx context.Context, c *control.Control, stack string) (isRun
 }
 
 // stackObjects returns the services, secrets, configs and networks of a stack.
-func stackObjects(v *store.View, stack string) (objects []deploy.Object) {
+func stackObjects(v *store.View, stack string) (objects []api.StackObject) {
 	for s := range v.Services.By(store.ByStack, stack) {
-		objects = append(objects, deploy.Object{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID})
+		objects = append(objects, api.StackObject{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID})
 	}
 	for _, f := range filesOf(v, stack) {
-		objects = append(objects, deploy.Object{Kind: f.Of, Name: f.Spec.Name, ID: f.ID})
+		objects = append(objects, api.StackObject{Kind: f.Of, Name: f.Spec.Name, ID: f.ID})
 	}
 	for _, n := range networksOf(v, stack) {
-		objects = append(objects, deploy.Object{Kind: api.KindNetwork, Name: n.Spec.Name, ID: n.ID})
+		objects = append(objects, api.StackObject{Kind: api.KindNetwork, Name: n.Spec.Name, ID: n.ID})
 	}
 	return objects
 }
