@@ -104,34 +104,18 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 	if in.Bool("dry-run") {
 		return showRemoval(cli, in, what, volumes)
 	}
-	if err := checkRemoval(ctx, cli, in, what, volumes); err != nil {
+	if err := checkVolumeRights(ctx, cli, in, volumes.toRemove(in, what)); err != nil {
 		return err
 	}
-	announceVolumes(cli, in, volumes.toRemove(in, what))
-	// This comes before the services stop, so that the stack's last release has them as they ran.
-	if what.Services == nil || len(what.Services) > 0 {
-		if err := (deploy.Deployer{Cluster: cli.Cluster()}).AnnounceDown(ctx, claim.stack, what.Services...); err != nil {
-			return err
-		}
-	}
-	warnOfEndedMaintenance(ctx, cli, claim.stack, func(service string) bool { return volumes.services[service] })
-	if what.Before != nil {
-		if err := what.Before(); err != nil {
-			return err
-		}
-	}
-	if what.Services != nil {
-		return removeServices(ctx, cli, in, what, volumes)
-	}
-	if err := removeProject(ctx, cli, in, claim.stack, len(volumes.toRemove(in, what)) > 0); err != nil {
+	if err := removeProject(ctx, cli, in, what, volumes); err != nil {
 		return err
 	}
 	switch {
-	case in.Changed("preview"):
+	case what.Services == nil && in.Changed("preview"):
 		return nil // The leader deletes the volumes of a preview environment.
 	case in.Bool("volumes"):
 		return volumes.remove(ctx, cli, endpoint.RemoveVolumeParams{Purge: in.Bool("purge")}, in.Bool("quiet"))
-	case len(volumes.all) > 0 && !in.Bool("quiet"):
+	case what.Services == nil && len(volumes.all) > 0 && !in.Bool("quiet"):
 		// The services are gone now, so a later "down --volumes" knows only the volumes that the Compose files use.
 		clear(volumes.own)
 		usable := !hasFiles || volumes.addFiles(ctx, files.input) == nil
@@ -140,25 +124,33 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 	return nil
 }
 
-// checkRemoval fails if the user's role would allow only a part of a removal.
-func checkRemoval(ctx context.Context, cli *command.CLI, in command.Input, what Removal, volumes *projectVolumes) error {
-	// The leader deletes the volumes of a preview environment.
-	if names := volumes.toRemove(in, what); len(names) > 0 && !in.Changed("preview") {
-		if rights, err := cli.Cluster().CallerRights(ctx); err == nil && !rights.All {
-			return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("nothing was removed, because %s may not remove volume %s, "+
-				"which requires the admin role: leave out --volumes", rights.Who, names[0]))
-		}
-	}
-	if what.Services != nil {
+// checkVolumeRights fails if the user's role would allow removing the services, but not their volumes.
+func checkVolumeRights(ctx context.Context, cli *command.CLI, in command.Input, volumes []string) error {
+	if len(volumes) == 0 || in.Changed("preview") { // The leader deletes the volumes of a preview environment.
 		return nil
 	}
-	return deploy.Deployer{Cluster: cli.Cluster()}.CheckRemoval(ctx, volumes.stack)
+	if rights, err := cli.Cluster().CallerRights(ctx); err == nil && !rights.All {
+		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("nothing was removed, because %s may not remove volume %s, "+
+			"which requires the admin role: leave out --volumes", rights.Who, volumes[0]))
+	}
+	return nil
 }
 
-// removeProject removes a stack, and waits until its tasks have stopped.
-// removesVolumes says that the caller has found volumes to remove.
-func removeProject(ctx context.Context, cli *command.CLI, in command.Input, stack string, removesVolumes bool) error {
-	timeout := waitTimeout(in)
+// removeProject removes a stack or some of its services, and waits until their tasks have stopped.
+func removeProject(ctx context.Context, cli *command.CLI, in command.Input, what Removal, volumes *projectVolumes) error {
+	if what.Services != nil && len(what.Services) == 0 {
+		return nil // Only services that stay are deployed.
+	}
+	stack, timeout := volumes.stack, waitTimeout(in)
+	removedVolumes := volumes.toRemove(in, what)
+	before := func() error {
+		announceVolumes(cli, in, removedVolumes)
+		warnOfEndedMaintenance(ctx, cli, stack, func(service string) bool { return volumes.services[service] })
+		if what.Before == nil {
+			return nil
+		}
+		return what.Before()
+	}
 	if timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, timeout)
@@ -166,45 +158,32 @@ func removeProject(ctx context.Context, cli *command.CLI, in command.Input, stac
 	}
 	deployer := newPrinter(cli, in).deployer()
 	show := deployer.OnEvent
-	var failures []events.Event
 	deployer.OnEvent = func(e events.Event) {
-		if _, failed := e.(events.RemovalFailed); failed {
-			failures = append(failures, e)
-		} else if !in.Bool("quiet") {
+		if _, failed := e.(events.RemovalFailed); failed || !in.Bool("quiet") {
 			show(e)
 		}
 	}
-	err := deployer.TakeDown(ctx, stack)
+	err := deployer.Remove(ctx, stack, deploy.Removal{Services: what.Services, KeepsReleases: true, AwaitsTasks: true, Before: before})
 	switch {
 	case errors.Is(err, deploy.ErrNothingFound):
-		if !removesVolumes {
+		if len(removedVolumes) == 0 {
 			suggest.NothingInStack(ctx, cli, stack)
 		}
-		err = deployer.WaitRemoved(ctx, stack) // The tasks of an interrupted removal may still be stopping.
-	case err == nil:
-		err = deployer.WaitRemoved(ctx, stack)
-	case errors.Is(err, deploy.ErrNotAllRemoved) && servicesGone(ctx, cli, stack):
-		// Tasks with a long stop_grace_period keep their networks in use for longer than TakeDown waits.
-		if err = deployer.WaitRemoved(ctx, stack); err == nil {
-			failures = nil
-			err = deployer.TakeDown(ctx, stack)
-		}
-	}
-	for _, e := range failures {
-		show(e)
-	}
-	switch {
-	case err == nil || errors.Is(err, deploy.ErrNothingFound):
 		return nil
-	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return command.ExitError{Code: command.ExitTimedOut, Msg: fmt.Sprintf("stack %s is not removed after %s: run the command again", stack, timeout)}
+	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
+		msg := fmt.Sprintf("stack %s is not removed after %s: run the command again", stack, timeout)
+		return command.ExitError{Code: command.ExitTimedOut, Msg: msg}
 	}
 	return err
 }
 
-func servicesGone(ctx context.Context, cli *command.CLI, stack string) bool {
-	services, err := stackServices(ctx, cli, stack)
-	return err == nil && len(services) == 0
+// warnOfEndedMaintenance warns if a service that is about to be removed is in maintenance mode.
+func warnOfEndedMaintenance(ctx context.Context, cli *command.CLI, stack string, isRemoved func(service string) bool) {
+	routes, _ := cli.Cluster().HTTPRoutes(ctx) // A role may allow the removal without allowing this list.
+	if slices.ContainsFunc(routes, func(r api.HTTPRoute) bool { return r.Maintenance != nil && isRemoved(r.Service) }) {
+		cli.Warnf(`removing the services ends their maintenance mode, so the next "up" opens the site: `+
+			`to close it again, run "shoal http maintenance on %s" afterwards`, stack)
+	}
 }
 
 // stackVolumes returns the volumes that have the label of a stack.

@@ -3,7 +3,6 @@ package stack
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/suggest"
@@ -18,19 +17,16 @@ func runRemove(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	deployer := newPrinter(cli, in).deployer()
+	what := deploy.Removal{AwaitsTasks: in.Changed("detach") && !in.Bool("detach")}
 	var failed []error
 	for _, stack := range in.Args {
-		switch err := deployer.Remove(ctx, stack); {
+		switch err := deployer.Remove(ctx, stack, what); {
 		case errors.Is(err, deploy.ErrNothingFound):
 			suggest.NothingInStack(ctx, cli, stack)
 		case errors.Is(err, deploy.ErrNotAllRemoved):
 			failed = append(failed, err)
 		case err != nil:
 			return err
-		case in.Changed("detach") && !in.Bool("detach"):
-			if err := deployer.WaitRemoved(ctx, stack); err != nil {
-				failed = append(failed, fmt.Errorf("failed to wait on tasks of stack: %s: %w", stack, err))
-			}
 		}
 	}
 	return errors.Join(failed...)

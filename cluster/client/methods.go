@@ -664,19 +664,14 @@ func (c *Client) RecordRelease(ctx context.Context, name string, request api.Dep
 	return Call(ctx, c, endpoint.RecordRelease, name, endpoint.None{}, request)
 }
 
-// KeepReleases announces that services of a stack are removed for a while, so that the stack keeps its releases while it has data.
-func (c *Client) KeepReleases(ctx context.Context, name string, request endpoint.Takedown) (endpoint.ReleasesKept, error) {
-	return Call(ctx, c, endpoint.KeepReleases, name, endpoint.None{}, request)
+// RemoveStack begins or continues the removal of a stack, or of some of its services, in the reverse order of depends_on.
+func (c *Client) RemoveStack(ctx context.Context, name string, request endpoint.Removal) (endpoint.RemovalProgress, error) {
+	return Call(ctx, c, endpoint.RemoveStack, name, endpoint.None{}, request)
 }
 
-// DownServices lists the last specs of a stack's services that were removed after KeepReleases.
+// DownServices lists the last specs of a stack's services that "down" has removed.
 func (c *Client) DownServices(ctx context.Context, name string) ([]swarm.ServiceSpec, error) {
 	return Call(ctx, c, endpoint.DownServices, name, endpoint.None{}, endpoint.None{})
-}
-
-// ForgetStack removes the releases of a stack without services, and the rest of a preview environment.
-func (c *Client) ForgetStack(ctx context.Context, name string) (endpoint.Forgotten, error) {
-	return Call(ctx, c, endpoint.ForgetStack, name, endpoint.None{}, endpoint.None{})
 }
 
 // StackOrigin returns the folder that a stack was last deployed from; all fields are empty if that is not known.

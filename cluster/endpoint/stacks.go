@@ -56,31 +56,22 @@ var (
 		RunsOn:     Leader,
 		Repeatable: true,
 	})
-	KeepReleases = declare[None, Takedown, ReleasesKept](Spec{
-		Name:       "KeepReleases",
-		Summary:    "announces that services of a stack are removed for a while, so that the stack keeps its releases while it has data",
+	RemoveStack = declare[None, Removal, RemovalProgress](Spec{
+		Name:       "RemoveStack",
+		Summary:    "begins or continues the removal of a stack, or of some of its services, in the reverse order of depends_on",
 		Method:     http.MethodPost,
-		Path:       "/shoal/stacks/{name}/down",
+		Path:       "/shoal/stacks/{name}/remove",
 		Rights:     May(access.Remove, access.Services),
 		RunsOn:     Leader,
 		Repeatable: true,
 	})
 	DownServices = declare[None, None, []swarm.ServiceSpec](Spec{
 		Name:    "DownServices",
-		Summary: "lists the last specs of a stack's services that were removed after KeepReleases",
+		Summary: "lists the last specs of a stack's services that \"down\" has removed",
 		Method:  http.MethodGet,
 		Path:    "/shoal/stacks/{name}/down",
 		Rights:  May(access.Read, access.Services),
 		RunsOn:  Leader,
-	})
-	ForgetStack = declare[None, None, Forgotten](Spec{
-		Name:       "ForgetStack",
-		Summary:    "removes the releases of a stack without services, and the rest of a preview environment",
-		Method:     http.MethodDelete,
-		Path:       "/shoal/stacks/{name}/releases",
-		Rights:     May(access.Remove, access.Services),
-		RunsOn:     Leader,
-		Repeatable: true,
 	})
 	StackOrigin = declare[None, None, api.Origin](Spec{
 		Name:        "StackOrigin",
@@ -231,28 +222,6 @@ type Index struct {
 	Winner uint64 `json:",omitempty"`
 	// Preparing is true while a deployment that began before the caller's is still building or uploading.
 	Preparing bool `json:",omitempty"`
-}
-
-// Forgotten is the response body of the ForgetStack API endpoint.
-type Forgotten struct {
-	// Preview reports whether the stack was a preview environment.
-	Preview bool
-	// WasDown reports whether the stack had kept its releases after "down".
-	WasDown bool `json:",omitempty"`
-}
-
-// Takedown is the request body of KeepReleases.
-type Takedown struct {
-	// Services has the full names of the services that are removed. It is empty if the whole stack is removed.
-	Services []string `json:",omitempty"`
-}
-
-// ReleasesKept is the response body of KeepReleases.
-type ReleasesKept struct {
-	// Kept reports whether the releases outlive the removal of the whole stack. If not, the client calls ForgetStack.
-	Kept bool
-	// After has the depends_on entries of the last release by the service's name, which give the order of the removal.
-	After map[string][]api.Dependency `json:",omitempty"`
 }
 
 // CompareImagesParams are the parameters of CompareImages.

@@ -131,5 +131,5 @@ func planStackRemoval(v *visit, c *confirmation) error {
 
 func removeStack(ctx context.Context, o *operation) error {
 	deployer := deploy.Deployer{Cluster: o.Cluster, OnEvent: func(e events.Event) { o.print(e.String()) }}
-	return deployer.Remove(ctx, o.form.Get("stack"))
+	return deployer.Remove(ctx, o.form.Get("stack"), deploy.Removal{})
 }

@@ -41,7 +41,7 @@ func TestApplyDoesWhatThePlanSays(t *testing.T) {
 		stacks++
 		name := fmt.Sprint("s", stacks)
 		defer func() {
-			_ = deployer.Remove(ctx, name) // The case may have failed before it created anything.
+			_ = deployer.Remove(ctx, name, deploy.Removal{}) // The case may have failed before it created anything.
 			recorder.take()
 		}()
 		var first *compose.Stack

@@ -138,7 +138,7 @@ func TestLaterDeploymentWins(t *testing.T) {
 		"nothing to change": {func(s shop) error { return s.deploy(appVersion(2), deploy.Options{}, nil) }, "web=app:2"},
 		"another version":   {func(s shop) error { return s.deploy(appVersion(4), deploy.Options{}, nil) }, "web=app:4"},
 		"rollback":          {func(s shop) error { return s.deployer.Rollback(s.t.Context(), "shop", 1, deploy.Options{}) }, "web=app:1"},
-		"removal":           {func(s shop) error { return s.deployer.Remove(s.t.Context(), "shop") }, ""},
+		"removal":           {func(s shop) error { return s.deployer.Remove(s.t.Context(), "shop", deploy.Removal{}) }, ""},
 	} {
 		for _, while := range []string{"building", "writing", "waiting"} {
 			t.Run(name+" while "+while, func(t *testing.T) {

@@ -99,6 +99,10 @@ func (w *writeRecorder) record(r *http.Request) {
 		body, _ = io.ReadAll(r.Body)
 		r.Body = io.NopCloser(bytes.NewReader(body))
 	}
+	// How often a client continues a removal depends on when the tasks exit.
+	if strings.HasSuffix(r.URL.Path, "/remove") && bytes.Contains(body, []byte(`"Phase"`)) {
+		return
+	}
 	path := apiVersionPrefix.ReplaceAllString(r.URL.Path, "")
 	query := strings.ReplaceAll(r.URL.RawQuery, "=true", "=1") // The API reads both the same way.
 	w.add(write{r.Method, path, query, strings.TrimSpace(string(body))})

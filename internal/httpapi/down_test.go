@@ -216,7 +216,7 @@ func TestReturningServiceStopsOnlyItsReplacement(t *testing.T) {
 			u := newWikiUser(t)
 			u.run("wiki", "service rm wiki_web wiki_cache", 0)
 			write := func(services string) { u.write("wiki/compose.yaml", "{services: {"+services+"}, volumes: {data: {}}}") }
-			const deploy = "stack deploy -c compose.yaml wiki"
+			const deploy = "stack deploy --detach -c compose.yaml wiki"
 			write(c.beforeDown)
 			u.run("wiki", deploy, 0)
 			write(web)

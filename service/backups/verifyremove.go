@@ -24,7 +24,7 @@ const removeTimeout = 10 * time.Minute
 func (w *verifier) removeCopy(ctx context.Context, state *api.Verification) error {
 	name := state.Copy
 	w.step("removing the copy "+name, 0)
-	if _, err := releaseapi.Record(ctx, w.Control, name, api.Deployment{ID: api.NewID(), Result: api.ReleaseRemoving}); err != nil {
+	if _, err := releaseapi.BeginRemoval(ctx, w.Control, name); err != nil {
 		return err
 	}
 	// Once the services are gone, nothing else names the volumes that have no home node.

@@ -34,6 +34,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/stacks/hookapi"
 	"github.com/shoal-cluster/shoal/service/stacks/pointapi"
 	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/service/stacks/removeapi"
 	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 	"github.com/shoal-cluster/shoal/service/volumes"
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
@@ -85,6 +86,7 @@ func All(p Parts) feature.List {
 		buildapi.Feature(),
 		imagecopies.Feature(p.ImageCopies),
 		releaseapi.Feature(),
+		removeapi.Feature(),
 		pointapi.Feature(),
 		deployapi.Feature(p.Deployments, backups.Sources(archive.Open, p.NodeID)),
 		variableapi.Feature(),

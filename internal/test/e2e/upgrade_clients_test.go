@@ -92,7 +92,7 @@ func useStacks(t *testing.T, binary string, h *testbed.Host, name string) {
 	}
 	shoal("token", "rm", name)
 	contains(t, shoal("audit", "--tail", "all"), web)
-	removeWithClient(t, binary, h, name)
+	removeWithClient(t, binary, h, h, name)
 }
 
 // useCluster is like useStacks, for the commands that need no stack.
@@ -178,8 +178,12 @@ func createWithClient(t *testing.T, binary string, h *testbed.Host, name string)
 	runClient(t, binary, h, "service", "rm", name)
 }
 
-// removeWithClient removes a stack, and checks that it is gone.
-func removeWithClient(t *testing.T, binary string, h *testbed.Host, name string) {
+// removeWithClient removes a stack, and checks that it is gone. A new client needs a new daemon and a new leader for that.
+func removeWithClient(t *testing.T, binary string, h, leader *testbed.Host, name string) {
+	if released := buildReleased(t); binary != released && (h.ShoalBinary() == released || leader.ShoalBinary() == released) {
+		refused(t, h.Run(t.Context(), binary, "stack", "rm", name), "runs", "shoal swarm upgrade")
+		binary = released
+	}
 	runClient(t, binary, h, "stack", "rm", name)
 	if left := runClient(t, binary, h, "service", "ls", "--quiet", "--filter", "name="+name+"_"); strings.TrimSpace(left) != "" {
 		t.Errorf("stack %s still has the services %s", name, left)
@@ -221,7 +225,7 @@ func useAllClients(t *testing.T, name string, leader, follower *testbed.Host) {
 			t.Run(c.title, func(t *testing.T) {
 				name := fmt.Sprint(name, i)
 				deployWithClient(t, c.binary, c.host, leader, name, c.replicas)
-				removeWithClient(t, c.binary, c.host, name)
+				removeWithClient(t, c.binary, c.host, leader, name)
 				createWithClient(t, c.binary, c.host, name+"-alone")
 			})
 		})

@@ -109,7 +109,7 @@ var unguardedWriters = map[string]string{
 	"service/stacks/releaseapi.collectDeployments":  leaderJob,
 	"service/stacks/releaseapi.collectOrder":        leaderJob,
 	"service/stacks/releaseapi.forget":              mayRemove,
-	"service/stacks/releaseapi.KeepReleases":        mayRemove,
+	"service/stacks/releaseapi.MarkDown":            mayRemove,
 	"service/stacks/releaseapi.removeUnusedInputs":  mayRemove,
 	"service/stacks/releaseapi.removeUnusedOrigins": unusedData,
 	"service/stacks/releaseapi.numberDeployment":    mayDeploy,

@@ -10,7 +10,6 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/records/releases"
@@ -20,14 +19,19 @@ import (
 // This file lets a stack outlive "down". The last release notes which of its services were removed, and the releases stay
 // for as long as the stack has data.
 
-// KeepReleases notes that services of a stack are removed by "down". A call after the removal of the whole stack takes
-// the place of Forget.
-func KeepReleases(ctx context.Context, c *control.Control, stack string, what endpoint.Takedown) (result endpoint.ReleasesKept, err error) {
-	if err := c.May(access.Remove, access.Services, "", stack); err != nil {
-		return result, err
+// BeginRemoval supersedes all deployments of a stack, and returns the removal's number among them.
+func BeginRemoval(ctx context.Context, c *control.Control, stack string) (uint64, error) {
+	if err := errors.Join(c.May(access.Remove, access.Services, "", stack), validStack(stack)); err != nil {
+		return 0, err
 	}
-	if err := validStack(stack); err != nil {
-		return result, err
+	return numberDeployment(ctx, c, stack, true)
+}
+
+// MarkDown notes that the named services, or else all services of a stack, are removed. It reports whether the releases
+// outlive the removal. If they do, a call after the removal takes the place of Forget.
+func MarkDown(ctx context.Context, c *control.Control, stack string, services []string) (isKept bool, err error) {
+	if err := c.May(access.Remove, access.Services, "", stack); err != nil {
+		return false, err
 	}
 	// Only a removal that has superseded the deployment in progress may end its release.
 	change := ifIdle
@@ -35,28 +39,25 @@ func KeepReleases(ctx context.Context, c *control.Control, stack string, what en
 		change = edit
 	}
 	err = change(c, stack, func(h history) error { return h.catchUp(ctx, c, scaled|followed|changed) })
-	if c.May(access.Read, access.Services, "", stack) == nil {
-		result.After = releases.Dependencies(c.View(), stack)
-	}
 	if errors.Is(err, releases.ErrTooLarge) {
-		return result, nil // The releases do not have what the stack runs.
+		return false, nil // The releases do not have what the stack runs.
 	}
 	if err != nil {
-		return result, err
+		return false, err
 	}
 	err = ifIdle(c, stack, func(h history) error {
 		if h.last() == nil {
 			return nil
 		}
-		next := h.markedDown(what.Services)
-		result.Kept = next.TakenDown
+		next := h.markedDown(services)
+		isKept = next.TakenDown
 		return h.update(ctx, c, func(tx *store.Tx) error { return h.putMarks(tx, next) })
 	})
-	if err != nil || !result.Kept || hasServices(c.View(), stack) {
-		return result, err
+	if err != nil || !isKept || hasServices(c.View(), stack) {
+		return isKept, err
 	}
 	err = c.Store.Update(ctx, func(tx *store.Tx) error { return deleteDeployments(tx, stack) })
-	return result, errors.Join(err, removeUnusedInputs(ctx, c, stack))
+	return isKept, errors.Join(err, removeUnusedInputs(ctx, c, stack))
 }
 
 // markedDown returns the last release with the marks for removing the named services, or the whole stack if there are none.

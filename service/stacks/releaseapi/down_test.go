@@ -7,7 +7,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
@@ -21,7 +20,7 @@ func announceDown(t *testing.T) *world {
 		})
 	})
 	w.must(w.Store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(&api.Volume{Meta: api.Meta{ID: "v"}, Name: "external"}) }))
-	if answer, err := releaseapi.KeepReleases(t.Context(), w.Control, "shop", endpoint.Takedown{}); err != nil || !answer.Kept {
+	if answer, err := releaseapi.MarkDown(t.Context(), w.Control, "shop", nil); err != nil || !answer {
 		t.Fatalf("the releases are not kept: %v", err)
 	}
 	return w

@@ -8,7 +8,6 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/control/feature"
-	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // Feature returns the part of the daemon that manages the releases and preview environments of stacks.
@@ -19,9 +18,7 @@ func Feature() feature.Feature {
 			feature.Find(endpoint.StackOrigin, Origin),
 			feature.Find(endpoint.ManualChanges, ManualChanges),
 			feature.SubmitFor(endpoint.RecordRelease, Record),
-			feature.SubmitFor(endpoint.KeepReleases, KeepReleases),
 			feature.Find(endpoint.DownServices, DownServices),
-			feature.Handle(endpoint.ForgetStack, handleForget),
 			feature.Handle(endpoint.PlanStackRollback, handlePlanRollback),
 			feature.SubmitFor(endpoint.RollBackStack, RollBack),
 			feature.Show(endpoint.StackPreviews, Previews),
@@ -31,12 +28,6 @@ func Feature() feature.Feature {
 			{Name: "releases and previews", Run: Run},
 		},
 	}
-}
-
-func handleForget(ctx context.Context, c *control.Control, in feature.Path) (endpoint.Forgotten, error) {
-	wasDown := releases.IsDown(c.View(), in.Ref)
-	preview, err := Forget(ctx, c, in.Ref)
-	return endpoint.Forgotten{Preview: preview, WasDown: wasDown}, err
 }
 
 func handlePlanRollback(ctx context.Context, c *control.Control, in feature.Query[endpoint.StackRollbackParams]) (api.Rollback, error) {

@@ -43,7 +43,9 @@ func TestOrderIsCheckedWithTheWrite(t *testing.T) {
 
 func TestOrderOutlivesItsStack(t *testing.T) {
 	w := newWorld(t)
-	w.record(api.Deployment{ID: "a", Result: api.ReleaseRemoving})
+	if _, err := releaseapi.BeginRemoval(t.Context(), w.Control, "shop"); err != nil {
+		t.Fatal(err)
+	}
 	again := w.check()
 	if order, _ := releases.OrderOf(w.View(), "shop"); order.Winner != 1 || again < time.Hour {
 		t.Fatalf("the order is %+v, and the next check is in %s", order, again)

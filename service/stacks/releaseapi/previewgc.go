@@ -8,17 +8,12 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
-	"github.com/shoal-cluster/shoal/service/deploy"
-	"github.com/shoal-cluster/shoal/service/networks/networkapi"
 	"github.com/shoal-cluster/shoal/service/records/releases"
-	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
-	"github.com/shoal-cluster/shoal/service/secrets"
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
 
@@ -154,56 +149,6 @@ func removeParts(ctx context.Context, c *control.Control, p *api.StackPreview) (
 		note(deleteLocalVolumes(ctx, c, p))
 	}
 	return left
-}
-
-// RemoveObjects makes one attempt to remove the services, secrets, configs and networks of a stack. It reports whether tasks
-// still run, which may use the stack's volumes. The error says what is left.
-func RemoveObjects(ctx context.Context, c *control.Control, stack string) (isRunning bool, left error) {
-	if err := removeDependentsFirst(ctx, c, stack); err != nil {
-		return true, err
-	}
-	left = deploy.RemoveInOrder(stackObjects(c.View(), stack), func(o api.StackObject) error {
-		switch o.Kind {
-		case api.KindService:
-			return serviceapi.Remove(ctx, c, o.ID)
-		case api.KindNetwork:
-			return networkapi.Remove(ctx, c, o.ID)
-		}
-		return secrets.Remove(ctx, c, o.Kind, o.ID)
-	})
-	if hasTasks(c.View(), stack) {
-		return true, errors.Join(left, errors.New("tasks have not stopped"))
-	}
-	return false, left
-}
-
-// stackObjects returns the services, secrets, configs and networks of a stack.
-func stackObjects(v *store.View, stack string) (objects []api.StackObject) {
-	for s := range v.Services.By(store.ByStack, stack) {
-		objects = append(objects, api.StackObject{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID})
-	}
-	for _, f := range filesOf(v, stack) {
-		objects = append(objects, api.StackObject{Kind: f.Of, Name: f.Spec.Name, ID: f.ID})
-	}
-	for _, n := range networksOf(v, stack) {
-		objects = append(objects, api.StackObject{Kind: api.KindNetwork, Name: n.Spec.Name, ID: n.ID})
-	}
-	return objects
-}
-
-// hasTasks reports whether tasks of a stack's removed services still have containers on nodes that are up.
-func hasTasks(v *store.View, stack string) bool {
-	for r := range v.Revisions.All() {
-		if r.Spec.Labels[api.StackLabel] != stack {
-			continue
-		}
-		for t := range v.Tasks.By(store.ByService, r.ServiceID) {
-			if n, ok := v.Nodes.Get(t.NodeID); ok && n.Status.State == swarm.NodeStateReady && !api.Terminal(t.Status.State) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // deleteLocalVolumes deletes the volumes of a preview environment that have no home node, on all nodes that respond.

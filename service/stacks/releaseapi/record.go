@@ -27,18 +27,11 @@ func Record(ctx context.Context, c *control.Control, stack string, d api.Deploym
 	if err := errors.Join(validStack(stack), validDeployment(d), validOrigin(d.Origin)); err != nil {
 		return made, err
 	}
-	switch d.Result {
-	case api.ReleasePreparing:
+	if d.Result == api.ReleasePreparing {
 		// The default target of a rollback depends on what has happened since the last release. An error here shows again
 		// when the deployment begins.
 		_ = ifIdle(c, stack, func(h history) error { return h.catchUp(ctx, c, changed) })
 		made.Number, err = numberDeployment(ctx, c, stack, false)
-		return made, err
-	case api.ReleaseRemoving:
-		if err := c.May(access.Remove, access.Services, "", stack); err != nil {
-			return made, err
-		}
-		made.Number, err = numberDeployment(ctx, c, stack, true)
 		return made, err
 	}
 	r, isStored := releaseOf(c, stack, d)
@@ -137,7 +130,7 @@ func validDeployment(d api.Deployment) error {
 		return control.Invalid("ID %q of the deployment: must have 1 to %d characters", shorten(d.ID), control.MaxNameLen)
 	case !control.OneOf(d.Result, api.ReleaseDeploying, api.ReleaseSucceeded, api.ReleaseFailed, api.ReleaseRolledBack,
 		api.ReleaseUnplaceable, api.ReleaseTimedOut, api.ReleaseUnfinished, api.ReleaseConverging, api.ReleaseRefused,
-		api.ReleasePreparing, api.ReleaseRemoving, api.ReleaseCanceled):
+		api.ReleasePreparing, api.ReleaseCanceled):
 		return control.Invalid("unknown deployment result %q: this version of shoal does not support it", shorten(string(d.Result)))
 	}
 	return nil
