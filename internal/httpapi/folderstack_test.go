@@ -42,7 +42,7 @@ func TestStackCommandsUseTheFolder(t *testing.T) {
 
 func TestCheckoutOfGitStackIsItsProject(t *testing.T) {
 	u := newCheckouts(t)
-	u.run("ann/shop", "stack deploy --detach --resolve-image never -c compose.yaml shop", 0)
+	u.run("ann/shop", "stack deploy --resolve-image never -c compose.yaml shop", 0)
 	spec := api.GitSpec{Stack: "shop", URL: "https://example.com/team/shop", Path: "shop"}
 	follow := func(tx *store.Tx) error { return tx.Put(&api.GitStack{Meta: api.Meta{ID: api.NewID()}, GitSpec: spec}) }
 	if err := u.store.Update(t.Context(), follow); err != nil {
