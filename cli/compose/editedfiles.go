@@ -1,13 +1,16 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/stack"
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
@@ -24,13 +27,28 @@ func (p *project) warnOfEditedFiles(ctx context.Context, in command.Input, servi
 	}
 	var edited []string
 	for _, s := range services {
-		edited = append(edited, plan.EditedFiles(s.Spec)...)
+		edited = append(edited, editedFiles(plan, s.Spec)...)
 	}
 	slices.Sort(edited)
 	if len(edited) > 0 {
 		p.cli.Warnf(`a restart does not send edited files to the nodes: to deploy %s, use "up -d" instead of "restart"`,
 			strings.Join(slices.Compact(edited), ", "))
 	}
+}
+
+// editedFiles returns the existing secrets and configs of a service whose content a plan changes. Project files have the
+// name of their path.
+func editedFiles(plan *deploy.Plan, spec swarm.ServiceSpec) (names []string) {
+	used := slices.Concat(api.FileIDs(spec.TaskTemplate.ContainerSpec))
+	for _, step := range plan.Steps {
+		isReplaced := func(c api.PlannedChange) bool {
+			return c.Kind == string(step.Kind) && c.Name == step.Name && c.Action == planner.Replace
+		}
+		if slices.Contains(used, step.ID) && slices.ContainsFunc(plan.Changes, isReplaced) {
+			names = append(names, cmp.Or(step.ProjectPath, string(step.Kind)+" "+step.Name))
+		}
+	}
+	return slices.Compact(names)
 }
 
 // planSilently returns the plan of "up" for some services, without builds and registries, or nil if there is no such plan.

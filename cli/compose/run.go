@@ -306,10 +306,21 @@ func (r *oneOff) compare(ctx context.Context, d stack.Deployment, had *deployed,
 	if err != nil {
 		return err
 	}
-	wanted, fields := plan.ServiceChange(had.Spec.Name)
-	r.deployed, r.wanted = *had.Spec.TaskTemplate.ContainerSpec, wanted.TaskTemplate.ContainerSpec
-	fields = filter(fields, isFixedInRun)
-	for _, name := range plan.EditedFiles(had.Spec) {
+	r.deployed = *had.Spec.TaskTemplate.ContainerSpec
+	for _, step := range plan.Steps {
+		if step.Spec != nil && step.Name == had.Spec.Name {
+			r.wanted = step.Spec.TaskTemplate.ContainerSpec
+		}
+	}
+	var fields []string
+	for _, c := range plan.Changes {
+		for _, change := range c.Fields {
+			if c.Name == had.Spec.Name && isFixedInRun(change.Field) && !slices.Contains(fields, change.Field) {
+				fields = append(fields, change.Field)
+			}
+		}
+	}
+	for _, name := range editedFiles(plan, had.Spec) {
 		fields = append(fields, "the content of "+name)
 	}
 	if len(fields) > 0 {

@@ -24,7 +24,7 @@ var defaultComposeFiles = []string{"compose.yaml", "compose.yml", "docker-compos
 // must be sandboxed to the commit's files, and its working directory must be their root directory. The result
 // began is true if the commit has passed all checks, which means that the cluster may have been changed.
 func DeployCommit(ctx context.Context, cli *command.CLI, job api.GitJob) (began bool, err error) {
-	out := &printer{cli: cli}
+	out := &printer{cli: cli, outcome: &outcome{}}
 	run := func() error {
 		options, err := commitOptions(cli, job)
 		if err != nil {
@@ -53,7 +53,7 @@ func DeployCommit(ctx context.Context, cli *command.CLI, job api.GitJob) (began 
 	} else {
 		err = withRedaction(cli, job.Stack, true, run)
 	}
-	return out.began, err
+	return out.outcome.hasBegun, err
 }
 
 // commitOptions returns the options for deploying a commit. The working directory must be the commit's root directory.

@@ -8,7 +8,6 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/gitcontext"
 )
@@ -53,26 +52,20 @@ func planCommit(ctx context.Context, cli *command.CLI, job api.GitJob, result *a
 		return err
 	}
 	planner.MarkStoppedByFile(stack)
-	out := &printer{cli: cli}
+	out := &printer{cli: cli, outcome: &outcome{}}
 	plan, err := out.deployer().Plan(ctx, stack, options)
 	if err != nil {
 		return err
 	}
 	plan.Redact(cli.Decrypted)
 	for _, q := range plan.Questions {
-		asks := func(c deploy.Change) bool {
+		asks := func(c api.PlannedChange) bool {
 			return c.Preview != nil && slices.ContainsFunc(c.Preview.Questions, func(own api.Question) bool { return own.ID() == q.ID() })
 		}
 		if !slices.ContainsFunc(plan.Changes, asks) { // The other questions are shown with their services.
 			warn(cli, q.Text)
 		}
 	}
-	for _, c := range plan.Changes {
-		if c.Action != planner.Unchanged {
-			result.Changes = append(result.Changes, api.GitPlanChange{
-				Kind: c.Kind, Name: c.Name, Action: c.Action, FileDifferences: c.FileDifferences(), Notes: c.Notes, Preview: c.Preview,
-			})
-		}
-	}
+	result.Changes = slices.DeleteFunc(plan.Changes, func(c api.PlannedChange) bool { return c.Action == planner.Unchanged })
 	return plan.Refused()
 }

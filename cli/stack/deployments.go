@@ -117,9 +117,5 @@ func runCancel(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	out := newPrinter(cli, in)
 	out.useScreen(in, in.Args[0])
-	status, err := out.deployer().Cancel(ctx, in.Args[0], deploy.Options{Detach: in.Bool("detach")})
-	if err == nil && in.Bool("detach") && !status.HasEnded() {
-		fmt.Fprintf(cli.Out, "Canceling deployment %s of stack %s\n", status.ID, status.Stack)
-	}
-	return out.finish(ctx, err)
+	return out.finish(ctx, out.deployer().Cancel(ctx, in.Args[0], deploy.Options{Detach: in.Bool("detach")}))
 }

@@ -159,7 +159,7 @@ func removeProject(ctx context.Context, cli *command.CLI, in command.Input, what
 	deployer := newPrinter(cli, in).deployer()
 	show := deployer.OnEvent
 	deployer.OnEvent = func(e events.Event) {
-		if _, failed := e.(events.RemovalFailed); failed || !in.Bool("quiet") {
+		if events.EntryOf(e).Type == api.EventRemovalFailed || !in.Bool("quiet") {
 			show(e)
 		}
 	}

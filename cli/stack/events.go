@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/shoal-cluster/shoal/cli/command"
@@ -14,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // printer shows the events of a deployment.
@@ -30,7 +30,7 @@ type printer struct {
 	// ask is nil if the user cannot be asked.
 	ask func(context.Context, api.Question) (api.Answer, error)
 
-	// screen is nil unless the deployment is shown in the layout for terminals. outcome may be nil without finish.
+	// screen is nil unless the deployment is shown in the layout for terminals.
 	screen  *screen
 	outcome *outcome
 
@@ -38,9 +38,7 @@ type printer struct {
 	// again for the next progress update.
 	display *progress.Display
 	build   tail
-	// began is set once the stack has passed all checks, and the command changes the cluster.
-	began bool
-	err   error // an error of the display, or the interruption of the wait
+	err     error // an error of the display, or the interruption of the wait
 }
 
 func newPrinter(cli *command.CLI, in command.Input) *printer {
@@ -54,9 +52,7 @@ func (p *printer) deployer() deploy.Deployer {
 }
 
 func (p *printer) show(event events.Event) {
-	if p.outcome != nil {
-		p.outcome.record(event)
-	}
+	p.outcome.record(event)
 	if e, ok := event.(deploy.PathMounted); ok && e.IsNewVolume {
 		p.newVolumes = append(p.newVolumes, e.Path)
 	}
@@ -75,19 +71,13 @@ func (p *printer) printEvent(event events.Event) {
 		return
 	}
 	switch e := event.(type) {
-	case events.Progress:
-		p.showProgress(e)
-	case events.Warning:
-		warn(p.cli, e.Text)
-		p.display = nil // Restart the progress display below the warning.
+	case events.Entry:
+		p.printEntry(e)
 	case deploy.BuildOutdated:
 		warn(p.cli, e.String())
-	case events.RemovalFailed:
-		command.PrintError(p.cli.Err, e.String())
-		p.display = nil
-	case events.Waiting, deploy.Detached, events.Released, events.Logged:
+	case deploy.Detached:
 		if !p.quiet {
-			p.printLine(p.cli.Out, e)
+			p.printLine(e)
 		}
 	case deploy.BuildOutput:
 		if p.quiet {
@@ -101,14 +91,29 @@ func (p *printer) printEvent(event events.Event) {
 		}
 		p.build = nil
 	case deploy.Applying:
-		p.began = true
 		p.explainNewVolumes()
 		if p.applying != nil {
 			p.applying()
 		}
-		p.printLine(p.cli.Out, e)
+		p.printLine(e)
 	default:
-		p.printLine(p.cli.Out, e)
+		p.printLine(e)
+	}
+}
+
+func (p *printer) printEntry(e events.Entry) {
+	isProgress := e.Type == api.EventWaiting || e.Type == api.EventReleased || e.IsOnlyForLog()
+	switch {
+	case e.Type == api.EventProgress:
+		p.showProgress(events.FrameOf(e.Progress))
+	case e.Type == api.EventWarning || e.Type == api.EventJobKept:
+		warn(p.cli, e.String())
+		p.display = nil // Restart the progress display below the warning.
+	case e.Type == api.EventRemovalFailed:
+		command.PrintError(p.cli.Err, e.String())
+		p.display = nil
+	case !p.quiet || !isProgress:
+		p.printLine(e)
 	}
 }
 
@@ -130,21 +135,21 @@ func warn(cli *command.CLI, warnings ...string) {
 	}
 }
 
-func (p *printer) printLine(to io.Writer, e events.Event) {
+func (p *printer) printLine(e events.Event) {
 	if text := e.String(); text != "" {
-		fmt.Fprintln(to, text)
+		fmt.Fprintln(p.cli.Out, text)
 		p.display = nil // Restart the progress display below the lines that were just printed.
 	}
 }
 
-func (p *printer) showProgress(e events.Progress) {
+func (p *printer) showProgress(frame health.Frame) {
 	if p.quiet || p.detach || p.err != nil {
 		return
 	}
 	if p.display == nil {
 		p.display = progress.NewDisplay(p.cli.Out)
 	}
-	if err := p.display.Show(e.Frame); err != nil {
+	if err := p.display.Show(frame); err != nil {
 		p.err = fmt.Errorf("show progress: %w", err)
 	}
 }

@@ -36,13 +36,13 @@ func (o *outcome) record(event events.Event) {
 	switch e := event.(type) {
 	case deploy.Applying:
 		o.hasBegun, o.hasChanges = true, !e.Plan.Empty()
-		for _, op := range e.Plan.Steps() {
+		for _, op := range e.Plan.Steps {
 			if op.Kind == api.KindService && outcomes[planner.Verb(op.Verb)] != "" && !slices.Contains(o.Services, op.Name) {
 				o.Services = append(o.Services, op.Name)
 			}
 		}
-	case events.Released:
-		if e.Release.Reverts == "" {
+	case events.Entry:
+		if e.Type == api.EventReleased && e.Release.Reverts == "" {
 			o.Release = e.Release.Number
 		}
 	case deploy.Detached:
@@ -140,7 +140,7 @@ func (p *printer) finish(ctx context.Context, err error) error {
 
 // finishWithEndpoints is finish for the commands that print the URLs of the stack only on a screen.
 func (p *printer) finishWithEndpoints(ctx context.Context, err error) error {
-	if err := p.finish(ctx, err); err != nil || p.screen == nil || !p.began {
+	if err := p.finish(ctx, err); err != nil || p.screen == nil || !p.outcome.hasBegun {
 		return err
 	}
 	return printEndpoints(ctx, p.cli, p.screen.services.stack, p.stackState())

@@ -55,7 +55,7 @@ func showPlan(
 	warnOfUnchanged(ctx, cli, p)
 	p.Redact(cli.Decrypted)
 	if in.Changed("format") {
-		err = format.One(cli.Out, in.Text("format"), p)
+		err = format.One(cli.Out, in.Text("format"), outputOf(p))
 	} else {
 		err = cli.PrintMarked(page(p).String())
 	}
@@ -71,6 +71,34 @@ func showPlan(
 	return nil
 }
 
+// planOutput is what --format prints for a plan.
+type planOutput struct {
+	Stack     string
+	Index     uint64
+	Changes   []changeOutput
+	Questions []api.Question `json:",omitempty"`
+	Notes     []string       `json:",omitempty"`
+}
+
+type changeOutput struct {
+	Kind, Name, Action string
+	Differences        []string     `json:",omitempty"`
+	Notes              []string     `json:",omitempty"`
+	Preview            *api.Preview `json:",omitempty"`
+}
+
+func outputOf(p *deploy.Plan) planOutput {
+	out := planOutput{Stack: p.Stack, Index: p.Index, Questions: p.Questions, Notes: p.Notes}
+	for _, c := range p.Changes {
+		change := changeOutput{Kind: c.Kind, Name: c.Name, Action: c.Action, Notes: c.Notes, Preview: c.Preview}
+		for _, d := range c.Differences {
+			change.Differences = append(change.Differences, d.String())
+		}
+		out.Changes = append(out.Changes, change)
+	}
+	return out
+}
+
 var marks = map[string]string{planner.Unchanged: "=", planner.Create: "+", planner.InPlace: "~", planner.Replace: "!", planner.Remove: "-"}
 
 func planPage(p *deploy.Plan) *format.Page {
@@ -80,7 +108,7 @@ func planPage(p *deploy.Plan) *format.Page {
 // upPlanPage is like planPage, but names the flags of "shoal up".
 func upPlanPage(p *deploy.Plan) *format.Page {
 	for _, c := range p.Changes {
-		if c.IsLeftover() {
+		if c.IsLeftover {
 			c.Notes[0] = planner.LeftoverNote("--remove-orphans")
 		}
 	}
@@ -103,13 +131,13 @@ func changesPage(p *deploy.Plan, deployCommand string) *format.Page {
 			text += ": is removed"
 		}
 		out.Line("%s", text)
-		for _, diff := range c.FileDifferences() {
+		for _, diff := range c.Fields {
 			out.Line("    %s", diff)
 		}
 		for _, note := range c.Notes {
 			out.Line("    %s", strings.TrimRight(strings.ReplaceAll(note, "\n", " "), " "))
 		}
-		for _, warning := range c.Warnings() {
+		for _, warning := range planner.WarningsOf(c.Preview) {
 			out.Line("    warning: %s", warning)
 		}
 		if c.Preview != nil {
@@ -125,7 +153,7 @@ func changesPage(p *deploy.Plan, deployCommand string) *format.Page {
 	}
 	out.Line("Create %d, change in place %d, replace %d, remove %d; %d unchanged.",
 		count[planner.Create], count[planner.InPlace], count[planner.Replace], count[planner.Remove], count[planner.Unchanged])
-	isRefused := slices.ContainsFunc(p.Changes, func(c deploy.Change) bool { return c.Preview != nil && c.Preview.Refused != "" })
+	isRefused := slices.ContainsFunc(p.Changes, func(c api.PlannedChange) bool { return c.Preview != nil && c.Preview.Refused != "" })
 	if !isRefused && deployCommand != "" {
 		out.Line("To deploy only if the stack has not changed since this plan: %s", deployCommand)
 	}

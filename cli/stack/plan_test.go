@@ -14,10 +14,10 @@ import (
 func TestPlanHint(t *testing.T) {
 	const hint = "To deploy only if the stack has not changed since this plan: shoal stack deploy --if-index 7 ... shop\n"
 	for refused, want := range map[string]bool{"": true, "port '80' is already in use": false} {
-		p := &deploy.Plan{Stack: "shop", Index: 7, Changes: []deploy.Change{
+		p := &deploy.Plan{Stack: "shop", DeploymentPlan: api.DeploymentPlan{Index: 7, Changes: []api.PlannedChange{
 			{Action: planner.Create, Kind: "network", Name: "shop_default"},
 			{Action: planner.Create, Kind: "service", Name: "shop_web", Preview: &api.Preview{Refused: refused}},
-		}}
+		}}}
 		if text := planPage(p).String(); strings.Contains(text, hint) != want {
 			t.Errorf("refused %q: the hint should be there: %v\n%s", refused, want, text)
 		}

@@ -80,9 +80,7 @@ func (s *screen) setTitle(title string, stack *compose.Stack) {
 	defer s.mu.Unlock()
 	s.title = []string{title}
 	for _, note := range stack.Notes {
-		if !strings.HasPrefix(note, compose.UsesStoredVariables) { // The other notes are about values that may surprise.
-			s.title = append(s.title, capitalized(note))
-		}
+		s.title = append(s.title, capitalized(note))
 	}
 	for _, service := range stack.Services {
 		s.block.NameWidth = max(s.block.NameWidth, len(service.Key), len("build"))
@@ -156,22 +154,25 @@ func (s *screen) take(event events.Event) bool {
 	case deploy.Applying:
 		s.begin(e.Plan)
 		return false
-	case events.Released:
-		if e.Release.Result == api.ReleaseSucceeded { // The error describes any other result.
-			s.closing = append(s.closing, e.String())
-		}
 	case deploy.Detached:
 		s.check(s.block.Show(nil, time.Now())) // This also erases the "^C".
 		s.keepRows()
 		return false
-	case events.Notice:
-		if !s.services.isReverting {
-			return false
-		}
-		s.closing = append(s.closing, e.Text) // The result of a cancellation belongs below the rows.
-	case deploy.BuildSkipped, events.FileUpdated:
+	case events.Entry:
+		return s.takeEntry(e)
+	case deploy.BuildSkipped:
 	default:
-		return s.services.update(event, time.Now())
+		return false
+	}
+	return true
+}
+
+func (s *screen) takeEntry(e events.Entry) bool {
+	switch {
+	case e.Type == api.EventReleased && e.Release.Result == api.ReleaseSucceeded, e.Type == api.EventNotice && s.services.isReverting:
+		s.closing = append(s.closing, e.String()) // The result, also of a cancellation, belongs below the rows.
+	case e.Type != api.EventReleased: // The error describes any other result.
+		return s.services.update(e, time.Now())
 	}
 	return true
 }
@@ -194,14 +195,14 @@ func (s *screen) begin(plan *deploy.Plan) {
 	}
 	s.printTitle()
 	for _, path := range s.paths {
-		getsNewService := func(c deploy.Change) bool {
+		getsNewService := func(c api.PlannedChange) bool {
 			return c.Action == planner.Create && slices.Contains(path.Services, c.Name)
 		}
 		if path.IsNewVolume || path.InitialData != "" || slices.ContainsFunc(plan.Changes, getsNewService) {
 			s.print(path.Text)
 		}
 	}
-	s.services.plan(plan.Steps())
+	s.services.plan(plan.Steps)
 }
 
 func (s *screen) setStep(name, state string) {

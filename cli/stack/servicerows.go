@@ -58,31 +58,26 @@ func (s *serviceRows) plan(steps []api.PlannedStep) {
 }
 
 // update reports whether the rows represent an event, so that it needs no line of its own.
-func (s *serviceRows) update(event events.Event, now time.Time) bool {
-	switch e := event.(type) {
-	case events.Writing:
+func (s *serviceRows) update(e events.Entry, now time.Time) bool {
+	switch e.Type {
+	case api.EventWriting:
 		if e.Kind == api.KindService {
-			s.write(e, now)
+			s.write(e.Name, planner.Verb(e.Verb), now)
 		}
-	case events.Waiting:
-		if r := s.row(e.Service); r.Stage == progress.Waiting {
-			r.State = "waiting for " + s.shortName(e.Dependency)
+	case api.EventWaiting:
+		if r := s.row(e.Name); r.Stage == progress.Waiting {
+			r.State = "waiting for " + s.shortName(e.Dependency.Service)
 		}
-	case events.Progress:
-		for _, state := range e.Services {
+	case api.EventProgress:
+		for _, state := range e.Progress.States {
 			s.observe(state, now)
 		}
-	case events.ServiceUnchanged:
-	case events.Warning:
-		// Each rollback of a project with a migration has this warning, so it is no news.
-		job, _, isKept := strings.Cut(strings.TrimPrefix(e.Text, "job "), " does not run again, ")
-		if isKept {
-			s.row(job).outcome = rolledBack + ", and not run again"
-		}
-		return isKept
-	case events.Reverting:
+	case api.EventUnchanged, api.EventFileUpdated:
+	case api.EventJobKept: // Each rollback of a project with a migration has this event, so it gets no warning.
+		s.row(e.Name).outcome = rolledBack + ", and not run again"
+	case api.EventReverting:
 		s.revert(now)
-	case events.Stopping:
+	case api.EventStopping:
 		s.stop(e, now)
 	default:
 		return false
@@ -99,9 +94,9 @@ func (s *serviceRows) revert(now time.Time) {
 	}
 }
 
-func (s *serviceRows) stop(e events.Stopping, now time.Time) {
-	r := s.row(e.Service)
-	if e.Replacement != "" {
+func (s *serviceRows) stop(e events.Entry, now time.Time) {
+	r := s.row(e.Name)
+	if e.Detail != "" {
 		r.outcome = "stopped"
 		s.complete(r, now)
 		return
@@ -110,17 +105,17 @@ func (s *serviceRows) stop(e events.Stopping, now time.Time) {
 	r.Set(progress.Working, "stopped while the data is replaced", now)
 }
 
-func (s *serviceRows) write(op events.Writing, now time.Time) {
-	r := s.row(op.Name)
+func (s *serviceRows) write(service string, verb planner.Verb, now time.Time) {
+	r := s.row(service)
 	switch {
-	case op.Verb == planner.VerbRemove:
-		r.outcome = outcomes[op.Verb]
+	case verb == planner.VerbRemove:
+		r.outcome = outcomes[verb]
 		s.complete(r, now)
 	case s.isReverting:
 		r.outcome = rolledBack
 		r.Set(progress.Working, "rolling back", now)
-	case op.Verb != planner.VerbResend:
-		r.outcome = cmp.Or(outcomes[op.Verb], "updated")
+	case verb != planner.VerbResend:
+		r.outcome = cmp.Or(outcomes[verb], "updated")
 		r.Set(progress.Working, "starting", now)
 	}
 }
@@ -168,8 +163,7 @@ func taskDetail(p api.ServiceProgress) string {
 	case p.Task != nil:
 		return ", one is " + p.Task.State
 	case p.Note != "":
-		note, _, _ := strings.Cut(p.Note, "; ") // A row has room for the first clause only.
-		return ": " + note
+		return ": " + p.Note
 	}
 	return ""
 }

@@ -52,7 +52,10 @@ func briefData(points []api.PointStatus, first, last uint64) string {
 	if i < 0 {
 		return ""
 	}
-	size, _, _ := strings.Cut(describeData(&points[i], false), ",")
+	size := units.HumanSizeWithPrecision(float64(points[i].Bytes), 3)
+	if points[i].Problem != "" {
+		size = "unavailable"
+	}
 	if first != last {
 		return fmt.Sprintf("%d: %s", points[i].Release, size)
 	}

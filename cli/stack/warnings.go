@@ -41,7 +41,7 @@ func warnOfUnchanged(ctx context.Context, cli *command.CLI, plan *deploy.Plan) {
 		if standing.ID(standing.About(w.Service, w.Text)) == standing.OrphanID(w.Service) {
 			continue // The plan has the orphans of the local files.
 		}
-		isUnchanged := func(c deploy.Change) bool {
+		isUnchanged := func(c api.PlannedChange) bool {
 			return c.Kind == string(api.KindService) && c.Name == w.Service && c.Action == planner.Unchanged
 		}
 		text := cli.Decrypted.Text(standing.About(w.Service, w.Text))

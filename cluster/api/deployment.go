@@ -168,16 +168,18 @@ type DeploymentEvent struct {
 	// Position grows from each event to the next, with gaps.
 	Position uint64
 	Type     DeploymentEventType
-	// Text is what people see. A client that does not know the type shows only the text.
+	// Text is set for the types that have no other facts, such as warnings and output. Clients make the text of the others.
 	Text string `json:",omitempty"`
 
-	// Verb, Kind, Name and ID describe a step and its object. Version is that of a secret or config.
+	// Verb, Kind, Name and ID describe a step and its object, or the service that a warning is about. Version is that of a
+	// secret or config, or the number of a release.
 	Verb    string `json:",omitempty"`
 	Kind    Kind   `json:",omitempty"`
 	Name    string `json:",omitempty"`
 	ID      string `json:",omitempty"`
 	Version uint64 `json:",omitempty"`
-	// Detail is the reason for a failed removal, or the service that takes over the data of a stopped service.
+	// Detail is the reason for a failed removal, the service that takes over the data of a stopped service, or the state that
+	// a revert returns to.
 	Detail     string              `json:",omitempty"`
 	Dependency *Dependency         `json:",omitempty"`
 	Progress   *DeploymentProgress `json:",omitempty"`
@@ -202,6 +204,8 @@ const (
 	EventStopping DeploymentEventType = "stopping"
 	// EventReverting means that the revert of a failed or canceled deployment begins.
 	EventReverting DeploymentEventType = "reverting"
+	// EventJobKept means that a rollback does not run a job again, because the job had completed in that release.
+	EventJobKept DeploymentEventType = "job-kept"
 	// EventProgress has the state of all services. A log keeps only the last such event, and EventTasks for the history.
 	EventProgress DeploymentEventType = "progress"
 	EventTasks    DeploymentEventType = "tasks"
@@ -212,7 +216,8 @@ const (
 	EventStopWaiting DeploymentEventType = "stop-waiting"
 )
 
-// DeploymentProgress has one line for each service, and the tasks that do not run yet.
+// DeploymentProgress has one line for each service, and the tasks that do not run yet. After the end of a deployment with
+// many services, it has only those that have not succeeded, and a last line that counts the others.
 type DeploymentProgress struct {
 	Services []string       `json:",omitempty"`
 	Tasks    []TaskProgress `json:",omitempty"`

@@ -1,6 +1,11 @@
 package api
 
-import "github.com/docker/docker/api/types/swarm"
+import (
+	"fmt"
+	"strings"
+
+	"github.com/docker/docker/api/types/swarm"
+)
 
 // DeploymentPlan is what the leader would do for a DeploymentRequest.
 type DeploymentPlan struct {
@@ -42,13 +47,45 @@ type PlanProblem struct {
 // PlannedChange describes what a deployment would do to one object.
 type PlannedChange struct {
 	Kind, Name, Action string
-	// Differences has the field names of the API, and FileDifferences those of a stack file.
-	Differences     []string `json:",omitempty"`
-	FileDifferences []string `json:",omitempty"`
-	Notes           []string `json:",omitempty"`
-	Preview         *Preview `json:",omitempty"`
+	// Differences has the field names of the API, and Fields those of a stack file.
+	Differences []Difference `json:",omitempty"`
+	Fields      []Difference `json:",omitempty"`
+	Notes       []string     `json:",omitempty"`
+	Preview     *Preview     `json:",omitempty"`
 	// IsLeftover is set for a service that the files do not define, and that the deployment keeps.
 	IsLeftover bool `json:",omitempty"`
+}
+
+// Difference is a change to one field of a service. Old or New is empty if the field is not set on that side.
+type Difference struct {
+	Field string
+	Old   string `json:",omitempty"`
+	New   string `json:",omitempty"`
+}
+
+// IsVariable reports whether the field is an environment variable.
+func (d Difference) IsVariable() bool {
+	return strings.HasPrefix(d.Field, "environment") || strings.HasPrefix(d.Field, "TaskTemplate.ContainerSpec.Env[")
+}
+
+// Edited returns the difference after edit has replaced each value that is set.
+func (d Difference) Edited(edit func(value string) string) Difference {
+	for _, value := range []*string{&d.Old, &d.New} {
+		if *value != "" {
+			*value = edit(*value)
+		}
+	}
+	return d
+}
+
+func (d Difference) String() string {
+	switch {
+	case d.Old == "":
+		return fmt.Sprintf("+ %s: %s", d.Field, d.New)
+	case d.New == "":
+		return fmt.Sprintf("- %s: %s", d.Field, d.Old)
+	}
+	return fmt.Sprintf("~ %s: %s > %s", d.Field, d.Old, d.New)
 }
 
 // PlannedStep is one step of a DeploymentPlan.
@@ -57,9 +94,8 @@ type PlannedStep struct {
 	StackObject
 	// ProjectPath is set for a secret that holds project files.
 	ProjectPath string `json:",omitempty"`
-	// Spec is the spec that a service gets, and ChangedFields names the fields of a stack file in which it differs.
-	Spec          *swarm.ServiceSpec `json:",omitempty"`
-	ChangedFields []string           `json:",omitempty"`
+	// Spec is the spec that a service gets.
+	Spec *swarm.ServiceSpec `json:",omitempty"`
 }
 
 // StackObject identifies a network, secret, config or service of a stack. ID is empty if the object does not exist yet.

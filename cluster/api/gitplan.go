@@ -12,7 +12,7 @@ type GitPlan struct {
 	Commit    string
 	Subject   string          `json:",omitempty"`
 	Variables []GitVariable   `json:",omitempty"`
-	Changes   []GitPlanChange `json:",omitempty"` // Changes omits the objects that stay the same.
+	Changes   []PlannedChange `json:",omitempty"` // Changes omits the objects that stay the same.
 	Warnings  string          `json:",omitempty"`
 	// Problem is the reason why the commit cannot be planned, or would be refused.
 	Problem string `json:",omitempty"`
@@ -25,13 +25,4 @@ type GitVariable struct {
 	Description string `json:",omitempty"`
 	Required    bool   `json:",omitempty"`
 	Secret      bool   `json:",omitempty"` // Secret is true if the variable provides the content of a secret.
-}
-
-// GitPlanChange describes what a commit would do to one service, network, secret or config.
-type GitPlanChange struct {
-	Kind, Name, Action string
-	// FileDifferences lists the changed fields by their names in a stack file.
-	FileDifferences []string `json:",omitempty"`
-	Notes           []string `json:",omitempty"`
-	Preview         *Preview `json:",omitempty"`
 }

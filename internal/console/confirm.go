@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 const (
@@ -20,8 +20,8 @@ const (
 type confirmation struct {
 	Title    string
 	Text     string
-	Effects  []string        // Effects lists what will change.
-	Changes  []deploy.Change // Changes is the plan of a change to services.
+	Effects  []string            // Effects lists what will change.
+	Changes  []api.PlannedChange // Changes is the plan of a change to services.
 	Warnings []string
 	Inputs   []input
 	// Fields is the form that the page submits. A plan can add fields, such as the version that it is based on.

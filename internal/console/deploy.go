@@ -334,7 +334,7 @@ func (d *draft) plan(v *visit) {
 	var warnings []string
 	warn := func(text string) { warnings = append(warnings, text) }
 	deployer := deploy.Deployer{Cluster: v.cluster, OnEvent: func(event events.Event) {
-		if warning, ok := event.(events.Warning); ok {
+		if warning := events.EntryOf(event); warning.Type == api.EventWarning {
 			warn(warning.Text)
 		}
 	}}
@@ -398,7 +398,7 @@ func (d *draft) Lines() (lines []draftLine) {
 
 // Changes returns the objects that the plan would change or, if unchanged is true, the objects that would
 // stay the same.
-func (d *draft) Changes(unchanged bool) (list []deploy.Change) {
+func (d *draft) Changes(unchanged bool) (list []api.PlannedChange) {
 	for _, c := range d.Plan.Changes {
 		if (c.Action == planner.Unchanged) == unchanged {
 			list = append(list, c)
@@ -409,7 +409,7 @@ func (d *draft) Changes(unchanged bool) (list []deploy.Change) {
 
 // Refused reports whether the cluster would reject any change in the plan.
 func (d *draft) Refused() bool {
-	return slices.ContainsFunc(d.Plan.Changes, func(c deploy.Change) bool { return c.Preview != nil && c.Preview.Refused != "" })
+	return slices.ContainsFunc(d.Plan.Changes, func(c api.PlannedChange) bool { return c.Preview != nil && c.Preview.Refused != "" })
 }
 
 // actionWords describes in words what a planned action does to an object.

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"strings"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
@@ -51,11 +50,12 @@ func (v *visit) deploymentLog(id string) (deploymentLog, error) {
 	}
 	var output, problems capturedOutput
 	for _, e := range update.Events {
-		if text := strings.TrimSuffix(e.Text, "\n"); text != "" {
+		text := events.Entry(e).String()
+		if text != "" {
 			output.addLine(text)
 		}
-		if e.Type == api.EventWarning || e.Type == api.EventRemovalFailed {
-			problems.addLine(e.Text)
+		if e.Type == api.EventWarning || e.Type == api.EventJobKept || e.Type == api.EventRemovalFailed {
+			problems.addLine(text)
 		}
 	}
 	if err := events.ErrorOf(update.Error); err != nil {

@@ -3,11 +3,9 @@ package console
 import (
 	"strings"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
-
-// difference is a change to a service: the field's name in a stack file, the old value and the new value.
-type difference struct{ Field, Old, New string }
 
 var imageDigest = lazyregexp.New(`@[a-z0-9+]+:([0-9a-f]{7})[0-9a-f]{57}`)
 
@@ -27,29 +25,12 @@ func briefChange(text string) string {
 	})
 }
 
-// readableDifferences splits the lines of deploy.Change.FileDifferences, and masks credentials.
-func readableDifferences(list []string) (out []difference) {
-	for _, text := range list {
-		sign, rest, _ := strings.Cut(text, " ")
-		field, value, _ := strings.Cut(rest, ": ")
-		d := difference{Field: field}
-		switch sign {
-		case "+":
-			d.New = value
-		case "-":
-			d.Old = value
-		default:
-			d.Old, d.New, _ = strings.Cut(value, " > ")
-		}
-		// If only the order of the variables changes, the field has a position instead of a name.
-		masked := strings.HasPrefix(field, "environment[") || strings.HasPrefix(field, "environment.") && looksLikeCredential(field, value)
-		for _, side := range []*string{&d.Old, &d.New} {
-			*side = shortDigests(*side)
-			if masked && *side != "" {
-				*side = maskedValue
-			}
-		}
-		out = append(out, d)
+// readableDifference shortens digests, and masks credentials.
+func readableDifference(d api.Difference) api.Difference {
+	// If only the order of the variables changes, the field has a position instead of a name.
+	isSecret := strings.HasSuffix(d.Field, "]") || looksLikeCredential(d.Field, d.Old) || looksLikeCredential(d.Field, d.New)
+	if d.IsVariable() && isSecret {
+		return d.Edited(func(string) string { return maskedValue })
 	}
-	return out
+	return d.Edited(shortDigests)
 }

@@ -18,7 +18,7 @@ func (s *console) functions() template.FuncMap {
 		"close":       s.mark.close,
 		"commit":      api.ShortCommit,
 		"date":        func(t time.Time) string { return t.UTC().Format("2 Jan 2006") },
-		"differences": readableDifferences,
+		"readable":    readableDifference,
 		"do":          s.do,
 		"image":       withoutDigest,
 		"brief":       withoutRegistry,

@@ -16,7 +16,7 @@ func TestQuestionAboutAMaskedValue(t *testing.T) {
 	if _, err := d.ask(t.Context(), q); err == nil || strings.Contains(err.Error(), "postgres") {
 		t.Errorf("without a confirmation, the error is %v", err)
 	}
-	shown := deploy.Plan{Questions: []api.Question{q}}
+	shown := deploy.Plan{DeploymentPlan: api.DeploymentPlan{Questions: []api.Question{q}}}
 	shown.Redact(&d.masked)
 	d.confirmed = []string{shown.Questions[0].ID()}
 	if answer, err := d.ask(t.Context(), q); answer != api.AnswerYes {

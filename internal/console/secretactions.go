@@ -90,21 +90,29 @@ func createConfig(ctx context.Context, o *operation) error {
 }
 
 func rotateSecret(ctx context.Context, o *operation) error {
-	spec := swarm.ConfigSpec{Data: o.fileData()}
-	return o.reportVersion(o.Cluster.ReplaceSecret(ctx, o.field("name"), endpoint.ReplaceParams{}, spec))
+	return o.replaceFile(ctx, o.Cluster.ReplaceSecret)
 }
 
 func replaceConfig(ctx context.Context, o *operation) error {
-	spec := swarm.ConfigSpec{Data: o.fileData()}
-	return o.reportVersion(o.Cluster.ReplaceConfig(ctx, o.field("name"), endpoint.ReplaceParams{}, spec))
+	return o.replaceFile(ctx, o.Cluster.ReplaceConfig)
 }
 
-func (o *operation) reportVersion(made endpoint.Replacement, err error) error {
-	text := fmt.Sprintf("%s is at version %d", o.field("name"), made.Version)
-	if len(made.Services) > 0 {
-		text += "; updating " + strings.Join(made.Services, ", ")
+type replaceFunc func(context.Context, string, endpoint.ReplaceParams, swarm.ConfigSpec) (endpoint.Replacement, error)
+
+// replaceFile stores a new version of a secret or config, and waits for its services, because their updates can fail.
+func (o *operation) replaceFile(ctx context.Context, replace replaceFunc) error {
+	made, err := replace(ctx, o.field("name"), endpoint.ReplaceParams{}, swarm.ConfigSpec{Data: o.fileData()})
+	if err != nil {
+		return err
 	}
-	return o.report(text, err)
+	text := fmt.Sprintf("%s is at version %d", o.field("name"), made.Version)
+	if err := o.WaitForFile(ctx, made.ID, made.Services); err != nil {
+		return fmt.Errorf("%s, but not all services run with that version\n%w", text, err)
+	}
+	if len(made.Services) > 0 {
+		text += "; updated " + strings.Join(made.Services, ", ")
+	}
+	return o.report(text, nil)
 }
 
 func removeSecret(ctx context.Context, o *operation) error {

@@ -9,14 +9,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // addChanges shows the changes of a plan on the confirmation page.
-func (c *confirmation) addChanges(changes ...deploy.Change) {
+func (c *confirmation) addChanges(changes ...api.PlannedChange) {
 	for _, change := range changes {
 		if change.Action != planner.Unchanged {
 			c.Changes = append(c.Changes, change)
@@ -27,9 +26,16 @@ func (c *confirmation) addChanges(changes ...deploy.Change) {
 
 // planUpdate shows what giving a service another spec would do. It fails if the cluster would refuse the spec.
 func (c *confirmation) planUpdate(v *visit, current api.ServiceWithReason, spec swarm.ServiceSpec) error {
-	change, err := deploy.Deployer{Cluster: v.cluster}.PlanService(v.Context(), current, spec)
-	if err != nil {
-		return err
+	change := api.PlannedChange{Kind: string(api.KindService), Name: current.Spec.Name}
+	planner.Compare(&change, current.Spec, spec, health.NewUpdate(current.UpdateStatus, current.Reason), nil)
+	if change.Action != planner.Unchanged {
+		previews, err := v.cluster.DryRunServices(v.Context(), []api.PreviewRequest{{ID: current.ID, Spec: spec}})
+		if err != nil {
+			return err
+		}
+		if len(previews) == 1 {
+			change.Preview = &previews[0]
+		}
 	}
 	if change.Preview != nil && change.Preview.Refused != "" {
 		return errdefs.ErrInvalidArgument.WithMessage(change.Preview.Refused)

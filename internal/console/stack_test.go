@@ -30,7 +30,7 @@ func TestGitFormKeepsOtherSettings(t *testing.T) {
 	f.open("deploy-git", "stack=a+b&url=x", `invalid stack name "a b"`)
 	f.answers["/shoal/git-stacks/shop/plan"] = api.GitPlan{
 		Variables: []api.GitVariable{{Name: "REGION", Description: "Where the shop is"}},
-		Changes:   []api.GitPlanChange{{Name: "shop_web", Action: "replace"}},
+		Changes:   []api.PlannedChange{{Name: "shop_web", Action: "replace"}},
 	}
 	const form = "stack=shop&url=https://git.example.com/shop.git&ref=next&env.TOKEN=x&env.TAG=&"
 	plan := f.open("deploy-git", form, "tasks are replaced", `name="env.REGION"`, "Where the shop is",

@@ -43,8 +43,7 @@ func TestNextDeploymentWaitsForAMigration(t *testing.T) {
 			s.wantImages("api=app:3 migrate=app:3 web=app:3")
 		},
 		"a user cancels": func(s shop, result <-chan error) {
-			_, err := s.deployer.Cancel(s.t.Context(), "shop", deploy.Options{})
-			s.must(err)
+			s.must(s.deployer.Cancel(s.t.Context(), "shop", deploy.Options{}))
 			if err := <-result; api.ReasonOf(err).Code != api.ReasonCanceled {
 				s.t.Errorf("the waiting deployment has ended with %v", err)
 			}

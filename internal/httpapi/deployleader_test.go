@@ -165,7 +165,7 @@ func TestServiceThatRanOnItsDataIsNotDowngraded(t *testing.T) {
 		file := dataWithoutHome + "\n" + strings.Replace(migratingApp(version), "[api]", "[api, db]", 1) +
 			fmt.Sprintf(`  db: {image: "db:%d", volumes: ["data:/data"]}`, version)
 		return s.deploy(file, wholeStack, func(e events.Event) {
-			if w, ok := e.(events.Writing); ok && w.Name == "shop_migrate" && w.Verb != planner.VerbRestore {
+			if w := events.EntryOf(e); w.Type == api.EventWriting && w.Name == "shop_migrate" && w.Verb != string(planner.VerbRestore) {
 				eventually(t, func() bool {
 					job := s.service("migrate")
 					return job != nil && job.Spec.TaskTemplate.ContainerSpec.Image == fmt.Sprint("app:", version)
@@ -183,7 +183,7 @@ func TestCancelAndSupersede(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	s.succeed(1, deploy.Options{})
-	if _, err := s.deployer.Cancel(t.Context(), "shop", deploy.Options{}); err == nil || !strings.Contains(err.Error(), "is in progress") {
+	if err := s.deployer.Cancel(t.Context(), "shop", deploy.Options{}); err == nil || !strings.Contains(err.Error(), "is in progress") {
 		t.Errorf("canceling a finished deployment: %v", err)
 	}
 	superseded := s.begin(2, deploy.Options{})
@@ -191,8 +191,10 @@ func TestCancelAndSupersede(t *testing.T) {
 	if err := superseded(); !errdefs.IsConflict(err) || api.ReasonOf(err).Code != api.ReasonSuperseded {
 		t.Errorf("the earlier deployment has ended with %v", err)
 	}
-	status, err := s.deployer.Cancel(t.Context(), "shop", deploy.Options{})
+	s.must(s.deployer.Cancel(t.Context(), "shop", deploy.Options{}))
+	all, err := s.deployer.Cluster.Deployments(t.Context(), "shop")
 	s.must(err)
+	status := all[0]
 	if err := canceled(); api.ReasonOf(err).Code != api.ReasonCanceled || status.Result != api.ReleaseCanceled {
 		t.Errorf("the canceled deployment has ended with %v, and has the status %+v", err, status)
 	}

@@ -121,17 +121,17 @@ func TestPruneWaitsForCommand(t *testing.T) {
 						n.SetRollouts(nil)
 					})
 				}
-				s.must(s.deploy(file(1, "old"), deploy.Options{}, once[events.Progress](succeed)))
+				s.must(s.deploy(file(1, "old"), deploy.Options{}, once(api.EventProgress, succeed)))
 
 				options, warned := deploy.Options{Prune: true, Detach: detach}, false
-				fail := once[events.Progress](func() { s.rollBack("web", api.ReasonBeforeFailed) })
+				fail := once(api.EventProgress, func() { s.rollBack("web", api.ReasonBeforeFailed) })
 				err := s.deploy(file(2, "new"), options, func(e events.Event) {
 					fail(e)
-					warning, _ := e.(events.Warning)
-					warned = warned || strings.Contains(warning.Text, "shop_old")
+					warning := events.EntryOf(e)
+					warned = warned || warning.Type == api.EventWarning && strings.Contains(warning.Text, "shop_old")
 				})
 				if detach && err == nil { // The leader continues the deployment.
-					fail(events.Progress{})
+					fail(events.Entry{Type: api.EventProgress})
 					_, err = s.log()
 				}
 				if stays := s.service("old") != nil; stays != c.stays || warned != c.stays {
@@ -143,7 +143,7 @@ func TestPruneWaitsForCommand(t *testing.T) {
 				if _, ok := errors.AsType[*events.RolloutError](err); !ok {
 					t.Errorf("the deployment ended with %v", err)
 				}
-				s.must(s.deploy(file(3, "new"), options, once[events.Progress](succeed)))
+				s.must(s.deploy(file(3, "new"), options, once(api.EventProgress, succeed)))
 				s.wantImages("new=other:1 web=app:3")
 			})
 		}
@@ -158,7 +158,7 @@ services:
   migrate: {image: "app:2", deploy: {mode: replicated-job}}
   web: {image: "app:2", depends_on: {migrate: {condition: service_completed_successfully}}}
 `
-	s.must(s.deploy(file, deploy.Options{Prune: true}, once[events.Progress](func() {
+	s.must(s.deploy(file, deploy.Options{Prune: true}, once(api.EventProgress, func() {
 		s.wantImages("migrate=app:2 old=other:1 web=app:1")
 		s.addJobTask(swarm.TaskStateComplete)
 	})))

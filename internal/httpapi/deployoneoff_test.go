@@ -96,8 +96,7 @@ func TestCancelBeforeTheSubmission(t *testing.T) {
 	err := s.deploy(migratingApp(2), wholeStack, func(e events.Event) {
 		if _, ok := e.(deploy.Applying); ok {
 			time.Sleep(4 * time.Second) // Without heartbeats, the leader forgets a client after three seconds.
-			_, err := s.deployer.Cancel(t.Context(), "shop", deploy.Options{})
-			s.must(err)
+			s.must(s.deployer.Cancel(t.Context(), "shop", deploy.Options{}))
 		}
 	})
 	if api.ReasonOf(err).Code != api.ReasonCanceled {

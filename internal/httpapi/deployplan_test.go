@@ -112,7 +112,7 @@ func checkWrites(t *rapid.T, plan *deploy.Plan, writes []write) {
 	writes = slices.DeleteFunc(writes, func(w write) bool {
 		return strings.HasSuffix(w.path, "/releases") || strings.HasSuffix(w.path, "/deployments")
 	})
-	operations := slices.DeleteFunc(plan.Steps(), func(op api.PlannedStep) bool { return op.Verb == string(planner.VerbKeep) })
+	operations := slices.DeleteFunc(slices.Clone(plan.Steps), func(op api.PlannedStep) bool { return op.Verb == string(planner.VerbKeep) })
 	if len(writes) != len(operations) {
 		t.Fatalf("the plan lists %d writes, but there were %d: %v", len(operations), len(writes), writes)
 	}

@@ -113,11 +113,11 @@ func (s shop) history() []api.Release {
 	return releases
 }
 
-// once returns an event handler that calls do at the first event of type E.
-func once[E events.Event](do func()) func(events.Event) {
+// once returns an event handler that calls do at the first event of a type.
+func once(kind api.DeploymentEventType, do func()) func(events.Event) {
 	done := false
 	return func(e events.Event) {
-		if _, ok := e.(E); ok && !done {
+		if events.EntryOf(e).Type == kind && !done {
 			done = true
 			do()
 		}
@@ -161,7 +161,7 @@ func TestLaterDeploymentWins(t *testing.T) {
 					s.runner.interruptAt(beginsToWait, later)
 				}
 				// The client of the earlier deployment gets its result after the later deployment has ended.
-				onEvent := once[events.Writing](func() { <-laterEnded })
+				onEvent := once(api.EventWriting, func() { <-laterEnded })
 				if err := s.deploy(appVersion(3), options, onEvent); !errdefs.IsConflict(err) {
 					t.Errorf("the earlier deployment ended with %v", err)
 				}
@@ -225,10 +225,10 @@ configs:
 					n.SetRollouts(nil)
 				})
 			}
-			s.must(s.deploy(file(1), deploy.Options{}, once[events.Progress](succeed)))
+			s.must(s.deploy(file(1), deploy.Options{}, once(api.EventProgress, succeed)))
 			key := s.service("a-worker").Spec.TaskTemplate.ContainerSpec.Configs[0].ConfigID
 
-			err := s.deploy(file(2), deploy.Options{Detach: detach}, once[events.Progress](func() { s.rollBack("web", api.ReasonBeforeFailed) }))
+			err := s.deploy(file(2), deploy.Options{Detach: detach}, once(api.EventProgress, func() { s.rollBack("web", api.ReasonBeforeFailed) }))
 			if failure, ok := errors.AsType[*events.RolloutError](err); !ok || failure.Result != api.ReleaseRolledBack || len(failure.Skipped) != 4 {
 				t.Fatalf("the deployment ended with %v", err)
 			}
@@ -240,7 +240,7 @@ configs:
 				t.Errorf("the last release is %+v", last)
 			}
 
-			s.must(s.deploy(file(3), deploy.Options{Detach: detach}, once[events.Progress](succeed)))
+			s.must(s.deploy(file(3), deploy.Options{Detach: detach}, once(api.EventProgress, succeed)))
 			s.wantImages("a-worker=app:3 api=api:3 front=front:3 optional=optional:3 other=other:3 web=app:3")
 		})
 	}
@@ -266,7 +266,7 @@ func TestNewBuildReceiptIsNoUpdate(t *testing.T) {
 	s.must(s.deploy(fmt.Sprintf(file, 2, "second"), deploy.Options{}, nil))
 	was := s.service("web")
 	s.must(s.deploy(fmt.Sprintf(file, 2, "third"), deploy.Options{}, func(e events.Event) {
-		if _, ok := e.(events.Writing); ok {
+		if events.EntryOf(e).Type == api.EventWriting {
 			t.Errorf("the deployment reports: %s", e)
 		}
 	}))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/lib/registryauth"
 	"github.com/shoal-cluster/shoal/service/compose"
@@ -76,7 +77,7 @@ func (m *movingTag) deploy(fields string, options deploy.Options) (warnings stri
 		return "", err
 	}
 	deployer := deploy.Deployer{Cluster: client.NewUnix(m.socket), OnEvent: func(e events.Event) {
-		if w, ok := e.(events.Warning); ok {
+		if w := events.EntryOf(e); w.Type == api.EventWarning {
 			warnings += w.Text + "\n"
 		}
 	}}

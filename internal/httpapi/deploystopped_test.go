@@ -17,7 +17,7 @@ func TestUnattendedDeploymentKeepsServicesStopped(t *testing.T) {
 	u := newProjectUser(t, nil)
 	var warnings string
 	deployer := deploy.Deployer{Cluster: client.NewUnix(u.recorder.socket), OnEvent: func(e events.Event) {
-		if warning, ok := e.(events.Warning); ok {
+		if warning := events.EntryOf(e); warning.Type == api.EventWarning {
 			warnings += warning.Text
 		}
 	}}

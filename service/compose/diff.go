@@ -29,26 +29,17 @@ func (d Difference) Replaces() bool { return d.tasks == api.Replaced }
 // Moves reports whether the change replaces only those tasks that are no longer allowed on their current nodes.
 func (d Difference) Moves() bool { return d.tasks == api.Moved }
 
-// brief shortens the values for display.
-func (d Difference) brief() Difference {
+// Brief returns the difference as users see it.
+func (d Difference) Brief() api.Difference {
 	// Show only the hash. The rest of the label (the build receipts) is long and of no use to the reader.
 	if d.Field == "Labels."+api.BuildInputsLabel {
 		d.Old, _, _ = strings.Cut(d.Old, " ")
 		d.New, _, _ = strings.Cut(d.New, " ")
 	}
-	return d
+	return api.Difference{Field: d.Field, Old: d.Old, New: d.New}
 }
 
-func (d Difference) String() string {
-	d = d.brief()
-	switch {
-	case d.Old == "":
-		return fmt.Sprintf("+ %s: %s", d.Field, d.New)
-	case d.New == "":
-		return fmt.Sprintf("- %s: %s", d.Field, d.Old)
-	}
-	return fmt.Sprintf("~ %s: %s > %s", d.Field, d.Old, d.New)
-}
+func (d Difference) String() string { return d.Brief().String() }
 
 // Differences returns the fields that differ between two service specs after defaults are filled in. An
 // explicit zero counts as different from an unset field, unless both have the same meaning.

@@ -20,24 +20,17 @@ const (
 	networksPath = "TaskTemplate.Networks["
 )
 
-// FileDifferences is like Differences, but describes each change with the field names and units of a stack file.
-// known provides the names of the networks, for which specs have only IDs.
-func FileDifferences(old, next swarm.ServiceSpec, known []network.Summary) (lines []string) {
-	for _, d := range fileDifferences(old, next, known) {
-		lines = append(lines, d.String())
-	}
-	return slices.Compact(lines) // The replicas of a job are two fields of its spec.
-}
-
 // ChangedFields returns the sorted names of the fields in FileDifferences.
 func ChangedFields(old, next swarm.ServiceSpec, known []network.Summary) (fields []string) {
-	for _, d := range fileDifferences(old, next, known) {
+	for _, d := range FileDifferences(old, next, known) {
 		fields = append(fields, d.Field)
 	}
 	return slices.Compact(fields)
 }
 
-func fileDifferences(old, next swarm.ServiceSpec, known []network.Summary) []Difference {
+// FileDifferences is like Differences, but describes each change with the field names and units of a stack file.
+// known provides the names of the networks, for which specs have only IDs.
+func FileDifferences(old, next swarm.ServiceSpec, known []network.Summary) []api.Difference {
 	all := Differences(old, next)
 	newImage := slices.ContainsFunc(all, func(d Difference) bool { return d.Field == imagePath })
 	env := differencesByName("environment", envByName(old), envByName(next))
@@ -49,20 +42,21 @@ func fileDifferences(old, next swarm.ServiceSpec, known []network.Summary) []Dif
 		if shownByName || newImage && d.Field == "Labels."+LabelImage {
 			continue
 		}
-		d = d.brief()
-		list = append(list, Difference{Field: fileField(d.Field), Old: fileValue(d.Field, d.Old), New: fileValue(d.Field, d.New)})
+		inFile := d.Brief().Edited(func(value string) string { return fileValue(d.Field, value) })
+		inFile.Field = fileField(d.Field)
+		list = append(list, inFile)
 	}
-	slices.SortStableFunc(list, func(a, b Difference) int { return strings.Compare(a.Field, b.Field) })
-	return list
+	slices.SortStableFunc(list, func(a, b api.Difference) int { return strings.Compare(a.Field, b.Field) })
+	return slices.Compact(list) // The replicas of a job are two fields of its spec.
 }
 
 // differencesByName compares the entries of a list by name, so that a new entry does not appear to change all that follow it.
-func differencesByName(field string, before, after map[string]string) (list []Difference) {
+func differencesByName(field string, before, after map[string]string) (list []api.Difference) {
 	names := maps.Clone(before)
 	maps.Copy(names, after)
 	for name := range names {
 		if before[name] != after[name] {
-			list = append(list, Difference{Field: field + "." + name, Old: before[name], New: after[name]})
+			list = append(list, api.Difference{Field: field + "." + name, Old: before[name], New: after[name]})
 		}
 	}
 	return list

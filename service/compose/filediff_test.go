@@ -1,7 +1,7 @@
 package compose
 
 import (
-	"slices"
+	"fmt"
 	"testing"
 
 	"github.com/docker/docker/api/types/network"
@@ -47,7 +47,7 @@ func TestFileDifferences(t *testing.T) {
 		`+ environment.A: ""`, "~ environment.C: 2 > x=y", "- environment.D: 3",
 		"- networks.back: {aliases: [web]}", "+ networks.front: {aliases: [web]}",
 	}
-	if !slices.Equal(got, want) {
+	if fmt.Sprintf("%q", got) != fmt.Sprintf("%q", want) {
 		t.Errorf("got %q\nwant %q", got, want)
 	}
 }

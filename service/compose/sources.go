@@ -210,9 +210,6 @@ func (p *Project) withinLimit(sources *api.ComposeSources) *api.ComposeSources {
 	return sources
 }
 
-// UsesStoredVariables begins the entry of Stack.Notes that lists the variables which only the cluster has.
-const UsesStoredVariables = `using variables from "shoal env": `
-
 // describe returns the notes that tell the user which values come from the cluster.
 func (s *inputs) describe(sources *api.ComposeSources) (notes []string) {
 	var used, overriding []string
@@ -228,7 +225,7 @@ func (s *inputs) describe(sources *api.ComposeSources) (notes []string) {
 		}
 	}
 	if len(used) > 0 {
-		notes = append(notes, UsesStoredVariables+strings.Join(used, ", "))
+		notes = append(notes, `using variables from "shoal env": `+strings.Join(used, ", "))
 	}
 	for _, name := range overriding {
 		notes = append(notes, fmt.Sprintf(`using variable %s from "shoal env" instead of its value in %s`, name, s.localSource(name)))

@@ -55,7 +55,7 @@ func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowan
 		if observe.HasEnded(s, tasks) {
 			continue // An update would run a migration again.
 		}
-		d.emit(events.Writing{Verb: planner.VerbUpdate, StackObject: api.StackObject{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID}})
+		d.emit(events.Writing(planner.VerbUpdate, api.StackObject{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID}))
 		err := run.editService(ctx, s.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec { return a.allow(spec, allowed) })
 		if err != nil {
 			return nil, fmt.Errorf("failed to update service %s: %w", s.Spec.Name, err)

@@ -52,7 +52,7 @@ func (d *imageBuilder) promote(ctx context.Context, builds []*imageBuild, isDryR
 		d.warn(text)
 	}
 	if !isDryRun {
-		d.emit(events.Notice{Text: fmt.Sprintf("Using the images of release %d of stack %s", released.Release, from)})
+		d.emit(events.Notice(fmt.Sprintf("Using the images of release %d of stack %s", released.Release, from)))
 	}
 	d.stack.Source = cmp.Or(d.stack.Source, fmt.Sprintf("%s release %d", from, released.Release))
 	promoted := map[string]endpoint.ReleasedBuild{}

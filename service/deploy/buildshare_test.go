@@ -123,7 +123,7 @@ func (p *buildProject) begin() *imageBuilder {
 	}
 	p.built, p.warnings = nil, ""
 	deployer := Deployer{Cluster: client.New(placeholderURL, p), OnEvent: func(e events.Event) {
-		if w, ok := e.(events.Warning); ok {
+		if w := events.EntryOf(e); w.Type == api.EventWarning {
 			p.warnings += w.Text + "\n"
 		}
 	}}

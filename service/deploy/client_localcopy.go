@@ -56,7 +56,7 @@ func (d *submission) copyLocalContent(ctx context.Context, plan *Plan) error {
 // importOf returns the volume of a local directory, and asks for the node on which the dry run has placed its services.
 func (p *Plan) importOf(local compose.LocalCopy) (volume string, options api.VolumeImport) {
 	options.Bytes = uint64(local.Content.Bytes)
-	for _, step := range p.steps {
+	for _, step := range p.Steps {
 		if step.Spec == nil {
 			continue
 		}

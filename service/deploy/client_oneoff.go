@@ -42,7 +42,7 @@ func (d Deployer) SaveBeforeCommand(ctx context.Context, stack string, specs []s
 
 // changesServices reports whether a plan changes a service that does not only exist for one-off commands.
 func (p *Plan) changesServices() bool {
-	return slices.ContainsFunc(p.steps, func(step api.PlannedStep) bool {
+	return slices.ContainsFunc(p.Steps, func(step api.PlannedStep) bool {
 		return step.Spec != nil && planner.Verb(step.Verb).Changes() && !api.IsOnlyForRun(step.Spec.Labels)
 	})
 }

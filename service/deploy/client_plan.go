@@ -56,11 +56,15 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 	}
 	plan.Notes = slices.Concat(stack.Notes, plan.Notes)
 	run.warnOfOrphans(plan)
-	plan.describePaths(run.mounted)
+	for _, m := range run.mounted {
+		for _, service := range m.Services {
+			plan.addNote(service, m.Text)
+		}
+	}
 	plan.addQuestions(open...)
-	for i, c := range plan.Changes {
-		if note := builds[c.Name]; note != "" && c.Kind == string(api.KindService) {
-			plan.Changes[i].Notes = append(c.Notes, note)
+	for service, note := range builds {
+		if note != "" {
+			plan.addNote(service, note)
 		}
 	}
 	return plan, nil

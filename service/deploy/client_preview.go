@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // Preview names a preview environment: a temporary copy of a stack, with its own hosts, ports and volumes.
@@ -112,7 +113,7 @@ func (d *submission) askForPreview(ctx context.Context) (api.StackPreview, error
 			return made, fmt.Errorf("the earlier preview %s is still being removed: try again in ten minutes, or choose another name", made.Stack)
 		}
 		if !told {
-			d.emit(PreviewWaiting{Stack: made.Stack})
+			d.emit(events.Notice("Waiting until the earlier preview " + made.Stack + " is removed"))
 		}
 		if !notify.Sleep(ctx, 2*time.Second) {
 			return made, ctx.Err()

@@ -134,15 +134,3 @@ func (d *submission) announceFiles(ctx context.Context) error {
 	}
 	return nil
 }
-
-// describePaths adds a note to each service of the plan for each relative path that the service mounts.
-func (p *Plan) describePaths(mounted []compose.MountedPath) {
-	for i := range p.Changes {
-		c := &p.Changes[i]
-		for _, m := range mounted {
-			if c.Kind == string(api.KindService) && slices.Contains(m.Services, c.Name) {
-				c.Notes = append(c.Notes, m.Text)
-			}
-		}
-	}
-}

@@ -14,8 +14,8 @@ import (
 // ErrDeclined is the error with which Deployer.Ask cancels a change.
 var ErrDeclined = errors.New("canceled: nothing was changed")
 
-// Confirm asks questions that have no choices, such as those in the Preview of PlanService. It returns an error if the
-// user cancels. Without Ask, it reports each question as a warning.
+// Confirm asks questions that have no choices. It returns an error if the user cancels. Without Ask, it reports
+// each question as a warning.
 func (d Deployer) Confirm(ctx context.Context, questions ...api.Question) error {
 	for _, q := range questions {
 		if _, err := d.askOrWarn(ctx, q); err != nil {
@@ -97,9 +97,4 @@ func (d Deployer) withAnswers(confirmed []api.Question) Deployer {
 		return ask(ctx, q)
 	}
 	return d
-}
-
-// addQuestions adds the questions that the plan does not have yet.
-func (p *Plan) addQuestions(questions ...api.Question) {
-	p.Questions = planner.AddQuestions(p.Questions, questions...)
 }

@@ -20,8 +20,8 @@ func (d *submission) awaitRestore(ctx context.Context) error {
 			return nil
 		}
 		if isFirst {
-			d.emit(events.Notice{Text: fmt.Sprintf("Waiting until stack %s is restored from backup %s; 'shoal stack cancel %[1]s' ends the restore",
-				stack, newest.Backup)})
+			d.emit(events.Notice(fmt.Sprintf("Waiting until stack %s is restored from backup %s; 'shoal stack cancel %[1]s' ends the restore",
+				stack, newest.Backup)))
 		}
 		if d.Timeout > 0 && !d.Unattended && time.Since(began) >= d.Timeout {
 			text := fmt.Sprintf("nothing was changed, because stack %s is still being restored after %s", stack, d.Timeout)

@@ -8,6 +8,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/rules/standing"
 )
 
@@ -52,18 +53,10 @@ func (d *submission) readKnownWarnings(ctx context.Context) {
 	}
 }
 
-// isKnown reports whether an event is a warning that the user has seen. It must get all events in order, because a warning
-// in the response to a write does not name its service.
+// isKnown reports whether an event is a warning that the user has seen.
 func (d *submission) isKnown(event events.Event) bool {
-	switch e := event.(type) {
-	case events.Writing:
-		d.lastWritten = e.Name
-	case events.ServiceUnchanged:
-		d.lastWritten = e.Name
-	case events.Warning:
-		return d.known.Has(e.Text) || d.known.Has(d.Decrypted.Text(e.Text)) || d.known.Has(standing.About(d.lastWritten, e.Text))
-	}
-	return false
+	e := events.EntryOf(event)
+	return e.Type == api.EventWarning && (d.known.Has(standing.About(e.Name, e.Text)) || d.known.Has(d.Decrypted.Text(e.Text)))
 }
 
 // warnOfFiles reports warnings that apply until the project is deployed differently. A deployment may plan twice, but
@@ -77,21 +70,36 @@ func (d *deployment) warnOfFiles(warnings ...string) {
 	}
 }
 
+// warnOfPlan reports all warnings of a plan.
+func (d *submission) warnOfPlan(plan *Plan) {
+	d.warn(plan.Warnings...)
+	var texts []string
+	for _, c := range plan.Changes {
+		for _, warning := range planner.WarningsOf(c.Preview) {
+			if text := standing.About(c.Name, warning); !slices.Contains(texts, text) {
+				texts = append(texts, text)
+			}
+		}
+	}
+	d.warn(texts...)
+	d.warnOfOrphans(plan)
+}
+
 // warnOfOrphans names all orphans if one of them is new, because the suggested flag removes them all.
 func (d *submission) warnOfOrphans(plan *Plan) {
 	isNew := func(service string) bool { return !d.known.ids[standing.OrphanID(service)] }
-	if d.WarnOfOrphans && slices.ContainsFunc(plan.orphans, isNew) {
-		d.warn("these services are not in the Compose files, and keep running: " + strings.Join(plan.orphans, ", ") +
+	if d.WarnOfOrphans && slices.ContainsFunc(plan.Orphans, isNew) {
+		d.warn("these services are not in the Compose files, and keep running: " + strings.Join(plan.Orphans, ", ") +
 			"; add --remove-orphans to remove them")
 	}
 }
 
 // withOrphans replaces the IDs of the earlier orphans by those of a plan's orphans.
 func withOrphans(ids []string, plan *Plan) []string {
-	for _, service := range plan.existing {
+	for _, service := range plan.Existing {
 		orphanID := standing.OrphanID(service)
 		ids = slices.DeleteFunc(ids, func(id string) bool { return id == orphanID })
-		if slices.Contains(plan.orphans, service) {
+		if slices.Contains(plan.Orphans, service) {
 			ids = append(ids, orphanID)
 		}
 	}
@@ -118,7 +126,7 @@ func (d *submission) withWarnings(sources api.ComposeSources, plan *Plan) *api.C
 		if c.Preview == nil {
 			continue
 		}
-		texts := c.Warnings()
+		texts := planner.WarningsOf(c.Preview)
 		for _, q := range plan.Questions {
 			if q.Kind == api.QuestionSecondWriter {
 				texts = append(texts, q.Text)

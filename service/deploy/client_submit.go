@@ -33,9 +33,8 @@ type submission struct {
 	shown transcript
 	// hasWaited is as in Turn.
 	hasWaited bool
-	// known has the warnings to omit. lastWritten names the object of the leader's last step.
-	known       KnownWarnings
-	lastWritten string
+	// known has the warnings to omit.
+	known KnownWarnings
 }
 
 func (d Deployer) newSubmission(stack *compose.Stack, options Options) (*submission, error) {
@@ -144,8 +143,8 @@ func (d *submission) submit(ctx context.Context, plan *Plan) error {
 			return err
 		}
 		if isFirst {
-			d.emit(events.Notice{Text: fmt.Sprintf("Waiting until the current deployment of stack %s has finished, up to five minutes "+
-				"after its success, because your role may not update services: see 'shoal stack deployments %[1]s'", d.stack.Name)})
+			d.emit(events.Notice(fmt.Sprintf("Waiting until the current deployment of stack %s has finished, up to five minutes "+
+				"after its success, because your role may not update services: see 'shoal stack deployments %[1]s'", d.stack.Name)))
 		}
 		// The watch for crashes after a success ends within minutes, so it does not count against the timeout.
 		isTimedOut := d.Timeout > 0 && time.Since(began) >= d.Timeout && d.isDeploying(ctx, d.stack.Name)
@@ -202,7 +201,7 @@ func (d *submission) submissionFor(ctx context.Context, plan *Plan) (request api
 		if stack.Sources != nil && stack.Sources.Compose {
 			stack.Sources = d.withWarnings(*stack.Sources, plan)
 		}
-		if d.OneOff && len(plan.existing) > 0 && !plan.changesServices() {
+		if d.OneOff && len(plan.Existing) > 0 && !plan.changesServices() {
 			stack.Sources = nil // The working copy must not replace the files and values that the services were deployed from.
 		}
 		request, err = d.requestFor(ctx, &stack, plan.input)
@@ -218,16 +217,14 @@ const maxTranscript = 32 << 10
 type transcript struct{ text string }
 
 func (t *transcript) add(event events.Event) {
-	switch e := event.(type) {
-	case BuildOutput:
-		t.text += e.Text
-	case events.Warning:
-		t.text += "WARNING: " + e.Text + "\n"
-	case events.Progress:
-	default:
-		if text := e.String(); text != "" {
-			t.text += text + "\n"
-		}
+	output, isOutput := event.(BuildOutput)
+	switch text := event.String(); {
+	case isOutput:
+		t.text += output.Text
+	case events.EntryOf(event).Type == api.EventWarning:
+		t.text += "WARNING: " + text + "\n"
+	case text != "":
+		t.text += text + "\n"
 	}
 	if over := len(t.text) - maxTranscript; over > 0 {
 		_, t.text, _ = strings.Cut(t.text[over:], "\n")

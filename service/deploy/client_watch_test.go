@@ -4,10 +4,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"slices"
-	"strconv"
-	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -21,21 +17,13 @@ func TestCancelShowsOnlyTheRollback(t *testing.T) {
 	log := []api.DeploymentEvent{
 		{Position: 1, Type: api.EventNotice, Text: "Saving the data"},
 		{Position: 2, Type: api.EventWriting, Text: "Updating service shop_web"},
-		{Position: 3, Type: api.EventNotice, Text: "Rolling back stack shop to release 1"},
+		{Position: 3, Type: api.EventReverting, Name: "shop", Detail: "release 1"},
 	}
 	running := api.DeploymentStatus{ID: "d1", Stack: "shop", Phase: api.DeploymentRunning}
-	var isCanceled atomic.Bool
 	leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var answer any = api.DeploymentUpdate{Status: running, Events: log[:2]}
-		switch {
-		case r.Method != http.MethodGet:
-			isCanceled.Store(true)
-			answer = running
-		case strings.HasSuffix(r.URL.Path, "/deployments"):
-			answer = []api.DeploymentStatus{running}
-		case isCanceled.Load():
-			seen := slices.IndexFunc(log, func(e api.DeploymentEvent) bool { return strconv.FormatUint(e.Position, 10) == r.FormValue("after") })
-			answer = api.DeploymentUpdate{Status: api.DeploymentStatus{Phase: api.DeploymentFinished}, Events: log[seen+1:]}
+		var answer any = running
+		if r.Method == http.MethodGet {
+			answer = api.DeploymentUpdate{Status: api.DeploymentStatus{Phase: api.DeploymentFinished}, Events: log}
 		}
 		if err := json.NewEncoder(w).Encode(answer); err != nil {
 			t.Error(err)
@@ -44,10 +32,10 @@ func TestCancelShowsOnlyTheRollback(t *testing.T) {
 	defer leader.Close()
 	var shown []string
 	d := Deployer{Cluster: client.New(leader.URL, leader.Client().Transport), OnEvent: func(e events.Event) { shown = append(shown, e.String()) }}
-	if _, err := d.Cancel(t.Context(), "shop", Options{}); err != nil {
+	if err := d.Cancel(t.Context(), "shop", Options{}); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff([]string{log[2].Text}, shown); diff != "" {
+	if diff := cmp.Diff([]string{"Rolling back stack shop to release 1"}, shown); diff != "" {
 		t.Errorf("events (-want +got):\n%s", diff)
 	}
 }

@@ -14,10 +14,6 @@ import (
 // is about to run.
 type Applying struct{ Plan *Plan }
 
-// PreviewRemoved is the event that reports that a removed stack was a preview environment. The leader removes
-// the preview environment's volumes.
-type PreviewRemoved struct{ Stack string }
-
 // Detached is the event that reports that the client stopped waiting for the services because its context was
 // canceled. The cluster continues the deployment.
 type Detached struct{ Stack string }
@@ -27,9 +23,6 @@ type PreviewStarted struct {
 	Preview api.StackPreview
 	Hosts   []string
 }
-
-// PreviewWaiting means that an earlier preview environment with the same name is still being removed.
-type PreviewWaiting struct{ Stack string }
 
 // BuildSkipped means that a service already runs an image that was built from the same files.
 type BuildSkipped struct{ Service string }
@@ -53,10 +46,6 @@ func (e Applying) String() string {
 	return fmt.Sprintf("Rolling back stack %s to release %d", e.Plan.Stack, e.Plan.release)
 }
 
-func (e PreviewRemoved) String() string {
-	return fmt.Sprintf("Removing preview %s with its volumes", e.Stack)
-}
-
 func (e Detached) String() string {
 	return fmt.Sprintf("Operation continuing in background.\nUse `shoal stack ps %s` to check progress.", e.Stack)
 }
@@ -68,10 +57,6 @@ func (e PreviewStarted) String() string {
 		text += "\nIts hosts: " + strings.Join(slices.Compact(slices.Sorted(slices.Values(e.Hosts))), ", ")
 	}
 	return text
-}
-
-func (e PreviewWaiting) String() string {
-	return fmt.Sprintf("Waiting until the earlier preview %s is removed", e.Stack)
 }
 
 func (e BuildSkipped) String() string {

@@ -282,7 +282,7 @@ func (d Deployer) emit(e events.Event) {
 
 func (d Deployer) warn(warnings ...string) {
 	for _, text := range warnings {
-		d.emit(events.Warning{Text: text})
+		d.emit(events.Warning(text))
 	}
 }
 

@@ -199,8 +199,8 @@ func (d *submission) checkNotRemoved(ctx context.Context, before stackOrder) err
 	return nil
 }
 
-func waitingNotice(stack string) events.Notice {
-	return events.Notice{Text: fmt.Sprintf("Waiting for the deployment of stack %s that is in progress; 'shoal stack cancel %[1]s' stops it", stack)}
+func waitingNotice(stack string) events.Entry {
+	return events.Notice(fmt.Sprintf("Waiting for the deployment of stack %s that is in progress; 'shoal stack cancel %[1]s' stops it", stack))
 }
 
 // coversRunning reports whether the submission may supersede the deployment in progress. After an error, it may not.

@@ -134,7 +134,7 @@ func (d *deployment) createdServices(plan *Plan) map[string]*swarm.ServiceSpec {
 		keys[s.Spec.Name] = s.Key
 	}
 	created := map[string]*swarm.ServiceSpec{}
-	for _, step := range plan.steps {
+	for _, step := range plan.Steps {
 		if step.Spec != nil && step.ID == "" {
 			created[keys[step.Name]] = step.Spec
 		}
@@ -187,7 +187,9 @@ func (d *deployment) warnOfReturningContainers(ctx context.Context, plan *Plan) 
 		if err != nil || details.ContainerJSONBase == nil || details.HostConfig == nil || !details.HostConfig.RestartPolicy.IsAlways() {
 			continue // The container may have been removed since it was listed.
 		}
-		plan.warnAbout(service.Name, fmt.Sprintf(`Docker Compose's container %s has "restart: always", so Docker starts it again after a reboot, `+
-			`with the service's data and ports: run "docker update --restart=no %[1]s" on its node, or remove the container`, containerName(c)))
+		text := fmt.Sprintf(`Docker Compose's container %s has "restart: always", so Docker starts it again after a reboot, `+
+			`with the service's data and ports: run "docker update --restart=no %[1]s" on its node, or remove the container`, containerName(c))
+		plan.Warnings = append(plan.Warnings, "service "+service.Name+": "+text)
+		plan.addNote(service.Name, text)
 	}
 }

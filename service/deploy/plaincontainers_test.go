@@ -81,7 +81,8 @@ func TestAnonymousVolumeOfDockerCompose(t *testing.T) {
 		maps.Copy(leader, tt.answers)
 		p := leader.submission(t, "")
 		p.stack.Services = []compose.Service{s}
-		plan := &Plan{steps: []api.PlannedStep{{StackObject: api.StackObject{Name: s.Spec.Name, ID: tt.id}, Spec: &s.Spec}}}
+		plan := &Plan{}
+		plan.Steps = []api.PlannedStep{{StackObject: api.StackObject{Name: s.Spec.Name, ID: tt.id}, Spec: &s.Spec}}
 		p.askAboutAnonymousVolumes(t.Context(), plan)
 		if (len(plan.Questions) > 0) != tt.asks {
 			t.Errorf("%s: the questions are %v", name, plan.Questions)
@@ -106,9 +107,10 @@ func TestContainerThatReturnsAfterReboot(t *testing.T) {
 		leader["/containers/1/json"] = fmt.Sprintf(`{"Id":"1","HostConfig":{"RestartPolicy":{"Name":%q}}}`, tt.policy)
 		p := leader.submission(t, "")
 		p.stack.Services = []compose.Service{s}
-		plan := &Plan{steps: []api.PlannedStep{{StackObject: api.StackObject{Name: s.Spec.Name, ID: tt.id}, Spec: &s.Spec}}}
+		plan := &Plan{}
+		plan.Steps = []api.PlannedStep{{StackObject: api.StackObject{Name: s.Spec.Name, ID: tt.id}, Spec: &s.Spec}}
 		p.warnOfReturningContainers(t.Context(), plan)
-		warnings := strings.Join(plan.warnings, "\n")
+		warnings := strings.Join(plan.Warnings, "\n")
 		if strings.Contains(warnings, "docker update --restart=no db-1") != tt.warns {
 			t.Errorf("%s: the warnings are %q", name, warnings)
 		}

@@ -11,21 +11,13 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
-// Plan is what deploying a stack would do, as the leader has planned it. Index identifies the cluster's state that it is
-// based on. Only the exported fields are part of the plan's JSON. To apply exactly this plan, call Deploy with Options.IfIndex.
+// Plan is the leader's plan for a stack, with the questions and warnings that only the client knows. To apply exactly this
+// plan, call Deploy with its Index as Options.IfIndex.
 type Plan struct {
-	Stack   string
-	Index   uint64
-	Changes []Change
-	// Questions are asked before the first operation; see Deployer.Ask.
-	Questions []api.Question `json:",omitempty"`
-	// Notes say which values of the stack come from the cluster, and which variables its env files change.
-	Notes []string `json:",omitempty"`
+	api.DeploymentPlan
+	Stack string
 
-	steps []api.PlannedStep
-	// existing, orphans and warnings are as in api.DeploymentPlan.
-	existing, orphans, warnings []string
-	refused                     error
+	refused error
 	// input is what the client has told the leader besides the stack.
 	input planner.ClientInput
 	// bridges lists the external networks that the deployment replaces by overlay networks before it plans again.
@@ -36,35 +28,16 @@ type Plan struct {
 	point api.PointStatus
 }
 
-// planOf converts the leader's plan. release is as in Plan.
+// planOf wraps the leader's plan. release is as in Plan.
 func planOf(stack *compose.Stack, release uint64, made api.DeploymentPlan) *Plan {
-	plan := &Plan{
-		Stack:     stack.Name,
-		Index:     made.Index,
-		Questions: made.Questions,
-		Notes:     made.Notes,
-		steps:     made.Steps,
-		existing:  made.Existing,
-		orphans:   made.Orphans,
-		warnings:  made.Warnings,
-		refused:   planner.Refusal(stack, release, &made),
-		release:   release,
-	}
-	for _, c := range made.Changes {
-		plan.Changes = append(plan.Changes, changeOf(c))
-	}
-	return plan
+	return &Plan{DeploymentPlan: made, Stack: stack.Name, refused: planner.Refusal(stack, release, &made), release: release}
 }
 
 // Refused returns the reasons why the cluster would refuse services of the plan, or nil. Deploy rejects such a plan.
 func (p *Plan) Refused() error { return p.refused }
 
-// Steps returns the steps of the plan, in order.
-func (p *Plan) Steps() []api.PlannedStep { return slices.Clone(p.steps) }
-
-// warnAbout adds a warning about a service to both a deployment and its dry run.
-func (p *Plan) warnAbout(service, text string) {
-	p.warnings = append(p.warnings, "service "+service+": "+text)
+// addNote adds a note to the change of a service.
+func (p *Plan) addNote(service, text string) {
 	for i, c := range p.Changes {
 		if c.Kind == string(api.KindService) && c.Name == service {
 			p.Changes[i].Notes = append(c.Notes, text)
@@ -72,54 +45,33 @@ func (p *Plan) warnAbout(service, text string) {
 	}
 }
 
-func changeOf(c api.PlannedChange) Change {
-	return Change{
-		Kind:            c.Kind,
-		Name:            c.Name,
-		Action:          c.Action,
-		Differences:     c.Differences,
-		Notes:           c.Notes,
-		Preview:         c.Preview,
-		fileDifferences: c.FileDifferences,
-		leftover:        c.IsLeftover,
-	}
+// addQuestions adds the questions that the plan does not have yet.
+func (p *Plan) addQuestions(questions ...api.Question) {
+	p.Questions = planner.AddQuestions(p.Questions, questions...)
 }
-
-// IsLeftover reports whether a change is about a service that is not in the Compose file, and that the deployment keeps.
-func (c Change) IsLeftover() bool { return c.leftover }
-
-// Change describes what a deployment would do to one service, network, secret or config.
-type Change struct {
-	Kind, Name, Action string
-	Differences        []string     `json:",omitempty"`
-	Notes              []string     `json:",omitempty"`
-	Preview            *api.Preview `json:",omitempty"`
-
-	fileDifferences []string
-	leftover        bool
-}
-
-// FileDifferences returns the differences with the field names of a stack file. Differences has the names of the API.
-func (c Change) FileDifferences() []string { return c.fileDifferences }
 
 // Release returns the number of the release that a rollback restores, or 0 for a deployment.
 func (p *Plan) Release() uint64 { return p.release }
 
 // Empty reports whether the cluster already matches the stack.
 func (p *Plan) Empty() bool {
-	return !slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Action != planner.Unchanged })
+	return !slices.ContainsFunc(p.Changes, func(c api.PlannedChange) bool { return c.Action != planner.Unchanged })
 }
 
 // Unplaceable reports whether the deployment plan would create tasks that cannot be scheduled on any node.
 func (p *Plan) Unplaceable() bool {
-	return slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Preview != nil && c.Preview.Waiting > 0 })
+	return slices.ContainsFunc(p.Changes, func(c api.PlannedChange) bool { return c.Preview != nil && c.Preview.Waiting > 0 })
 }
 
 // Redact hides decrypted secret values in the differences and notes that a deployment plan shows.
 func (p *Plan) Redact(secrets *redact.Redactor) {
 	redactQuestions(p.Questions, secrets)
+	planner.EditDifferences(p.Changes, func(d api.Difference) api.Difference {
+		d.Field = secrets.Text(d.Field)
+		return d.Edited(secrets.Text)
+	})
 	for _, c := range p.Changes {
-		lists := [][]string{c.Differences, c.fileDifferences, c.Notes}
+		lists := [][]string{c.Notes}
 		if v := c.Preview; v != nil {
 			redactQuestions(v.Questions, secrets)
 			redactNotes(v.CodedWarnings, secrets)

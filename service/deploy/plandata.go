@@ -52,7 +52,7 @@ func (d *deployment) warnOfRestoredData(ctx context.Context, plan *Plan) {
 	text := fmt.Sprintf("this rollback does not undo the restore of %s: the code and passwords of release %d may not fit the "+
 		"restored data. For the data from before the restore, see 'shoal volume ls --trash --all' and 'shoal volume undelete'",
 		restore.Source, plan.release)
-	plan.warnings = append(plan.warnings, text)
+	plan.Warnings = append(plan.Warnings, text)
 	plan.Notes = append(plan.Notes, text)
 }
 

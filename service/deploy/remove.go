@@ -106,9 +106,9 @@ func (d Deployer) showRemoval(stack string, request endpoint.Removal, progress e
 		}
 	}
 	if progress.WasPreview {
-		d.emit(PreviewRemoved{Stack: stack})
+		d.emit(events.Notice("Removing preview " + stack + " with its volumes"))
 	}
 	if progress.WasDown {
-		d.emit(events.Notice{Text: "Removing the releases and restore points of stack " + stack})
+		d.emit(events.Notice("Removing the releases and restore points of stack " + stack))
 	}
 }

@@ -158,7 +158,12 @@ func TestRollbackReason(t *testing.T) {
 		running := swarm.Task{ID: "a", Slot: 1, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
 		for second := range 10 {
 			f.Observe(health.Observation{Service: service, UpdateReason: reason, Tasks: []swarm.Task{running}}, now.Add(time.Duration(second)*time.Second))
-			for _, line := range health.Changes(health.Frame{}, Frame([]*Follower{f})) {
+			progress := ProgressOf([]*Follower{f}, nil)
+			frame := health.Frame{Overall: progress.Services, Note: progress.Note}
+			for _, task := range progress.Tasks {
+				frame.Slots = append(frame.Slots, health.Slot(task))
+			}
+			for _, line := range health.Changes(health.Frame{}, frame) {
 				if strings.Contains(line, "exit 1") {
 					t.Errorf("%s: the progress says %q", state, line)
 				}

@@ -11,17 +11,21 @@ import (
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
-// Frame merges the progress output of all services: one line for each service, followed by the tasks that
-// are not running yet.
-func Frame(followers []*Follower) health.Frame {
-	var all health.Frame
+// maxShownTasks limits the tasks in the progress of a deployment. Each service still has its own line.
+const maxShownTasks = 100
+
+// ProgressOf merges the progress of all services: one line for each service, and the tasks that are not running yet.
+func ProgressOf(followers []*Follower, unfinished []string) api.DeploymentProgress {
+	all := api.DeploymentProgress{Unfinished: unfinished}
 	width := 0
 	for _, f := range followers {
 		width = max(width, len(f.Service.Spec.Name))
 	}
+	var notes []string
 	for _, f := range followers {
 		name := f.Service.Spec.Name
-		all.Overall = append(all.Overall, fmt.Sprintf("%-*s  %s", width, name, f.state()))
+		all.Services = append(all.Services, fmt.Sprintf("%-*s  %s", width, name, f.state()))
+		all.States = append(all.States, f.progress())
 		if f.Done() {
 			continue
 		}
@@ -29,15 +33,16 @@ func Frame(followers []*Follower) health.Frame {
 			if f.RollingBack() {
 				note = "rolling back" // The final report shows the reason for the rollback.
 			}
-			all.Note = strings.TrimPrefix(all.Note+"; "+name+": "+note, "; ")
+			notes = append(notes, name+": "+note)
 		}
 		for _, slot := range f.Frame.Slots {
-			if isUnready(slot) {
+			if isUnready(slot) && len(all.Tasks) < maxShownTasks {
 				slot.Label = name + " " + slot.Label
-				all.Slots = append(all.Slots, slot)
+				all.Tasks = append(all.Tasks, api.TaskProgress(slot))
 			}
 		}
 	}
+	all.Note = strings.Join(notes, "; ")
 	return all
 }
 
@@ -62,14 +67,6 @@ func (f *Follower) state() string {
 		state += ", verifying that the tasks are stable"
 	}
 	return state
-}
-
-// States returns the facts behind Frame, for clients that show a row for each service.
-func States(followers []*Follower) (states []api.ServiceProgress) {
-	for _, f := range followers {
-		states = append(states, f.progress())
-	}
-	return states
 }
 
 func (f *Follower) progress() api.ServiceProgress {

@@ -11,7 +11,7 @@ import (
 )
 
 // PointSaved returns the notice about a new restore point.
-func PointSaved(stack string, r api.PointRequest, p *api.PointStatus) Notice {
+func PointSaved(stack string, r api.PointRequest, p *api.PointStatus) Entry {
 	verb := "Saved"
 	if p.Storing {
 		verb = "Saving"
@@ -20,7 +20,7 @@ func PointSaved(stack string, r api.PointRequest, p *api.PointStatus) Notice {
 	if r.Purpose == api.PointForOneOff { // A rollback without --to would also undo the last deployment.
 		text += fmt.Sprintf("; to return to it, run 'shoal stack rollback --to %d --with-data --from-point %s %s'", p.Release, p.ID, stack)
 	}
-	return Notice{Text: text}
+	return Notice(text)
 }
 
 // RefuseWithoutPoint returns the error of a command that must not run without a restore point.

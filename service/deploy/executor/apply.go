@@ -160,7 +160,7 @@ func (a *applier) updateObject(ctx context.Context, op planner.Operation) error 
 	} else {
 		a.ids.Configs[op.Name] = made.ID
 	}
-	a.emit(events.FileUpdated{Kind: op.Kind, Name: op.Name, Version: made.Version})
+	a.emit(events.Entry{Type: api.EventFileUpdated, Kind: op.Kind, Name: op.Name, Version: made.Version})
 	return nil
 }
 
@@ -260,7 +260,7 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 	if !differs && u.op.Auth.Reveal() == "" {
 		if !u.announced {
 			u.announced = true
-			u.emit(events.ServiceUnchanged{Name: u.op.Name, ID: now.ID})
+			u.emit(events.Entry{Type: api.EventUnchanged, Name: u.op.Name, ID: now.ID})
 		}
 		// A new build receipt saves the next deployment a build.
 		if len(compose.Differences(now.Spec, next)) == 0 {
@@ -292,7 +292,7 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 func (a *applier) warnOfWrite(service string, warnings []string) {
 	for _, text := range warnings {
 		if !slices.Contains(a.warned[service], text) {
-			a.warn(text)
+			a.emit(events.Entry{Type: api.EventWarning, Name: service, Text: text})
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
@@ -28,7 +29,7 @@ type textLog struct {
 	strings.Builder
 }
 
-func (l *textLog) Log(event api.DeploymentEvent) { l.WriteString(event.Text + "\n") }
+func (l *textLog) Log(event api.DeploymentEvent) { l.WriteString(events.Entry(event).String() + "\n") }
 
 func newExecution(log *textLog) *execution {
 	stack := &compose.Stack{Name: "shop", Semantics: compose.ComposeSemantics}

@@ -47,7 +47,7 @@ func partlyRestored(stack string, err error) error {
 }
 
 func (a *applier) restoreFromBackup(ctx context.Context, op planner.Operation) (applied, error) {
-	a.emit(events.Notice{Text: "Restoring service " + op.Name})
+	a.emit(events.Notice("Restoring service " + op.Name))
 	id, err := a.backup.RestoreService(ctx, op.Name)
 	if err != nil {
 		return applied{}, partlyRestored(a.stack.Name, fmt.Errorf("failed to restore service %s: %w", op.Name, err))

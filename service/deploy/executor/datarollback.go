@@ -55,7 +55,7 @@ type pointSource struct {
 }
 
 func (p pointSource) Prepare(ctx context.Context) error {
-	p.emit(events.Notice{Text: "Reading the restore point while the services keep running"})
+	p.emit(events.Notice("Reading the restore point while the services keep running"))
 	p.restore.Step = api.RestorePrepare
 	if err := p.send(ctx); err != nil {
 		return fmt.Errorf("failed to read the restore point: %w", err)
@@ -121,7 +121,7 @@ func (d *execution) prepareAndCommit(ctx context.Context, source dataSource, bef
 			return err
 		}
 	}
-	d.emit(events.Notice{Text: "Replacing the data of stack " + d.stack.Name})
+	d.emit(events.Notice("Replacing the data of stack " + d.stack.Name))
 	if err := source.Commit(ctx); err != nil {
 		return fmt.Errorf("failed to replace the data: %w", err)
 	}
@@ -169,7 +169,7 @@ func (d *execution) markRestoring(ctx context.Context, services []swarm.Service)
 		if planner.IsStopped(s.Spec.Labels) || observe.HasEnded(s, tasks) && !d.copiesData() {
 			continue
 		}
-		d.emit(events.Stopping{Service: s.Spec.Name})
+		d.emit(events.Entry{Type: api.EventStopping, Name: s.Spec.Name})
 		err := d.editService(ctx, s.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec {
 			spec.Labels = api.SetStopped(spec.Labels, true)
 			spec.Labels[api.RestoringDataLabel] = d.id
@@ -209,8 +209,8 @@ func (d *execution) savePresentData(ctx context.Context) error {
 		if d.backup != nil {
 			what = "restore"
 		}
-		d.emit(events.Notice{Text: fmt.Sprintf("Saved the present data: 'shoal stack rollback --with-data --to %d %s' undoes this %s",
-			result.Point.Release, d.stack.Name, what)})
+		d.emit(events.Notice(fmt.Sprintf("Saved the present data: 'shoal stack rollback --with-data --to %d %s' undoes this %s",
+			result.Point.Release, d.stack.Name, what)))
 	case result.Skipped != "":
 		d.warn("the present data gets no restore point: " + result.Skipped + `; it is set aside instead: "shoal volume inspect" has ` +
 			`its name, and "shoal volume undelete" brings it back`)
@@ -229,7 +229,7 @@ func (d *execution) keepData(ctx context.Context) error {
 		if s.Spec.Labels[api.RestoringDataLabel] != d.id {
 			continue
 		}
-		d.emit(events.Notice{Text: "Starting service " + s.Spec.Name + " again"})
+		d.emit(events.Notice("Starting service " + s.Spec.Name + " again"))
 		err = errors.Join(err, d.editService(ctx, s.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec {
 			spec.Labels = api.SetStopped(spec.Labels, false)
 			delete(spec.Labels, api.RestoringDataLabel)

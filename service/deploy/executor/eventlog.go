@@ -3,7 +3,7 @@ package executor
 import (
 	"context"
 	"errors"
-	"slices"
+	"reflect"
 	"strings"
 	"time"
 
@@ -24,7 +24,7 @@ type eventLogger struct {
 	journal Journal
 	secrets *redact.Redactor
 	// last is the last progress that was logged.
-	last events.Progress
+	last api.DeploymentProgress
 }
 
 // redactorOf returns nil if there is nothing to redact.
@@ -41,67 +41,46 @@ func redactorOf(r api.Redaction) *redact.Redactor {
 	return secrets
 }
 
-func (d *execution) emit(event events.Event) { d.logger.log(event) }
+func (d *execution) emit(event events.Entry) { d.logger.log(event) }
 
 func (d *execution) warn(warnings ...string) {
 	for _, text := range warnings {
-		d.emit(events.Warning{Text: text})
+		d.emit(events.Warning(text))
 	}
 }
 
 // writing returns the event for the start of a step.
-func writing(op planner.Operation) events.Writing {
-	return events.Writing{Verb: op.Verb, StackObject: op.StackObject, Version: op.Version}
+func writing(op planner.Operation) events.Entry {
+	event := events.Writing(op.Verb, op.StackObject)
+	event.Version = op.Version
+	return event
 }
 
-func (l *eventLogger) log(event events.Event) {
-	switch e := event.(type) {
-	case events.Progress:
-		l.logProgress(e)
-		return
-	case events.Warning:
-		event = events.Warning{Text: l.secrets.Text(e.Text)}
-	case events.Logged:
-		event = events.Logged{Text: l.secrets.Text(e.Text)}
-	}
-	l.journal.Log(events.ToLog(event))
+func (l *eventLogger) log(event events.Entry) {
+	event.Text = l.secrets.Text(event.Text)
+	l.journal.Log(api.DeploymentEvent(event))
 }
 
-// maxLoggedTasks limits the tasks in a progress event, which must fit into the log. maxLoggedStates limits the states of
-// services, which only a terminal shows.
-const (
-	maxLoggedTasks  = 100
-	maxLoggedStates = 200
-)
-
-func (l *eventLogger) logProgress(now events.Progress) {
-	frame, last := &now.Frame, l.last.Frame
-	frame.Slots = frame.Slots[:min(len(frame.Slots), maxLoggedTasks)]
-	isSame := slices.Equal(frame.Overall, last.Overall) && slices.Equal(frame.Slots, last.Slots) && frame.Note == last.Note
-	if isSame && slices.Equal(now.Unfinished, l.last.Unfinished) {
-		return
+// logProgress logs the state of the services if it has changed.
+func (l *eventLogger) logProgress(now api.DeploymentProgress) {
+	now.Note = l.secrets.Text(now.Note)
+	for i := range now.Tasks {
+		now.Tasks[i].Err = l.secrets.Text(now.Tasks[i].Err)
 	}
-	if lines := health.Changes(last, *frame); len(lines) > 0 {
-		l.journal.Log(api.DeploymentEvent{Type: api.EventTasks, Text: l.secrets.Text(strings.Join(lines, "\n"))})
-	}
-	l.last = now
-	entry := events.ToLog(now)
-	progress := entry.Progress
-	progress.Note = l.secrets.Text(progress.Note)
-	for i, task := range progress.Tasks {
-		progress.Tasks[i].Err = l.secrets.Text(task.Err)
-	}
-	progress.States = progress.States[:min(len(progress.States), maxLoggedStates)]
-	for i, state := range progress.States {
-		progress.States[i].Note = l.secrets.Text(state.Note)
-		switch {
-		case i >= maxLoggedTasks:
-			progress.States[i].Task = nil
-		case state.Task != nil:
+	for i, state := range now.States {
+		now.States[i].Note = l.secrets.Text(state.Note)
+		if state.Task != nil {
 			state.Task.Err = l.secrets.Text(state.Task.Err)
 		}
 	}
-	l.journal.Log(entry)
+	if reflect.DeepEqual(now, l.last) {
+		return
+	}
+	if lines := health.Changes(events.FrameOf(&l.last), events.FrameOf(&now)); len(lines) > 0 {
+		l.log(events.Entry{Type: api.EventTasks, Text: strings.Join(lines, "\n")})
+	}
+	l.last = now
+	l.log(events.Entry{Type: api.EventProgress, Progress: &now})
 }
 
 // maxStoredError limits the total length of the texts in a stored error, which must fit into the log. maxErrorText
@@ -170,7 +149,7 @@ func (w *waiter) logMigrations(ctx context.Context, f *decide.Follower, o health
 		lines := observe.LastOutput(limited, w.cluster, t, observe.BeforeLines)
 		cancel()
 		if len(lines) > 0 {
-			w.emit(events.Logged{Text: "Output of " + f.Service.Spec.Name + ":\n" + strings.Join(lines, "\n")})
+			w.emit(events.Entry{Type: api.EventOutput, Text: "Output of " + f.Service.Spec.Name + ":\n" + strings.Join(lines, "\n")})
 		}
 	}
 }

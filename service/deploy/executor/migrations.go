@@ -24,7 +24,7 @@ func (d *execution) awaitMigrations(ctx context.Context) error {
 		}
 		if service != announced {
 			announced = service
-			d.emit(events.Notice{Text: "Waiting up to an hour for the running migration of " + service + "; " + d.howToStopMigration(ctx, service)})
+			d.emit(events.Notice("Waiting up to an hour for the running migration of " + service + "; " + d.howToStopMigration(ctx, service)))
 		}
 		if d.Timeout > 0 && !d.hasDefaultTimeout() && time.Since(d.submittedAt) >= d.Timeout {
 			return &events.RolloutError{

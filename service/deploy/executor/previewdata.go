@@ -56,7 +56,7 @@ func (d *execution) replaceByCopy(ctx context.Context) error {
 	for _, c := range copies {
 		request.Volumes = append(request.Volumes, c.From)
 	}
-	d.emit(events.Notice{Text: "Copying the data of stack " + of})
+	d.emit(events.Notice("Copying the data of stack " + of))
 	result, err := d.cluster.MakeRestorePoint(ctx, d.stack.Name, request)
 	switch {
 	case err != nil:
@@ -67,7 +67,7 @@ func (d *execution) replaceByCopy(ctx context.Context) error {
 		d.warn(strings.Join(append([]string{"stack " + of + " has no data that the preview could get"}, result.LeftOut...), "; not copied: "))
 		return nil
 	}
-	d.emit(events.Notice{Text: "The preview gets " + events.DescribePoint(result.Point)})
+	d.emit(events.Notice("The preview gets " + events.DescribePoint(result.Point)))
 	copies = slices.DeleteFunc(copies, func(c api.PointCopy) bool { return !slices.Contains(result.Point.Volumes, c.From) })
 	return d.replaceData(ctx, api.PointRestore{Point: result.Point.ID, Into: copies}, func(context.Context) error { return nil })
 }

@@ -62,7 +62,7 @@ func (r *openRelease) end(ctx context.Context, result error) error {
 		r.warn("this deployment could not be recorded in the stack's release history: " + err.Error())
 	case made.Number != 0:
 		r.number = made.Number
-		r.emit(events.Released{Stack: r.stack.Name, Release: made})
+		r.emit(events.Entry{Type: api.EventReleased, Name: r.stack.Name, Release: &made})
 	}
 	return result
 }

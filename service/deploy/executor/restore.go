@@ -22,7 +22,7 @@ func (a *applier) restoreService(ctx context.Context, op planner.Operation) (app
 		return a.updateService(ctx, op, op.Had.Spec)
 	}
 	if op.Verb == planner.VerbKeep {
-		a.emit(events.ServiceUnchanged{Name: op.Name, ID: op.ID})
+		a.emit(events.Entry{Type: api.EventUnchanged, Name: op.Name, ID: op.ID})
 		if u := op.Had.UpdateStatus; u != nil && u.State == swarm.UpdateStateUpdating {
 			// An earlier rollback or deployment started this update, but its result counts as the result of this rollback.
 			return applied{id: op.ID, changed: true}, nil
@@ -44,7 +44,11 @@ func (a *applier) restore(ctx context.Context, op planner.Operation) (id, rollou
 	if err != nil {
 		return "", "", fmt.Errorf("failed to roll back %s %s: %w", op.Kind, op.Name, err)
 	}
-	a.warn(done.Warnings...)
+	if op.Kind != api.KindService {
+		a.warn(done.Warnings...)
+	} else if len(done.Warnings) > 0 { // A service has no other warning.
+		a.emit(events.Entry{Type: api.EventJobKept, Name: op.Name, Version: a.release})
+	}
 	return done.ID, rollout, nil
 }
 

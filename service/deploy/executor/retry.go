@@ -26,7 +26,7 @@ func (w *waiter) retryEarlyFailures(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		w.emit(events.Notice{Text: "Trying service " + f.Service.Spec.Name + " again, now that its dependencies are ready"})
+		w.emit(events.Notice("Trying service " + f.Service.Spec.Name + " again, now that its dependencies are ready"))
 		f.Restart(change)
 		delete(w.stalls, f)
 	}

@@ -167,7 +167,7 @@ func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (don
 		return done, d.restoreSources(ctx, back, target.Release)
 	}
 	state := decide.DescribeState(d.knownReleases(ctx), target.Release)
-	d.emit(events.Reverting{Stack: d.stack.Name, To: state})
+	d.emit(events.Entry{Type: api.EventReverting, Name: d.stack.Name, Detail: state})
 	release := back.beginRelease(ctx)
 	release.report.After = scope.After
 	back.stack.Unselected = scope.Untouched

@@ -43,9 +43,9 @@ func (d *execution) removeServices(ctx context.Context, services []api.StackObje
 	var failed []error
 	byName := func(a, b api.StackObject) int { return strings.Compare(a.Name, b.Name) }
 	for _, s := range slices.SortedFunc(slices.Values(services), byName) {
-		d.emit(events.Writing{Verb: planner.VerbRemove, StackObject: s})
+		d.emit(events.Writing(planner.VerbRemove, s))
 		if err := d.cluster.RemoveService(ctx, s.ID); err != nil && !errdefs.IsNotFound(err) {
-			d.emit(events.RemovalFailed{Object: s, Reason: err.Error()})
+			d.emit(events.RemovalFailed(s, err.Error()))
 			failed = append(failed, err)
 		}
 	}

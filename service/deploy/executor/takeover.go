@@ -76,7 +76,7 @@ func (w *waiter) stopReplaced(ctx context.Context, op planner.Operation) error {
 		}
 		name := t.Old.Spec.Name
 		w.begun = append(w.begun, t)
-		w.emit(events.Stopping{Service: name, Replacement: t.Replacement().Name})
+		w.emit(events.Entry{Type: api.EventStopping, Name: name, Detail: t.Replacement().Name})
 		err := w.editService(ctx, t.Old.ID, func(spec swarm.ServiceSpec) swarm.ServiceSpec {
 			return planner.ReplacedSpec(spec, t.Replacement().Name)
 		})

@@ -29,7 +29,7 @@ type waiter struct {
 	operations map[string]planner.Operation
 	// ended is the set of tasks that had already exited before the deployment started.
 	ended     map[string]bool
-	announced map[events.Waiting]bool
+	announced map[awaited]bool
 	// postponed holds the pruned services that are removed once all conditions in migrations are met.
 	postponed  []api.StackObject
 	migrations []compose.Dependency
@@ -52,7 +52,7 @@ func (a *applier) newWaiter(services []planner.Operation, ended map[string]bool)
 		Progress:   decide.NewProgress(a.stack.Name, planner.Steps(services)),
 		operations: map[string]planner.Operation{},
 		ended:      ended,
-		announced:  map[events.Waiting]bool{},
+		announced:  map[awaited]bool{},
 
 		withdrawals: map[string]func(){},
 	}
@@ -61,6 +61,12 @@ func (a *applier) newWaiter(services []planner.Operation, ended map[string]bool)
 	}
 	w.migrations = decide.Migrations(w.Pending)
 	return w
+}
+
+// awaited is a dependency that a service waits for.
+type awaited struct {
+	service    string
+	dependency api.Dependency
 }
 
 func (w *waiter) run(ctx context.Context) error {
@@ -87,7 +93,7 @@ func (w *waiter) run(ctx context.Context) error {
 		if err := w.removePostponed(ctx); err != nil {
 			return err
 		}
-		w.emit(events.Progress{Frame: decide.Frame(w.Followers), Services: decide.States(w.Followers), Unfinished: w.unfinished()})
+		w.logger.logProgress(decide.ProgressOf(w.Followers, w.unfinished()))
 		if w.Finished() {
 			if w.Recheck() {
 				continue
@@ -161,12 +167,12 @@ func (w *waiter) applyReady(ctx context.Context) error {
 	}
 	for _, step := range w.Pending {
 		for _, d := range step.Service.After {
-			event := events.Waiting{Service: step.Service.Spec.Name, Dependency: w.stack.Name + "_" + d.Key, Condition: d.Condition}
+			wait := awaited{step.Service.Spec.Name, api.Dependency{Service: w.stack.Name + "_" + d.Key, Condition: string(d.Condition)}}
 			// The order of two services is not worth a line of its own if one also waits for the command of the other.
 			implied := d.Condition == compose.Applied && slices.Contains(step.Service.After, compose.Dependency{Key: d.Key, Condition: decide.Prepared})
-			if !w.announced[event] && !w.Satisfied(d) && !implied {
-				w.announced[event] = true
-				w.emit(event)
+			if !w.announced[wait] && !w.Satisfied(d) && !implied {
+				w.announced[wait] = true
+				w.emit(events.Entry{Type: api.EventWaiting, Name: wait.service, Dependency: &wait.dependency})
 			}
 		}
 	}

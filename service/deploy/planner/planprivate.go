@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
@@ -25,7 +24,7 @@ func hideDeployedValues(ctx context.Context, cluster State, plan *Plan) error {
 	private, err := cluster.DeployedValues(ctx, plan.Stack.Name)
 	switch {
 	case errdefs.IsPermissionDenied(err):
-		hideOldEnvironment(plan)
+		EditDifferences(plan.Changes, hideOldVariable)
 		return nil
 	case err != nil:
 		return fmt.Errorf("cannot tell which values the dry run must hide: %w", err)
@@ -33,7 +32,7 @@ func hideDeployedValues(ctx context.Context, cluster State, plan *Plan) error {
 	var secrets redact.Redactor
 	secrets.AddPublic(plan.Stack.Name)
 	secrets.Add(private.Values...)
-	editDifferences(plan, func(_, values string) string { return secrets.Text(values) })
+	EditDifferences(plan.Changes, func(d api.Difference) api.Difference { return d.Edited(secrets.Text) })
 	return nil
 }
 
@@ -54,24 +53,20 @@ func (p *planner) withoutMasks(running swarm.ServiceSpec) swarm.ServiceSpec {
 	return masking.AssumeUnchanged(running, p.stack.Services[i].Spec)
 }
 
-// hideOldEnvironment hides all values of environment variables that a plan changes or removes.
-func hideOldEnvironment(plan *Plan) {
-	editDifferences(plan, func(field, values string) string {
-		isVariable := strings.Contains(field, " environment") || strings.Contains(field, ".Env[")
-		if isVariable && !strings.HasPrefix(field, "+") {
-			return secret.Placeholder
-		}
-		return values
-	})
+// hideOldVariable hides the values of an environment variable that a plan changes or removes.
+func hideOldVariable(d api.Difference) api.Difference {
+	if !d.IsVariable() || d.Old == "" {
+		return d
+	}
+	return d.Edited(func(string) string { return secret.Placeholder })
 }
 
-// editDifferences replaces the values in each difference of a plan. field begins with the sign of the difference.
-func editDifferences(plan *Plan, edit func(field, values string) string) {
-	for _, c := range plan.Changes {
-		for _, list := range [][]string{c.Differences, c.FileDifferences} {
-			for i, text := range list {
-				field, values, _ := strings.Cut(text, ": ")
-				list[i] = field + ": " + edit(field, values)
+// EditDifferences replaces each difference of the changes.
+func EditDifferences(changes []api.PlannedChange, edit func(api.Difference) api.Difference) {
+	for _, c := range changes {
+		for _, list := range [][]api.Difference{c.Differences, c.Fields} {
+			for i, d := range list {
+				list[i] = edit(d)
 			}
 		}
 	}

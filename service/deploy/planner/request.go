@@ -52,7 +52,6 @@ func (p *Plan) describeStep(op Operation) api.PlannedStep {
 		spec, _ := p.IDs.Insert(op.Service.Spec)
 		if op.ID != "" {
 			spec, _ = compose.Keep(spec, op.Had.Spec)
-			step.ChangedFields = compose.ChangedFields(op.Had.Spec, spec, nil)
 		}
 		step.Spec = &spec
 	}

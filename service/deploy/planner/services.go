@@ -123,7 +123,7 @@ func Compare(c *api.PlannedChange, had, want swarm.ServiceSpec, last health.Upda
 	if !SpecsDiffer(had, want) {
 		return false
 	}
-	c.FileDifferences = compose.FileDifferences(had, want, networks)
+	c.Fields = compose.FileDifferences(had, want, networks)
 	for _, diff := range compose.Differences(had, want) {
 		switch {
 		case diff.Replaces():
@@ -132,7 +132,7 @@ func Compare(c *api.PlannedChange, had, want swarm.ServiceSpec, last health.Upda
 			c.Action = InPlace
 		}
 		mayMove = mayMove || diff.Moves()
-		c.Differences = append(c.Differences, diff.String())
+		c.Differences = append(c.Differences, diff.Brief())
 	}
 	return mayMove
 }

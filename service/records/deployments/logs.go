@@ -2,6 +2,7 @@ package deployments
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -84,7 +85,7 @@ func (l *Log) Add(e api.DeploymentEvent) {
 }
 
 func (l *Log) append(e api.DeploymentEvent) {
-	raw, _ := json.Marshal(e) // An event has only types that can be encoded.
+	raw, _ := json.Marshal(storedForm(e)) // An event has only types that can be encoded.
 	if len(raw) > maxLog {
 		return
 	}
@@ -106,20 +107,40 @@ func (l *Log) drop(i int) {
 	}
 }
 
-// Events returns a copy of the events to store, the oldest first. It leaves out the unfinished services, which are only
-// valid while this run lasts.
+// Events returns a copy of the events to store, the oldest first.
 func (l *Log) Events() []api.DeploymentEvent {
 	l.all.mu.Lock()
 	defer l.all.mu.Unlock()
 	events := l.events()
 	for i, e := range events {
-		if e.Progress != nil {
-			progress := *e.Progress
-			progress.Unfinished = nil
-			events[i].Progress = &progress
-		}
+		events[i] = storedForm(e)
 	}
 	return events
+}
+
+// maxStoredStates limits the services in a stored progress event. Clients of a running deployment get all services.
+const maxStoredStates = 100
+
+// storedForm leaves out the unfinished services, which are only valid while this run lasts. Of many services, it keeps
+// those that have not succeeded.
+func storedForm(e api.DeploymentEvent) api.DeploymentEvent {
+	all := e.Progress
+	if all == nil {
+		return e
+	}
+	kept := *all
+	kept.Unfinished, e.Progress = nil, &kept
+	if len(all.States) <= maxStoredStates || len(all.States) != len(all.Services) {
+		return e
+	}
+	kept.Services, kept.States = nil, nil
+	for i, state := range all.States {
+		if state.Result != api.ReleaseSucceeded && len(kept.States) < maxStoredStates {
+			kept.Services, kept.States = append(kept.Services, all.Services[i]), append(kept.States, state)
+		}
+	}
+	kept.Services = append(kept.Services, fmt.Sprintf("%d more services are not listed", len(all.States)-len(kept.States)))
+	return e
 }
 
 func (l *Log) events() []api.DeploymentEvent {

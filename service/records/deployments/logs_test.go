@@ -2,6 +2,7 @@ package deployments
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -46,5 +47,25 @@ func TestUnfinishedServicesAreNotStored(t *testing.T) {
 	}
 	if live, _, _ := logs.Read("d"); !slices.Equal(live[0].Progress.Unfinished, []string{"web"}) {
 		t.Errorf("a client gets the progress %+v", live[0].Progress)
+	}
+}
+
+func TestProgressOfManyServices(t *testing.T) {
+	var logs Logs
+	log := logs.Open(&api.StoredDeployment{Meta: api.Meta{ID: "d"}}, nil)
+	progress := &api.DeploymentProgress{}
+	for i := range 5000 {
+		name := fmt.Sprint("shop_", i)
+		progress.Services = append(progress.Services, name+"  converged")
+		progress.States = append(progress.States, api.ServiceProgress{Name: name, Result: api.ReleaseSucceeded})
+	}
+	progress.Services[4999], progress.States[4999].Result = "shop_4999  failed", api.ReleaseFailed
+	log.Add(api.DeploymentEvent{Type: api.EventProgress, Progress: progress})
+	if live, _, _ := logs.Read("d"); len(live) != 1 || len(live[0].Progress.States) != 5000 {
+		t.Fatal("a client of the running deployment does not get all services")
+	}
+	stored := log.Events()[0].Progress
+	if want := []string{"shop_4999  failed", "4999 more services are not listed"}; !slices.Equal(stored.Services, want) {
+		t.Errorf("the stored progress has %q, want %q", stored.Services, want)
 	}
 }
