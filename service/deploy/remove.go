@@ -100,9 +100,9 @@ func (d Deployer) showRemoval(stack string, request endpoint.Removal, progress e
 		d.warn(fmt.Sprintf(`the preview %s of a branch stays until it expires: to remove it now, run "shoal stack rm %[1]s"`, preview))
 	}
 	for _, o := range progress.Objects {
-		d.emit(events.Writing{Verb: planner.VerbRemove, StackObject: o.StackObject})
+		d.emit(events.Writing(planner.VerbRemove, o.StackObject))
 		if o.Problem != "" {
-			d.emit(events.RemovalFailed{Object: o.StackObject, Reason: o.Problem})
+			d.emit(events.RemovalFailed(o.StackObject, o.Problem))
 		}
 	}
 	if progress.WasPreview {
