@@ -182,7 +182,7 @@ func (a *fileAPI) record(r *http.Request, path string) error {
 	}
 	log := "requests"
 	// This request changes only the stack's release history.
-	if strings.HasPrefix(path, "/shoal/stacks/") && strings.HasSuffix(path, "/releases") {
+	if strings.HasPrefix(path, "/shoal/stacks/") && (strings.HasSuffix(path, "/releases") || strings.HasSuffix(path, "/announcements")) {
 		log = "history"
 	}
 	body, err := io.ReadAll(r.Body)
@@ -235,7 +235,7 @@ func miniDaemon(ctx context.Context, c DaemonConfig) error {
 var defaultAnswers = map[string]string{
 	"GET /shoal/stacks/*/down":            "[]",
 	"POST /shoal/objects/preview":         "[]",
-	"POST /shoal/stacks/*/releases":       "{}",
+	"POST /shoal/stacks/*/announcements":  "{}",
 	"GET /shoal/stacks/*/deployments":     "[]",
 	"GET /shoal/stacks/*/inputs":          "{}",
 	"GET /shoal/stacks/*/deployed-values": "{}",

@@ -9,15 +9,6 @@ import "maps"
 // DeploymentHeader is the HTTP header that has the stack and the number of a deployment, in the form STACK=NUMBER.
 const DeploymentHeader = "Shoal-Deployment"
 
-// A client reports one of these results to get a deployment number, which is the field Number of the response. No stored
-// release has these results.
-const (
-	// ReleasePreparing announces a deployment or rollback that has yet to be built and checked.
-	ReleasePreparing ReleaseResult = "preparing"
-	// ReleaseRemoving announces the removal of a stack, which takes over the stack immediately.
-	ReleaseRemoving ReleaseResult = "removing"
-)
-
 // WithoutBookkeeping returns the labels of a service without those that only record how the service was deployed. A
 // change of these labels is not an update of the service, and not a release of its stack. It does not modify labels.
 func WithoutBookkeeping(labels map[string]string) map[string]string {

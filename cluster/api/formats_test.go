@@ -34,11 +34,11 @@ func TestFormats(t *testing.T) {
 		"release-words": []ReleaseResult{
 			ReleaseResult(KindStackPreview), ReleaseDeploying, ReleaseSucceeded, ReleaseFailed, ReleaseRolledBack, ReleaseUnplaceable, ReleaseTimedOut, ReleaseUnfinished, ReleaseConverging,
 		},
-		"stored-release": new(StoredRelease), "stack-origin": new(StackOrigin), "deployment-order": new(DeploymentOrder),
+		"stored-release": new(StoredRelease), "stack-origin": new(StoredStack), "deployment-order": new(DeploymentOrder),
 		"release-types": []ReleaseType{
 			ReleaseOfFiles, ReleaseOfRollback, ReleaseOfRestore, ReleaseOfImages, ReleaseOfOneOff, ReleaseOfScaling, ReleaseOfOutside,
 		},
-		"release-kinds":     []Kind{KindRelease, KindStackOrigin, KindDeploymentOrder, KindDataVersion},
+		"release-kinds":     []Kind{KindRelease, KindStoredStack, KindDeploymentOrder, KindDataVersion},
 		"stored-deployment": new(StoredDeployment), "deployment-log": new(DeploymentLog),
 		"deployment-plan":    new(DeploymentPlan),
 		"deployment-request": new(DeploymentRequest), "deployment-update": new(DeploymentUpdate),
@@ -69,7 +69,7 @@ func TestFormats(t *testing.T) {
 		"s3-addressing-words": []S3Addressing{S3PathStyle, S3VirtualHosted},
 		"one-off-words":       []OneOffKind{OneOffBefore, OneOffRun},
 		// These types are exchanged with clients.
-		"deployment": new(Deployment), "stack-rollback": new(Rollback), "stack-rollback-step": new(RollbackStep), "stack-preview-request": new(StackPreviewRequest), "run-options": new(RunOptions),
+		"stack-rollback": new(Rollback), "stack-rollback-step": new(RollbackStep), "stack-preview-request": new(StackPreviewRequest), "run-options": new(RunOptions),
 		"build-question": new(BuildQuestion), "build-plan": new(BuildPlan), "build-request": new(BuildRequest), "build-file": new(BuildFile), "build-result": new(BuildResult),
 		"git-change": new(GitChange), "git-plan": new(GitPlan),
 		"git-status": new(GitStatus), "hook-summary": new(HookSummary), "hook-result": new(HookResult), "hook-words": []HookState{HookAccepted, HookSucceeded, HookFailed, HookTimedOut},

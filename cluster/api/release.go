@@ -28,6 +28,8 @@ type Release struct {
 	// Reverts is set if the release is the automatic rollback of a failed deployment. It is the ID of that deployment, whose
 	// Type the release has, too.
 	Reverts string `json:",omitempty"`
+	// IsNotReverted is set if that automatic rollback has ended before its first change, and so has no release.
+	IsNotReverted bool `json:",omitempty"`
 	// SameAs is set if a deployment has failed, and the stack is back on the services of this earlier release.
 	SameAs uint64 `json:",omitempty"`
 	// WithData is true if the deployment has given the stack the data of a restore point or a backup.
@@ -78,26 +80,19 @@ const (
 	ReleaseRolledBack  ReleaseResult = "rolled back" // The cluster rolled back the update of a service.
 	ReleaseUnplaceable ReleaseResult = "tasks without a node"
 	ReleaseTimedOut    ReleaseResult = "timed out"
-	ReleaseUnfinished  ReleaseResult = "unfinished" // The client stopped before the deployment finished.
+	ReleaseUnfinished  ReleaseResult = "unfinished" // A later command or an error of the cluster has stopped it.
 	// No client is waiting for the deployment, so the leader sets the final result.
 	ReleaseConverging ReleaseResult = "converging"
 )
 
-// Deployment is the report that a client sends about a stack deployment, once before the first change and
-// once after the last change.
-type Deployment struct {
-	ID         string // ID is chosen by the client.
-	Source     string `json:",omitempty"`
-	RollbackTo uint64 `json:",omitempty"`
-	// Result is ReleaseDeploying when the deployment starts.
+// ReleaseEnding says how a deployment, or its revert, has ended.
+type ReleaseEnding struct {
 	Result  ReleaseResult
-	Problem string `json:",omitempty"`
-	// After holds the dependencies of the services in the stack files, keyed by service name.
-	After map[string][]Dependency `json:",omitempty"`
-	// Origin is the folder that the stack is deployed from. If it is zero, the stack keeps its recorded origin.
-	Origin Origin `json:",omitzero"`
-	// Sources is what the deployment has read. It is sent at the start. If it is nil, the stack keeps its recorded sources.
-	Sources *ComposeSources `json:",omitempty"`
+	Problem string
+	// After holds the dependencies of the deployed services, keyed by service name.
+	After map[string][]Dependency
+	// RevertTo is set if a revert to this release follows.
+	RevertTo uint64
 }
 
 // Dependency is an entry of a service's depends_on list in a Compose file.
@@ -115,6 +110,8 @@ type Rollback struct {
 	DataRelease uint64 `json:",omitempty"`
 	// IsAmbiguous is set if the user must choose the target of a rollback with data, because another one is as plausible.
 	IsAmbiguous bool `json:",omitempty"`
+	// UndoesRestore is set if the last deployment has replaced the data, and the point of DataRelease has the data from before.
+	UndoesRestore bool `json:",omitempty"`
 	// Networks lists the networks that were removed after that release and must be created again.
 	Networks []network.CreateRequest `json:",omitempty"`
 	// Files lists the secrets and configs that are reverted to an earlier version.

@@ -5,7 +5,7 @@ import "time"
 // The kinds in which managers store the history of stacks. Package service/records/releases reads and writes them.
 const (
 	KindRelease         Kind = "release"
-	KindStackOrigin     Kind = "stack-origin"
+	KindStoredStack     Kind = "stack-origin"
 	KindDeploymentOrder Kind = "deployment-order"
 )
 
@@ -16,7 +16,7 @@ type StoredRelease struct {
 	Release `json:"Release"`
 	// Standing is that of the stack after this release. The standing of the newest release is the stack's own.
 	Standing Standing `json:",omitzero"`
-	// RefusedSince is true if the last deployment came after this release, and failed without changing anything.
+	// RefusedSince is an earlier form of StoredStack.Attempt, which only package migration reads.
 	RefusedSince bool `json:",omitempty"`
 	// Down names the services of this release that "down" or "compose rm" has removed. The next "up" gives them the same images.
 	Down []string `json:",omitempty"`
@@ -35,6 +35,8 @@ type StoredRelease struct {
 // The trouble of a stack begins with a deployment that fails or is rolled back. It lasts through further failures, manual
 // changes and rollbacks without data, because none of them repairs the data.
 type Standing struct {
+	// Current is the last release that no command has left half done. A failed deployment returns to it.
+	Current uint64 `json:",omitempty"`
 	// Good is the last release that has worked, or the target of a rollback that has not finished.
 	Good uint64 `json:",omitempty"`
 	// HasFailed is set if a deployment has not succeeded since the last release that has worked.
@@ -58,29 +60,34 @@ func (r *StoredRelease) SavedAt() time.Time {
 // Kind implements Object.
 func (*StoredRelease) Kind() Kind { return KindRelease }
 
-// StackOrigin records the folder that a stack was deployed from. It is not part of a spec or of a release, so a new
-// origin changes no service, and a rollback does not bring back an old origin.
-type StackOrigin struct {
+// StoredStack is what the cluster knows about a stack besides its objects and its releases. No rollback changes it.
+type StoredStack struct {
 	Meta
-	Stack  string
+	Stack string
+	// Origin is the folder that the stack was deployed from.
 	Origin Origin
 	// Isolation is set if the stack has a copy of the data of another stack.
 	Isolation *StackIsolation `json:",omitempty"`
+
+	// The numbers below decide between overlapping deployments; see DeploymentHeader. Last is that of the deployment that
+	// began last. Winner is the highest of a deployment that has taken over the stack.
+	Last, Winner uint64 `json:",omitempty"`
+	// Canceled is the value that Last had when a user canceled the deployments that were not submitted yet.
+	Canceled uint64 `json:",omitempty"`
+	// Attempt is set from the beginning of a deployment until it succeeds or makes a release. A rollback undoes that attempt,
+	// and so leaves the last deployment alone.
+	Attempt uint64 `json:",omitempty"`
 }
 
 // Kind implements Object.
-func (*StackOrigin) Kind() Kind { return KindStackOrigin }
+func (*StoredStack) Kind() Kind { return KindStoredStack }
 
-// DeploymentOrder decides between overlapping deployments of one stack; see DeploymentHeader.
+// DeploymentOrder is an earlier form of the numbers in StoredStack, which only package migration reads.
 type DeploymentOrder struct {
 	Meta
-	Stack string
-	// Last is the number of the deployment that began last.
-	Last uint64
-	// Winner is the highest number of a deployment that has taken over the stack.
-	Winner uint64 `json:",omitempty"`
-	// Canceled is the value that Last had when a user canceled the deployments that were not submitted yet.
-	Canceled uint64 `json:",omitempty"`
+	Stack            string
+	Last             uint64
+	Winner, Canceled uint64 `json:",omitempty"`
 }
 
 // Kind implements Object.

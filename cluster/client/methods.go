@@ -236,6 +236,11 @@ func (c *Client) UploadContent(ctx context.Context, name string, params endpoint
 	return decode[endpoint.None](Open(ctx, c, endpoint.UploadContent, name, params, body))
 }
 
+// AnnounceDeployment returns the number that orders a deployment or rollback, which the client has yet to build and plan.
+func (c *Client) AnnounceDeployment(ctx context.Context, name string, request endpoint.Announcement) (endpoint.Announced, error) {
+	return Call(ctx, c, endpoint.AnnounceDeployment, name, endpoint.None{}, request)
+}
+
 // SubmitDeployment stores a deployment or rollback of a stack, which the leader then runs with the caller's rights.
 func (c *Client) SubmitDeployment(ctx context.Context, name string, request api.DeploymentRequest) (api.DeploymentStatus, error) {
 	return Call(ctx, c, endpoint.SubmitDeployment, name, endpoint.None{}, request)
@@ -657,11 +662,6 @@ func (c *Client) StackIndex(ctx context.Context, name string) (endpoint.Index, e
 // Releases lists the releases of a stack.
 func (c *Client) Releases(ctx context.Context, name string) ([]api.Release, error) {
 	return Call(ctx, c, endpoint.Releases, name, endpoint.None{}, endpoint.None{})
-}
-
-// RecordRelease records the start or the end of a deployment; at the end, the stack becomes a release.
-func (c *Client) RecordRelease(ctx context.Context, name string, request api.Deployment) (api.Release, error) {
-	return Call(ctx, c, endpoint.RecordRelease, name, endpoint.None{}, request)
 }
 
 // RemoveStack begins or continues the removal of a stack, or of some of its services, in the reverse order of depends_on.

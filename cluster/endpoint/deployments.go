@@ -9,6 +9,15 @@ import (
 
 // The endpoints for the deployments that the leader runs.
 var (
+	AnnounceDeployment = declare[None, Announcement, Announced](Spec{
+		Name:       "AnnounceDeployment",
+		Summary:    "returns the number that orders a deployment or rollback, which the client has yet to build and plan",
+		Method:     http.MethodPost,
+		Path:       "/shoal/stacks/{name}/announcements",
+		Rights:     May(access.Update, access.Services),
+		RunsOn:     Leader,
+		Repeatable: true,
+	})
 	SubmitDeployment = declare[None, api.DeploymentRequest, api.DeploymentStatus](Spec{
 		Name:       "SubmitDeployment",
 		Summary:    "stores a deployment or rollback of a stack, which the leader then runs with the caller's rights",
@@ -52,6 +61,17 @@ var (
 		RunsOn:  Leader,
 	})
 )
+
+// Announcement is the request body of AnnounceDeployment.
+type Announcement struct {
+	IsRollback bool `json:",omitempty"`
+}
+
+// Announced is the response body of AnnounceDeployment.
+type Announced struct {
+	// Number is the value for api.DeploymentHeader and api.DeploymentRequest.Number.
+	Number uint64
+}
 
 // oldestDeployer is the oldest client that may deploy Compose files. The client converts the files, and decides which ports
 // and networks are safe. Before a deployment changes anything, it begins its preview environment, plans or promotes an

@@ -47,15 +47,6 @@ var (
 		RunsOn:      Leader,
 		AllowsStale: true,
 	})
-	RecordRelease = declare[None, api.Deployment, api.Release](Spec{
-		Name:       "RecordRelease",
-		Summary:    "records the start or the end of a deployment; at the end, the stack becomes a release",
-		Method:     http.MethodPost,
-		Path:       "/shoal/stacks/{name}/releases",
-		Rights:     May(access.Update, access.Services),
-		RunsOn:     Leader,
-		Repeatable: true,
-	})
 	RemoveStack = declare[None, Removal, RemovalProgress](Spec{
 		Name:       "RemoveStack",
 		Summary:    "begins or continues the removal of a stack, or of some of its services, in the reverse order of depends_on",

@@ -75,7 +75,7 @@ type View struct {
 	AuditDeliveries Table[*api.AuditDelivery]
 
 	Releases         Table[*api.StoredRelease]
-	StackOrigins     Table[*api.StackOrigin]
+	StoredStacks     Table[*api.StoredStack]
 	DeploymentOrders Table[*api.DeploymentOrder]
 	Deployments      Table[*api.StoredDeployment]
 	DeploymentLogs   Table[*api.DeploymentLog]

@@ -62,7 +62,7 @@ func (s *server) stackIndex(r *request, in feature.Path) (endpoint.Index, error)
 	v := r.control.View()
 	index := endpoint.Index{Index: control.StackIndex(v, in.Ref), ClusterVersion: v.ClusterVersion()}
 	if grant := r.control.Grant(); grant.May(access.Read, access.Services, in.Ref) || grant.LogOnly {
-		order, _ := releases.OrderOf(v, in.Ref)
+		order := releases.Stack(v, in.Ref)
 		index.Winner, index.Preparing = order.Winner, r.control.IsPreparing(r.Context(), order)
 	}
 	return index, nil

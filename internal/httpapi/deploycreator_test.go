@@ -32,7 +32,7 @@ func TestLeaderDeploysForARoleThatMayOnlyCreate(t *testing.T) {
 	if last.Result != api.ReleaseSucceeded || !strings.Contains(last.Who, "ci") {
 		t.Errorf("the last deployment is %+v", last)
 	}
-	if order, _ := releases.OrderOf(u.store.View(), "shop"); order.Winner != 0 {
+	if order := releases.Stack(u.store.View(), "shop"); order.Winner != 0 {
 		t.Errorf("the deployments have taken number %d, which stops one that is still building", order.Winner)
 	}
 	u.run(".", creator+deployFile+"changed.yaml", 1, "may not update")

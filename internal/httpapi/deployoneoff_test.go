@@ -7,9 +7,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/historytest"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // oneOff returns the options with which a one-off command starts its dependencies.
@@ -41,10 +43,10 @@ func TestRollbackIgnoresOneOffCommands(t *testing.T) {
 		}, "web=app:2"},
 		"a deployment that fails without a change": {func(s shop) {
 			s.must(s.deploy(web("3"), s.oneOff(), nil))
-			for _, result := range []api.ReleaseResult{api.ReleaseDeploying, api.ReleaseFailed} {
-				_, err := s.deployer.Cluster.RecordRelease(s.t.Context(), "shop", api.Deployment{ID: "failing", Result: result})
-				s.must(err)
-			}
+			d := &api.StoredDeployment{Status: api.DeploymentStatus{ID: "failing", Stack: "shop"}, Number: 2}
+			s.must(releaseapi.Begin(s.t.Context(), s.node.control, d))
+			_, err := historytest.End(s.t.Context(), s.node.control, d, api.ReleaseEnding{Result: api.ReleaseFailed})
+			s.must(err)
 		}, "web=app:2"},
 		"a success without a change": {func(s shop) {
 			s.must(s.deploy(`services: {db: {image: "db:1"}}`, s.oneOff(), nil))

@@ -110,7 +110,7 @@ func drawStack(t *rapid.T, name, dir string) *compose.Stack {
 // checkWrites compares the requests of a deployment with the operations of its plan.
 func checkWrites(t *rapid.T, plan *deploy.Plan, writes []write) {
 	writes = slices.DeleteFunc(writes, func(w write) bool {
-		return strings.HasSuffix(w.path, "/releases") || strings.HasSuffix(w.path, "/deployments")
+		return strings.HasSuffix(w.path, "/announcements") || strings.HasSuffix(w.path, "/deployments")
 	})
 	operations := slices.DeleteFunc(slices.Clone(plan.Steps), func(op api.PlannedStep) bool { return op.Verb == string(planner.VerbKeep) })
 	if len(writes) != len(operations) {

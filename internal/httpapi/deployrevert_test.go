@@ -16,9 +16,11 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/internal/test/historytest"
 	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // submit starts to deploy a file, and returns when the cluster has stored the deployment.
@@ -43,11 +45,7 @@ func TestRollbackDuringADeployment(t *testing.T) {
 			t.Errorf("%s, the target is release %d, want %d: %v", when, plan.To.Number, want, err)
 		}
 	}
-	open := func(d api.Deployment) {
-		d.Result = api.ReleaseDeploying
-		_, err := s.deployer.Cluster.RecordRelease(t.Context(), "shop", d)
-		s.must(err)
-	}
+	last := func() *api.StoredDeployment { return deployments.Last(s.node.store.View(), "shop") }
 	submit := func(body string) {
 		if status, _, got := s.call("POST", "/shoal/stacks/shop/deployments", body); status != http.StatusOK {
 			t.Fatalf("got %d %s", status, got)
@@ -57,12 +55,13 @@ func TestRollbackDuringADeployment(t *testing.T) {
 	wantTarget("before the submission", 1)
 	submit(`{"ID": "a", "Stack": {}}`)
 	wantTarget("after the submission", 2)
-	open(api.Deployment{ID: "a"})
+	s.must(releaseapi.Begin(t.Context(), s.node.control, last()))
 	wantTarget("before the first write", 2)
-	open(api.Deployment{ID: "a" + api.RevertSuffix, RollbackTo: 2})
+	_, err := historytest.End(t.Context(), s.node.control, last(), api.ReleaseEnding{Result: api.ReleaseFailed, RevertTo: 2})
+	s.must(err)
 	wantTarget("during a revert", 2)
 	submit(`{"ID": "b", "RollbackTo": 1}`)
-	open(api.Deployment{ID: "b", RollbackTo: 1})
+	s.must(releaseapi.Begin(t.Context(), s.node.control, last()))
 	wantTarget("during a rollback", 1)
 }
 

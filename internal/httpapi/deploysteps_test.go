@@ -87,11 +87,6 @@ func (c recordedCluster) RestoreObject(ctx context.Context, stack string, step a
 	return c.Cluster.RestoreObject(ctx, stack, step)
 }
 
-func (c recordedCluster) RecordRelease(ctx context.Context, stack string, report api.Deployment) (api.Release, error) {
-	c.step(ctx, http.MethodPost, "/shoal/stacks/"+stack+"/releases", report)
-	return c.Cluster.RecordRelease(ctx, stack, report)
-}
-
 func (c recordedCluster) MakeRestorePoint(ctx context.Context, stack string, request api.PointRequest) (api.PointResult, error) {
 	c.step(ctx, http.MethodPost, "/shoal/stacks/"+stack+"/restore-points", request)
 	return c.Cluster.MakeRestorePoint(ctx, stack, request)

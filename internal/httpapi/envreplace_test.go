@@ -2,8 +2,6 @@ package httpapi
 
 import (
 	"testing"
-
-	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // These tests check that no deployment replaces a value silently.
@@ -99,7 +97,7 @@ func TestPartialDeploymentLeavesVariablePending(t *testing.T) {
 	u.run("shop", "env set X=new", 0, "!last changed")
 	u.run("shop", "service update -d --env-add X=other shop_two", 0)
 	// An announcement records the manual change as a release, which is otherwise a job of the leader.
-	u.harness.call("POST", "/shoal/stacks/shop/releases", `{"ID": "a", "Result": "`+string(api.ReleasePreparing)+`"}`)
+	u.harness.call("POST", "/shoal/stacks/shop/announcements", "{}")
 	u.run("shop", "env set X=new", 0, "last changed by hand")
 }
 

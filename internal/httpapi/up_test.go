@@ -108,7 +108,7 @@ func TestUpKeepsProjectsApart(t *testing.T) {
 	u.run("ci/backend", "down -v", 1, "another folder")
 	u.wroteOnly()
 	u.run("ci/backend", up, 0, "Warning: stack backend was deployed from another folder", "same repository")
-	u.wroteOnly("/releases", "/deployments")
+	u.wroteOnly("/announcements", "/deployments")
 	u.run("ci/backend", up, 0, "!Warning: stack")
 
 	for _, command := range []string{up, up + " --dry-run", "down", "down -v"} {
@@ -179,7 +179,7 @@ func TestUpSelectsServices(t *testing.T) {
 	u.run("shop", up+" debug", 0, "Creating service shop_debug", "!shop_web")
 	u.run("shop", up, 0, "Creating service shop_web", "!shop_debug")
 	u.run("shop", up+" --remove-orphans web", 0, "!Removing")
-	u.wroteOnly("/releases", "/deployments")
+	u.wroteOnly("/announcements", "/deployments")
 	u.run("shop", up+" --dry-run --force-recreate web", 0, "service shop_web: tasks are replaced")
 	u.run("shop", up+" --dry-run --scale web=3 --format json", 0, `"Stack":"shop"`, "Replicas")
 

@@ -54,7 +54,7 @@ var recordings = map[string]struct {
 
 // projectKinds are the object kinds that release 0.5.0 introduced for a Compose project and its backups.
 var projectKinds = []api.Kind{
-	api.KindDataVersion, api.KindRelease, api.KindStackOrigin, api.KindDeploymentOrder, api.KindDeployment, api.KindDeploymentLog,
+	api.KindDataVersion, api.KindRelease, api.KindStoredStack, api.KindDeploymentOrder, api.KindDeployment, api.KindDeploymentLog,
 	api.KindStackVariables, api.KindStackSources, api.KindFullBackupTarget, api.KindRestorePoint,
 }
 

@@ -122,7 +122,7 @@ func (s *stackSource) commitData(ctx context.Context) error {
 		}
 		return putIsolation(nil)
 	}
-	before := releases.StoredIsolation(s.View(), p.stack)
+	before := releases.Stack(s.View(), p.stack).Isolation
 	if err := putIsolation(p.isolation); err != nil {
 		return err
 	}

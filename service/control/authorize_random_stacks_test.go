@@ -12,8 +12,10 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/historytest"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/images/buildapi"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
@@ -85,16 +87,20 @@ func imageFor(ctx context.Context, c *control.Control, f stackFile, present *api
 
 // asRelease makes a change as part of a stack deployment, which records a release.
 func asRelease(ctx context.Context, c *control.Control, stack string, change func() error) error {
-	d := api.Deployment{ID: api.NewID(), Result: api.ReleaseDeploying}
-	if _, err := releaseapi.Record(ctx, c, stack, d); err != nil {
+	announced, err := releaseapi.Announce(ctx, c, stack, endpoint.Announcement{})
+	if err != nil {
 		return err
 	}
-	d.Result = api.ReleaseSucceeded
+	d := &api.StoredDeployment{Status: api.DeploymentStatus{ID: api.NewID(), Stack: stack}, Number: announced.Number}
+	if err := releaseapi.Begin(ctx, c, d); err != nil {
+		return err
+	}
+	ending := api.ReleaseEnding{Result: api.ReleaseSucceeded}
 	failure := change()
 	if failure != nil {
-		d.Result = api.ReleaseFailed
+		ending.Result = api.ReleaseFailed
 	}
-	_, err := releaseapi.Record(ctx, c, stack, d)
+	_, err = historytest.End(ctx, c, d, ending)
 	return errors.Join(failure, err)
 }
 

@@ -25,7 +25,7 @@ func (c *Control) WithDeployment(ctx context.Context, d Deployment) (context.Con
 	if c.May(access.Read, access.Services, "", d.Stack) != nil {
 		return ctx, nil // The answer must not reveal the deployments of a stack that the caller cannot see.
 	}
-	order, _ := releases.OrderOf(c.View(), d.Stack)
+	order := releases.Stack(c.View(), d.Stack)
 	if err := deployments.CheckNumber(order, d.Number); err != nil {
 		return ctx, err
 	}
@@ -45,10 +45,11 @@ func CheckDeployment(ctx context.Context, tx *store.Tx) error {
 	if !ok {
 		return nil
 	}
-	order, isStored := releases.OrderOf(&tx.View, d.Stack)
-	if isStored {
-		tx.Check(order)
+	order, isStored := tx.StoredStacks.One(store.ByName, d.Stack)
+	if !isStored {
+		return nil
 	}
+	tx.Check(order)
 	return deployments.CheckNumber(order, d.Number)
 }
 
@@ -56,7 +57,7 @@ func CheckDeployment(ctx context.Context, tx *store.Tx) error {
 // Canceling that deployment ends the returned context.
 func (c *Control) TrackPreparation(ctx context.Context) (_ context.Context, done func()) {
 	if d, ok := DeploymentOf(ctx); ok && (c.rights.May(access.Update, access.Services, d.Stack) || c.rights.LogOnly) {
-		if order, _ := releases.OrderOf(c.View(), d.Stack); d.Number > order.Winner && d.Number <= order.Last {
+		if order := releases.Stack(c.View(), d.Stack); d.Number > order.Winner && d.Number <= order.Last {
 			return c.Preparations.Track(ctx, d.Stack, d.Number)
 		}
 	}
@@ -64,7 +65,7 @@ func (c *Control) TrackPreparation(ctx context.Context) (_ context.Context, done
 }
 
 // IsPreparing reports whether a deployment is being prepared that began before the deployment of a request, if it has one.
-func (c *Control) IsPreparing(ctx context.Context, order *api.DeploymentOrder) bool {
+func (c *Control) IsPreparing(ctx context.Context, order *api.StoredStack) bool {
 	before := order.Last + 1
 	if d, ok := DeploymentOf(ctx); ok && d.Stack == order.Stack {
 		before = d.Number

@@ -281,9 +281,9 @@ var kindRules = byType(
 		visible:   hidden[*api.StoredRelease],
 		notLogged: true,
 	}),
-	rulesFor(rules[*api.StackOrigin]{
-		owner:     derived[*api.StackOrigin],
-		visible:   hidden[*api.StackOrigin],
+	rulesFor(rules[*api.StoredStack]{
+		owner:     derived[*api.StoredStack],
+		visible:   hidden[*api.StoredStack],
 		notLogged: true,
 	}),
 	rulesFor(rules[*api.DeploymentOrder]{

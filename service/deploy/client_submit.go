@@ -79,10 +79,11 @@ func (d *submission) launch(ctx context.Context, makePlan func() (*Plan, error))
 	return d.awaitSubmitted(ctx, plan)
 }
 
-// refuse records a deployment that has failed before it changed a service, and returns its error. A rollback is not
-// recorded, because repeating it must lead to the same release. Neither is a one-off command, which no rollback follows.
+// refuse returns the error of a deployment that has changed no service. The deployment must be the stack's last attempt, which
+// it is unless it has no number yet, or a later deployment has ended. Rollbacks and one-off commands are no attempts.
 func (d *submission) refuse(ctx context.Context, err error) error {
-	if d.isRollback || d.OneOff {
+	isOvertaken := api.ReasonOf(err).Code == api.ReasonSuperseded && !d.isDeploying(ctx, d.stack.Name)
+	if d.isRollback || d.OneOff || d.Number != 0 && !isOvertaken {
 		return err
 	}
 	return d.RecordRefusal(ctx, d.stack.Name, err)

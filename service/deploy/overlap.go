@@ -23,19 +23,35 @@ import (
 // this itself, so only a caller that builds the images before Deploy needs Announce. The result is 0 if the request
 // has failed.
 func (d Deployer) Announce(ctx context.Context, stack string) uint64 {
-	return d.announce(ctx, stack, api.ReleasePreparing)
+	return d.announce(ctx, stack, endpoint.Announcement{})
 }
 
-func (d Deployer) announce(ctx context.Context, stack string, as api.ReleaseResult) uint64 {
-	ctx, cancel := context.WithTimeout(ctx, recordWithin)
+const announceTimeout = 15 * time.Second
+
+func (d Deployer) announce(ctx context.Context, stack string, as endpoint.Announcement) uint64 {
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	// An error also affects the next request, which reports it.
-	answer, _ := d.Cluster.RecordRelease(ctx, stack, api.Deployment{ID: api.NewID(), Result: as})
+	answer, _ := d.Cluster.AnnounceDeployment(ctx, stack, as)
 	return answer.Number
 }
 
+// refusalTimeout keeps an unresponsive cluster from delaying an error message for long.
+const refusalTimeout = 3 * time.Second
+
+// RecordRefusal announces a deployment that has failed before it could begin, as for an invalid Compose file, and returns err.
+// "stack deploy || stack rollback" would otherwise undo the previous release. stack is "" if its name is unknown.
+func (d Deployer) RecordRefusal(ctx context.Context, stack string, err error) error {
+	if stack != "" {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refusalTimeout)
+		defer cancel()
+		d.Announce(ctx, stack)
+	}
+	return err
+}
+
 // takeNumber gets the deployment's number unless it has one, and sends the number with all further requests.
-func (d *deployment) takeNumber(ctx context.Context, as api.ReleaseResult) {
+func (d *deployment) takeNumber(ctx context.Context, as endpoint.Announcement) {
 	if d.OneOff {
 		return
 	}
@@ -86,7 +102,7 @@ func (d *submission) repeatAnnouncement(ctx context.Context) error {
 	if d.Number != 0 || d.OneOff {
 		return nil
 	}
-	answer, err := d.Cluster.RecordRelease(ctx, d.stack.Name, api.Deployment{ID: api.NewID(), Result: api.ReleasePreparing})
+	answer, err := d.Cluster.AnnounceDeployment(ctx, d.stack.Name, endpoint.Announcement{IsRollback: d.isRollback})
 	if errdefs.IsPermissionDenied(err) {
 		return nil // A caller who may only create services gets no number.
 	}
@@ -116,7 +132,7 @@ func (d Deployer) AwaitTurn(ctx context.Context, stack *compose.Stack, options O
 	if err != nil {
 		return Turn{}, err
 	}
-	run.takeNumber(ctx, api.ReleasePreparing)
+	run.takeNumber(ctx, endpoint.Announcement{})
 	if err := run.awaitTurn(ctx); err != nil {
 		return Turn{}, run.refuse(ctx, err)
 	}

@@ -14,28 +14,11 @@ import (
 // undoesRestore reports whether a rollback undoes a restore, and has a point of the data that the restore has replaced.
 // Such a rollback returns that data, because the earlier code and passwords may not fit the restored data.
 func (d *deployment) undoesRestore(ctx context.Context, target api.Rollback) bool {
-	history, _ := d.cluster.Releases(ctx, d.stack.Name) // After an error, the data stays as it is.
-	left := releaseBeforeRestore(history)
-	if left == 0 || left != target.DataRelease {
+	if !target.UndoesRestore {
 		return false
 	}
-	points, _ := d.cluster.RestorePoints(ctx, d.stack.Name)
-	return slices.ContainsFunc(points, func(p api.PointStatus) bool { return p.Release == left })
-}
-
-// releaseBeforeRestore returns the release that a stack has left if its last deployment has replaced its data, and 0
-// otherwise. history has the newest release first.
-func releaseBeforeRestore(history []api.Release) uint64 {
-	history = slices.DeleteFunc(slices.Clone(history), func(r api.Release) bool {
-		return r.Type == api.ReleaseOfOneOff || r.Result == api.ReleaseDeploying
-	})
-	if len(history) < 2 || !history[0].WithData {
-		return 0
-	}
-	if last := history[0].Type; last != api.ReleaseOfRestore && last != api.ReleaseOfRollback {
-		return 0 // A preview has got a copy of the original's data.
-	}
-	return history[1].Number
+	points, _ := d.cluster.RestorePoints(ctx, d.stack.Name) // After an error, the data stays as it is.
+	return slices.ContainsFunc(points, func(p api.PointStatus) bool { return p.Release == target.DataRelease })
 }
 
 // maxUnaskedUndo limits the writes that a rollback undoes without --with-data and without a confirmation.

@@ -8,6 +8,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
@@ -31,8 +32,37 @@ func typeReleases(ctx context.Context, s *store.Store) error {
 		next := *stored
 		next.Release = typedRelease(earlier, stored.Release)
 		next.Standing = releases.StandingAfter(earlier, next.Release)
-		return tx.Put(&next)
+		if err := tx.Put(&next); err != nil || next.Type == api.ReleaseOfOneOff || next.Result == api.ReleaseDeploying {
+			return err
+		}
+		return releases.EditStack(tx, next.Stack, func(s *api.StoredStack) {
+			s.Attempt = 0
+			if next.RefusedSince {
+				s.Attempt = 1 // Every deployment has at least this number, so the next one takes the place of the attempt.
+			}
+		})
 	})
+}
+
+// copyOrders copies the numbers of deployments into the records of their stacks. The orders stay for a leader of release 0.6.0.
+func copyOrders(ctx context.Context, s *store.Store) error {
+	return s.UpdateEach(ctx, slices.Collect(s.View().DeploymentOrders.Keys(store.ByName)), func(tx *store.Tx, stack string) error {
+		order, exists := tx.DeploymentOrders.One(store.ByName, stack)
+		if !exists {
+			return nil
+		}
+		return releases.EditStack(tx, stack, func(s *api.StoredStack) {
+			s.Last, s.Winner, s.Canceled = max(s.Last, order.Last), max(s.Winner, order.Winner), max(s.Canceled, order.Canceled)
+		})
+	})
+}
+
+func deleteOrders(ctx context.Context, c *control.Control) error {
+	var ids []string
+	for order := range c.Store.View().DeploymentOrders.All() {
+		ids = append(ids, order.ID)
+	}
+	return c.Store.UpdateEach(ctx, ids, func(tx *store.Tx, id string) error { return tx.Delete(api.KindDeploymentOrder, id) })
 }
 
 var onlyScaled = lazyregexp.New(`^[^:]+: replicas \d+ -> \d+$`)

@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"go.uber.org/zap"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
@@ -43,5 +45,28 @@ func TestReleasesGetTypesAndStandings(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("releases (-want +got):\n%s", diff)
+	}
+}
+
+func TestStackRecordGetsOrderAndAttempt(t *testing.T) {
+	s, origin := store.New(), api.Origin{Dir: "/srv/shop"}
+	put(t, s, &api.StoredStack{Meta: api.Meta{ID: "stack"}, Stack: "shop", Origin: origin})
+	put(t, s, &api.DeploymentOrder{Meta: api.Meta{ID: "order"}, Stack: "shop", Last: 7, Winner: 5, Canceled: 6})
+	for i, result := range []api.ReleaseResult{api.ReleaseSucceeded, api.ReleaseUnfinished, api.ReleaseDeploying} {
+		r := api.Release{ID: fmt.Sprint("d", i+1), Number: uint64(i + 1), Result: result, Changes: []string{"web: command"}}
+		put(t, s, &api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: "shop", Release: r, RefusedSince: i == 1})
+	}
+	must(t, Prepare(t.Context(), s))
+	got := releases.Stack(s.View(), "shop")
+	want := api.StoredStack{Meta: got.Meta, Stack: "shop", Origin: origin, Last: 7, Winner: 5, Canceled: 6, Attempt: 1}
+	if *got != want {
+		t.Errorf("got %+v, want %+v", *got, want)
+	}
+	if target, _ := releases.RevertTarget(s.View(), "shop", "d3"); target != 1 {
+		t.Errorf("the deployment in progress would return to release %d", target)
+	}
+	must(t, deleteOrders(t.Context(), control.New(control.Config{Store: s, Log: zap.NewNop()})))
+	if n := s.View().DeploymentOrders.Len(); n != 0 {
+		t.Errorf("%d orders are left", n)
 	}
 }

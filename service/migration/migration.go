@@ -43,9 +43,11 @@ var steps = []step{
 	{name: "unfetched paths of git stacks", early: each(gitStacks, tolerateUnfetched)},
 	{name: "releases of stacks", early: convertReleases},
 	{name: "types and standings of releases", early: typeReleases},
+	{name: "numbers of deployments", early: copyOrders},
 
 	{name: "fields that older managers have dropped", final: resend},
 	{name: "project files", final: moveProjectFiles},
+	{name: "orders of deployments", final: deleteOrders},
 }
 
 // Prepare runs the early steps, unless the state is fully converted. A leader calls it before it acts on the state, and a

@@ -31,10 +31,13 @@ func convertReleases(ctx context.Context, s *store.Store) error {
 		if err := tx.Delete(api.KindConfig, id); err != nil {
 			return err
 		}
-		if isSuperseded {
-			return releases.Delete(tx, o)
+		if !isSuperseded {
+			return tx.Put(o)
 		}
-		return tx.Put(o)
+		if r, isRelease := o.(*api.StoredRelease); isRelease {
+			return releases.Delete(tx, r)
+		}
+		return nil
 	})
 }
 
@@ -67,11 +70,11 @@ func objectOf(v *store.View, config *api.File) (o api.Object, isSuperseded bool)
 		_, isSuperseded = v.DeploymentOrders.One(store.ByName, stack)
 		return &api.DeploymentOrder{Meta: config.Meta, Stack: stack, Last: last, Winner: winner}, isSuperseded
 	case "origin":
-		origin := &api.StackOrigin{Meta: config.Meta, Stack: stack}
+		origin := &api.StoredStack{Meta: config.Meta, Stack: stack}
 		if json.Unmarshal([]byte(labels["origin"]), &origin.Origin) != nil {
 			return nil, false
 		}
-		_, isSuperseded = v.StackOrigins.One(store.ByName, stack)
+		_, isSuperseded = v.StoredStacks.One(store.ByName, stack)
 		return origin, isSuperseded
 	}
 	r := &api.StoredRelease{

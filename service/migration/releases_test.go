@@ -54,8 +54,8 @@ func TestOriginAndOrderAreConverted(t *testing.T) {
 		config("a/b", "3", map[string]string{"release": "damaged"}),
 	)
 	must(t, Prepare(t.Context(), s))
-	order, _ := releases.OrderOf(s.View(), "a/b")
-	if origin := releases.Origin(s.View(), "a/b"); origin.Host != "laptop" || origin.Dir != "/shop" || order.Last != 7 || order.Winner != 6 {
+	order := releases.Stack(s.View(), "a/b")
+	if origin := order.Origin; origin.Host != "laptop" || origin.Dir != "/shop" || order.Last != 7 || order.Winner != 6 {
 		t.Errorf("the origin is %+v, and the order %+v", origin, order)
 	}
 	if left := releaseConfigs(s.View()); len(left) != 1 {
@@ -65,7 +65,7 @@ func TestOriginAndOrderAreConverted(t *testing.T) {
 
 func TestReleaseInBothFormsCountsOnce(t *testing.T) {
 	s := store.New()
-	current, _, err := releases.New("shop", api.Release{ID: "current", Number: 1}, nil)
+	current, _, err := releases.New("shop", api.Release{ID: "current", Number: 1}, &releases.State{})
 	must(t, err)
 	put(t, s, current, config("shop", "1", map[string]string{"release": `{"ID":"older","Number":1}`}))
 	must(t, Prepare(t.Context(), s))

@@ -165,3 +165,7 @@ func (k *cluster) RestoreObject(ctx context.Context, stack string, step api.Roll
 }
 
 func (*cluster) SetOrigin(context.Context, string, api.Origin) error { return nil }
+
+func (*cluster) RecordSources(context.Context, string, *api.ComposeSources, []string) error {
+	return nil
+}

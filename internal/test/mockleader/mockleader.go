@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/deploy/executor"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
@@ -91,7 +92,7 @@ func (l *runner) submit(ctx context.Context, k *cluster, in planner.Input) (_ an
 	return status, nil
 }
 
-// eventList is an executor.Journal without checkpoints.
+// eventList is an executor.Journal without checkpoints and history.
 type eventList struct {
 	events  []api.DeploymentEvent
 	abandon func()
@@ -105,3 +106,7 @@ func (l *eventList) Log(event api.DeploymentEvent) {
 }
 
 func (*eventList) Save(context.Context, api.DeploymentPhase, []byte) error { return nil }
+
+func (*eventList) RevertTarget() decide.RevertTarget { return decide.RevertTarget{} }
+
+func (*eventList) BeginRevert(context.Context, api.ReleaseEnding) error { return nil }

@@ -69,36 +69,3 @@ type RevertTarget struct {
 	Keep         []string `json:",omitempty"`
 	Next         string   `json:",omitempty"`
 }
-
-// PreviousRelease returns the target for reverting the release with an ID, given the history with the newest release
-// first. The target is the last release that is not half done. A stack that has never worked has none.
-func PreviousRelease(history []api.Release, deployments []api.DeploymentStatus, id string) (target RevertTarget) {
-	earlier := history[slices.IndexFunc(history, func(r api.Release) bool { return r.ID == id })+1:]
-	if !slices.ContainsFunc(earlier, func(r api.Release) bool { return r.Worked() }) {
-		return target
-	}
-	for i, r := range earlier {
-		if !isHalfDone(r, deployments) {
-			return RevertTarget{Release: r.Number, IsWholeStack: i > 0}
-		}
-		// The releases between a rollback and its target were already given up.
-		if slices.ContainsFunc(earlier, func(to api.Release) bool { return to.Number == r.RollbackTo }) {
-			return RevertTarget{Release: r.RollbackTo, IsWholeStack: true}
-		}
-	}
-	return target
-}
-
-// isHalfDone reports whether a release has never worked, and its deployment has neither completed nor reverted it.
-func isHalfDone(r api.Release, deployments []api.DeploymentStatus) bool {
-	if r.Worked() {
-		return false
-	}
-	wasCutShort := func(d api.DeploymentStatus) bool {
-		if d.Result == api.ReleaseRollbackFailed {
-			return r.ID == d.ID || r.Reverts == d.ID
-		}
-		return d.Result == api.ReleaseSuperseded && r.ID == d.ID
-	}
-	return r.Result == api.ReleaseUnfinished || r.Result == api.ReleaseDeploying || slices.ContainsFunc(deployments, wasCutShort)
-}

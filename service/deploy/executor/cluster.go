@@ -55,7 +55,8 @@ type Writer interface {
 // History has the releases, deployments and restore points of stacks.
 type History interface {
 	Releases(ctx context.Context, stack string) ([]api.Release, error)
-	RecordRelease(ctx context.Context, stack string, report api.Deployment) (api.Release, error)
+	// RecordSources stores what a deployment has read. selected names the services of a part of a project.
+	RecordSources(ctx context.Context, stack string, sources *api.ComposeSources, selected []string) error
 	SetOrigin(ctx context.Context, stack string, origin api.Origin) error
 	Deployments(ctx context.Context, stack string) ([]api.DeploymentStatus, error)
 	RestorePoints(ctx context.Context, stack string) ([]api.PointStatus, error)

@@ -24,7 +24,7 @@ func (d *execution) awaitMigrations(ctx context.Context) error {
 		}
 		if service != announced {
 			announced = service
-			d.emit(events.Notice("Waiting up to an hour for the running migration of " + service + "; " + d.howToStopMigration(ctx, service)))
+			d.emit(events.Notice("Waiting up to an hour for the running migration of " + service + "; " + d.howToStopMigration(service)))
 		}
 		if d.Timeout > 0 && !d.hasDefaultTimeout() && time.Since(d.submittedAt) >= d.Timeout {
 			return &events.RolloutError{
@@ -51,8 +51,8 @@ func (d *execution) runningMigration(ctx context.Context) (service string, _ err
 	return decide.RunningMigration(d.stack, services, tasks, down), err
 }
 
-func (d *execution) howToStopMigration(ctx context.Context, service string) string {
-	if target, err := d.findRevertTarget(ctx); err == nil && target.Release == 0 {
+func (d *execution) howToStopMigration(service string) string {
+	if d.journal.RevertTarget().Release == 0 {
 		return "'shoal service rm " + service + "' stops it" // The stack has never worked, so there is nothing to return to.
 	}
 	return "'shoal stack rollback " + d.stack.Name + "' stops it"

@@ -1,10 +1,12 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -13,58 +15,29 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
-// recordTimeout limits the time for recording a deployment in the release history.
-const recordTimeout = 15 * time.Second
-
-// openRelease is a deployment in progress that has been reported to the managers for the release history. A
-// failure to report never fails the deployment.
-type openRelease struct {
-	*execution
-	report api.Deployment
-	// err is the error of the report that the deployment begins, and number is that of the release once it has ended.
-	err    error
-	number uint64
-}
-
-// beginRelease tells the managers that a deployment of the stack is starting.
-func (d *execution) beginRelease(ctx context.Context) *openRelease {
-	r := d.newRelease()
-	r.report.Sources = d.stack.Sources
-	if d.stack.IsPartial && d.stack.Sources != nil { // The leader must know which services get the new variables.
-		r.report.After = dependencies(d.stack)
+// recordSources stores what the deployment has read, before its first step. Only an interruption is an error: a deployment
+// goes on if its submitter may only create services, or if the sources are too large.
+func (d *execution) recordSources(ctx context.Context) error {
+	if d.stack.Sources == nil {
+		return nil
 	}
-	_, r.err = r.send(ctx)
-	r.report.Sources, r.report.After = nil, nil
-	return r
-}
-
-func (d *execution) newRelease() *openRelease {
-	report := api.Deployment{ID: d.id, Source: d.stack.Source, RollbackTo: d.rollbackTo, Result: api.ReleaseDeploying, Origin: d.stack.Origin}
-	return &openRelease{execution: d, report: report}
-}
-
-func (r *openRelease) send(ctx context.Context) (api.Release, error) {
-	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
-	defer cancel()
-	return r.cluster.RecordRelease(ctx, r.stack.Name, r.report)
-}
-
-// end reports the deployment's result to the managers, which record a release if the stack has changed. It
-// returns the result unchanged.
-func (r *openRelease) end(ctx context.Context, result error) error {
-	r.report.Result, r.report.Problem = r.resultOf(result, ctx.Err() != nil), r.problemOf(result)
-	if r.report.After == nil && !r.changesOnlyImages() {
-		r.report.After = dependencies(r.stack)
+	var selected []string
+	if d.stack.IsPartial {
+		selected = slices.Collect(maps.Keys(dependencies(d.stack)))
 	}
-	made, err := r.send(context.WithoutCancel(ctx)) // Report the result even after Ctrl-C.
-	switch {
-	case err != nil && result == nil:
-		r.warn("this deployment could not be recorded in the stack's release history: " + err.Error())
-	case made.Number != 0:
-		r.number = made.Number
-		r.emit(events.Entry{Type: api.EventReleased, Name: r.stack.Name, Release: &made})
+	if err := d.cluster.RecordSources(ctx, d.stack.Name, d.stack.Sources, selected); d.isInterrupted(ctx, err) {
+		return cmp.Or(ctx.Err(), err)
 	}
-	return result
+	return nil
+}
+
+// endingOf returns what the history says about steps that have ended with err.
+func (d *execution) endingOf(err error) api.ReleaseEnding {
+	ending := api.ReleaseEnding{Result: d.resultOf(err), Problem: d.problemOf(err)}
+	if !d.changesOnlyImages() {
+		ending.After = dependencies(d.stack)
+	}
+	return ending
 }
 
 // problemOf describes the error of a deployment in one line.
@@ -83,24 +56,18 @@ func (d *execution) problemOf(err error) string {
 	return problem
 }
 
-// resultOf converts the outcome of a deployment to the result that the release history records.
-func (r *openRelease) resultOf(err error, interrupted bool) api.ReleaseResult {
+func (d *execution) resultOf(err error) api.ReleaseResult {
 	rollout, isRollout := errors.AsType[*events.RolloutError](err)
 	switch {
-	case err == nil && r.isRevert && !interrupted:
-		// The release must not count as one that has worked. "up || stack rollback" would otherwise go back too far.
-		return api.ReleaseRolledBack
-	case err == nil && (r.Detach || interrupted):
+	case err == nil && d.Detach:
 		return api.ReleaseConverging
-	case api.ReasonOf(err).Code == api.ReasonCanceled:
-		return api.ReleaseCanceled
 	case err == nil:
 		return api.ReleaseSucceeded
-	case interrupted:
-		return api.ReleaseUnfinished
+	case api.ReasonOf(err).Code == api.ReasonCanceled:
+		return api.ReleaseCanceled
 	case isRollout:
 		return rollout.Result
-	case r.report.RollbackTo != 0 && !isRefusal(err):
+	case d.rollbackTo != 0 && !isRefusal(err):
 		// A request has failed, for example because the leader was lost. That says nothing about the target release. After
 		// a failed release, a repeated rollback would return to the release that the user wants to leave.
 		return api.ReleaseUnfinished

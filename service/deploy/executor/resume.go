@@ -23,7 +23,7 @@ func (d *execution) recordStart(ctx context.Context, plan *planner.Plan) error {
 		d.isResumed = true
 		return nil
 	}
-	if d.stack.Source != api.SourceOneOff && d.stack.Origin != (api.Origin{}) {
+	if d.stack.Origin != (api.Origin{}) {
 		// A caller who may only create services leaves the origin as it is.
 		if err := d.cluster.SetOrigin(ctx, d.stack.Name, d.stack.Origin); err != nil && !errdefs.IsPermissionDenied(err) {
 			return err

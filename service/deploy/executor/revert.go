@@ -23,26 +23,30 @@ import (
 
 // A deployment ends whole: after a failure, it reverts its changes with a rollback to the previous release.
 
-// conclude records the release of a deployment whose steps have ended with err, and reverts the deployment if it has
-// failed. It returns the error for the user.
-func (d *execution) conclude(ctx context.Context, release *openRelease, err error) (Outcome, error) {
-	if err != nil && d.checkpoint.Failure == nil && ctx.Err() == nil {
+// conclude reverts a deployment whose steps have ended with err, if it has failed. It returns the error for the user.
+func (d *execution) conclude(ctx context.Context, err error) (Outcome, error) {
+	if err != nil && d.checkpoint.Failure == nil {
 		if err := d.recordFailure(ctx, err); err != nil {
 			return Outcome{}, err
 		}
 	}
-	err = release.end(ctx, err)
-	outcome := Outcome{Result: release.report.Result, Problem: release.report.Problem, Release: release.number}
-	target := d.checkpoint.Target
+	ending, target := d.endingOf(err), d.checkpoint.Target
+	outcome := Outcome{Result: ending.Result, Problem: ending.Problem, Ending: ending}
 	if target.Release == 0 {
 		return outcome, err
 	}
+	ending.RevertTo = target.Release
+	if err := d.journal.BeginRevert(ctx, ending); err != nil {
+		return outcome, fmt.Errorf("%w: %w", errRepeat, err)
+	}
 	done, revertErr := d.revert(ctx, target)
+	// A revert must not count as a release that has worked. "up || stack rollback" would otherwise go back too far.
+	outcome.Ending = api.ReleaseEnding{Result: api.ReleaseRolledBack, Problem: d.problemOf(revertErr), After: done.after}
 	switch {
 	case d.isInterrupted(ctx, revertErr):
 		return outcome, fmt.Errorf("%w: %w", errRepeat, revertErr)
 	case revertErr != nil:
-		outcome.Result = api.ReleaseRollbackFailed
+		outcome.Result, outcome.Ending.Result = api.ReleaseRollbackFailed, api.ReleaseFailed
 		if report, ok := errors.AsType[*events.RolloutError](revertErr); ok {
 			report.Next = decide.WaysOut(d.stack.Name, d.hasRestorePoint(ctx))
 		}
@@ -70,14 +74,7 @@ func (d *execution) recordFailure(ctx context.Context, failure error) error {
 	isCanceled := api.ReasonOf(failure).Code == api.ReasonCanceled
 	// A restore can only be canceled before it has changed anything.
 	if isCanceled && d.backup == nil || d.isRevertible() && !advice.IsUnwanted {
-		target, err := d.findRevertTarget(ctx)
-		if d.isInterrupted(ctx, err) {
-			return fmt.Errorf("%w: %w", errRepeat, err)
-		}
-		if err != nil {
-			d.warn("the deployment cannot be rolled back: " + err.Error())
-		}
-		d.checkpoint.Target = target
+		d.checkpoint.Target = d.journal.RevertTarget()
 		d.checkpoint.Target.Keep, d.checkpoint.Target.Next = advice.Keep, advice.Next
 	}
 	d.checkpoint.Failure = d.storedError(failure)
@@ -129,10 +126,11 @@ func withFailedRevert(err error, text string) error {
 type reverted struct {
 	isChanged bool
 	notes     []string
+	// after has the dependencies of the restored services.
+	after map[string][]api.Dependency
 }
 
-// revert returns what the deployment has changed to an earlier release. It makes a release of its own, unless the cluster
-// has already rolled back each service.
+// revert returns what the deployment has changed to an earlier release.
 func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (done reverted, err error) {
 	if err := d.cluster.RequireIndex(ctx, nil); err != nil {
 		return done, err
@@ -168,8 +166,7 @@ func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (don
 	}
 	state := decide.DescribeState(d.knownReleases(ctx), target.Release)
 	d.emit(events.Entry{Type: api.EventReverting, Name: d.stack.Name, Detail: state})
-	release := back.beginRelease(ctx)
-	release.report.After = scope.After
+	done.after = scope.After
 	back.stack.Unselected = scope.Untouched
 	plan, err := planner.RollbackTo(ctx, back.cluster, back.input(), scope.Rollback)
 	if err == nil {
@@ -184,7 +181,7 @@ func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (don
 	}
 	done.isChanged = true
 	done.notes = slices.Insert(done.notes, 0, fmt.Sprintf("stack %s was rolled back to %s", d.stack.Name, state))
-	return done, release.end(ctx, err)
+	return done, err
 }
 
 // knownReleases returns the history for naming the target of a revert, which may be the record of an earlier failure.
@@ -194,21 +191,6 @@ func (d *execution) knownReleases(ctx context.Context) []api.Release {
 		return nil // The target is then named by its own number.
 	}
 	return history
-}
-
-// findRevertTarget returns the release that a failed deployment returns to.
-func (d *execution) findRevertTarget(ctx context.Context) (decide.RevertTarget, error) {
-	history, err := d.cluster.Releases(ctx, d.stack.Name)
-	if err != nil {
-		return decide.RevertTarget{}, err
-	}
-	deployments, err := d.cluster.Deployments(ctx, d.stack.Name)
-	if err != nil {
-		return decide.RevertTarget{}, err
-	}
-	target := decide.PreviousRelease(sinceDown(history), deployments, cmp.Or(d.confirmedRelease, d.id))
-	target.IsWholeStack = target.IsWholeStack || d.confirmedRelease != ""
-	return target, nil
 }
 
 // scopeOfRevert reads what decides the scope of the revert d of a failed deployment.
@@ -243,13 +225,4 @@ func (d *execution) scopeOfRevert(ctx context.Context, failed *execution) (decid
 		revert.Observed[s.Spec.Name] = seen
 	}
 	return revert.Scope(), nil
-}
-
-// sinceDown returns the releases after the last "down", given the history with the newest release first. A failed or
-// canceled deployment must not start a release that the user has taken down.
-func sinceDown(history []api.Release) []api.Release {
-	if i := slices.IndexFunc(history, func(r api.Release) bool { return r.TakenDown }); i >= 0 {
-		return history[:i]
-	}
-	return history
 }

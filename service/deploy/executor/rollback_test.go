@@ -44,8 +44,9 @@ func TestRollbackIsUnfinishedIfARequestFails(t *testing.T) {
 		{2, errdefs.ErrPermissionDenied, api.ReleaseFailed},
 		{0, lost, api.ReleaseFailed},
 	} {
-		r := openRelease{execution: newExecution(&textLog{}), report: api.Deployment{RollbackTo: c.rollbackTo}}
-		if got := r.resultOf(c.err, false); got != c.want {
+		d := newExecution(&textLog{})
+		d.rollbackTo = c.rollbackTo
+		if got := d.resultOf(c.err); got != c.want {
 			t.Errorf("target %d, error of type %T: the result is %q, want %q", c.rollbackTo, c.err, got, c.want)
 		}
 	}

@@ -36,9 +36,6 @@ type Job struct {
 	Elapsed time.Duration
 	// Abort, if set, fails the deployment without further steps, because it was canceled or its tasks have crashed.
 	Abort *api.DeploymentError
-	// Confirmed is set if tasks of an earlier release have crashed: one that the deployment has completed, or whose watch it
-	// has continued. It is the ID of that release, which is reverted, too.
-	Confirmed string
 	// IsLastAttempt makes a temporary error of the cluster fail the deployment.
 	IsLastAttempt bool
 	// AwaitImages, if set, waits until the stack's built images have their spare copies, so that the loss of a node right
@@ -55,14 +52,26 @@ type Journal interface {
 	Log(api.DeploymentEvent)
 	// Save stores a checkpoint durably. It fails if the caller is no longer the one that runs the deployment.
 	Save(ctx context.Context, phase api.DeploymentPhase, checkpoint []byte) error
+	// RevertTarget returns the release that the stack would return to after a failure.
+	RevertTarget() decide.RevertTarget
+	// BeginRevert records a failure in the stack's history, unless an earlier run has done so.
+	BeginRevert(ctx context.Context, failure api.ReleaseEnding) error
 }
 
-// Outcome is how a deployment has ended. The fields are those of api.DeploymentStatus and api.DeploymentLog.
+// Outcome is how a deployment has ended. The first fields are those of api.DeploymentStatus and api.DeploymentLog.
 type Outcome struct {
-	Result              api.ReleaseResult
-	Problem             string
-	Release, ReturnedTo uint64
-	Error               *api.DeploymentError
+	Result     api.ReleaseResult
+	Problem    string
+	ReturnedTo uint64
+	Error      *api.DeploymentError
+	// Ending is that of the revert, if there was one.
+	Ending api.ReleaseEnding
+}
+
+// Failed returns the outcome of a deployment that cannot be run.
+func Failed(why string) Outcome {
+	ending := api.ReleaseEnding{Result: api.ReleaseFailed, Problem: why}
+	return Outcome{Result: ending.Result, Problem: why, Error: &api.DeploymentError{Message: why}, Ending: ending}
 }
 
 // execution is one run of a stored deployment, or of its revert.
@@ -88,8 +97,6 @@ type execution struct {
 	isLastAttempt bool
 	submittedAt   time.Time
 	submitter     submitterWait
-	// confirmedRelease is Job.Confirmed.
-	confirmedRelease string
 	// runningAfter is Job.RunningAfter.
 	runningAfter func() map[string][]api.Dependency
 	// announceUpdate is Job.AnnounceUpdate.
@@ -122,11 +129,12 @@ var errRepeat = errors.New("the deployment was interrupted")
 func Run(ctx context.Context, cluster Cluster, job Job) (Outcome, error) {
 	run, err := executionOf(cluster, job)
 	if err != nil {
-		return Outcome{Result: api.ReleaseFailed, Problem: err.Error(), Error: &api.DeploymentError{Message: err.Error()}}, nil
+		return Failed(err.Error()), nil
 	}
-	release := run.newRelease()
-	if run.checkpoint.Failure == nil { // After a failure, the open release may be that of the rollback.
-		release = run.beginRelease(ctx)
+	if len(job.Checkpoint) == 0 {
+		if err := run.recordSources(ctx); err != nil {
+			return Outcome{}, err
+		}
 	}
 	if job.Abort != nil {
 		if mayAbort, err := run.mayAbort(ctx); run.isInterrupted(ctx, err) {
@@ -135,22 +143,17 @@ func Run(ctx context.Context, cluster Cluster, job Job) (Outcome, error) {
 			job.Abort = nil
 		}
 	}
-	switch failure := cmp.Or(run.checkpoint.Failure, job.Abort); {
-	case run.isInterrupted(ctx, release.err):
-		err = release.err
-	case failure != nil:
+	if failure := cmp.Or(run.checkpoint.Failure, job.Abort); failure != nil {
 		err = run.withDiagnosis(ctx, failure)
-	default:
-		if err = run.planAndApply(ctx); err == nil && job.AwaitImages != nil {
-			for _, service := range job.AwaitImages(ctx) {
-				run.warn("the image of service " + service + " does not have its spare copies yet: the cluster continues to make them")
-			}
+	} else if err = run.planAndApply(ctx); err == nil && job.AwaitImages != nil {
+		for _, service := range job.AwaitImages(ctx) {
+			run.warn("the image of service " + service + " does not have its spare copies yet: the cluster continues to make them")
 		}
 	}
 	if run.checkpoint.Failure == nil && run.isInterrupted(ctx, err) {
 		return Outcome{}, cmp.Or(ctx.Err(), err)
 	}
-	outcome, err := run.conclude(ctx, release, err)
+	outcome, err := run.conclude(ctx, err)
 	if ctx.Err() != nil || errors.Is(err, errRepeat) {
 		return Outcome{}, cmp.Or(ctx.Err(), err)
 	}
@@ -249,7 +252,6 @@ func executionOf(cluster Cluster, job Job) (*execution, error) {
 		journal:           job.Journal,
 		isLastAttempt:     job.IsLastAttempt,
 		submittedAt:       time.Now().Add(-job.Elapsed),
-		confirmedRelease:  job.Confirmed,
 		runningAfter:      job.RunningAfter,
 		announceUpdate:    job.AnnounceUpdate,
 		hadSucceeded:      job.Abort != nil && len(job.Abort.Services) > 0,

@@ -18,7 +18,6 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 	"github.com/shoal-cluster/shoal/cluster/store"
-	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 const (
@@ -100,7 +99,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	defer c.sole.Store(nil)
 	defer c.holdings.Store(nil)
 	defer r.copies.Wait()
-	feed := c.store.Watch(releases.Kinds(api.KindService, api.KindNode, api.KindGitStack)...)
+	feed := c.store.Watch(api.KindRelease, api.KindService, api.KindNode, api.KindGitStack)
 	defer feed.Close()
 	var timer <-chan time.Time
 	for {

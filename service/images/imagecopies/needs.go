@@ -82,8 +82,8 @@ func (l *needList) update(v *store.View, dirty []store.Dirty, all bool) bool {
 	}
 	for _, d := range dirty {
 		now, _ := v.Get(d.Kind, d.ID)
-		if stack := cmp.Or(releases.StackOf(now), releases.StackOf(d.Old)); stack != "" {
-			stacks[stack] = true
+		if r, isRelease := cmp.Or(d.Old, now).(*api.StoredRelease); isRelease {
+			stacks[r.Stack] = true
 		}
 		if d.Kind == api.KindService {
 			s, exists := v.Services.Get(d.ID)

@@ -51,7 +51,7 @@ func canceledEarly(stack string) error {
 }
 
 // CheckNumber returns an error if the deployment with a number must stop.
-func CheckNumber(order *api.DeploymentOrder, number uint64) error {
+func CheckNumber(order *api.StoredStack, number uint64) error {
 	switch {
 	case number < order.Winner:
 		return Superseded(order.Stack)

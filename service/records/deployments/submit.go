@@ -121,7 +121,7 @@ func (sub Submission) objects() (*api.StoredDeployment, []*api.Chunk, error) {
 // takeOver makes the deployment the winner in the stack's order, and returns its number. It always writes the order, so
 // that of two concurrent submissions, one sees the other.
 func (sub Submission) takeOver(tx *store.Tx) (number uint64, err error) {
-	order, _ := releases.OrderOf(&tx.View, sub.Stack)
+	order := releases.Stack(&tx.View, sub.Stack)
 	number = sub.Request.Number
 	mayBeBuilding := order.Last > max(order.Winner, order.Canceled)
 	switch {
@@ -143,6 +143,9 @@ func (sub Submission) takeOver(tx *store.Tx) (number uint64, err error) {
 		return 0, err
 	}
 	order.Winner = number
+	if sub.Request.RollbackTo == 0 && sub.Request.Source != api.SourceOneOff {
+		order.Attempt = max(order.Attempt, number)
+	}
 	return number, tx.Put(order)
 }
 

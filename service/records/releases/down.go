@@ -8,17 +8,12 @@ import (
 	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
-// ended returns the releases of a stack that have a state, the oldest first.
-func ended(v *store.View, stack string) []*api.StoredRelease {
-	return slices.DeleteFunc(Of(v, stack), func(r *api.StoredRelease) bool { return r.Result == api.ReleaseDeploying })
-}
-
 // IsDown reports whether "down" has removed all services of a stack, and has kept its releases.
 func IsDown(v *store.View, stack string) bool {
 	if _, hasService := v.Services.One(store.ByStack, stack); hasService {
 		return false
 	}
-	all := ended(v, stack)
+	all := Ended(v, stack)
 	return len(all) > 0 && all[len(all)-1].TakenDown
 }
 
@@ -33,7 +28,7 @@ func DownServices(v *store.View, stack string) (down []Service) {
 	hasCandidate := func(r *api.StoredRelease) bool {
 		return slices.ContainsFunc(r.Down, func(name string) bool { return !isDecided[name] })
 	}
-	for all := ended(v, stack); slices.ContainsFunc(all, hasCandidate); all = all[:len(all)-1] {
+	for all := Ended(v, stack); slices.ContainsFunc(all, hasCandidate); all = all[:len(all)-1] {
 		newest := all[len(all)-1]
 		state, err := StateOf(v, newest)
 		if err != nil {

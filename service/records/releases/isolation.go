@@ -12,7 +12,7 @@ func IsolationOf(v *store.View, stack string) *api.StackIsolation {
 	if stack == "" {
 		return nil
 	}
-	if stored := StoredIsolation(v, stack); stored != nil && hasServicesOrVolumes(v, stack) {
+	if stored := Stack(v, stack).Isolation; stored != nil && hasServicesOrVolumes(v, stack) {
 		return stored
 	}
 	// Without a record, the labels of the services decide.
@@ -30,22 +30,9 @@ func IsolationOf(v *store.View, stack string) *api.StackIsolation {
 	return marked
 }
 
-// StoredIsolation returns the last value of PutIsolation, which may belong to an earlier stack with this name.
-func StoredIsolation(v *store.View, stack string) *api.StackIsolation {
-	if origin, exists := v.StackOrigins.One(store.ByName, stack); exists {
-		return origin.Isolation
-	}
-	return nil
-}
-
 // PutIsolation stores the isolation of a stack. nil removes it.
 func PutIsolation(tx *store.Tx, stack string, to *api.StackIsolation) error {
-	origin := storedOrigin(&tx.View, stack)
-	if origin.Isolation == nil && to == nil {
-		return nil
-	}
-	origin.Isolation = to
-	return tx.Put(origin)
+	return EditStack(tx, stack, func(s *api.StoredStack) { s.Isolation = to })
 }
 
 func hasServicesOrVolumes(v *store.View, stack string) bool {

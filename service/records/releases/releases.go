@@ -1,8 +1,9 @@
-// Package releases reads and writes the releases of stacks, their origins, and the order of their deployments.
+// Package releases reads and writes the records of stacks, and their releases.
 package releases
 
 import (
 	"cmp"
+	"errors"
 	"iter"
 	"slices"
 
@@ -17,6 +18,11 @@ func Of(v *store.View, stack string) []*api.StoredRelease {
 	return all
 }
 
+// Ended returns the releases of a stack that have a state, the oldest first.
+func Ended(v *store.View, stack string) []*api.StoredRelease {
+	return slices.DeleteFunc(Of(v, stack), func(r *api.StoredRelease) bool { return r.Result == api.ReleaseDeploying })
+}
+
 // Open returns the release that a deployment of the stack is making, or nil.
 func Open(v *store.View, stack string) *api.StoredRelease {
 	all := Of(v, stack)
@@ -26,13 +32,19 @@ func Open(v *store.View, stack string) *api.StoredRelease {
 	return nil
 }
 
-// Stacks returns the sorted names of the stacks that have a release, an origin or an order of deployments.
+// Stacks returns the sorted names of the stacks that have a release or a record.
 func Stacks(v *store.View) []string {
-	stacks := slices.Collect(v.Releases.Keys(store.ByStack))
-	stacks = slices.AppendSeq(stacks, v.StackOrigins.Keys(store.ByName))
-	stacks = slices.AppendSeq(stacks, v.DeploymentOrders.Keys(store.ByName))
+	stacks := slices.AppendSeq(slices.Collect(v.Releases.Keys(store.ByStack)), v.StoredStacks.Keys(store.ByName))
 	slices.Sort(stacks)
 	return slices.Compact(stacks)
+}
+
+// Delete removes a release with its state.
+func Delete(tx *store.Tx, r *api.StoredRelease) (err error) {
+	for _, id := range r.StateChunks {
+		err = errors.Join(err, tx.Delete(api.KindChunk, id))
+	}
+	return errors.Join(err, tx.Delete(api.KindRelease, r.Meta.ID))
 }
 
 // FileIDs iterates over the IDs of the secrets and configs that releases refer to.
@@ -61,13 +73,10 @@ func AddImages(v *store.View, needs *api.ImageNeeds) {
 	}
 }
 
-// New returns a release and the data chunks that hold its state. state is nil while the release is being
-// deployed. The chunks may be written in earlier transactions, and have no effect until the release is stored.
+// New returns a release and the data chunks that hold its state. The chunks may be written in earlier transactions,
+// and have no effect until the release is stored.
 func New(stack string, summary api.Release, state *State) (*api.StoredRelease, []*api.Chunk, error) {
 	r := &api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: stack, Release: summary}
-	if state == nil {
-		return r, nil, nil
-	}
 	data, err := state.encode()
 	if err != nil {
 		return nil, nil, err

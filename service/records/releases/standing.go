@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -52,7 +53,15 @@ func StandingAfter(earlier []*api.StoredRelease, r api.Release) api.Standing {
 	if n := len(earlier); n > 0 {
 		s = earlier[n-1].Standing
 	}
-	if r.Type == api.ReleaseOfOneOff || r.Result == api.ReleaseDeploying {
+	switch {
+	case r.Result == api.ReleaseDeploying:
+		return s
+	case isHalfDone(r): // The releases between a rollback and its target were already given up.
+		s.Current = cmp.Or(r.RollbackTo, s.Current)
+	default:
+		s.Current = r.Number
+	}
+	if r.Type == api.ReleaseOfOneOff {
 		return s
 	}
 	isRollback := r.Type == api.ReleaseOfRollback
@@ -75,6 +84,30 @@ func StandingAfter(earlier []*api.StoredRelease, r api.Release) api.Standing {
 		return s
 	}
 	return afterDeployment(s, earlier, r)
+}
+
+// isHalfDone reports whether a release has never worked, and its command has neither completed nor reverted it.
+func isHalfDone(r api.Release) bool {
+	isFailedRevert := r.Reverts != "" && r.Result != api.ReleaseRolledBack
+	return !r.Worked() && (r.Result == api.ReleaseUnfinished || r.IsNotReverted || isFailedRevert)
+}
+
+// RevertTarget returns the release to which the stack returns if the release with an ID fails, and the release just before
+// the failed one. There is no target if the stack has not worked since it was created or taken down.
+func RevertTarget(v *store.View, stack, id string) (target, previous uint64) {
+	earlier := Of(v, stack)
+	if i := slices.IndexFunc(earlier, func(r *api.StoredRelease) bool { return r.Release.ID == id }); i >= 0 {
+		earlier = earlier[:i]
+	}
+	for _, r := range slices.Backward(earlier) {
+		if r.TakenDown {
+			break
+		}
+		if last := earlier[len(earlier)-1]; r.Worked() {
+			return last.Standing.Current, last.Number
+		}
+	}
+	return 0, 0
 }
 
 // afterDeployment updates the part of a standing that is about data.

@@ -75,6 +75,9 @@ const (
 // ErrTooLarge means that the state of a stack exceeds the size limits of a release.
 var ErrTooLarge = errdefs.ErrInvalidArgument.WithMessage("the stack is too large for a release")
 
+// ErrUnreadable means that the stored state of a release is damaged.
+var ErrUnreadable = errors.New("cannot read release")
+
 // encode returns the state as gzip-compressed JSON lines: one line for the State, followed by one line for
 // each service.
 func (s *State) encode() ([]byte, error) {
@@ -115,7 +118,7 @@ func read(v *store.View, r *api.StoredRelease, prefix []byte) (*State, error) {
 	data, _ := api.JoinChunks(r.StateChunks, r.StateSize, v.Chunks.Get) // gzip decoding fails later if a chunk is missing
 	state, err := decode(data, prefix)
 	if err != nil {
-		return nil, fmt.Errorf("read release %d: %w", r.Number, err)
+		return nil, fmt.Errorf("%w %d: %w", ErrUnreadable, r.Number, err)
 	}
 	return state, nil
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/historytest"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
-	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 func TestFollowedTagIsDeployedWithItsMigration(t *testing.T) {
@@ -41,8 +41,7 @@ func TestFollowedTagIsDeployedWithItsMigration(t *testing.T) {
 		}
 		migrated := api.Dependency{Service: "shop_migrate", Condition: "service_completed_successfully"}
 		after := map[string][]api.Dependency{"shop_web": {{Service: "shop_seed", Condition: migrated.Condition}}, "shop_seed": {migrated}}
-		_, err := releaseapi.Record(t.Context(), r.Control, "shop", api.Deployment{ID: "first", Result: api.ReleaseSucceeded, After: after})
-		must(err)
+		must(historytest.Confirm(t.Context(), r.Control, "shop", after))
 
 		r.lead()
 		r.push("1.4.2", "b")

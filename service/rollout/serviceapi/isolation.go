@@ -19,7 +19,7 @@ func (ch *change) isolate(tx *store.Tx, old *api.Service, w *wanted) error {
 		return nil // The restore has isolated the spec, and stores the isolation with the data.
 	}
 	stack := releases.IsolationOf(&tx.View, name)
-	stored := releases.StoredIsolation(&tx.View, name)
+	stored := releases.Stack(&tx.View, name).Isolation
 	switch {
 	case stack == nil && stored != nil:
 		return releases.PutIsolation(tx, name, nil) // The record belongs to a removed stack with this name.

@@ -17,7 +17,7 @@ import (
 func isolatedWorld(t *testing.T) *controltest.World {
 	w := upgradedWorld(t)
 	w.Put(
-		&api.StackOrigin{Meta: api.Meta{ID: "origin"}, Stack: "copy", Isolation: &api.StackIsolation{}},
+		&api.StoredStack{Meta: api.Meta{ID: "origin"}, Stack: "copy", Isolation: &api.StackIsolation{}},
 		&api.Volume{Meta: api.Meta{ID: "data"}, Name: "copy_data", Labels: map[string]string{api.StackLabel: "copy"}},
 	)
 	return w
@@ -58,7 +58,7 @@ func TestLeaderIsolatesEveryServiceOfACopy(t *testing.T) {
 
 func TestIsolationEndsWithTheStackAndItsVolumes(t *testing.T) {
 	w := upgradedWorld(t)
-	w.Put(&api.StackOrigin{Meta: api.Meta{ID: "origin"}, Stack: "copy", Isolation: &api.StackIsolation{}})
+	w.Put(&api.StoredStack{Meta: api.Meta{ID: "origin"}, Stack: "copy", Isolation: &api.StackIsolation{}})
 	wantUsed(t, w.Create(exposedSpec("copy_web")), api.AllowPorts, api.AllowOutbound)
 	wantUsed(t, w.Create(exposedSpec("copy_worker")), api.AllowPorts, api.AllowOutbound)
 }
@@ -66,7 +66,7 @@ func TestIsolationEndsWithTheStackAndItsVolumes(t *testing.T) {
 func TestRollbackDoesNotEndTheIsolation(t *testing.T) {
 	w := upgradedWorld(t)
 	web := w.Create(exposedSpec("copy_web"))
-	w.Put(&api.StackOrigin{Meta: api.Meta{ID: "origin"}, Stack: "copy", Isolation: &api.StackIsolation{}})
+	w.Put(&api.StoredStack{Meta: api.Meta{ID: "origin"}, Stack: "copy", Isolation: &api.StackIsolation{}})
 	if web = w.Change(web.ID, controltest.Image("web:2")); web.Previous != nil {
 		t.Error("an automatic rollback would return to the spec without isolation")
 	}

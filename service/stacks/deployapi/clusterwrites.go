@@ -1,6 +1,7 @@
 package deployapi
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/docker/docker/api/types/network"
@@ -18,6 +19,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/secrets"
 	"github.com/shoal-cluster/shoal/service/stacks/pointapi"
 	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 )
 
 // This file has the methods of cluster that change something.
@@ -169,16 +171,16 @@ func (k *cluster) RestoreFromPoint(ctx context.Context, stack string, request ap
 	})
 }
 
-// RecordRelease implements executor.History.
-func (k *cluster) RecordRelease(ctx context.Context, stack string, report api.Deployment) (api.Release, error) {
-	release, err := read(ctx, k, mayUpdateServices, func(ctx context.Context, c *control.Control) (api.Release, error) {
-		report, err := deepCopy(report)
-		if err != nil {
-			return api.Release{}, err
+// RecordSources implements executor.History.
+func (k *cluster) RecordSources(ctx context.Context, stack string, sources *api.ComposeSources, selected []string) error {
+	_, err := call(ctx, k, mayUpdateServices, func(ctx context.Context, c *control.Control) (endpoint.None, error) {
+		sources, err := deepCopy(sources)
+		if err = cmp.Or(err, c.May(access.Update, access.Services, "", stack)); err == nil {
+			err = variableapi.RecordSources(ctx, c, stack, sources, selected)
 		}
-		return releaseapi.Record(ctx, c, stack, report)
+		return endpoint.None{}, err
 	})
-	return release, k.noted(err, access.Update, access.Services, stack)
+	return err
 }
 
 // MakeRestorePoint implements executor.History.

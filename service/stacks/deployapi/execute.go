@@ -20,7 +20,6 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy/executor"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
-	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 const (
@@ -74,9 +73,6 @@ func execute(ctx context.Context, c *control.Control, parts Parts, d *api.Stored
 		defer cancel()
 		return errors.Join(err, e.storeLog(limited))
 	}
-	if err := e.closeRelease(ctx, outcome); err != nil {
-		return err
-	}
 	return e.storeOutcome(ctx, outcome)
 }
 
@@ -103,15 +99,18 @@ func (e *execution) run(ctx context.Context) (outcome executor.Outcome, err erro
 		// The stack comes from a client, and must not be able to stop the daemon.
 		if p := recover(); p != nil {
 			e.c.Log.Error("panic in a deployment", zap.String("stack", d.Status.Stack), zap.Any("panic", p), zap.ByteString("stack trace", debug.Stack()))
-			outcome, err = failed("internal error in the deployment: see the log of the leader's daemon"), nil
+			outcome, err = executor.Failed("internal error in the deployment: see the log of the leader's daemon"), nil
 		}
 	}()
 	if d.Runs > maxRuns {
-		return failed(fmt.Sprintf("the deployment was interrupted %d times: check the managers, and deploy again", maxRuns)), nil
+		return executor.Failed(fmt.Sprintf("the deployment was interrupted %d times: check the managers, and deploy again", maxRuns)), nil
 	}
 	request, err := deployments.RequestOf(e.c.View(), d)
 	if err != nil {
-		return failed(err.Error()), nil
+		return executor.Failed(err.Error()), nil
+	}
+	if err := e.beginRelease(ctx); err != nil {
+		return outcome, err
 	}
 	if d.Runs == 1 && request.Output != "" {
 		e.Log(api.DeploymentEvent{Type: api.EventOutput, Text: request.Output})
@@ -133,7 +132,7 @@ func (e *execution) run(ctx context.Context) (outcome executor.Outcome, err erro
 	caller := control.CallerOf(*cmp.Or(d.CanceledBy, &d.Submitter))
 	switch {
 	case d.Crash != nil:
-		job.Abort, job.Confirmed, caller.OnBehalf = d.Crash, d.CrashedRelease, true
+		job.Abort, caller.OnBehalf = d.Crash, true
 	case d.CanceledBy != nil:
 		job.Abort = &api.DeploymentError{
 			Message: "the deployment was canceled by " + control.NameOf(caller), Status: http.StatusConflict,
@@ -144,10 +143,6 @@ func (e *execution) run(ctx context.Context) (outcome executor.Outcome, err erro
 	defer feed.Close()
 	deployment := control.Deployment{Stack: job.Stack, Number: d.Number}
 	return e.parts.Run(ctx, &cluster{leader: e.c, caller: caller, host: e.parts.Host, deployment: deployment, feed: feed}, job)
-}
-
-func failed(why string) executor.Outcome {
-	return executor.Outcome{Result: api.ReleaseFailed, Problem: why, Error: &api.DeploymentError{Message: why}}
 }
 
 // Log implements executor.Journal.
@@ -167,13 +162,22 @@ func (e *execution) Save(ctx context.Context, phase api.DeploymentPhase, checkpo
 // update passes a copy of the deployment to change, unless this run is outdated.
 func (e *execution) update(ctx context.Context, change func(*store.Tx, *api.StoredDeployment) error) error {
 	return e.c.Store.Update(ctx, func(tx *store.Tx) error {
-		w := worker{id: e.began.ID, isCanceled: e.began.CanceledBy != nil}
-		d, _ := tx.Deployments.Get(w.id)
-		if w.isOutdated(&tx.View) || d.Runs != e.began.Runs {
-			return errOutdated
+		d, err := e.current(&tx.View)
+		if err != nil {
+			return err
 		}
-		return change(tx, api.Clone(d))
+		return change(tx, d)
 	})
+}
+
+// current returns a copy of the deployment, or errOutdated.
+func (e *execution) current(v *store.View) (*api.StoredDeployment, error) {
+	w := worker{id: e.began.ID, isCanceled: e.began.CanceledBy != nil}
+	d, _ := v.Deployments.Get(w.id)
+	if w.isOutdated(v) || d.Runs != e.began.Runs {
+		return nil, errOutdated
+	}
+	return api.Clone(d), nil
 }
 
 func (e *execution) storeLog(ctx context.Context) error {
@@ -184,43 +188,5 @@ func (e *execution) storeLog(ctx context.Context) error {
 		}
 		tx.Check(d)
 		return tx.Put(&api.DeploymentLog{Meta: api.Meta{ID: d.ID}, Events: e.log.Events()})
-	})
-}
-
-// closeRelease ends a release that the run has left open, for example because the submitter's token was removed.
-func (e *execution) closeRelease(ctx context.Context, outcome executor.Outcome) error {
-	status := e.began.Status
-	open := releases.Open(e.c.View(), status.Stack)
-	if open == nil || open.Release.ID != status.ID && open.Reverts != status.ID {
-		return nil
-	}
-	report := api.Deployment{ID: open.Release.ID, Source: open.Source, RollbackTo: open.RollbackTo, Result: outcome.Result, Problem: outcome.Problem}
-	if report.Result == api.ReleaseRollbackFailed {
-		report.Result = api.ReleaseFailed
-	}
-	_, err := releaseapi.Record(ctx, e.c, status.Stack, report)
-	if errors.Is(err, releases.ErrTooLarge) {
-		return nil // The release was closed all the same.
-	}
-	return err
-}
-
-// maxProblem limits the line that describes a failure in the list of deployments.
-const maxProblem = 500
-
-func (e *execution) storeOutcome(ctx context.Context, outcome executor.Outcome) error {
-	return e.update(ctx, func(tx *store.Tx, d *api.StoredDeployment) error {
-		s := &d.Status
-		s.Result, s.Problem, s.EndedAt = outcome.Result, fmt.Sprintf("%.*s", maxProblem, outcome.Problem), e.c.Now().UTC()
-		s.Release, s.ReturnedTo = outcome.Release, outcome.ReturnedTo
-		if err := tx.Put(&api.DeploymentLog{Meta: api.Meta{ID: d.ID}, Events: e.log.Events(), Error: outcome.Error}); err != nil {
-			return err
-		}
-		d.Watched = newRevisions(&tx.View, d)
-		if s.Result != api.ReleaseSucceeded || s.GoesBack() || len(d.Watched)+len(d.Earlier) == 0 {
-			return deployments.Finish(tx, d, e.c.Now())
-		}
-		s.Phase = api.DeploymentWatching
-		return tx.Put(d)
 	})
 }

@@ -28,7 +28,7 @@ type worker struct {
 // Run runs and watches the stored deployments while this manager is the leader. A stack has at most one worker, so a
 // deployment begins only when the one that it supersedes has stopped.
 func Run(ctx context.Context, c *control.Control, parts Parts) error {
-	feed := c.Watch(api.KindDeployment, api.KindDeploymentOrder)
+	feed := c.Watch(api.KindDeployment, api.KindStoredStack)
 	defer feed.Close()
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -78,7 +78,7 @@ func (w worker) isOutdated(v *store.View) bool {
 
 // isSuperseded reports whether the stack was taken over without a stored deployment, which its removal does.
 func isSuperseded(v *store.View, d *api.StoredDeployment) bool {
-	order, _ := releases.OrderOf(v, d.Status.Stack)
+	order := releases.Stack(v, d.Status.Stack)
 	return order.Winner > d.Number
 }
 

@@ -187,7 +187,7 @@ func handleCancel(ctx context.Context, c *control.Control, in feature.Path) (sta
 		return status, err
 	}
 	if v := c.View(); deployments.InProgress(v, in.Ref) == nil {
-		order, _ := releases.OrderOf(v, in.Ref)
+		order := releases.Stack(v, in.Ref)
 		c.Preparations.AwaitActivity(ctx, in.Ref, max(order.Winner, order.Canceled))
 	}
 	var canceledUpTo uint64
@@ -219,7 +219,7 @@ func handleCancel(ctx context.Context, c *control.Control, in feature.Path) (sta
 // cancelPreparations cancels the deployments that have begun and are not submitted yet, and returns the highest number among
 // them. That includes clients that are silent at the moment, but the status is zero unless a client is known to be at work.
 func cancelPreparations(ctx context.Context, c *control.Control, tx *store.Tx, stack string) (api.DeploymentStatus, uint64, error) {
-	order, _ := releases.OrderOf(&tx.View, stack)
+	order := releases.Stack(&tx.View, stack)
 	if order.Last <= max(order.Winner, order.Canceled) {
 		return api.DeploymentStatus{}, 0, nil
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
@@ -27,7 +28,7 @@ func TestBuildingDeploymentWaitsForARestore(t *testing.T) {
 		}
 	}
 	password := func(value string) []api.Variable { return []api.Variable{{Name: "PASSWORD", Value: secret.New(value)}} }
-	building, err := releaseapi.Record(ctx, w.Control, "shop", api.Deployment{ID: "up", Result: api.ReleasePreparing})
+	building, err := releaseapi.Announce(ctx, w.Control, "shop", endpoint.Announcement{})
 	must(err)
 	up := func(value string) error {
 		stack, err := json.Marshal(compose.Stack{Name: "shop", Sources: &api.ComposeSources{Variables: password(value)}})

@@ -11,7 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
-	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
+	"github.com/shoal-cluster/shoal/internal/test/historytest"
 )
 
 func (w *world) setLost(lost ...api.LostImage) {
@@ -79,10 +79,8 @@ func TestNoRebuildAfterFailedCommit(t *testing.T) {
 func TestRebuildDoesNotUndoChanges(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		s := w.Create(controltest.Spec("shop_web", controltest.InStack("shop")))
-		for _, result := range []api.ReleaseResult{api.ReleaseDeploying, api.ReleaseSucceeded} {
-			if _, err := releaseapi.Record(t.Context(), w.Control, "shop", api.Deployment{ID: "first", Result: result}); err != nil {
-				t.Fatal(err)
-			}
+		if err := historytest.Confirm(t.Context(), w.Control, "shop", nil); err != nil {
+			t.Fatal(err)
 		}
 		w.follow(w.Control)
 		w.after(time.Minute, "a")

@@ -15,8 +15,8 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/historytest"
 	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
-	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // registry has one digest for all tags, which is one letter repeated 64 times.
@@ -58,11 +58,8 @@ func (w *world) ask(how func(*store.Tx, *api.GitStack) error) {
 // release records the stack's current state, as a deployment does.
 func (w *world) release() {
 	w.T.Helper()
-	id := api.NewID()
-	for _, result := range []api.ReleaseResult{api.ReleaseDeploying, api.ReleaseSucceeded} {
-		if _, err := releaseapi.Record(w.T.Context(), w.Control, "shop", api.Deployment{ID: id, Result: result}); err != nil {
-			w.T.Fatal(err)
-		}
+	if err := historytest.Confirm(w.T.Context(), w.Control, "shop", nil); err != nil {
+		w.T.Fatal(err)
 	}
 }
 

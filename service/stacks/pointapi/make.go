@@ -114,8 +114,7 @@ func (m *maker) choose(stack string) error {
 		}
 		return err
 	}
-	isOpen := func(r *api.StoredRelease) bool { return r.Result == api.ReleaseDeploying }
-	ended := slices.DeleteFunc(slices.Clone(releases.Of(m.survey.View(), stack)), isOpen)
+	ended := releases.Ended(m.survey.View(), stack)
 	if len(ended) == 0 {
 		return nil // There is no code to return to.
 	}

@@ -30,8 +30,8 @@ func mayMake(c *control.Control, stack string, r api.PointRequest) error {
 // belongsToCommand reports whether a point was made for a one-off command, and is not adopted. An adoption counts once the
 // deployment has made a release, because a deployment that ends without a release is usually repeated.
 func belongsToCommand(v *store.View, p *api.RestorePoint) bool {
-	return p.OneOff && !slices.ContainsFunc(releases.Of(v, p.Stack), func(r *api.StoredRelease) bool {
-		return r.Release.ID == p.Deployment && r.Result != api.ReleaseDeploying && r.Type != api.ReleaseOfOneOff
+	return p.OneOff && !slices.ContainsFunc(releases.Ended(v, p.Stack), func(r *api.StoredRelease) bool {
+		return r.Release.ID == p.Deployment && r.Type != api.ReleaseOfOneOff
 	})
 }
 

@@ -22,6 +22,8 @@ const (
 	followed                          // an automatic image update (shoal.follow) changed the image
 	reordered                         // depends_on changed
 	changed                           // any other change
+
+	anyChange = scaled | followed | changed // depends_on changes only in deployments
 )
 
 // change describes how one service, secret or config differs between two states of a stack.

@@ -24,7 +24,7 @@ func BeginRemoval(ctx context.Context, c *control.Control, stack string) (uint64
 	if err := errors.Join(c.May(access.Remove, access.Services, "", stack), validStack(stack)); err != nil {
 		return 0, err
 	}
-	return numberDeployment(ctx, c, stack, true)
+	return nextNumber(ctx, c, stack, func(s *api.StoredStack) { s.Winner = s.Last })
 }
 
 // MarkDown notes that the named services, or else all services of a stack, are removed. It reports whether the releases
@@ -38,7 +38,7 @@ func MarkDown(ctx context.Context, c *control.Control, stack string, services []
 	if d, isNumbered := control.DeploymentOf(ctx); isNumbered && d.Stack == stack {
 		change = edit
 	}
-	err = change(c, stack, func(h history) error { return h.catchUp(ctx, c, scaled|followed|changed) })
+	err = change(c, stack, func(h history) error { return h.catchUp(ctx, c, anyChange) })
 	if errors.Is(err, releases.ErrTooLarge) {
 		return false, nil // The releases do not have what the stack runs.
 	}

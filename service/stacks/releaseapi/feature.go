@@ -17,7 +17,7 @@ func Feature() feature.Feature {
 			feature.Find(endpoint.Releases, History),
 			feature.Find(endpoint.StackOrigin, Origin),
 			feature.Find(endpoint.ManualChanges, ManualChanges),
-			feature.SubmitFor(endpoint.RecordRelease, Record),
+			feature.SubmitFor(endpoint.AnnounceDeployment, Announce),
 			feature.Find(endpoint.DownServices, DownServices),
 			feature.Handle(endpoint.PlanStackRollback, handlePlanRollback),
 			feature.SubmitFor(endpoint.RollBackStack, RollBack),

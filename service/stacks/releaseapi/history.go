@@ -126,15 +126,16 @@ const (
 )
 
 // surplus returns the oldest releases of a stack that exceed the limits of the release history. It never returns the
-// releases that rollbacks and Drift need: the two newest releases, the last good release, the last deployment, and the
-// releases with a restore point.
+// releases that rollbacks and Drift need: the two newest releases, the target of a revert, the last good release, the last
+// deployment, and the releases with a restore point.
 func surplus(v *store.View, stack string) (out []*api.StoredRelease) {
 	ended := releases.Of(v, stack)
 	n, size := len(ended), 0
 	for _, r := range ended {
 		size += r.StateSize
 	}
-	needed := []uint64{ended[max(0, n-2)].Number, ended[n-1].Number, ended[n-1].Standing.Good}
+	previous, last := ended[max(0, n-2)], ended[n-1]
+	needed := []uint64{previous.Number, previous.Standing.Current, last.Number, last.Standing.Good}
 	if i := lastIndex(ended, deployed); i >= 0 {
 		needed = append(needed, ended[i].Number)
 	}
@@ -187,15 +188,15 @@ func (h history) update(ctx context.Context, c *control.Control, fn func(tx *sto
 	})
 }
 
-// write stores a release as the newest release of the stack, replacing any release with the same number. If
-// the write fails, secrets.CollectFiles removes the leftover data chunks.
-func (h history) write(ctx context.Context, c *control.Control, r api.Release, state *releases.State) error {
+// write stores a release as the newest release of the stack, replacing any release with the same number, and calls also in
+// that transaction. If the write fails, secrets.CollectFiles removes the leftover data chunks.
+func (h history) write(ctx context.Context, c *control.Control, r api.Release, state *releases.State, also func(*store.Tx) error) error {
 	next, chunks, err := releases.New(h.stack, r, state)
 	if err != nil {
 		return err
 	}
-	// Only a small last chunk is sure to fit into one Raft entry together with two releases.
-	for ; len(chunks) > 0 && len(chunks[0].Data.Reveal()) > api.ChunkSize/2; chunks = chunks[1:] {
+	// Only a small last chunk is sure to fit into one Raft entry together with two releases, a deployment and its log.
+	for ; len(chunks) > 0 && len(chunks[0].Data.Reveal()) > api.ChunkSize/8; chunks = chunks[1:] {
 		if err := c.Store.Update(ctx, func(tx *store.Tx) error { return tx.Put(chunks[0]) }); err != nil {
 			return err
 		}
@@ -203,9 +204,6 @@ func (h history) write(ctx context.Context, c *control.Control, r api.Release, s
 	return h.update(ctx, c, func(tx *store.Tx) error {
 		i := lastIndex(h.all, func(o *api.StoredRelease) bool { return o.Number < r.Number })
 		err := deleteAll(tx, h.all[i+1:])
-		if state == nil {
-			return errors.Join(err, releases.Put(tx, new(*next)))
-		}
 		if i >= 0 && h.all[i].Result == api.ReleaseConverging {
 			overtaken := *h.all[i]
 			overtaken.Result = api.ReleaseUnfinished
@@ -217,7 +215,7 @@ func (h history) write(ctx context.Context, c *control.Control, r api.Release, s
 		if err := errors.Join(err, releases.Put(tx, new(*next))); err != nil {
 			return err
 		}
-		return deleteAll(tx, surplus(&tx.View, h.stack))
+		return errors.Join(deleteAll(tx, surplus(&tx.View, h.stack)), also(tx))
 	})
 }
 

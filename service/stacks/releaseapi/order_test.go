@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
@@ -19,7 +20,7 @@ import (
 // announce begins a deployment, and returns the context of its requests.
 func (w *world) announce() context.Context {
 	w.T.Helper()
-	number := w.record(api.Deployment{ID: "a", Result: api.ReleasePreparing}).Number
+	number := w.number(endpoint.Announcement{})
 	ctx, err := w.WithDeployment(w.T.Context(), control.Deployment{Stack: "shop", Number: number})
 	w.must(err)
 	return ctx
@@ -36,18 +37,17 @@ func TestOrderIsCheckedWithTheWrite(t *testing.T) {
 	w.must(err)
 
 	controltest.WantError(t, serviceapi.Remove(earlier, w.Control, "shop_web"), errdefs.IsConflict, "later deployment")
-	_, err = releaseapi.Record(earlier, w.Control, "shop", api.Deployment{ID: "earlier", Result: api.ReleaseDeploying})
+	err = releaseapi.Begin(earlier, w.Control, &api.StoredDeployment{Status: api.DeploymentStatus{ID: "earlier", Stack: "shop"}})
 	controltest.WantError(t, err, errdefs.IsConflict, "later deployment")
 	w.must(serviceapi.Remove(later, w.Control, "shop_web"))
 }
 
 func TestOrderOutlivesItsStack(t *testing.T) {
 	w := newWorld(t)
-	if _, err := releaseapi.BeginRemoval(t.Context(), w.Control, "shop"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := releaseapi.BeginRemoval(t.Context(), w.Control, "shop")
+	w.must(err)
 	again := w.check()
-	if order, _ := releases.OrderOf(w.View(), "shop"); order.Winner != 1 || again < time.Hour {
+	if order := releases.Stack(w.View(), "shop"); order.Winner != 1 || again < time.Hour {
 		t.Fatalf("the order is %+v, and the next check is in %s", order, again)
 	}
 	w.now = w.now.Add(again)

@@ -17,11 +17,10 @@ func TestOrigin(t *testing.T) {
 	w := newWorld(t)
 	first, second := api.Origin{Host: "a", Dir: "/one/shop"}, api.Origin{Host: "a", Dir: "/two/shop"}
 	deployFrom := func(origin api.Origin, changes func()) uint64 {
-		id := api.NewID()
-		w.record(api.Deployment{ID: id, Result: api.ReleaseDeploying, Origin: origin})
+		d := w.begin(api.DeploymentStatus{})
 		w.must(releaseapi.SetOrigin(t.Context(), w.Control, "shop", origin))
 		changes()
-		return w.record(api.Deployment{ID: id, Result: api.ReleaseSucceeded, Origin: origin}).Number
+		return w.end(d, api.ReleaseEnding{Result: ok})
 	}
 	wantOrigin := func(when string, want api.Origin) {
 		t.Helper()
@@ -41,15 +40,10 @@ func TestOrigin(t *testing.T) {
 	if n := deployFrom(second, func() {}); n != 0 {
 		t.Errorf("a new origin alone has made release %d", n)
 	}
-	for name, d := range map[string]api.Deployment{
-		"a refused deployment": {ID: "refused", Result: api.ReleaseFailed},
-		"a one-off command":    {ID: "run", Source: api.SourceOneOff, Result: api.ReleaseSucceeded},
-	} {
-		d.Origin = first
-		w.record(api.Deployment{ID: d.ID, Source: d.Source, Result: api.ReleaseDeploying, Origin: first})
-		w.record(d)
-		wantOrigin("after "+name, second)
-	}
+	run := w.begin(api.DeploymentStatus{Source: api.SourceOneOff})
+	w.must(releaseapi.SetOrigin(t.Context(), w.Control, "shop", first))
+	w.end(run, api.ReleaseEnding{Result: ok})
+	wantOrigin("after a one-off command", second)
 	w.wantRollback(1, 1)
 	wantOrigin("after a rollback", second)
 
@@ -65,11 +59,12 @@ func TestOrigin(t *testing.T) {
 	deployFrom(first, func() {})
 	w.remove("web")
 	forget()
+	w.now = w.now.Add(w.check())
+	w.check()
 	if left := releases.Stacks(w.View()); len(left) != 0 {
 		t.Errorf("objects of the removed stacks %v are left", left)
 	}
 
-	huge := api.Deployment{ID: "x", Result: api.ReleaseDeploying, Origin: api.Origin{Dir: strings.Repeat("x", 1<<20)}}
-	_, err := releaseapi.Record(t.Context(), w.Control, "shop", huge)
+	err := releaseapi.SetOrigin(t.Context(), w.Control, "shop", api.Origin{Dir: strings.Repeat("x", 1<<20)})
 	controltest.WantError(t, err, errdefs.IsInvalidArgument, "origin")
 }

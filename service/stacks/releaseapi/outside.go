@@ -17,21 +17,14 @@ import (
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 )
 
-// This file records the stack releases that no client reports: manual changes, changes made with the Docker
-// CLI, the results of deployments that no client waits for, and deployments whose client has disconnected.
+// This file records the releases that no deployment ends: manual changes, changes made with the Docker CLI, and what a
+// superseded deployment has left.
 
 // catchUp records the current state of a stack as a new release if the stack differs from its last release by
-// one of the kinds of change in counts. It also closes a deployment that is still open.
-func catchUp(ctx context.Context, c *control.Control, stack string, counts changeKinds) error {
-	return edit(c, stack, func(h history) error { return h.catchUp(ctx, c, counts) })
-}
-
+// one of the kinds of change in counts. It also ends a release that is still open.
 func (h history) catchUp(ctx context.Context, c *control.Control, counts changeKinds) error {
 	if h.open != nil {
-		r := h.open.Release
-		r.Result = api.ReleaseUnfinished
-		_, err := h.end(ctx, c, r, nil)
-		return err
+		return h.end(ctx, c, api.ReleaseEnding{Result: api.ReleaseUnfinished}, 0, func(*store.Tx, Recorded) error { return nil })
 	}
 	if !hasServices(h.view, h.stack) {
 		return nil
@@ -49,7 +42,7 @@ func (h history) catchUp(ctx context.Context, c *control.Control, counts changeK
 		ended := last.Release
 		ended.Result, ended.Confirmed = api.ReleaseRolledBack, false
 		ended.SameAs = h.sameAs(ended, is)
-		return h.write(ctx, c, ended, is)
+		return h.write(ctx, c, ended, is, func(*store.Tx) error { return nil })
 	}
 	if kindsOf(changes)&counts != 0 {
 		r := api.Release{
@@ -59,7 +52,7 @@ func (h history) catchUp(ctx context.Context, c *control.Control, counts changeK
 		if kindsOf(changes) == scaled {
 			r.Type = api.ReleaseOfScaling
 		}
-		return h.write(ctx, c, r, is)
+		return h.write(ctx, c, r, is, func(tx *store.Tx) error { return h.noteAttempt(tx, r, 0, false) })
 	}
 	if !isConverging {
 		return nil

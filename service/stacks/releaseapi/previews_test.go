@@ -16,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/historytest"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
@@ -172,8 +173,7 @@ func TestPreviewEnds(t *testing.T) {
 	w.must(err)
 	w.CreateNetwork(controltest.Overlay("shop--a_net", func(r *network.CreateRequest) { r.Labels = map[string]string{api.StackLabel: "shop--a"} }))
 	w.Create(controltest.Spec("shop--a_web", controltest.InStack("shop--a"), controltest.OnNetworks("shop--a_net"), w.secret("shop--a_key", "shop--a", "x")))
-	_, err = releaseapi.Record(t.Context(), w.Control, "shop--a", api.Deployment{ID: "a", Result: ok})
-	w.must(err)
+	w.must(historytest.Confirm(t.Context(), w.Control, "shop--a", nil))
 	w.mustPreview(w.Control, "empty")
 
 	if n := collect(day); n != 1 {
@@ -202,8 +202,7 @@ func TestExpiredPreviewStopsDependentsFirst(t *testing.T) {
 		w.Create(controltest.Spec(name, controltest.InStack("shop--a")))
 	}
 	after := map[string][]api.Dependency{"shop--a_worker": {{Service: "shop--a_db"}}}
-	_, err := releaseapi.Record(t.Context(), w.Control, "shop--a", api.Deployment{ID: "a", Result: ok, After: after})
-	w.must(err)
+	w.must(historytest.Confirm(t.Context(), w.Control, "shop--a", after))
 	worker, _ := w.View().Services.One(store.ByName, "shop--a_worker")
 	task := &api.Task{Meta: api.Meta{ID: "task"}, ServiceID: worker.ID, Revision: worker.Revision, NodeID: "host"}
 	task.DesiredState, task.Status.State = swarm.TaskStateRunning, swarm.TaskStateRunning

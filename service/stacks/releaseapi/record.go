@@ -1,12 +1,13 @@
 package releaseapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -14,150 +15,112 @@ import (
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
-	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 )
 
-// Record records the start or the result of a stack deployment. When the deployment ends, the current state
-// of the stack is saved as a release, and Record returns that release. The release number is 0 if nothing has
-// changed. For a deployment that is only announced, the number is that of the deployment; see api.DeploymentHeader.
-func Record(ctx context.Context, c *control.Control, stack string, d api.Deployment) (made api.Release, err error) {
-	if err := c.May(access.Update, access.Services, "", stack); err != nil {
-		return made, err
-	}
-	if err := errors.Join(validStack(stack), validDeployment(d), validOrigin(d.Origin)); err != nil {
-		return made, err
-	}
-	if d.Result == api.ReleasePreparing {
-		// The default target of a rollback depends on what has happened since the last release. An error here shows again
-		// when the deployment begins.
-		_ = ifIdle(c, stack, func(h history) error { return h.catchUp(ctx, c, changed) })
-		made.Number, err = numberDeployment(ctx, c, stack, false)
-		return made, err
-	}
-	r, isStored := releaseOf(c, stack, d)
-	if isStored {
-		if made, isRepeated, err := recordAgain(ctx, c, stack, r); isRepeated || err != nil {
-			return made, err
-		}
-	}
-	switch d.Result {
-	case api.ReleaseDeploying:
-		if err := withFirstOrigin(ctx, c, stack, d.Origin, func() error { return begin(ctx, c, stack, r) }); err != nil {
-			return made, err
-		}
-		return made, variableapi.RecordSources(ctx, c, stack, d.Sources, slices.Collect(maps.Keys(d.After)))
-	case api.ReleaseRefused:
-		return made, refused(ctx, c, stack, r)
-	}
-	err = edit(c, stack, func(h history) (err error) {
-		made, err = h.end(ctx, c, r, d.After)
-		return err
-	})
-	return made, err
-}
+// This file records the deployments that the leader runs. A release is open from Begin to End, so that its steps are not
+// taken for changes by hand. The history is the leader's own, so these functions check no rights.
 
-// releaseOf returns the release that a report is about, and whether the leader runs its deployment.
-func releaseOf(c *control.Control, stack string, d api.Deployment) (r api.Release, isStored bool) {
-	r = api.Release{
-		ID: d.ID, Time: c.Now().UTC(), Who: shorten(c.CallerName()), Source: shorten(d.Source), RollbackTo: d.RollbackTo,
-		Result: d.Result, Problem: shorten(d.Problem),
+// Begin records what has changed since the last release, so that a rollback can return to the state before a deployment.
+// It then opens the deployment's release. Each run of the deployment calls it.
+func Begin(ctx context.Context, c *control.Control, d *api.StoredDeployment) error {
+	stack := d.Status.Stack
+	if belongsTo(releases.Open(c.View(), stack), d) {
+		return nil
 	}
-	id, isRevert := strings.CutSuffix(d.ID, api.RevertSuffix)
-	if isRevert {
-		r.Reverts = id
-	}
-	stored, exists := c.View().Deployments.One(store.ByName, id)
-	if isStored = exists && stored.Status.Stack == stack; !isStored {
-		stored = &api.StoredDeployment{}
-	}
-	if !isRevert {
-		r.Checkout = stored.Status.Checkout
-	}
-	if stored.Status.Source == api.SourceOneOff && stored.Crash == nil {
-		r.Source = api.SourceOneOff // The revert belongs to the one-off command, too.
-	}
-	r.Type = typeOf(r, stored)
-	r.Outside = r.Type == api.ReleaseOfImages // An automatic image update does not deploy the stack's files.
-	return r, isStored
-}
-
-// typeOf returns the type of a release that a deployment makes.
-func typeOf(r api.Release, d *api.StoredDeployment) api.ReleaseType {
-	switch {
-	case r.Source == api.SourceOneOff:
-		return api.ReleaseOfOneOff
-	case d.Status.Backup != "":
-		return api.ReleaseOfRestore
-	case len(d.Images) > 0:
-		return api.ReleaseOfImages
-	case r.RollbackTo != 0 && r.Reverts == "":
-		return api.ReleaseOfRollback
-	}
-	return api.ReleaseOfFiles
-}
-
-// recordAgain handles a report about a release that the history already has. A new leader repeats the reports of a
-// deployment, and a release that has succeeded can still fail.
-func recordAgain(ctx context.Context, c *control.Control, stack string, r api.Release) (made api.Release, isRepeated bool, err error) {
-	err = edit(c, stack, func(h history) error {
-		i := slices.IndexFunc(h.all, func(had *api.StoredRelease) bool { return had.Release.ID == r.ID })
-		isRepeated = i >= 0 && (h.all[i] != h.open || r.Result == api.ReleaseDeploying)
-		if !isRepeated || r.Result == api.ReleaseDeploying {
-			return nil
-		}
-		next := *h.all[i]
-		made = next.Release
-		if next.Result != api.ReleaseSucceeded || r.Result == api.ReleaseSucceeded {
-			return nil
-		}
-		next.Result, next.Problem, next.Confirmed = r.Result, r.Problem, false
-		made = next.Release
-		return h.update(ctx, c, func(tx *store.Tx) error { return releases.Put(tx, &next) })
-	})
-	return made, isRepeated, err
-}
-
-func validStack(stack string) error {
-	if stack == "" || len(stack) > control.MaxNameLen {
-		return control.Invalid("stack %q: its name must have 1 to %d characters", shorten(stack), control.MaxNameLen)
-	}
-	return nil
-}
-
-func validDeployment(d api.Deployment) error {
-	switch {
-	case d.ID == "" || len(d.ID) > control.MaxNameLen:
-		return control.Invalid("ID %q of the deployment: must have 1 to %d characters", shorten(d.ID), control.MaxNameLen)
-	case !control.OneOf(d.Result, api.ReleaseDeploying, api.ReleaseSucceeded, api.ReleaseFailed, api.ReleaseRolledBack,
-		api.ReleaseUnplaceable, api.ReleaseTimedOut, api.ReleaseUnfinished, api.ReleaseConverging, api.ReleaseRefused,
-		api.ReleasePreparing, api.ReleaseCanceled):
-		return control.Invalid("unknown deployment result %q: this version of shoal does not support it", shorten(string(d.Result)))
-	}
-	return nil
-}
-
-// begin records the changes made to a stack since its last release, so that a rollback can return to the
-// state before this deployment. It then opens the next release.
-func begin(ctx context.Context, c *control.Control, stack string, r api.Release) error {
 	if err := reviewDown(ctx, c, stack); err != nil {
 		return err
 	}
-	if err := catchUp(ctx, c, stack, scaled|followed|changed); err != nil {
+	if err := edit(c, stack, func(h history) error { return h.catchUp(ctx, c, anyChange) }); err != nil && !isUnrecordable(err) {
 		return err
 	}
 	return edit(c, stack, func(h history) error {
-		r.Number = h.next()
-		return h.write(ctx, c, r, nil)
+		if h.madeBy(d) != nil {
+			return nil // The deployment runs again, because its tasks have crashed after its success.
+		}
+		r := api.Release{ID: d.Status.ID, Source: shorten(d.Status.Source), Checkout: d.Status.Checkout, RollbackTo: d.Status.RollbackTo}
+		return h.update(ctx, c, func(tx *store.Tx) error { return errors.Join(clearIfGone(tx, stack), open(tx, d, r, c.Now())) })
 	})
 }
 
-// refused records a deployment that failed before it changed anything, so that the next rollback leaves the
-// stack as it is. If another deployment is in progress, refused does nothing.
-func refused(ctx context.Context, c *control.Control, stack string, r api.Release) error {
-	if err := ifIdle(c, stack, func(h history) error { return h.catchUp(ctx, c, scaled|followed|changed) }); err != nil {
-		return err
+// belongsTo reports whether a release, which may be nil, is that of a deployment or of its revert.
+func belongsTo(r *api.StoredRelease, d *api.StoredDeployment) bool {
+	return r != nil && cmp.Or(r.Reverts, r.Release.ID) == d.Status.ID
+}
+
+// madeBy returns the release that a deployment has ended, or nil.
+func (h history) madeBy(d *api.StoredDeployment) *api.StoredRelease {
+	if i := lastIndex(h.ended, func(r *api.StoredRelease) bool { return r.Release.ID == d.Status.ID }); i >= 0 {
+		return h.ended[i]
 	}
-	return ifIdle(c, stack, func(h history) error { return h.endUnchanged(ctx, c, r) })
+	return nil
+}
+
+// isUnrecordable reports whether an error keeps a stack from having a release. That must not keep it from being deployed.
+func isUnrecordable(err error) bool {
+	return errors.Is(err, releases.ErrTooLarge) || errors.Is(err, releases.ErrUnreadable)
+}
+
+// open stores the release of a deployment, or of its revert, as in progress.
+func open(tx *store.Tx, d *api.StoredDeployment, r api.Release, now time.Time) error {
+	r.Number, r.Time, r.Result = historyOf(&tx.View, d.Status.Stack).next(), now.UTC(), api.ReleaseDeploying
+	r.Type, r.Who = api.ReleaseOfFiles, shorten(d.Status.Who)
+	if d.CanceledBy != nil && r.Reverts != "" {
+		r.Who = shorten(control.NameOf(control.CallerOf(*d.CanceledBy)))
+	}
+	switch {
+	case d.Status.Source == api.SourceOneOff && (r.Reverts == "" || d.Crash == nil):
+		r.Type, r.Source = api.ReleaseOfOneOff, api.SourceOneOff
+	case d.Status.Backup != "":
+		r.Type = api.ReleaseOfRestore
+	case len(d.Images) > 0:
+		r.Type, r.Outside = api.ReleaseOfImages, true // An automatic image update does not deploy the stack's files.
+	case r.RollbackTo != 0 && r.Reverts == "":
+		r.Type = api.ReleaseOfRollback
+	}
+	return releases.Put(tx, &api.StoredRelease{Meta: api.Meta{ID: api.NewID()}, Stack: d.Status.Stack, Release: r})
+}
+
+// Recorded is what the end of a deployment has added to the history.
+type Recorded struct {
+	// Release has the number 0 if the stack has not changed, or if Problem says why it cannot be recorded.
+	Release api.Release
+	Problem error
+}
+
+// End saves the state of a stack as the release that a deployment has open, and opens its revert if one follows. also
+// stores the deployment in the same transaction, so that its result and the stack's standing always agree.
+func End(ctx context.Context, c *control.Control, d *api.StoredDeployment, e api.ReleaseEnding, also func(*store.Tx, Recorded) error) error {
+	finish := func(tx *store.Tx, made Recorded) error {
+		if err := also(tx, made); err != nil || e.RevertTo == 0 {
+			return err
+		}
+		return open(tx, d, api.Release{ID: d.Status.ID + api.RevertSuffix, Reverts: d.Status.ID, RollbackTo: e.RevertTo}, c.Now())
+	}
+	return edit(c, d.Status.Stack, func(h history) error {
+		switch {
+		case !belongsTo(h.open, d):
+			return h.update(ctx, c, func(tx *store.Tx) error {
+				made, err := failLater(tx, h.madeBy(d), e)
+				return errors.Join(err, finish(tx, Recorded{Release: made}))
+			})
+		case h.open.Reverts != "" && e.RevertTo != 0:
+			return nil // An earlier run has begun the revert.
+		}
+		return h.end(ctx, c, e, d.Number, finish)
+	})
+}
+
+// failLater gives a release that has succeeded the result of its deployment's last run. r may be nil.
+func failLater(tx *store.Tx, r *api.StoredRelease, e api.ReleaseEnding) (api.Release, error) {
+	switch {
+	case r == nil:
+		return api.Release{}, nil
+	case r.Result != api.ReleaseSucceeded || e.Result == api.ReleaseSucceeded:
+		return r.Release, nil
+	}
+	r = new(*r)
+	r.Result, r.Problem, r.Confirmed = e.Result, shorten(e.Problem), false
+	return r.Release, releases.Put(tx, r)
 }
 
 // ifIdle is like edit, but does nothing while a deployment of the stack is in progress.
@@ -170,44 +133,54 @@ func ifIdle(c *control.Control, stack string, change func(history) error) error 
 	})
 }
 
-// end saves the current state of the stack as the release of a deployment. after holds the service
-// dependencies that have changed.
-func (h history) end(ctx context.Context, c *control.Control, r api.Release, after map[string][]api.Dependency) (api.Release, error) {
-	if h.open != nil {
-		if h.open.Release.ID != r.ID {
-			return api.Release{}, nil // a later deployment is in progress, and its release will include these changes
+// end ends the open release. number is that of its deployment in the stack's order.
+func (h history) end(ctx context.Context, c *control.Control, e api.ReleaseEnding, number uint64, also func(*store.Tx, Recorded) error) error {
+	r := h.open.Release
+	r.Result, r.Problem = e.Result, shorten(e.Problem)
+	is, err := h.complete(&r, e.After)
+	if is != nil {
+		err = h.write(ctx, c, r, is, func(tx *store.Tx) error {
+			return errors.Join(h.noteAttempt(tx, r, number, false), also(tx, Recorded{Release: r}))
+		})
+		if !isUnrecordable(err) {
+			return err
 		}
-		r.Time, r.Who = h.open.Time, h.open.Who
 	}
+	if err != nil {
+		r.Result = api.ReleaseUnfinished
+	}
+	return h.update(ctx, c, func(tx *store.Tx) error {
+		return errors.Join(h.endUnchanged(tx, r, number), also(tx, Recorded{Problem: err}))
+	})
+}
+
+// complete adds to a release what its deployment has changed, and returns the state of the stack. The state is nil if there
+// is nothing to save. after holds the dependencies of the deployed services.
+func (h history) complete(r *api.Release, after map[string][]api.Dependency) (*releases.State, error) {
 	was, is, err := h.states()
 	if err != nil {
-		return api.Release{}, err
+		return nil, err
 	}
-	changes := slices.Concat(compare(h.stack, was, is), rolledBackChanges(h.view, h.stack, r, nil))
-	// a refused deployment has not changed the service dependencies either
-	if len(changes) > 0 || r.Result == api.ReleaseSucceeded {
+	undone := rolledBackChanges(h.view, h.stack, *r, nil)
+	// A refused deployment has not changed the dependencies either.
+	if len(undone) > 0 || r.Result == api.ReleaseSucceeded || len(compare(h.stack, was, is)) > 0 {
 		for i := range is.Services {
 			if list, ok := after[is.Services[i].Name]; ok {
 				is.Services[i].After = list
 			}
 		}
-		changes = slices.Concat(compare(h.stack, was, is), rolledBackChanges(h.view, h.stack, r, nil))
 	}
 	data := dataChanges(h.view, h.stack, r.ID)
-	r.WithData, changes = len(data) > 0, append(data, changes...)
+	changes := slices.Concat(data, compare(h.stack, was, is), undone)
 	if len(changes) == 0 && r.Result == api.ReleaseSucceeded && r.Type != api.ReleaseOfOneOff {
 		changes = h.changesOfOneOffs(is, after)
 	}
 	if len(changes) == 0 || len(is.Services) == 0 {
-		return api.Release{}, h.endUnchanged(ctx, c, r)
+		return nil, nil
 	}
-	r.Number, r.Changes = h.next(), describe(changes)
-	r.SameAs = h.sameAs(r, is)
-	if err := h.write(ctx, c, r, is); err != nil {
-		// Close the open release, so that the history does not show the deployment as still in progress.
-		return api.Release{}, errors.Join(err, h.endUnchanged(ctx, c, api.Release{Result: api.ReleaseUnfinished}))
-	}
-	return r, nil
+	r.WithData, r.Changes = len(data) > 0, describe(changes)
+	r.SameAs = h.sameAs(*r, is)
+	return is, nil
 }
 
 // dataChanges describes the data that a deployment has given a stack from a restore point or a backup, if it has.
@@ -246,33 +219,43 @@ func (h history) sameAs(r api.Release, is *releases.State) uint64 {
 	return releases.SameAs(earlier, r, serviceChanges(h.stack, was, is)&^reordered == 0)
 }
 
-// endUnchanged ends a deployment without creating a release. Its result confirms the last release, or says that the next
-// rollback must not go behind that release.
-func (h history) endUnchanged(ctx context.Context, c *control.Control, r api.Release) error {
-	return h.update(ctx, c, func(tx *store.Tx) error {
-		if err := deleteAll(tx, h.all[len(h.ended):]); err != nil || h.last() == nil || r.Result == api.ReleaseUnfinished {
+// endUnchanged drops the open release. The result of its deployment then says something about the last release.
+func (h history) endUnchanged(tx *store.Tx, r api.Release, number uint64) error {
+	if err := releases.Delete(tx, h.open); err != nil || h.last() == nil {
+		return err
+	}
+	if r.Reverts == h.last().Release.ID && r.Result != api.ReleaseRolledBack {
+		failed := *h.last()
+		failed.IsNotReverted = true
+		return releases.Put(tx, &failed)
+	}
+	if r.Reverts != "" || r.Result == api.ReleaseUnfinished {
+		return nil
+	}
+	if err := h.putMarks(tx, h.markedUp()); err != nil || r.Type == api.ReleaseOfOneOff {
+		return err
+	}
+	last, _ := tx.Releases.Get(releases.LastDeployed(h.ended).Meta.ID) // The marks may have changed it.
+	if r.Result == api.ReleaseSucceeded && !last.Worked() {
+		confirmed := *last
+		confirmed.Confirmed = true
+		if err := releases.Put(tx, &confirmed); err != nil {
 			return err
 		}
-		if h.open != nil {
-			if err := h.putMarks(tx, h.markedUp()); err != nil {
-				return err
-			}
+	}
+	return h.noteAttempt(tx, r, number, r.HasFailed() && r.RollbackTo == 0)
+}
+
+// noteAttempt updates api.StoredStack.Attempt at the end of a deployment with a number, or after a change by hand.
+func (h history) noteAttempt(tx *store.Tx, r api.Release, number uint64, hasFailedUnchanged bool) error {
+	return releases.EditStack(tx, h.stack, func(s *api.StoredStack) {
+		switch {
+		case hasFailedUnchanged:
+			s.Attempt = max(s.Attempt, number)
+		case r.Type == api.ReleaseOfOneOff:
+		case r.Type != api.ReleaseOfFiles || number >= s.Attempt: // Otherwise a later deployment has begun meanwhile.
+			s.Attempt = 0
 		}
-		if r.Type == api.ReleaseOfOneOff {
-			return nil
-		}
-		hasSucceeded := control.OneOf(r.Result, api.ReleaseSucceeded, api.ReleaseConverging)
-		last, _ := tx.Releases.Get(releases.LastDeployed(h.ended).Meta.ID) // The marks may have changed it.
-		next := *last
-		if last.Result == api.ReleaseUnfinished && r.Result == api.ReleaseSucceeded && r.Source != "" && r.Source == last.Source {
-			next.Result, next.Problem = r.Result, "" // for example, a new leader has finished deploying a git commit
-		}
-		next.Confirmed = last.Confirmed || r.Result == api.ReleaseSucceeded && !next.Worked()
-		next.RefusedSince = r.RollbackTo == 0 && !hasSucceeded
-		if next.Result == last.Result && next.Confirmed == last.Confirmed && next.RefusedSince == last.RefusedSince {
-			return nil
-		}
-		return releases.Put(tx, &next)
 	})
 }
 
@@ -323,12 +306,12 @@ func Forget(ctx context.Context, c *control.Control, stack string) (preview bool
 	if preview, err = EndPreview(ctx, c, stack); err != nil || hasServices(c.View(), stack) {
 		return preview, err
 	}
-	return preview, errors.Join(forget(ctx, c, stack), removeUnusedOrigins(ctx, c), removeUnusedInputs(ctx, c, stack))
+	return preview, errors.Join(forget(ctx, c, stack), removeUnusedInputs(ctx, c, stack))
 }
 
 func forget(ctx context.Context, c *control.Control, stack string) error {
 	return c.Store.Update(ctx, func(tx *store.Tx) error {
-		return errors.Join(deleteAll(tx, releases.Of(&tx.View, stack)), deleteDeployments(tx, stack))
+		return errors.Join(deleteAll(tx, releases.Of(&tx.View, stack)), deleteDeployments(tx, stack), clearIfGone(tx, stack))
 	})
 }
 
@@ -336,7 +319,7 @@ func forget(ctx context.Context, c *control.Control, stack string) error {
 func deleteDeployments(tx *store.Tx, stack string) (err error) {
 	for _, d := range deployments.Of(&tx.View, stack) {
 		// The removal has superseded all deployments, except one that was submitted afterwards.
-		if order, _ := releases.OrderOf(&tx.View, stack); d.Number < order.Winner || d.Status.HasEnded() {
+		if order := releases.Stack(&tx.View, stack); d.Number < order.Winner || d.Status.HasEnded() {
 			err = errors.Join(err, deployments.Delete(tx, d))
 		}
 	}

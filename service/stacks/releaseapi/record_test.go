@@ -2,6 +2,7 @@ package releaseapi_test
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,8 +14,12 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/historytest"
 	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/secrets"
 	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
@@ -33,8 +38,7 @@ func TestOnlyChangesAreReleases(t *testing.T) {
 		w.set("web", replicas(3), func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Env = []string{"KEY=s3cret"} })
 		w.set("db")
 	})
-	id := api.NewID()
-	w.record(api.Deployment{ID: id, Result: ok, After: map[string][]api.Dependency{"shop_web": {{Service: "shop_db"}}}})
+	w.end(w.begin(api.DeploymentStatus{}), api.ReleaseEnding{Result: ok, After: map[string][]api.Dependency{"shop_web": {{Service: "shop_db"}}}})
 	w.wantHistory("1 succeeded: +web", "2 succeeded: +db; web: replicas 1 -> 3, +env KEY", "3 succeeded: web: depends_on")
 }
 
@@ -83,7 +87,7 @@ func (w *world) takeBack() {
 func TestReleaseWithoutADeploymentIsClosed(t *testing.T) {
 	w := newWorld(t)
 	w.deployImage(ok, "web:1")
-	w.record(api.Deployment{ID: "lost", Source: "commit abc", Result: api.ReleaseDeploying})
+	w.begin(api.DeploymentStatus{Source: "commit abc"})
 	w.set("web", controltest.Image("web:2"))
 	w.wantHistory("1 succeeded: +web", "2 deploying: ")
 	w.check()
@@ -95,17 +99,18 @@ func TestReleaseWithoutADeploymentIsClosed(t *testing.T) {
 
 func TestTwoDeploymentsAtOnce(t *testing.T) {
 	w := newWorld(t)
-	w.record(api.Deployment{ID: "a", Result: api.ReleaseDeploying})
+	a := w.begin(api.DeploymentStatus{})
 	w.set("web")
-	w.record(api.Deployment{ID: "b", Result: api.ReleaseDeploying})
+	b := w.begin(api.DeploymentStatus{})
 	w.set("db")
-	w.record(api.Deployment{ID: "a", Result: ok})
-	w.record(api.Deployment{ID: "b", Result: failed})
+	w.end(a, api.ReleaseEnding{Result: ok})
+	w.end(b, api.ReleaseEnding{Result: failed})
 	w.wantHistory("1 unfinished: +web", "2 failed: +db")
 
+	c := w.begin(api.DeploymentStatus{})
 	w.set("cache")
-	for _, err := range controltest.Race(5, func(i int) error {
-		_, err := releaseapi.Record(t.Context(), w.Control, "shop", api.Deployment{ID: fmt.Sprint(i), Result: ok})
+	for _, err := range controltest.Race(5, func(int) error {
+		_, err := historytest.End(t.Context(), w.Control, c, api.ReleaseEnding{Result: ok})
 		return err
 	}) {
 		w.must(err)
@@ -143,11 +148,17 @@ func TestLargeStack(t *testing.T) {
 	w.wantHistory("2 succeeded: +web", "3 succeeded: web: image web:1 -> web:2")
 	w.wantRollback(0, 2)
 
-	w.record(api.Deployment{ID: "large", Result: api.ReleaseDeploying})
+	large := w.begin(api.DeploymentStatus{})
 	fill(40, 70)
-	_, err := releaseapi.Record(t.Context(), w.Control, "shop", api.Deployment{ID: "large", Result: ok})
+	_, err := historytest.End(t.Context(), w.Control, large, api.ReleaseEnding{Result: ok})
 	controltest.WantError(t, err, errdefs.IsInvalidArgument, "too large for a release")
 	w.wantHistory("3 succeeded: web: image web:1 -> web:2", "4 succeeded: web: image web:2 -> web:1")
+
+	w.deploy(ok, func() { // The stack can be deployed again, although its present state cannot be recorded.
+		for i := 40; i < 70; i++ {
+			w.remove(fmt.Sprint("s", i))
+		}
+	})
 }
 
 func TestHistoryEndsWithItsStack(t *testing.T) {
@@ -218,20 +229,18 @@ func TestRightsToReleases(t *testing.T) {
 		w.set("web", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.CapabilityAdd = []string{"CAP_SYS_ADMIN"} })
 	})
 	w.set("web", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.CapabilityAdd = nil })
-	if made, err := releaseapi.Record(ctx, own, "shop", api.Deployment{ID: "a", Result: ok}); err != nil || !strings.HasPrefix(made.Who, "token t") {
-		t.Errorf("recorded %+v, %v", made, err)
-	}
+	w.end(w.begin(api.DeploymentStatus{}), api.ReleaseEnding{Result: ok})
 	step := api.RollbackStep{To: 1, Kind: api.KindService, Name: "shop_web"}
 	_, err := releaseapi.RollBack(ctx, own, "shop", step)
 	// A rollback needs the same permissions as making the change manually.
 	controltest.WantError(t, err, errdefs.IsPermissionDenied, "SYS_ADMIN")
 
 	_, history := releaseapi.History(other, "shop")
-	_, record := releaseapi.Record(ctx, other, "shop", api.Deployment{ID: "a", Result: ok})
+	_, announce := releaseapi.Announce(ctx, other, "shop", endpoint.Announcement{})
 	_, plan := releaseapi.PlanRollback(ctx, other, "shop", 1)
 	_, back := releaseapi.RollBack(ctx, other, "shop", step)
 	_, forget := releaseapi.Forget(ctx, other, "shop")
-	for _, err := range []error{history, record, plan, back, forget} {
+	for _, err := range []error{history, announce, plan, back, forget} {
 		controltest.WantError(t, err, errdefs.IsPermissionDenied, "of stack shop")
 	}
 }
@@ -264,12 +273,61 @@ func TestWhenStacksAreChecked(t *testing.T) {
 	}
 }
 
-func TestFinishedByTheNextLeader(t *testing.T) {
+// A new leader repeats Begin and End for the deployment that it continues.
+func TestRunsOfADeploymentShareItsReleases(t *testing.T) {
 	w := newWorld(t)
-	w.record(api.Deployment{ID: "lost", Source: "shop.git#1", Result: api.ReleaseDeploying})
-	w.set("web")
-	for _, result := range []api.ReleaseResult{api.ReleaseDeploying, ok} {
-		w.record(api.Deployment{ID: "next", Source: "shop.git#1", Result: result})
+	w.deployImage(ok, "web:1")
+	d := w.begin(api.DeploymentStatus{})
+	w.set("web", controltest.Image("web:2"))
+	for range 2 {
+		w.must(releaseapi.Begin(t.Context(), w.Control, d))
+		w.end(d, api.ReleaseEnding{Result: failed, RevertTo: 1})
 	}
-	w.wantHistory("1 succeeded: +web")
+	w.set("web", controltest.Image("web:1"))
+	w.end(d, api.ReleaseEnding{Result: api.ReleaseRolledBack})
+	w.wantHistory("1 succeeded: +web", "2 failed: web: image web:1 -> web:2", "3 rolled back: web: image web:2 -> web:1")
+}
+
+func TestResultIsStoredWithItsDeploymentOrNotAtAll(t *testing.T) {
+	w := newWorld(t)
+	d := w.begin(api.DeploymentStatus{})
+	w.set("web")
+	outdated := errors.New("outdated")
+	err := releaseapi.End(t.Context(), w.Control, d, api.ReleaseEnding{Result: ok}, func(*store.Tx, releaseapi.Recorded) error { return outdated })
+	if !errors.Is(err, outdated) {
+		t.Errorf("got %v", err)
+	}
+	w.wantHistory("1 deploying: ")
+}
+
+func TestRevertTarget(t *testing.T) {
+	failAndEndRevert := func(result api.ReleaseResult, revert func(*world)) func(*world) {
+		return func(w *world) {
+			d := w.begin(api.DeploymentStatus{})
+			w.set("web", controltest.Image("web:2"))
+			w.end(d, api.ReleaseEnding{Result: failed, RevertTo: 1})
+			revert(w)
+			w.end(d, api.ReleaseEnding{Result: result})
+		}
+	}
+	nothing, change := func(*world) {}, func(w *world) { w.set("web", controltest.Image("web:1")) }
+	for name, c := range map[string]struct {
+		then func(*world) // It follows the successful release 1.
+		want uint64
+	}{
+		"a success":                      {nothing, 1},
+		"a failure that stays":           {func(w *world) { w.deployImage(failed, "web:2") }, 2},
+		"a superseded deployment":        {func(w *world) { w.deployImage(api.ReleaseUnfinished, "web:2") }, 1},
+		"a revert":                       {failAndEndRevert(api.ReleaseRolledBack, change), 3},
+		"a revert without steps":         {failAndEndRevert(api.ReleaseRolledBack, nothing), 2},
+		"a failed revert":                {failAndEndRevert(failed, change), 1},
+		"a failed revert without a step": {failAndEndRevert(failed, nothing), 1},
+	} {
+		w := newWorld(t)
+		w.deployImage(ok, "web:1")
+		c.then(w)
+		if got, _ := releases.RevertTarget(w.View(), "shop", w.begin(api.DeploymentStatus{}).Status.ID); got != c.want {
+			t.Errorf("after %s: release %d, want %d: %q", name, got, c.want, w.history())
+		}
+	}
 }

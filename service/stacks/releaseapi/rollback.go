@@ -70,6 +70,7 @@ func (h history) planReturn(ctx context.Context, c *control.Control, target data
 	}
 	plan, gone := planRollback(c, h.view, stack, was)
 	plan.To, plan.DataRelease, plan.IsAmbiguous = to.Release, target.data, target.isAmbiguous
+	plan.UndoesRestore = h.isBeforeRestore(target.data)
 	if gone = append(gone, missingImages(ctx, c, was, plan)...); len(gone) > 0 {
 		slices.Sort(gone)
 		return api.Rollback{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(

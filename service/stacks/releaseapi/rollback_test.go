@@ -42,20 +42,19 @@ func TestDefaultTarget(t *testing.T) {
 			w.deploy(api.ReleaseRolledBack, func() { w.set("web", controltest.Image("web:3")); w.takeBack() })
 		}, 2},
 		"half done": {func(w *world) {
-			w.record(api.Deployment{ID: "lost", Result: api.ReleaseDeploying})
+			w.begin(api.DeploymentStatus{})
 			w.set("db")
 		}, 2},
 		"half rolled back": {func(w *world) {
 			w.deploy(ok, func() { w.set("db"); w.set("cache") })
-			w.record(api.Deployment{ID: "lost", Result: api.ReleaseDeploying, RollbackTo: 2})
+			w.begin(api.DeploymentStatus{RollbackTo: 2})
 			w.remove("db")
 		}, 2},
 		"half rolled back, and then refused": {func(w *world) {
 			w.deploy(ok, func() { w.set("db"); w.set("cache") })
-			w.record(api.Deployment{ID: "lost", Result: api.ReleaseDeploying, RollbackTo: 2})
+			w.begin(api.DeploymentStatus{RollbackTo: 2})
 			w.remove("db")
-			w.record(api.Deployment{ID: "refused", Result: api.ReleaseDeploying})
-			w.record(api.Deployment{ID: "refused", Result: failed, RollbackTo: 2})
+			w.end(w.begin(api.DeploymentStatus{RollbackTo: 2}), api.ReleaseEnding{Result: failed})
 		}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -218,7 +217,7 @@ func TestNodesKeepImagesOfReleases(t *testing.T) {
 
 func TestRollbackAfterDeploymentThatNeverBegan(t *testing.T) {
 	w := newWorld(t)
-	refuse := func() { w.record(api.Deployment{ID: api.NewID(), Result: api.ReleaseRefused}) }
+	refuse := w.refuse
 	refuse() // Record a rejected deployment for a stack that does not exist yet.
 	w.deployImage(ok, "web:1")
 	second := w.deploy(ok, func() {

@@ -39,9 +39,8 @@ func Run(ctx context.Context, c *control.Control) error {
 // watchStacks watches for changes to stacks, and updates the release history of a stack once the stack has
 // stopped changing.
 func watchStacks(ctx context.Context, c *control.Control) error {
-	feed := c.Watch(releases.Kinds(
-		api.KindService, api.KindNetwork, api.KindSecret, api.KindConfig, api.KindDeployment, api.KindStackSources, api.KindVolume,
-	)...)
+	feed := c.Watch(api.KindRelease, api.KindStoredStack, api.KindDeployment, api.KindStackSources,
+		api.KindService, api.KindNetwork, api.KindSecret, api.KindConfig, api.KindVolume)
 	defer feed.Close()
 	due := dueStacks{}
 	var wake <-chan time.Time
@@ -102,10 +101,11 @@ func sameTasks(was, is api.Object) bool {
 }
 
 func stackOf(o api.Object) string {
-	if stack := releases.StackOf(o); stack != "" {
-		return stack
-	}
 	switch o := o.(type) {
+	case *api.StoredRelease:
+		return o.Stack
+	case *api.StoredStack:
+		return o.Stack
 	case *api.Service:
 		return o.Spec.Labels[api.StackLabel]
 	case *api.StoredDeployment:
@@ -172,7 +172,7 @@ func checkStack(ctx context.Context, c *control.Control, stack string) (again ti
 		again, err = collectDeployments(ctx, c, stack)
 	}
 	if again == 0 && err == nil {
-		return collectOrder(ctx, c, stack)
+		return collectRecord(ctx, c, stack)
 	}
 	return again, err
 }

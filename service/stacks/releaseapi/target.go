@@ -9,7 +9,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
@@ -37,23 +36,16 @@ func (h history) noDefaultTarget() error {
 }
 
 // untilNow returns the releases as a rollback finds them. They end with one that is not stored if something has happened
-// since the last release: a deployment that the rollback supersedes, or one that has failed without a change.
+// since the last release: a deployment that the rollback supersedes, or an attempt without a change.
 func (h history) untilNow(now time.Time) []*api.StoredRelease {
-	var pending api.Release
-	if h.open != nil {
-		pending = h.open.Release
-	} else if d := deployments.InProgress(h.view, h.stack); d != nil && !d.Status.FailedLater {
-		pending = api.Release{Source: d.Status.Source, RollbackTo: d.Status.RollbackTo}
-		pending.Type = typeOf(pending, d)
+	hasAttempt := releases.Stack(h.view, h.stack).Attempt != 0
+	switch {
+	case h.open != nil && (h.open.Type != api.ReleaseOfOneOff || !hasAttempt):
+		return h.with(h.open.Release, now)
+	case hasAttempt:
+		return h.with(api.Release{Type: api.ReleaseOfFiles}, now)
 	}
-	hasFailed := releases.LastDeployed(h.ended).RefusedSince
-	if hasFailed && (pending.Type == "" || pending.Type == api.ReleaseOfOneOff) {
-		pending = api.Release{Type: api.ReleaseOfFiles}
-	}
-	if pending.Type == "" {
-		return h.ended
-	}
-	return h.with(pending, now)
+	return h.ended
 }
 
 // with returns the releases, followed by an unfinished one that is not stored.
@@ -148,6 +140,14 @@ func (h history) defaultDataTarget(now time.Time) (dataTarget, error) {
 		target.code = good
 	}
 	return target, nil
+}
+
+// isBeforeRestore reports whether a release is the one that the last deployment has left when it replaced the data.
+func (h history) isBeforeRestore(number uint64) bool {
+	all := releases.WithoutOneOffs(h.ended)
+	last := all[len(all)-1]
+	isRestore := last.Type == api.ReleaseOfRestore || last.Type == api.ReleaseOfRollback // A preview gets only a copy of data.
+	return last.WithData && isRestore && len(all) > 1 && all[len(all)-2].Number == number
 }
 
 // haveSameServices reports whether two releases differ at most in their jobs, their variables and their scale.

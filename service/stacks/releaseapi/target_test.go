@@ -9,27 +9,25 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // failAndRevert makes two releases: a failed deployment with some changes, and a revert that returns only web to an image.
 func (w *world) failAndRevert(image string, changes func()) {
 	w.T.Helper()
-	id := api.NewID()
-	w.record(api.Deployment{ID: id, Result: api.ReleaseDeploying})
+	d := w.begin(api.DeploymentStatus{})
 	w.set("web", controltest.Image("web:broken"))
 	changes()
-	revert := api.Deployment{ID: id + api.RevertSuffix, Result: api.ReleaseDeploying}
-	revert.RollbackTo = w.record(api.Deployment{ID: id, Result: failed}).Number - 1
-	w.record(revert)
+	target, _ := releases.RevertTarget(w.View(), "shop", d.Status.ID)
+	w.end(d, api.ReleaseEnding{Result: failed, RevertTo: target})
 	w.set("web", controltest.Image(image))
-	revert.Result = api.ReleaseRolledBack
-	w.record(revert)
+	w.end(d, api.ReleaseEnding{Result: api.ReleaseRolledBack})
 }
 
 func TestDefaultTargetWithData(t *testing.T) {
 	fail := func(w *world) { w.failAndRevert("web:2", func() {}) }
-	refuse := func(w *world) { w.record(api.Deployment{ID: api.NewID(), Result: api.ReleaseRefused}) }
+	refuse := (*world).refuse
 	aDayLater := func(w *world) { w.now = w.now.Add(24 * time.Hour) }
 	succeed := func(w *world) { w.deployImage(ok, "web:3") }
 	rollBack := func(w *world) { w.wantRollback(0, 2) }
@@ -98,5 +96,43 @@ func TestTargetOutlastsTheLimitOfTheHistory(t *testing.T) {
 	plan, err := releaseapi.PlanDataRollback(t.Context(), w.Control, "shop")
 	if err != nil || plan.To.Number != 1 || plan.DataRelease != 1 || len(w.history()) != 20 {
 		t.Errorf("code %d, data %d (%v): %q", plan.To.Number, plan.DataRelease, err, w.history())
+	}
+}
+
+func TestRollbackUndoesARestore(t *testing.T) {
+	withData := func(status api.DeploymentStatus) func(*world) {
+		return func(w *world) {
+			d := w.begin(status)
+			w.Put(&api.Volume{Meta: api.Meta{ID: "v"}, Name: "shop_data", RestoredBy: d.Status.ID})
+			w.end(d, api.ReleaseEnding{Result: ok})
+		}
+	}
+	restore := withData(api.DeploymentStatus{Backup: "b"})
+	run := func(w *world) {
+		d := w.begin(api.DeploymentStatus{Source: api.SourceOneOff})
+		w.set("db")
+		w.end(d, api.ReleaseEnding{Result: ok})
+	}
+	type steps []func(*world)
+	for name, c := range map[string]struct {
+		then steps // The steps follow the successful releases 1 and 2.
+		want bool
+	}{
+		"the restore of a backup": {steps{restore}, true},
+		"a rollback with data":    {steps{withData(api.DeploymentStatus{RollbackTo: 1})}, true},
+		"a one-off command since": {steps{restore, run}, true},
+		"a deployment since":      {steps{restore, func(w *world) { w.deployImage(ok, "web:3") }}, false},
+		"a rollback without data": {steps{func(w *world) { w.wantRollback(1, 1) }}, false},
+		"a preview with data":     {steps{withData(api.DeploymentStatus{})}, false},
+	} {
+		w := newWorld(t)
+		w.deployImage(ok, "web:1")
+		w.deployImage(ok, "web:2")
+		for _, step := range c.then {
+			step(w)
+		}
+		if plan, err := releaseapi.PlanRollback(t.Context(), w.Control, "shop", 2); err != nil || plan.UndoesRestore != c.want {
+			t.Errorf("%s: got %t (%v): %q", name, plan.UndoesRestore, err, w.history())
+		}
 	}
 }

@@ -11,8 +11,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/internal/test/historytest"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/secrets"
@@ -38,21 +40,40 @@ func (w *world) must(err error) {
 	}
 }
 
-func (w *world) record(d api.Deployment) api.Release {
+func (w *world) number(a endpoint.Announcement) uint64 {
 	w.T.Helper()
-	made, err := releaseapi.Record(w.T.Context(), w.Control, "shop", d)
+	answer, err := releaseapi.Announce(w.T.Context(), w.Control, "shop", a)
 	w.must(err)
-	return made
+	return answer.Number
+}
+
+// refuse announces a deployment that is never submitted.
+func (w *world) refuse() { w.number(endpoint.Announcement{}) }
+
+// begin announces a deployment, and opens its release.
+func (w *world) begin(status api.DeploymentStatus) *api.StoredDeployment {
+	w.T.Helper()
+	status.ID, status.Stack = api.NewID(), "shop"
+	d := &api.StoredDeployment{Status: status, Number: w.number(endpoint.Announcement{IsRollback: status.RollbackTo != 0})}
+	w.must(releaseapi.Begin(w.T.Context(), w.Control, d))
+	return d
+}
+
+// end returns the number of the release that a deployment has made, or 0.
+func (w *world) end(d *api.StoredDeployment, e api.ReleaseEnding) uint64 {
+	w.T.Helper()
+	made, err := historytest.End(w.T.Context(), w.Control, d, e)
+	w.must(err)
+	return made.Number
 }
 
 // deploy applies changes as one stack deployment with the given result, and returns the number of the
 // recorded release.
 func (w *world) deploy(result api.ReleaseResult, changes func()) uint64 {
 	w.T.Helper()
-	id := api.NewID()
-	w.record(api.Deployment{ID: id, Result: api.ReleaseDeploying})
+	d := w.begin(api.DeploymentStatus{})
 	changes()
-	return w.record(api.Deployment{ID: id, Result: result}).Number
+	return w.end(d, api.ReleaseEnding{Result: result})
 }
 
 // deployImage deploys service web with an image.
@@ -118,12 +139,12 @@ func (w *world) secret(name, stack, data string) func(*swarm.ServiceSpec) {
 // was restored.
 func (w *world) rollBack(to uint64) (uint64, error) {
 	w.T.Helper()
-	ctx, id := w.T.Context(), api.NewID()
+	ctx := w.T.Context()
 	plan, err := releaseapi.PlanRollback(ctx, w.Control, "shop", to)
 	if err != nil {
 		return 0, err
 	}
-	w.record(api.Deployment{ID: id, Result: api.ReleaseDeploying})
+	d := w.begin(api.DeploymentStatus{RollbackTo: plan.To.Number})
 	for _, name := range plan.Remove {
 		w.must(serviceapi.Remove(ctx, w.Control, name))
 	}
@@ -142,7 +163,7 @@ func (w *world) rollBack(to uint64) (uint64, error) {
 			step(api.KindService, s.Spec.Name)
 		}
 	}
-	w.record(api.Deployment{ID: id, Result: api.ReleaseSucceeded, RollbackTo: plan.To.Number})
+	w.end(d, api.ReleaseEnding{Result: ok})
 	return plan.To.Number, nil
 }
 
