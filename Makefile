@@ -70,7 +70,7 @@ tools: ## compile bin/testbed, which creates and removes test hosts
 CENTRAL := ./cli ./internal/httpapi ./service/orchestrator ./internal/membership ./cluster/session \
 	./service/compose ./cluster ./lb/router ./task ./service/control ./service/rollout/serviceapi \
 	./cluster/api ./cluster/access ./cluster/ca ./cluster/client ./cluster/rpc ./cluster/store ./cluster/wal \
-	./network/dns ./network/ipam ./lb ./lb/route ./service/deploy/... ./service/secrets ./service/rules/scheduler \
+	./network/dns ./network/ipam ./lb ./lb/route ./service/deploy/... ./service/stacks/executor ./service/secrets ./service/rules/scheduler \
 	./task/docker ./cli/service ./cli/stack ./internal/test/docs
 
 # All other packages except the end-to-end tests.

@@ -22,6 +22,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	clusterapi "github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/build"
 	"github.com/shoal-cluster/shoal/internal/test/mockleader"
 )
@@ -132,6 +133,11 @@ func (a *fileAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
+	if r.Header.Get("Content-Type") == endpoint.MediaBuild { // The body of a build does not end before the response.
+		_ = http.NewResponseController(w).EnableFullDuplex()
+		r = r.Clone(r.Context())
+		r.Body = http.NoBody
+	}
 	if err := a.record(r, path); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
@@ -177,7 +183,7 @@ func withStatus(data []byte) (int, []byte) {
 
 func (a *fileAPI) record(r *http.Request, path string) error {
 	// These requests are read-only, so they are not logged.
-	if r.Method == http.MethodGet && !strings.HasPrefix(path, "/distribution") || path == "/shoal/preview" || path == "/shoal/objects/preview" {
+	if r.Method == http.MethodGet && !strings.HasPrefix(path, "/distribution") || path == "/shoal/preview" {
 		return nil
 	}
 	log := "requests"
@@ -233,11 +239,9 @@ func miniDaemon(ctx context.Context, c DaemonConfig) error {
 // defaultAnswers has the responses to the requests of every deployment, for scripts that have no file for them. The keys
 // are patterns for filepath.Match.
 var defaultAnswers = map[string]string{
-	"GET /shoal/stacks/*/down":            "[]",
-	"POST /shoal/objects/preview":         "[]",
-	"POST /shoal/stacks/*/announcements":  "{}",
-	"GET /shoal/stacks/*/deployments":     "[]",
-	"GET /shoal/stacks/*/inputs":          "{}",
-	"GET /shoal/stacks/*/deployed-values": "{}",
-	"GET /shoal/volumes":                  "[]",
+	"GET /shoal/stacks/*/down":           "[]",
+	"POST /shoal/stacks/*/announcements": "{}",
+	"GET /shoal/stacks/*/deployments":    "[]",
+	"GET /shoal/stacks/*/inputs":         "{}",
+	"GET /shoal/volumes":                 "[]",
 }

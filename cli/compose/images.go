@@ -17,7 +17,6 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy"
-	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // This file has the commands that prepare images for the next "up". Neither changes a service.
@@ -167,7 +166,7 @@ func (p *project) pull(
 	}
 	delete(prepared.Pulled, last.Name)
 	running := last.TaskTemplate.ContainerSpec.Image
-	if digestOf(running) == digestOf(pinned) || hasTag && planner.IsSameImage(ctx, p.cli.Cluster(), running, pinned, auth) {
+	if digestOf(running) == digestOf(pinned) || hasTag && deploy.IsSameImage(ctx, p.cli.Cluster(), running, pinned, auth) {
 		return o.Image + " is up to date", nil
 	}
 	prepared.Pulled[last.Name] = stack.PulledImage{Written: o.Image, From: running, To: pinned}

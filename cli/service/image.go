@@ -7,8 +7,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cli/command"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/deploy"
-	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // withoutDigest returns an image reference as users write it, with the tag but without the pinned digest.
@@ -37,7 +37,10 @@ func repinImage(ctx context.Context, cli *command.CLI, task *swarm.TaskSpec, cur
 }
 
 // PinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name, without querying
-// a registry.
+// a registry. If the request fails, the image reference is left unchanged.
 func PinRebuilt(ctx context.Context, cli *command.CLI, c *swarm.ContainerSpec) {
-	planner.PinRebuilt(ctx, cli.Cluster(), c)
+	found, err := cli.Cluster().RebuiltImage(ctx, endpoint.RebuiltImageParams{Image: c.Image})
+	if err == nil && found.Descriptor != nil && found.Descriptor.Digest != "" {
+		c.Image += "@" + found.Descriptor.Digest
+	}
 }

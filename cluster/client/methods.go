@@ -473,15 +473,9 @@ func (c *Client) RestorePoints(ctx context.Context, name string) ([]api.PointSta
 	return Call(ctx, c, endpoint.RestorePoints, name, endpoint.None{}, endpoint.None{})
 }
 
-// MakeRestorePoint saves the data of a stack on its nodes, as a step of a deployment.
+// MakeRestorePoint saves the data of a stack on its nodes, before a one-off command, or begins to read that data during a build.
 func (c *Client) MakeRestorePoint(ctx context.Context, name string, request api.PointRequest) (api.PointResult, error) {
 	return Call(ctx, c, endpoint.MakeRestorePoint, name, endpoint.None{}, request)
-}
-
-// RestoreFromPoint gives a stack the data of a restore point, as a step of a deployment.
-func (c *Client) RestoreFromPoint(ctx context.Context, name string, request api.PointRestore) error {
-	_, err := Call(ctx, c, endpoint.RestoreFromPoint, name, endpoint.None{}, request)
-	return err
 }
 
 // Quotas lists the quotas of stacks with their usage.
@@ -684,11 +678,6 @@ func (c *Client) PlanStackRollback(ctx context.Context, name string, params endp
 	return Call(ctx, c, endpoint.PlanStackRollback, name, params, endpoint.None{})
 }
 
-// RollBackStack applies one step of the rollback of a stack.
-func (c *Client) RollBackStack(ctx context.Context, name string, request api.RollbackStep) (swarm.ServiceCreateResponse, error) {
-	return Call(ctx, c, endpoint.RollBackStack, name, endpoint.None{}, request)
-}
-
 // StackPreviews lists the preview environments.
 func (c *Client) StackPreviews(ctx context.Context) ([]api.StackPreview, error) {
 	return Call(ctx, c, endpoint.StackPreviews, "", endpoint.None{}, endpoint.None{})
@@ -733,16 +722,6 @@ func (c *Client) RemoveGitStack(ctx context.Context, stack string) error {
 // DryRunServices reports what creating or updating services would do, without changing anything.
 func (c *Client) DryRunServices(ctx context.Context, request []api.PreviewRequest) ([]api.Preview, error) {
 	return Call(ctx, c, endpoint.DryRunServices, "", endpoint.None{}, request)
-}
-
-// DryRunObjects reports which new networks, secrets and configs would be refused, without changing anything.
-func (c *Client) DryRunObjects(ctx context.Context, request api.NewObjects) ([]api.Refusal, error) {
-	return Call(ctx, c, endpoint.DryRunObjects, "", endpoint.None{}, request)
-}
-
-// ImageVolumes returns the paths of the VOLUME instructions of an image.
-func (c *Client) ImageVolumes(ctx context.Context, params endpoint.ImageVolumesParams) (endpoint.ImageVolumePaths, error) {
-	return Call(ctx, c, endpoint.ImageVolumes, "", params, endpoint.None{})
 }
 
 // CompareImages reports whether two digests of a repository have the same images for the platforms of all nodes.
@@ -808,21 +787,6 @@ func (c *Client) StackInputs(ctx context.Context, name string) (api.StackInputs,
 // UseStackInputs returns the variables and env files that a deployment writes into specs, and records that in the audit log.
 func (c *Client) UseStackInputs(ctx context.Context, name string, request api.InputRequest) (api.InputValues, error) {
 	return Call(ctx, c, endpoint.UseStackInputs, name, endpoint.None{}, request)
-}
-
-// DryRunSources names the variables that the env files of a deployment would change, without changing anything.
-func (c *Client) DryRunSources(ctx context.Context, name string, request api.ComposeSources) ([]endpoint.EnvFileChange, error) {
-	return Call(ctx, c, endpoint.DryRunSources, name, endpoint.None{}, request)
-}
-
-// DeployedValues lists the values of env files and variables that are in the specs of a stack, and that a dry run hides.
-func (c *Client) DeployedValues(ctx context.Context, name string) (endpoint.PrivateValues, error) {
-	return Call(ctx, c, endpoint.DeployedValues, name, endpoint.None{}, endpoint.None{})
-}
-
-// ManualChanges lists the fields of a stack's services that were last changed outside a deployment.
-func (c *Client) ManualChanges(ctx context.Context, name string) ([]api.ManualChange, error) {
-	return Call(ctx, c, endpoint.ManualChanges, name, endpoint.None{}, endpoint.None{})
 }
 
 // Volumes lists the volumes that have a home node, and the other named volumes that services mount.

@@ -75,7 +75,7 @@ type Announced struct {
 
 // oldestDeployer is the oldest client that may deploy Compose files. The client converts the files, and decides which ports
 // and networks are safe. Before a deployment changes anything, it begins its preview environment, plans or promotes an
-// image, or checks its objects.
+// image, or calls an endpoint that only earlier releases have.
 const oldestDeployer = api.Version07
 
 // DeploymentEventsParams are the parameters of DeploymentEvents.

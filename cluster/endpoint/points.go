@@ -19,18 +19,9 @@ var (
 	})
 	MakeRestorePoint = declare[None, api.PointRequest, api.PointResult](Spec{
 		Name:       "MakeRestorePoint",
-		Summary:    "saves the data of a stack on its nodes, as a step of a deployment",
+		Summary:    "saves the data of a stack on its nodes, before a one-off command, or begins to read that data during a build",
 		Method:     http.MethodPost,
 		Path:       "/shoal/stacks/{name}/restore-points",
-		Rights:     May(access.Update, access.Services),
-		RunsOn:     Leader,
-		Repeatable: true,
-	})
-	RestoreFromPoint = declare[None, api.PointRestore, None](Spec{
-		Name:       "RestoreFromPoint",
-		Summary:    "gives a stack the data of a restore point, as a step of a deployment",
-		Method:     http.MethodPost,
-		Path:       "/shoal/stacks/{name}/restore-points/restore",
 		Rights:     May(access.Update, access.Services),
 		RunsOn:     Leader,
 		Repeatable: true,

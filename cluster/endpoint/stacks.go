@@ -81,15 +81,6 @@ var (
 		Rights:  May(access.Read, access.Services),
 		RunsOn:  Leader,
 	})
-	RollBackStack = declare[None, api.RollbackStep, swarm.ServiceCreateResponse](Spec{
-		Name:       "RollBackStack",
-		Summary:    "applies one step of the rollback of a stack",
-		Method:     http.MethodPost,
-		Path:       "/shoal/stacks/{name}/rollback",
-		Rights:     May(access.Update, access.Services),
-		RunsOn:     Leader,
-		Repeatable: true,
-	})
 	StackPreviews = declare[None, None, []api.StackPreview](Spec{
 		Name:        "StackPreviews",
 		Summary:     "lists the preview environments",
@@ -166,23 +157,6 @@ var (
 		Rights:  May(access.Read, access.Services),
 		RunsOn:  Leader,
 	})
-	DryRunObjects = declare[None, api.NewObjects, []api.Refusal](Spec{
-		Name:         "DryRunObjects",
-		Summary:      "reports which new networks, secrets and configs would be refused, without changing anything",
-		Method:       http.MethodPost,
-		Path:         "/shoal/objects/preview",
-		Rights:       May(access.Read, access.Services),
-		RunsOn:       Leader,
-		OldestClient: oldestDeployer,
-	})
-	ImageVolumes = declare[ImageVolumesParams, None, ImageVolumePaths](Spec{
-		Name:    "ImageVolumes",
-		Summary: "returns the paths of the VOLUME instructions of an image",
-		Method:  http.MethodGet,
-		Path:    "/shoal/image-volumes",
-		Rights:  May(access.Read, access.Services),
-		RunsOn:  Leader,
-	})
 	CompareImages = declare[CompareImagesParams, None, ImageComparison](Spec{
 		Name:    "CompareImages",
 		Summary: "reports whether two digests of a repository have the same images for the platforms of all nodes",
@@ -238,24 +212,6 @@ type StackRollbackParams struct {
 	To string `query:"to"`
 	// WithData makes an empty To choose the last good state before the trouble, to which the data returns, too.
 	WithData bool `query:"with-data"`
-}
-
-// ImageVolumesParams are the parameters of ImageVolumes.
-type ImageVolumesParams struct {
-	// Image is the name of the image.
-	Image string `query:"image"`
-	// Registry makes the leader ask the image's registry before it asks the nodes.
-	Registry bool `query:"registry"`
-	// RegistryAuth has credentials for the registry of the image, encoded as in the Docker API.
-	RegistryAuth string `header:"X-Registry-Auth"`
-}
-
-// ImageVolumePaths is the response of the ImageVolumes endpoint.
-type ImageVolumePaths struct {
-	// Known is false if neither the registry nor a node has described the image.
-	Known bool
-	// Paths are the paths in the container, sorted.
-	Paths []string `json:",omitempty"`
 }
 
 // GitChangeParams are the parameters of PlanGitStack and UpdateGitStack.

@@ -36,8 +36,7 @@ var notInConsole = map[string][]string{
 		"CheckRunCommand", "RunCommand", "TaskOutput", "Debug",
 	},
 	"the leader takes this step when it plans or runs a deployment": {
-		"EnableIPv6", "RestoreFromPoint", "PullForService", "RollBackStack", "DryRunObjects", "ImageVolumes",
-		"CompareImages", "DryRunSources", "DeployedValues", "ManualChanges",
+		"EnableIPv6", "PullForService",
 	},
 	"the console shows the same data from another source":      {"LoginOffer", "Quota", "Policy", "Network", "RebalanceStatus", "Trash"},
 	"the console makes the same change with another operation": {"SetGitStack"},

@@ -22,7 +22,7 @@ import (
 	"github.com/shoal-cluster/shoal/internal/membership"
 	"github.com/shoal-cluster/shoal/internal/metrics"
 	"github.com/shoal-cluster/shoal/internal/nodenet"
-	"github.com/shoal-cluster/shoal/service/stacks/deployapi"
+	"github.com/shoal-cluster/shoal/service/stacks/executor"
 	"github.com/shoal-cluster/shoal/task"
 	"github.com/shoal-cluster/shoal/task/builder"
 	"github.com/shoal-cluster/shoal/task/docker"
@@ -48,7 +48,7 @@ type host struct {
 	mesh        *mesh
 	events      *events.Hub
 	api         http.Handler // also answers requests that other managers forward
-	deployments deployapi.Host
+	deployments executor.Host
 	// journal collects the events on this node for the audit log.
 	journal *audit.Collector
 	// certificates queues the built-in reverse proxy's requests for TLS certificates.

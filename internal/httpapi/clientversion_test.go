@@ -10,6 +10,7 @@ import (
 func TestClientVersions(t *testing.T) {
 	h := newHarness(t, noEngine)
 	h.found()
+	// The client of 0.6.0 checks its objects before it deploys, with an endpoint that is gone.
 	const plan, goAgent = "POST /shoal/objects/preview", "Go-http-client/1.1"
 	for _, step := range []struct {
 		pid            int32
@@ -38,7 +39,11 @@ func TestClientVersions(t *testing.T) {
 		w := httptest.NewRecorder()
 		h.handler.ServeHTTP(w, r)
 		isRefused := w.Code == http.StatusBadRequest && strings.Contains(w.Body.String(), "too old for this command")
-		if isRefused != step.isRefused || !isRefused && w.Code != http.StatusOK {
+		accepted := http.StatusOK
+		if step.request == plan {
+			accepted = http.StatusNotFound
+		}
+		if isRefused != step.isRefused || !isRefused && w.Code != accepted {
 			t.Errorf("%+v: %d %s", step, w.Code, w.Body)
 		}
 	}

@@ -9,15 +9,15 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
-	"github.com/shoal-cluster/shoal/service/stacks/deployapi"
+	"github.com/shoal-cluster/shoal/service/stacks/executor"
 )
 
 // DeploymentHost returns the parts of an API handler from New that the leader's deployments need.
-func DeploymentHost(handler http.Handler) deployapi.Host { return deploymentHost{handler.(*server)} }
+func DeploymentHost(handler http.Handler) executor.Host { return deploymentHost{handler.(*server)} }
 
 type deploymentHost struct{ *server }
 
-// TaskLogs implements deployapi.Host.
+// TaskLogs implements executor.Host.
 func (h deploymentHost) TaskLogs(ctx context.Context, c *control.Control, taskID, tail string) (io.ReadCloser, error) {
 	source, isReady, err := serviceapi.FindLogSource(c, taskID)
 	if err == nil {
@@ -48,14 +48,14 @@ type bufferedLog struct{ answer }
 // Flush implements http.Flusher.
 func (*bufferedLog) Flush() {}
 
-// CheckNetworkName implements deployapi.Host.
+// CheckNetworkName implements executor.Host.
 func (h deploymentHost) CheckNetworkName(ctx context.Context, name string) error {
 	return h.checkNetworkName(ctx, name)
 }
 
-// NoteRefusal implements deployapi.Host.
+// NoteRefusal implements executor.Host.
 func (h deploymentHost) NoteRefusal(step api.AuditEntry, err error) {
-	if step.Refused = refusalText(err, false); step.Refused != "" && h.journal != nil {
+	if step.Refused = refusalText(err, step.Action == string(access.Read)); step.Refused != "" && h.journal != nil {
 		h.journal.Add(step)
 	}
 }

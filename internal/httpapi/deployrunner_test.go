@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/shoal-cluster/shoal/service/deploy/executor"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/stacks/deployapi"
 )
@@ -36,11 +35,8 @@ func runDeployments(t testing.TB, node *fakeNode, handler http.Handler, recorder
 func (r *deploymentRunner) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	run := func(ctx context.Context, cluster executor.Cluster, job executor.Job) (executor.Outcome, error) {
-		return executor.Run(ctx, recordedCluster{cluster, r}, job)
-	}
 	running.Go(func() {
-		_ = deployapi.Run(ctx, r.node.Control(), deployapi.Parts{Host: DeploymentHost(r.handler), Run: run})
+		_ = deployapi.Run(ctx, r.node.Control(), deployapi.Parts{Host: DeploymentHost(r.handler), BeforeStep: r.beforeStep})
 	})
 	r.stop = func() {
 		cancel()

@@ -269,7 +269,7 @@ func settle(tx *store.Tx) error {
 	at := time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC)
 	for task := range tx.Tasks.All() {
 		s, ok := tx.Services.Get(task.ServiceID)
-		if ok && api.Job(s.Spec.Mode) || task.NodeID == busyNode {
+		if ok && s.Spec.Mode.Replicated == nil || task.NodeID == busyNode {
 			continue
 		}
 		if !ok || s.Settings().Stopped || task.Revision != s.Revision || task.Slot > int(*s.Spec.Mode.Replicated.Replicas) {
@@ -279,7 +279,7 @@ func settle(tx *store.Tx) error {
 		}
 	}
 	for s := range tx.Services.All() {
-		if api.Job(s.Spec.Mode) || s.Settings().Stopped {
+		if s.Spec.Mode.Replicated == nil || s.Settings().Stopped {
 			continue
 		}
 		have := map[int]bool{}

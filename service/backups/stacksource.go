@@ -13,12 +13,12 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
-	"github.com/shoal-cluster/shoal/service/deploy/executor"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 	"github.com/shoal-cluster/shoal/service/stacks/contentapi"
 	"github.com/shoal-cluster/shoal/service/stacks/deployapi"
+	"github.com/shoal-cluster/shoal/service/stacks/executor"
 	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 )
 

@@ -10,6 +10,14 @@ import (
 // assignment says how a deployment has set a variable. path is empty unless an env file has set it.
 type assignment struct{ value, path string }
 
+// EnvFileChange names the variables to which an env file gives other values than the last deployment did.
+type EnvFileChange struct {
+	Path      string
+	Variables []string
+	// IsNew is true if the last deployment took no values from the file.
+	IsNew bool
+}
+
 // ChangedByEnvFiles returns the sorted names of the variables that the env files of a deployment set, change or drop, by the
 // path of the file. It leaves out the variables that the Compose files begin or cease to use.
 func ChangedByEnvFiles(was, is *api.ComposeSources) map[string][]string {

@@ -85,8 +85,8 @@ func TestLimitsToStacks(t *testing.T) {
 			t.Errorf("network with subnet %q: %v", subnet, err)
 		}
 		req.Name += "-2"
-		if got, err := serviceapi.Refusals(t.Context(), shop, api.NewObjects{Networks: []network.CreateRequest{req}}); err != nil || subnet != "10.77.0.0/24" && (len(got) == 0) != (refused == "") {
-			t.Errorf("a plan with subnet %q: %v, %v", subnet, got, err)
+		if got := serviceapi.Refusals(shop, api.NewObjects{Networks: []network.CreateRequest{req}}); subnet != "10.77.0.0/24" && (len(got) == 0) != (refused == "") {
+			t.Errorf("a plan with subnet %q: %v", subnet, got)
 		}
 	}
 

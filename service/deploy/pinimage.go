@@ -40,12 +40,22 @@ func RepinImage(
 		task.ContainerSpec.Image = current
 		return []string{fmt.Sprintf("the service keeps its current image: cannot look up image %s in its registry: %s", image, found.Failure)}
 	}
-	if found.Image != current && !planner.HasDigest(image) && planner.IsSameImage(ctx, cluster, current, found.Image, auth) {
+	if found.Image != current && !planner.HasDigest(image) && IsSameImage(ctx, cluster, current, found.Image, auth) {
 		task.ContainerSpec.Image = current
 		return nil
 	}
 	found.Pin(task)
 	return found.Warnings
+}
+
+// IsSameImage reports whether all nodes run the same image for two digests of a tag. The result is false if the cluster or
+// the registry cannot tell.
+func IsSameImage(ctx context.Context, cluster *client.Client, current, next, auth string) bool {
+	return planner.IsSameImage(current, next, func() bool {
+		_, digest, _ := strings.Cut(next, "@")
+		answer, err := cluster.CompareImages(ctx, endpoint.CompareImagesParams{Image: current, Digest: digest, RegistryAuth: auth})
+		return err == nil && answer.Same
+	})
 }
 
 // resolveImage asks the registry for the digest and the platforms of an image.

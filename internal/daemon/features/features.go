@@ -30,6 +30,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/secrets"
 	"github.com/shoal-cluster/shoal/service/stacks/contentapi"
 	"github.com/shoal-cluster/shoal/service/stacks/deployapi"
+	"github.com/shoal-cluster/shoal/service/stacks/executor"
 	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
 	"github.com/shoal-cluster/shoal/service/stacks/hookapi"
 	"github.com/shoal-cluster/shoal/service/stacks/pointapi"
@@ -55,7 +56,7 @@ type Parts struct {
 	AuditSender  *audit.Sender
 	Git          gitapi.Leader
 	// Deployments serves the deployments that the leader runs.
-	Deployments deployapi.Host
+	Deployments executor.Host
 	// Links asks nodes which IP addresses are already in use on their local networks.
 	Links floatingip.Links
 	// Disks returns the file systems of the nodes that answer, by node ID.

@@ -1,23 +1,23 @@
-// Package mockleader lets a mock of the API plan and run deployments.
+// Package mockleader lets a mock of the API plan deployments, and send their writes. It does not wait for services, and
+// reverts nothing: the tests in internal/httpapi have the real executor.
 package mockleader
 
 import (
-	"context"
 	"encoding/json"
 	"net/http"
 	"strings"
 	"sync"
 
+	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errhttp"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
-	"github.com/shoal-cluster/shoal/service/deploy/decide"
-	"github.com/shoal-cluster/shoal/service/deploy/executor"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
-// runner plans and runs deployments against a mock API, as the leader does against its own state.
+// runner adds deployments to a mock API.
 type runner struct {
 	mock http.Handler
 	// results has an api.DeploymentUpdate for the ID of each deployment.
@@ -41,7 +41,7 @@ func WithDeployments(mock http.Handler) http.Handler {
 	return mux
 }
 
-func (l *runner) handle(answer func(context.Context, *cluster, planner.Input) (any, error)) http.HandlerFunc {
+func (l *runner) handle(answer func(cluster, planner.Input) (any, error)) http.HandlerFunc {
 	serve := func(r *http.Request) (any, error) {
 		var request api.DeploymentRequest
 		if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
@@ -51,11 +51,11 @@ func (l *runner) handle(answer func(context.Context, *cluster, planner.Input) (a
 		if err != nil {
 			return nil, err
 		}
-		k, err := newCluster(l.mock, in.Stack.Name)
+		k, err := newCluster(r.Context(), l.mock)
 		if err != nil {
 			return nil, err
 		}
-		return answer(r.Context(), k, in)
+		return answer(k, in)
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
 		response, err := serve(r)
@@ -68,45 +68,42 @@ func (l *runner) handle(answer func(context.Context, *cluster, planner.Input) (a
 	}
 }
 
-func plan(ctx context.Context, k *cluster, in planner.Input) (any, error) {
-	return planner.DryRun(ctx, k, in)
-}
-
-// submit answers when the deployment has ended. It abandons a deployment whose submitter has stopped waiting.
-func (l *runner) submit(ctx context.Context, k *cluster, in planner.Input) (_ any, err error) {
-	ctx, abandon := context.WithCancel(ctx)
-	defer abandon()
-	log := eventList{abandon: abandon}
-	job := executor.Job{Stack: in.Stack.Name, Request: *in.DeploymentRequest, Journal: &log, IsLastAttempt: true}
-	if in.RollbackTo == 0 {
-		if job.Request, err = planner.Pin(ctx, k, in); err != nil {
-			return nil, err
-		}
-	}
-	outcome, err := executor.Run(ctx, k, job)
-	if err != nil && ctx.Err() == nil {
+func plan(k cluster, in planner.Input) (any, error) {
+	made, err := k.plan(in, planner.ForDryRun)
+	if err != nil {
 		return nil, err
 	}
-	status := api.DeploymentStatus{ID: job.Request.ID, Stack: job.Stack, Phase: api.DeploymentFinished, Result: outcome.Result}
-	l.results.Store(status.ID, api.DeploymentUpdate{Status: status, Events: log.events, Error: outcome.Error})
-	return status, nil
+	made.Index = k.index(in.Stack.Name)
+	return made.Describe(), nil
 }
 
-// eventList is an executor.Journal without checkpoints and history.
-type eventList struct {
-	events  []api.DeploymentEvent
-	abandon func()
-}
-
-func (l *eventList) Log(event api.DeploymentEvent) {
-	l.events = append(l.events, event)
-	if event.Type == api.EventStopWaiting {
-		l.abandon()
+// submit answers when it has sent the writes of a deployment.
+func (l *runner) submit(k cluster, in planner.Input) (any, error) {
+	if want := in.Options.IfIndex; want != nil && *want != k.index(in.Stack.Name) {
+		return nil, errdefs.ErrFailedPrecondition.WithMessage("the cluster has changed since the plan was made")
 	}
+	made, err := k.plan(in, planner.ForPinning)
+	if err == nil {
+		err = made.Refused()
+	}
+	if err != nil {
+		return nil, err
+	}
+	var update api.DeploymentUpdate
+	update.Status = api.DeploymentStatus{ID: in.ID, Stack: in.Stack.Name, Phase: api.DeploymentFinished, Result: api.ReleaseSucceeded}
+	for _, op := range made.Operations {
+		if !op.Verb.Changes() {
+			if op.Service != nil {
+				update.Events = append(update.Events, api.DeploymentEvent{Type: api.EventUnchanged, Name: op.Name, ID: op.ID})
+			}
+			continue
+		}
+		update.Events = append(update.Events, api.DeploymentEvent(events.Writing(op.Verb, op.StackObject)))
+		if err := k.write(op, made.IDs); err != nil {
+			update.Status.Result, update.Error = api.ReleaseFailed, &api.DeploymentError{Message: err.Error()}
+			break
+		}
+	}
+	l.results.Store(in.ID, update)
+	return update.Status, nil
 }
-
-func (*eventList) Save(context.Context, api.DeploymentPhase, []byte) error { return nil }
-
-func (*eventList) RevertTarget() decide.RevertTarget { return decide.RevertTarget{} }
-
-func (*eventList) BeginRevert(context.Context, api.ReleaseEnding) error { return nil }

@@ -15,8 +15,6 @@ import (
 // tracedLines is how much of the trace a failing story shows.
 const tracedLines = 150
 
-const stepOfLeader = "The deployments of the stories reach its operation, but the leader calls it without HTTP."
-
 // notReached lists the endpoints, labels and leader jobs that no story reaches, each with the reason. A job counts
 // as reached when it has committed a transaction.
 var notReached = map[string]string{
@@ -28,13 +26,7 @@ var notReached = map[string]string{
 	"job: move to WireGuard":         "Simulated hosts have no kernel with WireGuard.",
 	"cluster label: shoal.addresses": "Simulated hosts have no network interfaces, so the cluster refuses every floating IP.",
 	"job: floating IPs":              "Simulated hosts have no network interfaces, so the cluster refuses every floating IP.",
-	"endpoint: DeployedValues":       stepOfLeader,
-	"endpoint: DryRunObjects":        stepOfLeader,
-	"endpoint: DryRunSources":        stepOfLeader,
-	"endpoint: MakeRestorePoint":     stepOfLeader,
-	"endpoint: ManualChanges":        stepOfLeader,
-	"endpoint: RestoreFromPoint":     stepOfLeader,
-	"endpoint: RollBackStack":        stepOfLeader,
+	"endpoint: MakeRestorePoint":     "Only one-off commands and builds call it. The deployments of the stories reach its operation without HTTP.",
 	"job: gossip keys":               "The job acts after 24 hours, and a story that long costs too much CPU time.",
 	"job: unused image verdicts":     "The job acts after 30 days, and a story that long costs too much CPU time.",
 	"job: IPv6 subnets":              "The job acts only on a network whose IPv6 was turned off before an election.",

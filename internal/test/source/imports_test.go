@@ -65,6 +65,11 @@ var limits = []struct {
 		why:     "the leader's decisions in a deployment are pure",
 	},
 	{
+		folders: []string{"service/deploy/planner"},
+		may:     []string{"lb/route", "service/compose", "service/deploy/decide", "service/deploy/observe", "service/health", "service/rules"},
+		why:     "a plan follows from its input and a snapshot, and calls no endpoint",
+	},
+	{
 		folders: []string{"network", "lb", "task"},
 		may:     []string{"network", "lb", "task", "cluster/seal", "cluster/rpc", "cluster/content"},
 		why:     "a node acts only on the state that the leader sends it, and has no access to the store",

@@ -48,6 +48,11 @@ func StackFilter(name string) filters.Args {
 	return filters.NewArgs(filters.Arg("label", api.StackLabel+"="+name))
 }
 
+// CurrentTasks returns a filter for the tasks that have the present spec of a service.
+func CurrentTasks(serviceID string) filters.Args {
+	return filters.NewArgs(filters.Arg("service", serviceID), filters.Arg("_up-to-date", "true"))
+}
+
 // ServicesOf returns the services that match a filter.
 func ServicesOf(ctx context.Context, cluster Services, filter filters.Args) (services []swarm.Service, err error) {
 	found, err := cluster.ServicesWithReasons(ctx, filter)
@@ -72,7 +77,7 @@ func Service(ctx context.Context, cluster Services, id string) (health.Observati
 	if err != nil {
 		return health.Observation{}, err
 	}
-	tasks, err := cluster.TasksWithReasons(ctx, filters.NewArgs(filters.Arg("service", service.ID), filters.Arg("_up-to-date", "true")))
+	tasks, err := cluster.TasksWithReasons(ctx, CurrentTasks(service.ID))
 	return health.NewObservation(service, tasks), err
 }
 

@@ -1,7 +1,6 @@
 package planner
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -10,30 +9,11 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/compose"
 )
 
 // The Compose files do not say how often an anonymous volume was renewed. So a plan takes each volume's generation from
 // the services that mount it, or after "shoal down" from the volume that a service has mounted last.
-
-// stackVolumes returns the volumes of the stack. It asks the leader only once.
-func (p *planner) stackVolumes(ctx context.Context) ([]api.VolumeStatus, error) {
-	if p.volumes != nil {
-		return p.volumes, nil
-	}
-	all, err := p.cluster.Volumes(ctx, endpoint.VolumeParams{})
-	if err != nil {
-		return nil, fmt.Errorf("list the volumes of stack %s: %w", p.stack.Name, err)
-	}
-	p.volumes = []api.VolumeStatus{}
-	for _, v := range all {
-		if v.Stack == p.stack.Name {
-			p.volumes = append(p.volumes, v)
-		}
-	}
-	return p.volumes, nil
-}
 
 // currentGenerations returns the generations of the anonymous volumes that the stack's services mount, by prefix.
 func currentGenerations(services map[string]swarm.Service) map[string]string {
@@ -77,7 +57,7 @@ func (p *planner) withGenerations(spec swarm.ServiceSpec) swarm.ServiceSpec {
 
 // chooseAnonymousVolumes decides whether a service continues with its anonymous volumes or gets new ones. It returns a
 // warning for each volume that a new service continues with, because Docker Compose would not.
-func (p *planner) chooseAnonymousVolumes(ctx context.Context, op Operation) (warnings []string, err error) {
+func (p *planner) chooseAnonymousVolumes(op Operation) (warnings []string) {
 	for _, m := range op.Service.Spec.TaskTemplate.ContainerSpec.Mounts {
 		v, ok := needsGeneration(m)
 		if !ok {
@@ -91,11 +71,7 @@ func (p *planner) chooseAnonymousVolumes(ctx context.Context, op Operation) (war
 		if _, isMounted := p.generations[v.Prefix]; isMounted {
 			continue
 		}
-		volumes, err := p.stackVolumes(ctx)
-		if err != nil {
-			return nil, err
-		}
-		name, last := lastMounted(volumes, v.Prefix, m.Target)
+		name, last := lastMounted(p.state.Volumes, v.Prefix, m.Target)
 		p.generations[v.Prefix] = last.Generation
 		if name != "" && isOwn {
 			warnings = append(warnings, fmt.Sprintf("%s has the files of the earlier volume %s, and not those of the image: "+
@@ -103,7 +79,7 @@ func (p *planner) chooseAnonymousVolumes(ctx context.Context, op Operation) (war
 		}
 	}
 	op.Service.Spec = p.withGenerations(op.Service.Spec)
-	return warnings, nil
+	return warnings
 }
 
 // renews reports whether the deployment gives a service new anonymous volumes.

@@ -1,12 +1,10 @@
 package planner
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/network"
 
@@ -17,27 +15,21 @@ import (
 
 // Both deployments and plans are validated before anything is created, because a deployment must not fail halfway.
 
-// checkStack reads the cluster's objects, and records a problem for each part of the stack that the cluster would reject.
-func (p *planner) checkStack(ctx context.Context) error {
+// checkStack records a problem for each part of the stack that the cluster would reject.
+func (p *planner) checkStack() error {
 	if err := p.checkSize(); err != nil {
 		return err
 	}
 	if err := p.anticipateIsolation(); err != nil {
 		return err
 	}
-	if err := p.listObjects(ctx); err != nil {
-		return err
-	}
-	if err := p.findReturning(ctx); err != nil {
-		return err
-	}
-	if err := errors.Join(p.externalNetworks(ctx), p.newObjects(ctx)); err != nil {
-		return err
-	}
-	p.externalFiles(ctx)
+	p.findReturning()
+	p.checkExternalNetworks()
+	p.checkNewObjects()
+	p.externalFiles()
 	p.checkLostMounts()
-	if len(p.result.Problems) == 0 && p.purpose != forRunning {
-		p.checkFixedAddresses(ctx)
+	if len(p.result.Problems) == 0 && p.purpose != ForRunning {
+		p.checkFixedAddresses()
 	}
 	return nil
 }
@@ -53,9 +45,9 @@ func (p *planner) checkSize() error {
 	return tooMany(created)
 }
 
-// externalNetworks checks that the stack's external networks exist. The Docker engine's predefined networks
+// checkExternalNetworks checks that the stack's external networks exist. The Docker engine's predefined networks
 // exist on every node.
-func (p *planner) externalNetworks(ctx context.Context) error {
+func (p *planner) checkExternalNetworks() {
 	for _, name := range p.stack.External {
 		if own, ok := api.Predefined(name); ok {
 			p.result.IDs.Networks[name] = own.ID
@@ -64,46 +56,62 @@ func (p *planner) externalNetworks(ctx context.Context) error {
 		if !container.NetworkMode(name).IsUserDefined() {
 			continue
 		}
-		found, err := p.cluster.Network(ctx, name, false)
-		announced := slices.IndexFunc(p.NewNetworks, func(n network.CreateRequest) bool { return n.Name == name })
+		found, exists := p.findExternalNetwork(name)
+		isAnnounced := slices.ContainsFunc(p.NewNetworks, func(n network.CreateRequest) bool { return n.Name == name })
 		switch {
-		case errdefs.IsNotFound(err) && announced >= 0:
-			p.created.Networks = append(p.created.Networks, p.NewNetworks[announced])
-		case errdefs.IsNotFound(err) && p.stack.Semantics == compose.ComposeSemantics:
+		case exists || isAnnounced:
+			p.result.IDs.Networks[name] = found.ID
+		case p.stack.Semantics == compose.ComposeSemantics:
 			p.invalid(api.KindNetwork, name, "network %q is declared as external, but could not be found: "+
 				`create it with "shoal network create -d overlay --attachable %[1]s"`, name)
-		case errdefs.IsNotFound(err):
+		default:
 			p.invalid(api.KindNetwork, name, "network %q is declared as external, but could not be found. "+
 				"You need to create a swarm-scoped network before the stack is deployed", name)
-		case err != nil:
-			return err
 		}
-		p.result.IDs.Networks[name] = found.ID
 	}
-	return nil
 }
 
-// newObjects validates the networks, secrets and configs that the deployment will create, and checks that no
-// network name is already in use outside the stack.
-func (p *planner) newObjects(ctx context.Context) error {
+// findExternalNetwork finds a network by its name, or by its ID, which may be as short as "network ls" prints it.
+func (p *planner) findExternalNetwork(ref string) (network.Inspect, bool) {
+	const shortID = 12
+	for _, n := range p.state.Networks {
+		if len(ref) >= shortID && strings.HasPrefix(n.ID, ref) {
+			return n, true
+		}
+	}
+	return p.findNetwork(ref)
+}
+
+// NewObjects returns the secrets and configs of a stack, and those networks of the stack and of its client that do not
+// exist yet.
+func NewObjects(stack *compose.Stack, client ClientInput, existing []network.Inspect) api.NewObjects {
+	networks := slices.Clone(client.NewNetworks)
+	for _, n := range stack.Networks {
+		networks = append(networks, network.CreateRequest{Name: n.Name, CreateOptions: n.Options})
+	}
+	networks = slices.DeleteFunc(networks, func(n network.CreateRequest) bool {
+		return slices.ContainsFunc(existing, func(has network.Inspect) bool { return has.Name == n.Name })
+	})
+	return api.NewObjects{Networks: networks, Secrets: stack.Secrets, Configs: stack.Configs}
+}
+
+// checkNewObjects reports the networks, secrets and configs that the cluster would not create, and the network names that
+// are already in use outside the stack.
+func (p *planner) checkNewObjects() {
+	p.created.Networks = NewObjects(p.stack, p.ClientInput, p.state.Networks).Networks
 	for _, n := range p.stack.Networks {
-		switch has, exists := p.findNetwork(n.Name); {
-		case !exists:
-			p.created.Networks = append(p.created.Networks, network.CreateRequest{Name: n.Name, CreateOptions: n.Options})
-		case has.Labels[compose.LabelNamespace] != p.stack.Name:
+		if has, exists := p.findNetwork(n.Name); exists && has.Labels[compose.LabelNamespace] != p.stack.Name {
 			p.invalid(api.KindNetwork, n.Name,
 				"network with name %s already exists, and does not belong to this stack: choose another name, or declare it as external", n.Name)
 		}
 	}
-	refused, err := p.cluster.DryRunObjects(ctx, api.NewObjects{Networks: p.created.Networks, Secrets: p.stack.Secrets, Configs: p.stack.Configs})
-	for _, r := range refused {
+	for _, r := range p.state.Refused {
 		p.invalid(r.Kind, r.Name, "%s %s: %s", r.Kind, r.Name, r.Reason)
 	}
-	return err
 }
 
 // externalFiles checks the existence of the secrets and configs that the stack uses but does not create.
-func (p *planner) externalFiles(ctx context.Context) {
+func (p *planner) externalFiles() {
 	checked := map[api.StackObject]bool{}
 	need := func(kind api.Kind, name string, existing map[string]string) {
 		file := api.StackObject{Kind: kind, Name: name}
@@ -115,7 +123,7 @@ func (p *planner) externalFiles(ctx context.Context) {
 			return
 		}
 		hint := fmt.Sprintf(`create it with "shoal %s create %s FILE"`, kind, name)
-		if rights, err := p.cluster.CallerRights(ctx); err == nil && !rights.All { // The caller may be unable to see the file.
+		if p.state.IsLimited {
 			hint += fmt.Sprintf(`; if it exists, a token that is limited to a stack needs "--allow %s:%s"`, kind, name)
 		}
 		p.invalid(kind, name, "%s %q is declared as external, but could not be found (%s)", kind, name, hint)

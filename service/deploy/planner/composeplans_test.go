@@ -17,10 +17,7 @@ func TestGenerationsOfAnonymousVolumes(t *testing.T) {
 	const file = "services: {web: {image: x, volumes: [/modules]}}"
 	choose := func(p *planner) (volume compose.AnonymousVolume, warnings []string) {
 		op := Operation{StackObject: api.StackObject{Name: "shop_web"}, Service: &p.stack.Services[0]}
-		warnings, err := p.chooseAnonymousVolumes(t.Context(), op)
-		if err != nil {
-			t.Fatal(err)
-		}
+		warnings = p.chooseAnonymousVolumes(op)
 		volume, _ = compose.AnonymousVolumeOf(op.Service.Spec.TaskTemplate.ContainerSpec.Mounts[0])
 		return volume, warnings
 	}
@@ -85,8 +82,8 @@ volumes: {data: }`
 		p.renewed = map[string]bool{c.renewed: true}
 		p.had = map[string]swarm.Service{"shop_db": {Spec: p.stack.Services[0].Spec}}
 		seen := health.Observation{Tasks: []swarm.Task{{ID: "task", Status: swarm.TaskStatus{State: c.state, Timestamp: ran}}}}
-		if why, err := p.stepReason(t.Context(), Operation{Service: &p.stack.Services[3]}, seen); err != nil || (why != "") != c.again {
-			t.Errorf("%s: %q, %v", name, why, err)
+		if why := p.stepReason(Operation{Service: &p.stack.Services[3]}, seen); (why != "") != c.again {
+			t.Errorf("%s: %q", name, why)
 		}
 	}
 }
@@ -108,13 +105,13 @@ func TestFixedAddressesThatAreNotAvailable(t *testing.T) {
 		{services: "a: {" + at("172.28.0.2") + "}", exists: true, warning: "service shop_b has it"},
 		{services: "a: {" + at("172.28.0.2") + "}, b: {" + at("172.28.0.3") + "}", exists: true},
 	} {
-		leader := fakeCluster{networks: []network.Inspect{{ID: "id", Name: "shop_default", Services: map[string]network.ServiceInfo{"shop_b": {VIP: "172.28.0.2"}}}}}
-		p := plannerFor(t, leader, "services: {"+c.services+"}"+networks)
+		p := plannerFor(t, fakeCluster{}, "services: {"+c.services+"}"+networks)
 		if c.exists {
-			p.networks = []network.Summary{{ID: "id", Name: "shop_default", Scope: "swarm", Driver: "overlay", IPAM: *p.stack.Networks[0].Options.IPAM}}
+			p.state.Networks = []network.Summary{{ID: "id", Name: "shop_default", Scope: "swarm", Driver: "overlay", IPAM: *p.stack.Networks[0].Options.IPAM}}
+			p.state.Networks[0].Services = map[string]network.ServiceInfo{"shop_b": {VIP: "172.28.0.2"}}
 		}
 		refusal := ""
-		p.checkFixedAddresses(t.Context())
+		p.checkFixedAddresses()
 		if err := p.result.Refused(); err != nil {
 			refusal = err.Error()
 		}

@@ -1,7 +1,6 @@
 package planner
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -9,9 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
@@ -36,16 +33,14 @@ func (p *planner) recreateJobs() (checks []serviceCheck) {
 }
 
 // applyComposeRules completes the spec of a service's operation, and returns notes for the plan.
-func (p *planner) applyComposeRules(ctx context.Context, op Operation) (notes []string, err error) {
+func (p *planner) applyComposeRules(op Operation) (notes []string) {
 	if p.stack.Semantics != compose.ComposeSemantics {
-		return nil, nil
+		return nil
 	}
-	if notes, err = p.adaptToCluster(ctx, op); err != nil {
-		return nil, err
-	}
+	notes = p.adaptToCluster(op)
 	p.markForManagers(op)
 	setDefaultParallelism(op)
-	return notes, nil
+	return notes
 }
 
 // markForManagers gives a service the labels with which the managers and the nodes apply their part of the rules. Nodes
@@ -65,25 +60,21 @@ func (p *planner) markForManagers(op Operation) {
 }
 
 // adaptToCluster changes the spec of a service's operation according to what the cluster has, and returns notes for the plan.
-func (p *planner) adaptToCluster(ctx context.Context, op Operation) (notes []string, err error) {
-	notes = p.keepImageVolumes(ctx, op)
-	continued, err := p.chooseAnonymousVolumes(ctx, op)
-	if err != nil {
-		return nil, err
-	}
-	notes = append(notes, continued...)
+func (p *planner) adaptToCluster(op Operation) (notes []string) {
+	notes = p.keepImageVolumes(op)
+	notes = append(notes, p.chooseAnonymousVolumes(op)...)
 	for _, note := range notes {
 		p.result.Warnings = append(p.result.Warnings, "service "+op.Name+": "+note)
 	}
 	if op.ID == "" || p.replacesTasks(op, op.Service.Spec) {
-		return notes, nil
+		return notes
 	}
-	why, err := p.restartReason(ctx, op)
+	why := p.restartReason(op)
 	if why == "" {
-		return notes, err
+		return notes
 	}
 	op.Service.Spec.TaskTemplate.ForceUpdate = op.Had.Spec.TaskTemplate.ForceUpdate + 1
-	return append(notes, "started again: "+why), nil
+	return append(notes, "started again: "+why)
 }
 
 // replacesTasks reports whether updating an existing service to a spec gives it new tasks.
@@ -97,7 +88,7 @@ func (p *planner) replacesTasks(op Operation, spec swarm.ServiceSpec) bool {
 // It looks at the image only if the service gets new tasks anyway: a new mount would otherwise replace the tasks, and
 // discard the data that it is meant to keep. Jobs, canaries and manual previews are temporary, and keep nothing.
 // It returns warnings about data that is not kept.
-func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings []string) {
+func (p *planner) keepImageVolumes(op Operation) (warnings []string) {
 	spec := op.Service.Spec
 	if api.Job(spec.Mode) || spec.Labels[api.CanaryOfLabel] != "" || p.IsPreview && !p.Unattended {
 		return nil
@@ -111,7 +102,7 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 		*op.Service = unchanged
 		return nil
 	}
-	paths, isKnown := p.volumePaths(ctx, op)
+	paths, isKnown := p.volumePaths(op)
 	if !isKnown {
 		*op.Service = unchanged
 		if SameImage(spec, last) && (len(kept) > 0 || op.ID == "" && image == ImageOf(&last)) {
@@ -140,21 +131,16 @@ func (p *planner) keepImageVolumes(ctx context.Context, op Operation) (warnings 
 }
 
 // volumePaths returns the VOLUME paths of a service's image, and false if neither a node nor the registry tells them.
-func (p *planner) volumePaths(ctx context.Context, op Operation) ([]string, bool) {
+func (p *planner) volumePaths(op Operation) ([]string, bool) {
 	image := ImageOf(&op.Service.Spec)
 	if paths, isKnown := p.images.Volumes[image]; isKnown {
 		return paths, true
 	}
-	found, err := p.cluster.ImageVolumes(ctx, endpoint.ImageVolumesParams{
-		Image:        image,
-		Registry:     p.resolveMode(*op.Service) != ResolveNever,
-		RegistryAuth: op.Auth.Reveal(),
-	})
-	if err != nil || !found.Known {
-		return nil, false
+	paths, isKnown := p.checks.ImageVolumes(image, p.resolveMode(*op.Service) != ResolveNever, op.Auth.Reveal())
+	if isKnown {
+		p.images.Volumes[image] = paths
 	}
-	p.images.Volumes[image] = found.Paths
-	return found.Paths, true
+	return paths, isKnown
 }
 
 // mountImageVolumes is compose.Service.KeepImageVolumes with the names that the volumes of a preview environment need.
@@ -171,9 +157,9 @@ func (p *planner) mountImageVolumes(s *compose.Service, paths []string) {
 }
 
 // restartReason returns why a service must get new tasks although its spec does not change them, or "".
-func (p *planner) restartReason(ctx context.Context, op Operation) (string, error) {
+func (p *planner) restartReason(op Operation) string {
 	if op.Had.Spec.Labels[api.ScheduleLabel] != "" || health.Scheduled(op.Had) {
-		return "", nil
+		return ""
 	}
 	for _, d := range op.Service.After {
 		name := p.stack.Name + "_" + d.Key
@@ -181,22 +167,19 @@ func (p *planner) restartReason(ctx context.Context, op Operation) (string, erro
 			return c.Kind == string(api.KindService) && c.Name == name && c.Action == Replace
 		}
 		if d.Restart && slices.ContainsFunc(p.result.Changes, replaced) {
-			return "its dependency " + name + " is updated", nil
+			return "its dependency " + name + " is updated"
 		}
 	}
 	isJob := api.Job(op.Had.Spec.Mode)
 	if isJob && len(op.Service.After) == 0 || !isJob && !health.MayStayExited(op.Had.Spec) {
-		return "", nil
+		return ""
 	}
-	seen, err := observe.Service(ctx, p.cluster, op.ID)
-	if err != nil {
-		return "", err
+	seen := p.state.Observed[op.ID]
+	// Failed jobs have their own rule, which never interrupts a running task: see planJobRetry.
+	if why := p.stepReason(op, seen); why != "" || isJob {
+		return why
 	}
-	// Failed jobs have their own rule, which never interrupts a running task: see jobFailed.
-	if why, err := p.stepReason(ctx, op, seen); err != nil || why != "" || isJob {
-		return why, err
-	}
-	return health.NeedsRestart(seen), nil
+	return health.NeedsRestart(seen)
 }
 
 // resolveMode returns when the registry is asked about the image of a service. Of the deployment's option and the

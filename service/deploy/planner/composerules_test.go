@@ -21,7 +21,6 @@ func TestWarningsAboutImageVolumes(t *testing.T) {
 	}{
 		"known":                        {known, "db:2", nil, false},
 		"unknown":                      {unknown, "db:2", nil, true},
-		"failed request":               {fakeCluster{}, "db:2", nil, true},
 		"not built yet":                {unknown, "db" + PlannedTag, nil, false},
 		"known only at the update":     {known, "db:2", new(specWith("db:1")), true},
 		"known before":                 {known, "db:2", &withVolume.Spec, false},
@@ -32,7 +31,7 @@ func TestWarningsAboutImageVolumes(t *testing.T) {
 		if tt.had != nil {
 			op.ID, op.Had.Spec = "id", *tt.had
 		}
-		if warnings := tt.leader.planner(t).keepImageVolumes(t.Context(), op); (len(warnings) > 0) != tt.warns {
+		if warnings := tt.leader.planner(t).keepImageVolumes(op); (len(warnings) > 0) != tt.warns {
 			t.Errorf("%s: the warnings are %q", name, warnings)
 		}
 	}
@@ -59,7 +58,7 @@ func TestProjectReplacesAnImageThatWasSetByHand(t *testing.T) {
 			canary.Spec.Labels = map[string]string{compose.LabelImage: tt.canary, api.CanaryOfLabel: "shop_web"}
 			p.stack.Services = append(p.stack.Services, canary)
 		}
-		p.image(t.Context(), service, had, "")
+		p.image(service, had, "")
 		got := service.Spec.TaskTemplate.ContainerSpec.Image
 		if warns := len(p.result.Warnings) > 0; got != tt.want || warns != (got != tt.running) {
 			t.Errorf("%+v: got %s, with the warnings %q", tt, got, p.result.Warnings)
@@ -67,13 +66,13 @@ func TestProjectReplacesAnImageThatWasSetByHand(t *testing.T) {
 	}
 }
 
-// TestJobsAreNotRestartedLikeServices checks that the plan does not look at the tasks of a job, because jobFailed does.
+// TestJobsAreNotRestartedLikeServices checks that the plan does not look at the tasks of a job, because planJobRetry does.
 func TestJobsAreNotRestartedLikeServices(t *testing.T) {
 	op := Operation{Service: &compose.Service{}}
 	op.ID, op.Had.Spec = "id", specWith("migrate")
 	op.Had.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
 	op.Had.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
-	if why, err := (fakeCluster{}).planner(t).restartReason(t.Context(), op); why != "" || err != nil {
-		t.Errorf("%q, %v", why, err)
+	if why := (fakeCluster{}).planner(t).restartReason(op); why != "" {
+		t.Error(why)
 	}
 }

@@ -1,11 +1,8 @@
 package planner
 
 import (
-	"context"
 	"fmt"
-	"slices"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -16,30 +13,21 @@ import (
 // This file is about the services that "down" removes, and that a later deployment creates again.
 
 // findReturning finds the services that the plan creates again after "down".
-func (p *planner) findReturning(ctx context.Context) error {
-	isMissing := func(s compose.Service) bool {
-		had := p.had[s.Spec.Name]
-		return had.ID == "" || api.IsOnlyForRun(had.Spec.Labels)
-	}
-	isProject := p.stack.Semantics == compose.ComposeSemantics || p.KeepImagesAfterDown
-	if !isProject || !slices.ContainsFunc(p.stack.Services, isMissing) {
-		return nil
-	}
-	last, err := p.cluster.DownServices(ctx, p.stack.Name)
-	if err != nil && !errdefs.IsPermissionDenied(err) {
-		return err
+func (p *planner) findReturning() {
+	if p.stack.Semantics != compose.ComposeSemantics && !p.KeepImagesAfterDown {
+		return
 	}
 	down := map[string]swarm.ServiceSpec{}
-	for _, spec := range last {
+	for _, spec := range p.state.Down {
 		down[spec.Name] = spec
 	}
 	p.result.returning = map[string]swarm.ServiceSpec{}
 	for _, s := range p.stack.Services {
-		if spec, wasDown := down[s.Spec.Name]; wasDown && isMissing(s) {
+		had := p.had[s.Spec.Name]
+		if spec, wasDown := down[s.Spec.Name]; wasDown && (had.ID == "" || api.IsOnlyForRun(had.Spec.Labels)) {
 			p.result.returning[spec.Name] = spec
 		}
 	}
-	return nil
 }
 
 // lastSpec returns the spec that a service has, or had before "down". It is empty for a new service.
@@ -51,15 +39,15 @@ func (p *Plan) lastSpec(name string, had swarm.Service) swarm.ServiceSpec {
 }
 
 // imageAfterDown chooses the image of a returning service as if the service had kept running, and warns if its tag has moved.
-func (p *planner) imageAfterDown(ctx context.Context, service *compose.Service, auth string) (warnings []string) {
+func (p *planner) imageAfterDown(service *compose.Service, auth string) (warnings []string) {
 	written, last := copyOf(service.Spec), p.result.returning[service.Spec.Name]
-	warnings = p.image(ctx, service, last, auth)
+	warnings = p.image(service, last, auth)
 	kept := ImageOf(&service.Spec)
 	if p.resolveMode(*service) != ResolveChanged || kept != ImageOf(&last) || !HasDigest(kept) || !NamesImage(ImageOf(&written), kept) {
 		return warnings
 	}
 	found := p.lookUp(&written, kept)
-	if _, isFromNodes := specs.CutRebuilt(found.Image); found.Failure != "" || isFromNodes || p.isSameImage(ctx, kept, found.Image, auth) {
+	if _, isFromNodes := specs.CutRebuilt(found.Image); found.Failure != "" || isFromNodes || p.isSameImage(kept, found.Image, auth) {
 		return warnings
 	}
 	return append(warnings, fmt.Sprintf(`service %s keeps the image that it had before "down", although the tag %s has moved: `+

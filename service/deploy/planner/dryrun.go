@@ -1,8 +1,6 @@
 package planner
 
 import (
-	"context"
-	"fmt"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -19,12 +17,12 @@ type serviceCheck struct {
 
 // dryRun asks the cluster to validate the planned service changes without applying them, and adds the
 // cluster's responses to the deployment plan.
-func (p *planner) dryRun(ctx context.Context, checks []serviceCheck) error {
+func (p *planner) dryRun(checks []serviceCheck) error {
 	var requests []api.PreviewRequest
 	for _, check := range checks {
 		requests = append(requests, check.request)
 	}
-	previews, err := p.previews(ctx, requests)
+	previews, err := p.previews(requests)
 	if err != nil {
 		return err
 	}
@@ -41,9 +39,9 @@ func (p *planner) dryRun(ctx context.Context, checks []serviceCheck) error {
 		})
 		addPreview(&p.result.Changes[described], checks[i], preview)
 	}
-	err = p.refuseLostRoutes(ctx)
+	p.refuseLostRoutes()
 	p.showRefusals()
-	return err
+	return nil
 }
 
 // addPreview adds the result of the cluster's dry run to a planned change. It corrects the planned action,
@@ -79,7 +77,7 @@ func moves(had, want swarm.ServiceMode, p api.Preview) bool {
 
 // previews asks the cluster for a dry run of service changes. The dry run assumes that the stack's networks,
 // secrets and configs have already been created.
-func (p *planner) previews(ctx context.Context, wishes []api.PreviewRequest) (previews []api.Preview, err error) {
+func (p *planner) previews(wishes []api.PreviewRequest) ([]api.Preview, error) {
 	if len(wishes) == 0 {
 		return nil, nil
 	}
@@ -87,11 +85,7 @@ func (p *planner) previews(ctx context.Context, wishes []api.PreviewRequest) (pr
 	if err := tooMany(len(wishes)); err != nil {
 		return nil, err
 	}
-	previews, err = p.cluster.DryRunServices(ctx, wishes)
-	if err == nil && len(previews) != len(wishes) {
-		err = fmt.Errorf("requested a dry run for %d services, but the cluster returned %d results", len(wishes), len(previews))
-	}
-	return previews, err
+	return p.checks.DryRun(wishes)
 }
 
 // taskNotes lists what nodes add to the new tasks of a service: variables from secrets, and lifecycle hooks.

@@ -2,8 +2,6 @@ package planner
 
 import (
 	"bytes"
-	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -18,41 +16,36 @@ import (
 // version, so that services are checked with that version. Any data works as the placeholder.
 const newVersionMark = "new"
 
-// planSecrets adds the stack's secrets to the plan. The managers compare the data, because the API never
-// returns the data of a secret.
-func (p *planner) planSecrets(ctx context.Context) error {
+// planSecrets adds the stack's secrets to the plan.
+func (p *planner) planSecrets() {
 	for _, o := range p.stack.Secrets {
 		op := Operation{Verb: VerbCreate, StackObject: api.StackObject{Kind: api.KindSecret, Name: o.Name, ID: p.result.IDs.Secrets[o.Name]}, Secret: &o}
 		ahead := o
 		ahead.Data = nil
-		i := slices.IndexFunc(p.secrets, func(e swarm.Secret) bool { return e.Spec.Name == o.Name })
+		i := slices.IndexFunc(p.state.Secrets, func(e swarm.Secret) bool { return e.Spec.Name == o.Name })
 		if i < 0 {
 			p.result.add(op, Create)
 			p.created.Secrets = append(p.created.Secrets, ahead)
 			continue
 		}
-		would, err := p.cluster.DryRunSecret(ctx, op.ID, op.FileSpec())
-		if err != nil {
-			return fmt.Errorf("secret %s: %w", o.Name, err)
-		}
-		if would.ID == "" {
+		users, isNew := p.state.NewVersions[o.Name]
+		if isNew {
 			ahead.Data = []byte(newVersionMark)
 		}
 		p.created.Secrets = append(p.created.Secrets, ahead)
 		op.Verb = VerbUpdate
 		switch {
-		case would.ID == "" && len(would.Services) > 0:
-			p.result.add(op, Replace, "content changed, used by "+strings.Join(would.Services, ", "))
-		case would.ID == "":
+		case len(users) > 0:
+			p.result.add(op, Replace, "content changed, used by "+strings.Join(users, ", "))
+		case isNew:
 			p.result.add(op, InPlace, "content changed, and no service uses it")
-		case !maps.Equal(p.secrets[i].Spec.Labels, o.Labels):
+		case !maps.Equal(p.state.Secrets[i].Spec.Labels, o.Labels):
 			p.result.add(op, InPlace, "labels")
 		default:
 			op.Verb = VerbResend
 			p.result.add(op, Unchanged)
 		}
 	}
-	return nil
 }
 
 func (p *planner) planConfigs() {
@@ -60,18 +53,18 @@ func (p *planner) planConfigs() {
 		op := Operation{Verb: VerbUpdate, StackObject: api.StackObject{Kind: api.KindConfig, Name: o.Name, ID: p.result.IDs.Configs[o.Name]}, Config: &o}
 		ahead := o
 		ahead.Data = nil
-		i := slices.IndexFunc(p.configs, func(e swarm.Config) bool { return e.Spec.Name == o.Name })
+		i := slices.IndexFunc(p.state.Configs, func(e swarm.Config) bool { return e.Spec.Name == o.Name })
 		switch {
 		case i < 0:
 			op.Verb = VerbCreate
 			p.result.add(op, Create)
-		case !bytes.Equal(p.configs[i].Spec.Data, o.Data) && !masking.IsMask(p.configs[i].Spec.Data):
+		case !bytes.Equal(p.state.Configs[i].Spec.Data, o.Data) && !masking.IsMask(p.state.Configs[i].Spec.Data):
 			ahead.Data = []byte(newVersionMark)
 			p.result.add(op, Replace, "content changed")
-		case templateDriver(p.configs[i].Spec) != templateDriver(o):
+		case templateDriver(p.state.Configs[i].Spec) != templateDriver(o):
 			ahead.Data = []byte(newVersionMark)
 			p.result.add(op, Replace, "template driver changed")
-		case !maps.Equal(p.configs[i].Spec.Labels, o.Labels):
+		case !maps.Equal(p.state.Configs[i].Spec.Labels, o.Labels):
 			p.result.add(op, InPlace, "labels")
 		default:
 			op.Verb = VerbResend

@@ -1,7 +1,6 @@
 package planner
 
 import (
-	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -15,7 +14,7 @@ import (
 
 // checkFixedAddresses finds the fixed addresses that the cluster will not give to their services. A service works without
 // its address as long as others use its name, so that is an error only if the settings of a service contain the address.
-func (p *planner) checkFixedAddresses(ctx context.Context) {
+func (p *planner) checkFixedAddresses() {
 	claimed := map[string]string{} // the service that asks for an address, by network and address
 	for i := range p.stack.Services {
 		s := &p.stack.Services[i]
@@ -24,7 +23,7 @@ func (p *planner) checkFixedAddresses(ctx context.Context) {
 			if !addr.IsValid() || s.Spec.Labels[api.CanaryOfLabel] != "" {
 				continue
 			}
-			why := p.whyNotAt(ctx, s, a.Target, addr)
+			why := p.whyNotAt(s, a.Target, addr)
 			key := a.Target + " " + addr.String()
 			if other := claimed[key]; other != "" {
 				why = "service " + other + " asks for it, too"
@@ -43,7 +42,7 @@ func (p *planner) checkFixedAddresses(ctx context.Context) {
 }
 
 // whyNotAt returns why a service would not get an address on a network, or "".
-func (p *planner) whyNotAt(ctx context.Context, s *compose.Service, name string, addr netip.Addr) string {
+func (p *planner) whyNotAt(s *compose.Service, name string, addr netip.Addr) string {
 	has, exists := p.findNetwork(name)
 	if _, predefined := api.Predefined(name); predefined {
 		return "network " + name + " has no fixed addresses"
@@ -66,7 +65,7 @@ func (p *planner) whyNotAt(ctx context.Context, s *compose.Service, name string,
 	if why := whyNotIn(pools, addr); why != "" {
 		return why + " of network " + name
 	}
-	holder, service := p.holderOf(ctx, has.ID, addr, s.Spec.Name)
+	holder, service := p.holderOf(has, addr, s.Spec.Name)
 	if holder == "" {
 		return ""
 	}
@@ -98,12 +97,7 @@ func whyNotIn(pools []network.IPAMConfig, addr netip.Addr) string {
 }
 
 // holderOf describes what has an address on an existing network and keeps it during this deployment, or returns "".
-func (p *planner) holderOf(ctx context.Context, networkID string, addr netip.Addr, except string) (holder, service string) {
-	if networkID == "" {
-		return "", ""
-	}
-	// Without the right to inspect the network, nothing is known about its addresses.
-	found, _ := p.cluster.Network(ctx, networkID, true)
+func (p *planner) holderOf(found network.Inspect, addr netip.Addr, except string) (holder, service string) {
 	for name, info := range found.Services {
 		if info.VIP == addr.String() && name != except && !p.givesUp(name, found.Name, addr) {
 			return "service " + name, name

@@ -1,7 +1,6 @@
 package planner
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/imagerefs"
 	"github.com/shoal-cluster/shoal/service/compose"
 )
@@ -33,7 +31,7 @@ func (m ResolveMode) Valid() bool {
 // image pins the image of an existing service to a digest. If the service has the stack file's image and
 // the registry does not respond, the service keeps its current digest: an unreachable registry must never
 // cause tasks to be replaced.
-func (p *planner) image(ctx context.Context, service *compose.Service, had swarm.ServiceSpec, auth string) (warnings []string) {
+func (p *planner) image(service *compose.Service, had swarm.ServiceSpec, auth string) (warnings []string) {
 	spec, mode := &service.Spec, p.resolveMode(*service)
 	// An image that shoal built is in no registry, and its tag always refers to the same image.
 	if image := spec.TaskTemplate.ContainerSpec.Image; api.IsBuilt(image) {
@@ -72,7 +70,7 @@ func (p *planner) image(ctx context.Context, service *compose.Service, had swarm
 			current = had.TaskTemplate.ContainerSpec.Image
 		}
 		found := p.lookUp(spec, current)
-		if found.Failure == "" && unchanged && p.isOnlyNewIndex(ctx, *spec, current, found.Image, auth) {
+		if found.Failure == "" && unchanged && p.isOnlyNewIndex(*spec, current, found.Image, auth) {
 			KeepImage(spec, had)
 			return nil
 		}
@@ -92,22 +90,22 @@ func (p *planner) image(ctx context.Context, service *compose.Service, had swarm
 		// Docker Compose replaces a container whose image was built again under the same name, without asking a registry.
 		asCompose := mode == ResolveChanged && p.stack.Semantics == compose.ComposeSemantics
 		if mode == ResolveNever || asCompose && !HasDigest(spec.TaskTemplate.ContainerSpec.Image) {
-			p.pinRebuilt(ctx, spec.TaskTemplate.ContainerSpec)
+			p.pinRebuilt(spec.TaskTemplate.ContainerSpec)
 		}
 	}
 	return nil
 }
 
-// pinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name. It asks the
-// leader only once per image, because the leader reads all services of the cluster for each answer.
-func (p *planner) pinRebuilt(ctx context.Context, container *swarm.ContainerSpec) {
+// pinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name. It asks
+// only once per image, because each answer reads all services of the cluster.
+func (p *planner) pinRebuilt(container *swarm.ContainerSpec) {
 	image := container.Image
-	if pinned, ok := p.rebuilt[image]; ok {
-		container.Image = pinned
-		return
+	if _, isKnown := p.rebuilt[image]; !isKnown {
+		p.rebuilt[image] = p.checks.RebuiltDigest(image)
 	}
-	PinRebuilt(ctx, p.cluster, container)
-	p.rebuilt[image] = container.Image
+	if digest := p.rebuilt[image]; digest != "" {
+		container.Image += "@" + digest
+	}
 }
 
 // SameImage reports whether the stack file names the same image as in the last deployment.
@@ -162,15 +160,6 @@ func (p *planner) migratesForFollower(job, had swarm.ServiceSpec) bool {
 
 // HasDigest reports whether an image is pinned to a digest.
 func HasDigest(image string) bool { return strings.Contains(image, "@") }
-
-// PinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name, without querying
-// a registry. If the request fails, the image reference is left unchanged.
-func PinRebuilt(ctx context.Context, cluster RebuiltImages, c *swarm.ContainerSpec) {
-	found, err := cluster.RebuiltImage(ctx, endpoint.RebuiltImageParams{Image: c.Image})
-	if err == nil && found.Descriptor != nil && found.Descriptor.Digest != "" {
-		c.Image += "@" + found.Descriptor.Digest
-	}
-}
 
 // ImageOf returns the image of a service.
 func ImageOf(spec *swarm.ServiceSpec) string { return spec.TaskTemplate.ContainerSpec.Image }

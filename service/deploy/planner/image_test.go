@@ -15,7 +15,7 @@ func TestFailedLookupWarnsAboutTheImageThatItKeeps(t *testing.T) {
 		p := &planner{stack: &compose.Stack{}, result: &Plan{}}
 		p.ResolveImage = ResolveAlways
 		p.Lookups = map[string]Lookup{written: {Image: written, Failure: "connection refused"}}
-		p.image(t.Context(), service, had, "")
+		p.image(service, had, "")
 		if got := service.Spec.TaskTemplate.ContainerSpec.Image; got != running || len(p.result.Warnings) != warnings {
 			t.Errorf("running %s: got image %s and warnings %q", running, got, p.result.Warnings)
 		}
@@ -27,7 +27,7 @@ func TestBuildReplacesAnImageThatWasSetByHand(t *testing.T) {
 	service, had := &compose.Service{Spec: specWith(built)}, new(specWith(built))
 	had.TaskTemplate.ContainerSpec.Image = "nginx:1"
 	p := fakeCluster{}.planner(t)
-	p.image(t.Context(), service, *had, "")
+	p.image(service, *had, "")
 	if got := service.Spec.TaskTemplate.ContainerSpec.Image; got != built {
 		t.Errorf("the deployment has built %s, but the service keeps %s", built, got)
 	}

@@ -9,11 +9,11 @@ import (
 	"slices"
 
 	"github.com/docker/docker/api/types/network"
-	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/badinput"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // Spec is a stack as a client sends it in api.DeploymentRequest.
@@ -53,6 +53,8 @@ type Input struct {
 	*api.DeploymentRequest
 	Stack  *compose.Stack
 	Client ClientInput
+	// Release is the target of a rollback, or the release in a backup. It takes the place of the stack's services.
+	Release *api.Rollback
 }
 
 // InputOf decodes the stack of a request. The request comes from a client, so InputOf checks what the planner relies on.
@@ -100,21 +102,9 @@ func CloneStack(stack *compose.Stack) (*compose.Stack, error) {
 			s.Build = api.Clone(s.Build)
 		}
 		var err error
-		if s.Spec, err = cloneSpec(s.Spec); err != nil {
-			return nil, err
+		if s.Spec, err = specs.DeepCopy(s.Spec); err != nil {
+			return nil, fmt.Errorf("copy the spec of service %s: %w", stack.Services[i].Spec.Name, err)
 		}
 	}
 	return &clone, nil
-}
-
-// cloneSpec returns a deep copy of a spec.
-func cloneSpec(spec swarm.ServiceSpec) (clone swarm.ServiceSpec, err error) {
-	raw, err := json.Marshal(spec)
-	if err == nil {
-		err = json.Unmarshal(raw, &clone)
-	}
-	if err != nil {
-		return clone, fmt.Errorf("copy the spec of service %s: %w", spec.Name, err)
-	}
-	return clone, nil
 }

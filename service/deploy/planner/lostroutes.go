@@ -1,56 +1,51 @@
 package planner
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/lb/route"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 // refuseLostRoutes refuses, under Compose's semantics, Traefik labels that cannot be used if a route of the stack would
 // stop working because of them. Other such labels only cause a warning, so that files written for Traefik can be deployed.
 // It needs the results of the dry run.
-func (p *planner) refuseLostRoutes(ctx context.Context) error {
+func (p *planner) refuseLostRoutes() {
 	changesRoutes := func(s compose.Service) bool {
 		had, exists := p.had[s.Spec.Name]
 		return exists && api.ForTraefik(had.Spec.Labels) && !maps.Equal(routedService(had.Spec).Labels, routedService(s.Spec).Labels)
 	}
 	if p.stack.Semantics != compose.ComposeSemantics || !slices.ContainsFunc(p.stack.Services, changesRoutes) {
-		return nil
+		return
 	}
-	// Labels can refer to those of other stacks.
-	services, err := observe.ServicesOf(ctx, p.cluster, filters.NewArgs())
-	if err != nil {
-		return err
-	}
-	before := map[string]route.Service{}
-	for _, s := range services {
-		before[s.Spec.Name] = routedService(s.Spec)
-	}
+	before := p.routedServices()
 	after := maps.Clone(before)
 	for _, s := range p.stack.Services {
 		after[s.Spec.Name] = routedService(s.Spec)
 	}
-	// A limited token may not be allowed to list the routes. The labels alone decide then.
-	served, listErr := p.cluster.HTTPRoutes(ctx)
 	for _, lost := range lostRoutes(slices.Collect(maps.Values(before)), slices.Collect(maps.Values(after))) {
 		name := lost.problem.Service
 		// The cluster ignores Traefik labels if it is set to, or if it runs Traefik itself.
-		exists := listErr != nil || slices.ContainsFunc(served, func(r api.HTTPRoute) bool { return r.Name == lost.route.Name && r.Rule != "" })
+		exists := slices.ContainsFunc(p.state.Routes, func(r api.HTTPRoute) bool { return r.Name == lost.route.Name && r.Rule != "" })
 		if _, own := p.had[name]; own && exists && !p.leaderAccepts(lost.problem) {
 			const text = "%s\nthe service would lose its route %s: correct the label, or remove the router's labels to remove the route"
 			p.refuseService(name, text, lost.problem, lost.route.Rule)
 		}
 	}
-	return nil
+}
+
+// routedServices returns the services of all stacks as the reverse proxy sees them, by name.
+func (p *planner) routedServices() map[string]route.Service {
+	routed := map[string]route.Service{}
+	for _, spec := range p.state.Labeled {
+		routed[spec.Name] = routedService(spec)
+	}
+	return routed
 }
 
 // leaderAccepts reports whether the dry run has found nothing wrong with a label that refers to something undefined. The

@@ -1,7 +1,6 @@
 package planner
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -48,8 +47,7 @@ func KeepStopped(labels map[string]string, had swarm.ServiceSpec, isUnattended b
 }
 
 // warnOfRevertedChanges names the manual changes that the plan reverts, and the services that it leaves stopped.
-func (p *planner) warnOfRevertedChanges(ctx context.Context) {
-	var manual []api.ManualChange
+func (p *planner) warnOfRevertedChanges() {
 	for _, op := range p.result.Operations {
 		if op.Service == nil || op.ID == "" {
 			continue
@@ -61,25 +59,20 @@ func (p *planner) warnOfRevertedChanges(ctx context.Context) {
 		if op.Verb != VerbUpdate {
 			continue
 		}
-		if manual == nil {
-			// A missing warning must not stop a deployment.
-			found, _ := p.cluster.ManualChanges(ctx, p.stack.Name)
-			manual = append([]api.ManualChange{}, found...)
-		}
-		if reverted := p.revertedFields(had, spec, manual); len(reverted) > 0 {
+		if reverted := p.revertedFields(had, spec); len(reverted) > 0 {
 			p.warnAbout(op.Name, "this deployment reverts what was changed by hand: "+strings.Join(reverted, ", "))
 		}
 	}
 }
 
 // revertedFields returns the fields of a service that were changed by hand, and that a spec changes again.
-func (p *planner) revertedFields(had, spec swarm.ServiceSpec, manual []api.ManualChange) []string {
+func (p *planner) revertedFields(had, spec swarm.ServiceSpec) []string {
 	spec, _ = p.result.IDs.Insert(spec)
 	spec, _ = compose.Keep(spec, had)
 	// The warning that a service returns to the image of its Compose file has the names of both images.
 	hasImageWarning := SameImage(spec, had) && !p.hasFileImage(spec, had)
-	fields := slices.DeleteFunc(compose.ChangedFields(had, spec, p.networks), func(field string) bool {
-		return !slices.Contains(manual, api.ManualChange{Service: had.Name, Field: field}) || field == "image" && hasImageWarning
+	fields := slices.DeleteFunc(compose.ChangedFields(had, spec, p.state.Networks), func(field string) bool {
+		return !slices.Contains(p.state.Manual, api.ManualChange{Service: had.Name, Field: field}) || field == "image" && hasImageWarning
 	})
 	if isStoppedByHand(had) && !IsStopped(spec.Labels) && !p.NoStartWarning {
 		fields = append(fields, "it was stopped, and is started")

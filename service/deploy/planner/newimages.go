@@ -10,12 +10,9 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
-// NewImages returns the plan of an automatic image update. The cluster has checked the new images before the submission.
-func NewImages(ctx context.Context, cluster Cluster, in Input) (*Plan, error) {
-	p, err := newPlanner(ctx, cluster, in)
-	if err != nil {
-		return nil, err
-	}
+// planNewImages plans an automatic image update. The cluster has checked the new images before the submission.
+func (p *planner) planNewImages(ctx context.Context) error {
+	in := p.request
 	var updated []api.RollbackService
 	for _, name := range slices.Sorted(maps.Keys(in.Images)) {
 		if had, exists := p.had[name]; exists {
@@ -25,14 +22,14 @@ func NewImages(ctx context.Context, cluster Cluster, in Input) (*Plan, error) {
 	p.stack.Services = releasedServices(p.stack.Name, updated)
 	order, err := p.order(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, service := range order {
 		name := service.Spec.Name
 		object := api.StackObject{Kind: api.KindService, Name: name, ID: p.had[name].ID}
 		p.result.add(Operation{Verb: VerbUpdate, StackObject: object, Service: &service, Had: p.had[name], NewImage: in.Images[name]}, Replace)
 	}
-	return p.result, nil
+	return nil
 }
 
 // WithImage returns a copy of a spec with another image.

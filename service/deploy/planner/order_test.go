@@ -21,7 +21,7 @@ func TestMissingFiles(t *testing.T) {
 	check := func(cluster fakeCluster) error {
 		p := cluster.plannerOf(t, &compose.Stack{Services: []compose.Service{s}})
 		p.result.IDs.Secrets["there"] = "id"
-		p.externalFiles(t.Context())
+		p.externalFiles()
 		return p.result.Refused()
 	}
 	err := check(fakeCluster{})
@@ -30,7 +30,7 @@ config "site" is declared as external, but could not be found (create it with "s
 	if err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
-	err = check(fakeCluster{isLimited: true})
+	err = check(fakeCluster{State: State{IsLimited: true}})
 	if err == nil || !strings.Contains(err.Error(), `"--allow secret:db_password"`) {
 		t.Errorf("a limited token gets %v", err)
 	}

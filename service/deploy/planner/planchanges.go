@@ -1,36 +1,25 @@
 package planner
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/filters"
-
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/lb/route"
-	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
-// This file names what a working copy changes although its Compose files may be the same: variables and domains. A
-// request that fails here costs only the warning, and does not stop the deployment.
+// This file names what a working copy changes although its Compose files may be the same: variables and domains.
 
 // warnOfChangedVariables names the variables to which the env files give new values. The client does not get the earlier
 // values.
-func (p *planner) warnOfChangedVariables(ctx context.Context) {
+func (p *planner) warnOfChangedVariables() {
 	if p.stack.Sources == nil {
 		return
 	}
 	p.warnOfSecretVariables()
-	sources := *p.stack.Sources
-	if len(sources.EnvFiles)+len(sources.Uses) == 0 {
-		return
-	}
-	sources.Texts, sources.Artifacts, sources.Warnings = nil, nil, nil
-	changes, _ := p.cluster.DryRunSources(ctx, p.stack.Name, sources)
-	for _, c := range changes {
+	for _, c := range p.state.EnvChanges {
 		text := fmt.Sprintf("the file %s changes %s", c.Path, strings.Join(c.Variables, ", "))
 		if c.IsNew {
 			text += "; checkouts without this file will keep its values: to drop them, deploy with an empty " + c.Path
@@ -55,7 +44,7 @@ func (p *planner) warnAboutStack(text string) {
 }
 
 // warnOfLostDomains names the domains that no service has after the deployment.
-func (p *planner) warnOfLostDomains(ctx context.Context) {
+func (p *planner) warnOfLostDomains() {
 	changesRoutes := func(op Operation) bool {
 		had := routedService(p.result.lastSpec(op.Name, p.had[op.Name])).Labels
 		return op.Kind == api.KindService && len(had) > 0 && (op.Service == nil || !maps.Equal(had, routedService(op.Service.Spec).Labels))
@@ -63,14 +52,11 @@ func (p *planner) warnOfLostDomains(ctx context.Context) {
 	if !slices.ContainsFunc(p.result.Operations, changesRoutes) {
 		return
 	}
-	// Labels can refer to those of other stacks, and another stack can serve the same domain.
-	services, _ := observe.ServicesOf(ctx, p.cluster, filters.NewArgs())
-	routed := map[string]route.Service{}
+	routed := p.routedServices() // Another stack can serve the same domain.
 	for name, spec := range p.result.returning {
-		routed[name] = routedService(spec)
-	}
-	for _, s := range services {
-		routed[s.Spec.Name] = routedService(s.Spec)
+		if _, exists := routed[name]; !exists {
+			routed[name] = routedService(spec)
+		}
 	}
 	before := domainsOf(routed)
 	for _, op := range p.result.Operations {

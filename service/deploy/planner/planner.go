@@ -1,5 +1,5 @@
 // Package planner compares a stack with the cluster, and returns the steps that make the two equal. Only the leader plans.
-// A plan follows from its Input and from what the Cluster reports, and making it changes neither.
+// A plan follows from its Input, a State and the answers of Checks. The planner does no I/O, and changes none of them.
 package planner
 
 import (
@@ -7,34 +7,33 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
-// purpose says how much of a plan is needed.
-type purpose int
+// Purpose says how much of a plan is needed.
+type Purpose int
 
 const (
-	// forDryRun chooses the specs, and has the cluster check all steps.
-	forDryRun purpose = iota
-	// forPinning only chooses the specs.
-	forPinning
-	// forRunning takes the specs as they are, and has the cluster check all steps.
-	forRunning
+	// ForDryRun chooses the specs, and has the cluster check all steps.
+	ForDryRun Purpose = iota
+	// ForPinning only chooses the specs.
+	ForPinning
+	// ForRunning takes the specs as they are, and has the cluster check all steps.
+	ForRunning
 )
 
 // planner compares a stack with the cluster.
 type planner struct {
 	ClientInput
 	api.DeploymentOptions
-	cluster Cluster
+	state   State
+	checks  Checks
 	request *api.DeploymentRequest
-	purpose purpose
+	purpose Purpose
 	// stack is a copy of the input's stack, to which the plan adds the order of the services.
 	stack  *compose.Stack
 	result *Plan
@@ -45,20 +44,14 @@ type planner struct {
 	updates map[string]health.Update
 	// rolledBack holds the images that each service was rolled back from.
 	rolledBack map[string][]string
-	// These are all networks, secrets and configs that the client can see.
-	networks []network.Summary
-	secrets  []swarm.Secret
-	configs  []swarm.Config
 
 	// created holds the objects that are created before the services, without data. Some may exist already.
 	// A secret or config that gets a new version has placeholder data.
 	created api.NewObjects
-	// rebuilt caches, by image name, the pinned references of images that were rebuilt on the nodes.
+	// rebuilt caches, by image name, the digests of images that were rebuilt on the nodes.
 	rebuilt map[string]string
 	// images has the client's ImageFacts, and those that the planner has read since.
 	images api.ImageFacts
-	// volumes caches the result of stackVolumes.
-	volumes []api.VolumeStatus
 	// generations holds the generation of each anonymous volume, by its prefix.
 	generations map[string]string
 	// renewed is the set of the services that are planned so far, and that are created or get new tasks.
@@ -67,8 +60,25 @@ type planner struct {
 	ownRefusals map[string][]string
 }
 
-// newPlanner reads the stack's services.
-func newPlanner(ctx context.Context, cluster Cluster, in Input) (*planner, error) {
+// Make returns the plan for a request. The images of its stack must already be built. ctx only ends the computation.
+func Make(ctx context.Context, in Input, state State, checks Checks, purpose Purpose) (*Plan, error) {
+	p, err := newPlanner(in, state, checks, purpose)
+	switch {
+	case err != nil:
+		return nil, err
+	case in.Backup != "":
+		err = p.planBackup(ctx, *in.Release)
+	case in.Release != nil:
+		err = p.planRollback(ctx, *in.Release)
+	case len(in.Images) > 0:
+		err = p.planNewImages(ctx)
+	default:
+		err = p.planStack(ctx)
+	}
+	return p.result, err
+}
+
+func newPlanner(in Input, state State, checks Checks, purpose Purpose) (*planner, error) {
 	stack, err := CloneStack(in.Stack)
 	if err != nil {
 		return nil, err
@@ -76,10 +86,12 @@ func newPlanner(ctx context.Context, cluster Cluster, in Input) (*planner, error
 	p := &planner{
 		ClientInput:       in.Client,
 		DeploymentOptions: in.Options,
-		cluster:           cluster,
+		state:             state,
+		checks:            checks,
+		purpose:           purpose,
 		request:           in.DeploymentRequest,
 		stack:             stack,
-		result:            &Plan{Stack: stack, IDs: NewIDs(nil, nil)},
+		result:            &Plan{Stack: stack, IDs: NewIDs(state.Secrets, state.Configs)},
 		had:               map[string]swarm.Service{},
 		updates:           map[string]health.Update{},
 		rolledBack:        map[string][]string{},
@@ -90,8 +102,8 @@ func newPlanner(ctx context.Context, cluster Cluster, in Input) (*planner, error
 	}
 	maps.Copy(p.images.Volumes, in.Client.ImageFacts.Volumes)
 	maps.Copy(p.images.Same, in.Client.ImageFacts.Same)
-	services, err := cluster.ServicesWithReasons(ctx, observe.StackFilter(stack.Name))
-	for _, s := range services {
+	p.result.ImageFacts = p.images
+	for _, s := range state.Services {
 		s.Spec = p.withoutMasks(s.Spec)
 		p.had[s.Spec.Name] = s.Service
 		p.result.Existing = append(p.result.Existing, s.Spec.Name)
@@ -100,12 +112,12 @@ func newPlanner(ctx context.Context, cluster Cluster, in Input) (*planner, error
 		p.updates[s.Spec.Name] = health.NewUpdate(s.UpdateStatus, s.Reason)
 	}
 	p.generations = currentGenerations(p.had)
-	return p, err
+	return p, nil
 }
 
-// makePlan compares the stack with the services that the planner has read, and with the rest of the cluster.
-func (p *planner) makePlan(ctx context.Context) error {
-	if err := p.checkStack(ctx); err != nil || len(p.result.Problems) > 0 {
+// planStack compares the stack of the files with the cluster.
+func (p *planner) planStack(ctx context.Context) error {
+	if err := p.checkStack(); err != nil || len(p.result.Problems) > 0 {
 		return err
 	}
 	p.created.Volumes = p.stack.Volumes
@@ -123,51 +135,34 @@ func (p *planner) makePlan(ctx context.Context) error {
 		return err
 	}
 	p.planNetworks()
-	if err := p.planSecrets(ctx); err != nil {
-		return err
-	}
+	p.planSecrets()
 	p.askAboutEmptiedFiles()
 	p.planConfigs()
 	changed, err := p.planServices(ctx, services)
 	if err != nil {
 		return err
 	}
-	if p.purpose != forRunning {
+	if p.purpose != ForRunning {
 		p.refuseDatabasePorts()
 	}
-	if p.purpose == forPinning {
+	if p.purpose == ForPinning {
 		return nil
 	}
 	p.describeGroups()
 	p.describeLeftovers()
-	if p.purpose == forDryRun {
+	if p.purpose == ForDryRun {
 		p.askAboutOverridePorts()
-		p.warnOfRevertedChanges(ctx)
-		p.warnOfChangedVariables(ctx)
-		p.warnOfLostDomains(ctx)
+		p.warnOfRevertedChanges()
+		p.warnOfChangedVariables()
+		p.warnOfLostDomains()
 	}
-	if checks, err = p.planTakeovers(ctx, p.had, append(checks, changed...)); err != nil {
+	if checks, err = p.planTakeovers(p.had, append(checks, changed...)); err != nil {
 		return err
 	}
-	if checks, err = p.postponeRemovals(ctx, checks); err != nil {
+	if checks, err = p.postponeRemovals(checks); err != nil {
 		return err
 	}
-	return p.dryRun(ctx, checks)
-}
-
-// listObjects reads the networks, secrets and configs of the cluster.
-func (p *planner) listObjects(ctx context.Context) (err error) {
-	if p.networks, err = p.cluster.Networks(ctx); err != nil {
-		return err
-	}
-	if p.secrets, err = p.cluster.Secrets(ctx); err != nil {
-		return err
-	}
-	if p.configs, err = p.cluster.Configs(ctx); err != nil {
-		return err
-	}
-	p.result.IDs = NewIDs(p.secrets, p.configs)
-	return nil
+	return p.dryRun(checks)
 }
 
 // removeService adds a step that removes a service to the deployment plan. The calling function must add the

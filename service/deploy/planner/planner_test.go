@@ -23,7 +23,7 @@ func TestPlanSeesTemplateDriver(t *testing.T) {
 	} {
 		stack := &compose.Stack{Configs: []swarm.ConfigSpec{{Templating: c.wanted}}}
 		p := &planner{stack: stack, result: &Plan{}}
-		p.configs = []swarm.Config{{Spec: swarm.ConfigSpec{Templating: c.existing}}}
+		p.state.Configs = []swarm.Config{{Spec: swarm.ConfigSpec{Templating: c.existing}}}
 		p.planConfigs()
 		if got := p.result.Changes[0].Action; got != c.action {
 			t.Errorf("%s: the action is %q, want %q", name, got, c.action)

@@ -13,8 +13,8 @@ import (
 )
 
 func (p *planner) findNetwork(name string) (network.Summary, bool) {
-	for _, n := range p.networks {
-		if n.Scope == "swarm" && n.Name == name {
+	for _, n := range p.state.Networks {
+		if n.Name == name {
 			return n, true
 		}
 	}

@@ -1,11 +1,8 @@
 package planner
 
 import (
-	"context"
-	"fmt"
 	"slices"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -15,25 +12,13 @@ import (
 	"github.com/shoal-cluster/shoal/service/rules/masking"
 )
 
-// hideDeployedValues redacts from the differences of a plan the values that the running services have got from env files
-// and variables. These values may come from another checkout, so the client does not know that they are private.
-func hideDeployedValues(ctx context.Context, cluster State, plan *Plan) error {
-	if !slices.ContainsFunc(plan.Changes, func(c api.PlannedChange) bool { return len(c.Differences) > 0 }) {
-		return nil
-	}
-	private, err := cluster.DeployedValues(ctx, plan.Stack.Name)
-	switch {
-	case errdefs.IsPermissionDenied(err):
-		EditDifferences(plan.Changes, hideOldVariable)
-		return nil
-	case err != nil:
-		return fmt.Errorf("cannot tell which values the dry run must hide: %w", err)
-	}
+// HideValues redacts from the differences of a plan the values that the running services have got from env files and
+// variables. These values may come from another checkout, so the client does not know that they are private.
+func (p *Plan) HideValues(private []secret.Value) {
 	var secrets redact.Redactor
-	secrets.AddPublic(plan.Stack.Name)
-	secrets.Add(private.Values...)
-	EditDifferences(plan.Changes, func(d api.Difference) api.Difference { return d.Edited(secrets.Text) })
-	return nil
+	secrets.AddPublic(p.Stack.Name)
+	secrets.Add(private...)
+	EditDifferences(p.Changes, func(d api.Difference) api.Difference { return d.Edited(secrets.Text) })
 }
 
 // maskedPlanNote is the note in the plan of a role that may not deploy.
@@ -53,8 +38,8 @@ func (p *planner) withoutMasks(running swarm.ServiceSpec) swarm.ServiceSpec {
 	return masking.AssumeUnchanged(running, p.stack.Services[i].Spec)
 }
 
-// hideOldVariable hides the values of an environment variable that a plan changes or removes.
-func hideOldVariable(d api.Difference) api.Difference {
+// HideOldVariable hides the values of an environment variable that a plan changes or removes.
+func HideOldVariable(d api.Difference) api.Difference {
 	if !d.IsVariable() || d.Old == "" {
 		return d
 	}

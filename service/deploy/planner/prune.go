@@ -1,7 +1,6 @@
 package planner
 
 import (
-	"context"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -16,7 +15,7 @@ import (
 
 // postponeRemovals moves the removals of services to the end of a plan that has migrations, and returns the checks in the
 // new order. It changes nothing if the dry run shows that other services need the ports, routes, quota or resources first.
-func (p *planner) postponeRemovals(ctx context.Context, checks []serviceCheck) ([]serviceCheck, error) {
+func (p *planner) postponeRemovals(checks []serviceCheck) ([]serviceCheck, error) {
 	if !p.Prune || len(decide.Migrations(Steps(p.result.Operations))) == 0 {
 		return checks, nil
 	}
@@ -33,7 +32,7 @@ func (p *planner) postponeRemovals(ctx context.Context, checks []serviceCheck) (
 	if len(last) == 0 {
 		return checks, nil
 	}
-	previews, err := p.previews(ctx, requests)
+	previews, err := p.previews(requests)
 	blocked := func(v api.Preview) bool { return v.Refused != "" || v.Waiting > 0 }
 	if err != nil || slices.ContainsFunc(previews, blocked) {
 		return checks, err

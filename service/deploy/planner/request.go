@@ -1,46 +1,26 @@
 package planner
 
 import (
-	"context"
 	"encoding/json"
-	"maps"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/badinput"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
-// DryRun returns what the leader would do for a request that has a stack, or a release to roll back to.
-func DryRun(ctx context.Context, cluster Cluster, in Input) (api.DeploymentPlan, error) {
-	index, err := cluster.StackIndex(ctx, in.Stack.Name)
-	if err != nil {
-		return api.DeploymentPlan{}, err
+// Describe returns a plan as the result of a dry run.
+func (p *Plan) Describe() api.DeploymentPlan {
+	if len(p.Problems)+len(p.Lookups) > 0 {
+		return api.DeploymentPlan{Problems: p.Problems, Lookups: p.Lookups}
 	}
-	var plan *Plan
-	if in.RollbackTo != 0 {
-		plan, err = Rollback(ctx, cluster, in, in.RollbackTo)
-	} else {
-		plan, err = planStack(ctx, cluster, in, forDryRun)
+	described := p.DeploymentPlan
+	for _, op := range p.Operations {
+		described.Steps = append(described.Steps, p.describeStep(op))
 	}
-	switch {
-	case err != nil:
-		return api.DeploymentPlan{}, err
-	case len(plan.Problems)+len(plan.Lookups) > 0:
-		return api.DeploymentPlan{Problems: plan.Problems, Lookups: plan.Lookups}, nil
-	}
-	if err := hideDeployedValues(ctx, cluster, plan); err != nil {
-		return api.DeploymentPlan{}, err
-	}
-	plan.Index = index.Index
-	for _, op := range plan.Operations {
-		plan.Steps = append(plan.Steps, plan.describeStep(op))
-	}
-	return plan.DeploymentPlan, nil
+	return described
 }
 
 func (p *Plan) describeStep(op Operation) api.PlannedStep {
@@ -62,14 +42,10 @@ func (p *Plan) describeStep(op Operation) api.PlannedStep {
 var errMissingLookups = api.WithCode(errdefs.ErrConflict.WithMessage(
 	"the deployment needs the digests of further images: repeat its dry run"), api.ReasonOutOfSequence)
 
-// Pin returns a request with the specs that the plan chooses for its stack. Planning that request again needs neither the
+// Pin returns a request with the specs that its plan has chosen for its stack. Planning that request again needs neither the
 // client's input nor a registry, and gives the same specs, so another leader can continue the deployment.
-func Pin(ctx context.Context, cluster Cluster, in Input) (api.DeploymentRequest, error) {
-	request := *in.DeploymentRequest
-	plan, err := planStack(ctx, cluster, in, forPinning)
+func Pin(request api.DeploymentRequest, plan *Plan) (_ api.DeploymentRequest, err error) {
 	switch {
-	case err != nil:
-		return request, err
 	case plan.Refused() != nil:
 		return request, badinput.Errorf("%v", plan.Refused())
 	case len(plan.Lookups) > 0:
@@ -97,37 +73,4 @@ func Pin(ctx context.Context, cluster Cluster, in Input) (api.DeploymentRequest,
 	}
 	request.Stack, err = json.Marshal(plan.Stack)
 	return request, err
-}
-
-// Remaining returns the steps that a request from Pin still needs.
-func Remaining(ctx context.Context, cluster Cluster, in Input) (*Plan, error) {
-	return planStack(ctx, cluster, in, forRunning)
-}
-
-// planStack compares a stack with the cluster. The stack's images must already be built.
-//
-// An earlier deployment or the end of a canary can create or remove a service while the plan is made. The dry run then
-// refuses a change that is only outdated, so the plan is made again.
-func planStack(ctx context.Context, cluster Cluster, in Input, purpose purpose) (*Plan, error) {
-	p, err := newPlanner(ctx, cluster, in)
-	if err != nil {
-		return nil, err
-	}
-	for try := 1; ; try++ {
-		p.purpose = purpose
-		listed := maps.Clone(p.had) // makePlan deletes the services that it recreates.
-		err := p.makePlan(ctx)
-		p.result.ImageFacts = p.images
-		if err != nil || len(p.result.Refusals) == 0 || try == observe.ChangeTries {
-			return p.result, err
-		}
-		next, err := newPlanner(ctx, cluster, in)
-		if err != nil {
-			return nil, err
-		}
-		if maps.EqualFunc(listed, next.had, func(a, b swarm.Service) bool { return a.ID == b.ID }) {
-			return p.result, nil
-		}
-		p = next
-	}
 }

@@ -13,30 +13,15 @@ import (
 	"github.com/shoal-cluster/shoal/service/compose"
 )
 
-// Rollback returns the plan for rolling a stack back to the release with a number.
-func Rollback(ctx context.Context, cluster Cluster, in Input, release uint64) (*Plan, error) {
-	target, err := cluster.RollbackTarget(ctx, in.Stack.Name, release)
-	if err != nil {
-		return nil, err
-	}
-	return RollbackTo(ctx, cluster, in, target)
-}
-
-// RollbackTo returns the plan for rolling a stack back to an earlier release. The plan removes the services
+// planRollback plans rolling a stack back to an earlier release. The plan removes the services
 // that were added since that release, and restores the other services together with their networks, secrets
 // and configs.
-func RollbackTo(ctx context.Context, cluster Cluster, in Input, target api.Rollback) (*Plan, error) {
-	p, err := newPlanner(ctx, cluster, in)
-	if err != nil {
-		return nil, err
-	}
+func (p *planner) planRollback(ctx context.Context, target api.Rollback) error {
 	existing := maps.Clone(p.had)
 	target.Services = withTakeoversReverted(target.Services, existing)
 	p.stack.Services = releasedServices(p.stack.Name, target.Services)
 	plan := p.result
 	plan.Release = target.To.Number
-	// The networks only serve to describe the changes, so a role that cannot list them can still roll back.
-	p.networks, _ = p.cluster.Networks(ctx)
 
 	var checks []serviceCheck
 	for _, name := range slices.Sorted(maps.Keys(p.had)) {
@@ -59,17 +44,17 @@ func RollbackTo(ctx context.Context, cluster Cluster, in Input, target api.Rollb
 		restored[i].request.Restores = true
 	}
 	if err == nil {
-		checks, err = p.planTakeovers(ctx, existing, append(checks, restored...))
+		checks, err = p.planTakeovers(existing, append(checks, restored...))
 	}
 	if err == nil {
 		// Check the rollback in a dry run, because permissions, quotas, policies and free ports may have
 		// changed since the target release was deployed.
-		err = p.dryRun(ctx, checks)
+		err = p.dryRun(checks)
 	}
 	if err != nil {
-		return nil, cannotRollBack(p.stack.Name, plan.Release, err)
+		return cannotRollBack(p.stack.Name, plan.Release, err)
 	}
-	return plan, nil
+	return nil
 }
 
 // cannotRollBack returns the error for a refused rollback. A refusal does not change the default target, because the
@@ -123,18 +108,14 @@ func (p *planner) planReleasedServices(ctx context.Context, released []api.Rollb
 		had, exists := p.had[name]
 		op := Operation{Verb: VerbRestore, StackObject: api.StackObject{Kind: api.KindService, Name: name, ID: had.ID}, Service: &service, Had: had}
 		if exists && !changes[name] {
-			retry, err := p.planUnchangedService(ctx, op)
-			if err != nil {
-				return nil, err
-			}
-			checks = append(checks, retry...)
+			checks = append(checks, p.planUnchangedService(op)...)
 			continue
 		}
 		p.result.add(op, Create)
 		check := serviceCheck{request: api.PreviewRequest{ID: had.ID, Spec: service.Spec}}
 		if exists {
 			c := &p.result.Changes[len(p.result.Changes)-1]
-			if Compare(c, had.Spec, p.withNetworkIDs(service.Spec), p.updates[name], p.networks) {
+			if Compare(c, had.Spec, p.withNetworkIDs(service.Spec), p.updates[name], p.state.Networks) {
 				check.movesFrom = &had.Spec.Mode
 			}
 			if c.Action == Unchanged {
@@ -150,20 +131,18 @@ func (p *planner) planReleasedServices(ctx context.Context, released []api.Rollb
 
 // planUnchangedService adds a service that already has its spec from the target release. A failed job runs again if it would
 // block other services, because the rollback may remove the cause. Other jobs, such as an import, may be what the user undoes.
-func (p *planner) planUnchangedService(ctx context.Context, op Operation) (checks []serviceCheck, _ error) {
+func (p *planner) planUnchangedService(op Operation) (checks []serviceCheck) {
 	op.Verb = VerbKeep
 	change := api.PlannedChange{Action: Unchanged}
 	if api.Job(op.Had.Spec.Mode) && isRequired(p.stack, op.Service.Key) {
-		if err := p.planJobRetry(ctx, &change, op.Had); err != nil {
-			return nil, err
-		}
+		p.planJobRetry(&change, op.Had)
 	}
 	if change.Action != Unchanged {
 		op.Verb = VerbUpdate
 		checks = []serviceCheck{{request: api.PreviewRequest{ID: op.ID, Spec: op.Had.Spec}}}
 	}
 	p.result.add(op, change.Action, change.Notes...)
-	return checks, nil
+	return checks
 }
 
 // isRequired reports whether a service of the stack cannot be deployed without the service that has the key.

@@ -21,10 +21,7 @@ func (p *planner) planServices(ctx context.Context, operations []Operation) (che
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		notes, err := p.completeSpec(ctx, op)
-		if err != nil {
-			return nil, err
-		}
+		notes := p.completeSpec(op)
 		spec, missing := p.result.IDs.Insert(op.Service.Spec)
 		c := api.PlannedChange{Kind: string(api.KindService), Name: spec.Name, Action: Create, Notes: slices.Concat(op.Warnings, notes)}
 		var check serviceCheck
@@ -33,12 +30,10 @@ func (p *planner) planServices(ctx context.Context, operations []Operation) (che
 			if spec, kept = compose.Keep(spec, op.Had.Spec); kept != "" {
 				c.Notes = append(c.Notes, kept)
 			}
-			if Compare(&c, op.Had.Spec, spec, p.updates[spec.Name], p.networks) {
+			if Compare(&c, op.Had.Spec, spec, p.updates[spec.Name], p.state.Networks) {
 				check.movesFrom = &op.Had.Spec.Mode
 			}
-			if err := p.planJobRetry(ctx, &c, op.Had); err != nil {
-				return nil, err
-			}
+			p.planJobRetry(&c, op.Had)
 		}
 		p.renewed[spec.Name] = c.Action == Create || c.Action == Replace || p.usesNewVersion(spec)
 		if len(missing) > 0 {
@@ -60,13 +55,12 @@ func (p *planner) planServices(ctx context.Context, operations []Operation) (che
 }
 
 // completeSpec makes the changes to a service's spec that depend on the state of the cluster, and returns notes for the plan.
-func (p *planner) completeSpec(ctx context.Context, op Operation) (notes []string, err error) {
-	if p.purpose == forRunning {
-		return nil, nil
+func (p *planner) completeSpec(op Operation) (notes []string) {
+	if p.purpose == ForRunning {
+		return nil
 	}
 	keptImage := p.avoidRolledBack(op)
-	restarted, err := p.applyComposeRules(ctx, op)
-	return slices.Concat(keptImage, restarted), err
+	return append(keptImage, p.applyComposeRules(op)...)
 }
 
 // serviceOperations returns the operations for the stack's services in the order of the deployment, because one service
@@ -74,13 +68,13 @@ func (p *planner) completeSpec(ctx context.Context, op Operation) (notes []strin
 func (p *planner) serviceOperations(ctx context.Context) (operations []Operation, err error) {
 	order, err := p.order(ctx)
 	for _, service := range order {
-		operations = append(operations, p.serviceOperation(ctx, service))
+		operations = append(operations, p.serviceOperation(service))
 	}
 	return operations, err
 }
 
 // serviceOperation returns the operation that creates or updates a service, with its image pinned.
-func (p *planner) serviceOperation(ctx context.Context, service compose.Service) Operation {
+func (p *planner) serviceOperation(service compose.Service) Operation {
 	service.Spec = copyOf(service.Spec)
 	spec := &service.Spec
 	image := spec.TaskTemplate.ContainerSpec.Image
@@ -92,12 +86,12 @@ func (p *planner) serviceOperation(ctx context.Context, service compose.Service)
 		op.Verb = VerbUpdate
 	}
 	switch {
-	case p.purpose == forRunning:
+	case p.purpose == ForRunning:
 		op.Warnings = p.request.Warnings[spec.Name]
 	case exists:
-		op.Warnings = p.image(ctx, &service, had.Spec, auth)
+		op.Warnings = p.image(&service, had.Spec, auth)
 	case p.KeepImagesAfterDown && SameImage(*spec, p.result.returning[spec.Name]):
-		op.Warnings = p.imageAfterDown(ctx, &service, auth)
+		op.Warnings = p.imageAfterDown(&service, auth)
 	case p.resolveMode(service) != ResolveNever && !api.IsBuilt(image):
 		found := p.lookUp(spec, "")
 		found.Pin(&spec.TaskTemplate)

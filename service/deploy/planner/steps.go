@@ -1,7 +1,6 @@
 package planner
 
 import (
-	"context"
 	"slices"
 	"time"
 
@@ -14,28 +13,24 @@ import (
 // it runs again only if its work may be gone, because something that it depends on is new.
 
 // stepReason returns why an unchanged service is a step that must run again, or "".
-func (p *planner) stepReason(ctx context.Context, op Operation, seen health.Observation) (string, error) {
+func (p *planner) stepReason(op Operation, seen health.Observation) string {
 	ran, isDone := health.CompletedAt(seen)
 	if !isDone {
-		return "", nil
+		return ""
 	}
 	for _, name := range dependenciesOf(p.stack, op.Service) {
 		if p.renewed[name] {
-			return "its dependency " + name + " gets new tasks", nil
+			return "its dependency " + name + " gets new tasks"
 		}
 		if had, exists := p.had[name]; !exists || !api.WritesMounts(&had.Spec) {
 			continue
 		}
 		// An earlier deployment may have left this step out, as "shoal up db" does.
-		volumes, err := p.stackVolumes(ctx)
-		if err != nil {
-			return "", err
-		}
-		if volume := volumeSince(volumes, name, ran); volume != "" {
-			return "its dependency " + name + " has the new volume " + volume, nil
+		if volume := volumeSince(p.state.Volumes, name, ran); volume != "" {
+			return "its dependency " + name + " has the new volume " + volume
 		}
 	}
-	return "", nil
+	return ""
 }
 
 // volumeSince returns the name of a volume that a service mounts and that was created after a time, or "".

@@ -2,7 +2,6 @@ package planner
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -114,7 +113,7 @@ func HasCompleteFiles(stack *compose.Stack, prune, ignoreOrphans bool) bool {
 }
 
 // planTakeovers adds the takeovers to a plan, given the services that the stack had. It returns the new dry-run requests.
-func (p *planner) planTakeovers(ctx context.Context, had map[string]swarm.Service, checks []serviceCheck) ([]serviceCheck, error) {
+func (p *planner) planTakeovers(had map[string]swarm.Service, checks []serviceCheck) ([]serviceCheck, error) {
 	isComplete := p.result.Release != 0 || HasCompleteFiles(p.stack, p.Prune, p.IgnoreOrphans)
 	for _, name := range slices.Sorted(maps.Keys(had)) {
 		if p.stack.Defines(name) {
@@ -122,7 +121,7 @@ func (p *planner) planTakeovers(ctx context.Context, had map[string]swarm.Servic
 		}
 		newcomers := slices.DeleteFunc(slices.Clone(p.result.Operations), func(op Operation) bool { return p.returnsBeside(op, had[name]) })
 		t := findTakeover(had[name], newcomers, !isComplete)
-		if t != nil && !slices.ContainsFunc(checks, t.isRemoval) && !t.concernsData(p.unwrittenFiles(ctx, t.Old)) {
+		if t != nil && !slices.ContainsFunc(checks, t.isRemoval) && !t.concernsData(p.unwrittenFiles(t.Old)) {
 			p.result.addQuestions(t.twinQuestions()...)
 			t = nil
 		}
@@ -136,7 +135,7 @@ func (p *planner) planTakeovers(ctx context.Context, had map[string]swarm.Servic
 		stop := serviceCheck{request: api.PreviewRequest{ID: t.Old.ID, Spec: ReplacedSpec(t.Old.Spec, t.Replacement().Name)}}
 		t.Remove = slices.ContainsFunc(checks, t.isRemoval)
 		if t.Remove {
-			isInTheWay, err := p.isInTheWay(ctx, t, stop, checks)
+			isInTheWay, err := p.isInTheWay(t, stop, checks)
 			if err != nil {
 				return nil, err
 			}
@@ -164,11 +163,11 @@ func (p *planner) returnsBeside(op Operation, other swarm.Service) bool {
 }
 
 // unwrittenFiles returns the project paths of a service that the leader knows to have no written files.
-func (p *planner) unwrittenFiles(ctx context.Context, s swarm.Service) []string {
+func (p *planner) unwrittenFiles(s swarm.Service) []string {
 	if len(api.ProjectFileMounts(&s.Spec)) == 0 {
 		return nil
 	}
-	previews, err := p.previews(ctx, []api.PreviewRequest{{ID: s.ID, Spec: s.Spec}})
+	previews, err := p.previews([]api.PreviewRequest{{ID: s.ID, Spec: s.Spec}})
 	if err != nil {
 		return nil // The files may be written.
 	}
@@ -203,7 +202,7 @@ func (t *Takeover) isRemoval(c serviceCheck) bool {
 
 // isInTheWay reports whether a pruned service must be removed at the start, because a service other than its replacement
 // needs its ports, routes or quota.
-func (p *planner) isInTheWay(ctx context.Context, t *Takeover, stop serviceCheck, checks []serviceCheck) (bool, error) {
+func (p *planner) isInTheWay(t *Takeover, stop serviceCheck, checks []serviceCheck) (bool, error) {
 	var before []api.PreviewRequest
 	after := []api.PreviewRequest{stop.request}
 	for _, c := range checks {
@@ -215,7 +214,7 @@ func (p *planner) isInTheWay(ctx context.Context, t *Takeover, stop serviceCheck
 			before = append(before, c.request)
 		}
 	}
-	previews, err := p.previews(ctx, append(before, after...))
+	previews, err := p.previews(append(before, after...))
 	return slices.ContainsFunc(previews, func(v api.Preview) bool { return v.Refused != "" }), err
 }
 

@@ -2,7 +2,6 @@ package admission
 
 // These variables export unexported names to the external test package.
 var (
-	UnusedVerdicts     = unusedVerdicts
-	VerdictAge         = verdictAge
-	HandleImageVolumes = ImageVolumes
+	UnusedVerdicts = unusedVerdicts
+	VerdictAge     = verdictAge
 )

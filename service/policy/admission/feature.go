@@ -24,7 +24,6 @@ func Feature() feature.Feature {
 			feature.Handle(endpoint.AddScanReport, handleReport),
 			feature.Find(endpoint.Policy, Policy),
 			feature.Act(endpoint.RemovePolicy, RemovePolicy),
-			feature.Handle(endpoint.ImageVolumes, ImageVolumes),
 			feature.Handle(endpoint.CompareImages, CompareImages),
 			feature.Handle(endpoint.RebuiltImage, FindRebuiltImage),
 		},

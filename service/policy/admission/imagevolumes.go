@@ -6,30 +6,25 @@ import (
 	"strings"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/control"
-	"github.com/shoal-cluster/shoal/service/control/feature"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
-// ImageVolumes handles the API request for the VOLUME instructions of an image. An image that neither the
-// registry nor a node can describe is no error here, because creating a service with that image reports the cause.
-func ImageVolumes(
-	ctx context.Context, c *control.Control, in feature.Query[endpoint.ImageVolumesParams],
-) (endpoint.ImageVolumePaths, error) {
-	image, onlyOnNodes := specs.CutRebuilt(in.Params.Image)
+// ImageVolumes returns the sorted paths of the VOLUME instructions of an image, and false if neither the registry nor a node
+// can describe the image. Creating a service with that image then reports the cause.
+func ImageVolumes(ctx context.Context, c *control.Control, image string, asksRegistry bool, auth string) (paths []string, isKnown bool) {
+	image, onlyOnNodes := specs.CutRebuilt(image)
 	if _, err := specs.ParseImage(image); err != nil {
-		return endpoint.ImageVolumePaths{}, control.Invalid("image %q is not a valid image reference: %v", image, err)
+		return nil, false
 	}
-	if in.Params.Registry && c.Facts != nil && !onlyOnNodes && !api.IsBuilt(image) {
+	if asksRegistry && c.Facts != nil && !onlyOnNodes && !api.IsBuilt(image) {
 		ctx, cancel := context.WithTimeout(c.LimitImage(ctx, image), registryTime)
 		defer cancel()
-		if paths, err := c.Facts.Volumes(ctx, image, c.View().RegistryAuths(image, in.Params.RegistryAuth)); err == nil {
-			return endpoint.ImageVolumePaths{Known: true, Paths: paths}, nil
+		if paths, err := c.Facts.Volumes(ctx, image, c.View().RegistryAuths(image, auth)); err == nil {
+			return paths, true
 		}
 	}
 	name, _, _ := strings.Cut(image, "@")
-	var out endpoint.ImageVolumePaths
 	answers := nodeImages(ctx, c, specs.ImageName(name), nil)
 	if len(api.FirstImages(answers).IDs) == 0 {
 		// After a prune, a built image may be only in content stores, which know it by its ID.
@@ -39,11 +34,10 @@ func ImageVolumes(
 	}
 	for _, found := range answers {
 		if found.ID != "" {
-			out.Known = true
-			out.Paths = append(out.Paths, found.Volumes...)
+			isKnown = true
+			paths = append(paths, found.Volumes...)
 		}
 	}
-	slices.Sort(out.Paths)
-	out.Paths = slices.Compact(out.Paths)
-	return out, nil
+	slices.Sort(paths)
+	return slices.Compact(paths), isKnown
 }

@@ -7,9 +7,7 @@ import (
 	"testing"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
-	"github.com/shoal-cluster/shoal/service/control/feature"
 	"github.com/shoal-cluster/shoal/service/policy/admission"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
@@ -19,10 +17,10 @@ func TestImageVolumesOfALocalImage(t *testing.T) {
 	w := controltest.New(t)
 	w.Upgraded("node1", true)
 	w.Images = answers{{NodeID: "node1", ID: "sha256:a", Volumes: []string{"/data"}}}
-	params := endpoint.ImageVolumesParams{Image: "db:1@" + specs.RebuiltPrefix + "sha256:" + strings.Repeat("a", 64), Registry: true}
-	got, err := admission.HandleImageVolumes(t.Context(), w.Control, feature.Query[endpoint.ImageVolumesParams]{Params: params})
-	if err != nil || !got.Known || !slices.Equal(got.Paths, []string{"/data"}) {
-		t.Errorf("got %+v, %v", got, err)
+	image := "db:1@" + specs.RebuiltPrefix + "sha256:" + strings.Repeat("a", 64)
+	got, isKnown := admission.ImageVolumes(t.Context(), w.Control, image, true, "")
+	if !isKnown || !slices.Equal(got, []string{"/data"}) {
+		t.Errorf("got %+v, %v", got, isKnown)
 	}
 }
 
@@ -42,9 +40,8 @@ func TestImageVolumesOfAPrunedBuild(t *testing.T) {
 	spec := controltest.Spec("db")
 	spec.TaskTemplate.ContainerSpec.Image = api.BuildRepository("shop", "db") + ":tag"
 	w.Put(&api.Revision{Meta: api.Meta{ID: "r1"}, Spec: spec, Images: api.ImageSet{IDs: []string{"sha256:a"}}})
-	params := endpoint.ImageVolumesParams{Image: specs.ImageOf(&spec)}
-	got, err := admission.HandleImageVolumes(t.Context(), w.Control, feature.Query[endpoint.ImageVolumesParams]{Params: params})
-	if err != nil || !got.Known || !slices.Equal(got.Paths, []string{"/data"}) {
-		t.Errorf("got %+v, %v", got, err)
+	got, isKnown := admission.ImageVolumes(t.Context(), w.Control, specs.ImageOf(&spec), false, "")
+	if !isKnown || !slices.Equal(got, []string{"/data"}) {
+		t.Errorf("got %+v, %v", got, isKnown)
 	}
 }

@@ -37,7 +37,6 @@ func Feature(newRegistries func() Registries) feature.Feature {
 			feature.Handle(endpoint.PullForService, Pull),
 			feature.Act(endpoint.CheckRunCommand, handleCheckRunCommand),
 			feature.Submit(endpoint.DryRunServices, Preview),
-			feature.Submit(endpoint.DryRunObjects, Refusals),
 			feature.Show(endpoint.Quotas, Quotas),
 			feature.Submit(endpoint.SetQuota, handleSetQuota),
 			feature.Find(endpoint.Quota, Quota),

@@ -277,8 +277,7 @@ func asksForRoutes(labels map[string]string) bool {
 
 // Refusals does a dry run of creating secrets, configs and networks in order, and returns the objects that
 // would be rejected. It writes nothing.
-func Refusals(ctx context.Context, c *control.Control, o api.NewObjects) ([]api.Refusal, error) {
-	files := []api.Refusal{}
+func Refusals(c *control.Control, o api.NewObjects) (out []api.Refusal) {
 	check := func(kind api.Kind, spec swarm.ConfigSpec, err error) {
 		if err == nil {
 			err = ValidateFile(kind, &spec)
@@ -287,7 +286,7 @@ func Refusals(ctx context.Context, c *control.Control, o api.NewObjects) ([]api.
 			err = c.MayCreate(&api.File{Of: kind, Spec: spec})
 		}
 		if err != nil {
-			files = append(files, api.Refusal{Kind: kind, Name: spec.Name, Reason: err.Error()})
+			out = append(out, api.Refusal{Kind: kind, Name: spec.Name, Reason: err.Error()})
 		}
 	}
 	for _, s := range o.Secrets {
@@ -296,7 +295,6 @@ func Refusals(ctx context.Context, c *control.Control, o api.NewObjects) ([]api.
 	for _, s := range o.Configs {
 		check(api.KindConfig, s, nil)
 	}
-	out := files
 	tx := c.Store.Rehearse()
 	for _, request := range o.Networks {
 		next := tx.Next()
@@ -310,5 +308,5 @@ func Refusals(ctx context.Context, c *control.Control, o api.NewObjects) ([]api.
 		}
 		tx = next
 	}
-	return out, nil
+	return out
 }

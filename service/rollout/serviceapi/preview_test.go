@@ -95,7 +95,7 @@ func TestRefusals(t *testing.T) {
 	w := controltest.New(t)
 	w.CreateNetwork(controltest.Overlay("there", controltest.InSubnet(network.IPAMConfig{Subnet: "10.1.0.0/24"})))
 	before := w.View().Index
-	got, err := serviceapi.Refusals(t.Context(), w.Control, api.NewObjects{
+	got := serviceapi.Refusals(w.Control, api.NewObjects{
 		Networks: []network.CreateRequest{
 			controltest.Overlay("there"), controltest.Overlay("free"),
 			controltest.Overlay("wide", controltest.InSubnet(network.IPAMConfig{Subnet: "10.0.0.0/8"})),
@@ -111,9 +111,6 @@ func TestRefusals(t *testing.T) {
 			{Annotations: swarm.Annotations{Name: "a b"}, Data: []byte("x")},
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	want := []string{
 		`secret vault: secret driver "vault" is not supported`, "secret large: secret data must be", "config a b: invalid name",
 		"network there: network with name there already exists", "network wide: subnet 10.0.0.0/8 contains the IP address of node n1", "network two: invalid pool request",

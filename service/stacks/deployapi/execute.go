@@ -17,9 +17,8 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
-	"github.com/shoal-cluster/shoal/service/deploy/executor"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
-	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/stacks/executor"
 )
 
 const (
@@ -118,11 +117,6 @@ func (e *execution) run(ctx context.Context) (outcome executor.Outcome, err erro
 	job := executor.Job{
 		Stack: d.Status.Stack, Request: request, Journal: e, Checkpoint: d.Checkpoint.Reveal(),
 		Elapsed: e.c.Now().Sub(d.Status.Time), IsLastAttempt: d.Runs >= maxRetries,
-		RunningAfter: func() map[string][]api.Dependency { return releases.Dependencies(e.c.View(), d.Status.Stack) },
-	}
-	job.AnnounceUpdate = e.c.AnnounceUpdate
-	if await := e.c.AwaitImages; await != nil {
-		job.AwaitImages = func(ctx context.Context) []string { return await(ctx, job.Stack) }
 	}
 	if request.Backup != "" {
 		backup, done := e.parts.Backups(e.c, d)
@@ -141,8 +135,11 @@ func (e *execution) run(ctx context.Context) (outcome executor.Outcome, err erro
 	}
 	feed := e.c.Watch(api.KindService, api.KindTask, api.KindNode)
 	defer feed.Close()
-	deployment := control.Deployment{Stack: job.Stack, Number: d.Number}
-	return e.parts.Run(ctx, &cluster{leader: e.c, caller: caller, host: e.parts.Host, deployment: deployment, feed: feed}, job)
+	cluster := &executor.Cluster{
+		Leader: e.c, Caller: caller, Deployment: control.Deployment{Stack: job.Stack, Number: d.Number},
+		Host: e.parts.Host, Feed: feed, BeforeStep: e.parts.BeforeStep,
+	}
+	return executor.Run(ctx, cluster, job)
 }
 
 // Log implements executor.Journal.

@@ -8,26 +8,24 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/control/feature"
-	"github.com/shoal-cluster/shoal/service/deploy/executor"
+	"github.com/shoal-cluster/shoal/service/stacks/executor"
 )
 
 // Backups returns the backup for one run of a deployment that restores a stack, and a function that closes it.
 type Backups func(*control.Control, *api.StoredDeployment) (_ executor.Backup, done func())
 
-// Runner runs one stored deployment. The leader uses executor.Run.
-type Runner func(context.Context, executor.Cluster, executor.Job) (executor.Outcome, error)
-
 // Parts are what the leader needs to run deployments.
 type Parts struct {
-	Host    Host
+	Host    executor.Host
 	Backups Backups
-	Run     Runner
+	// BeforeStep is as in executor.Cluster.
+	BeforeStep func(ctx context.Context, stack string, step executor.Step)
 }
 
 // Feature returns the endpoints for deployments, and the job that runs them.
-func Feature(host Host, backups Backups) feature.Feature {
+func Feature(host executor.Host, backups Backups) feature.Feature {
 	run := func(ctx context.Context, c *control.Control) error {
-		return Run(ctx, c, Parts{Host: host, Backups: backups, Run: executor.Run})
+		return Run(ctx, c, Parts{Host: host, Backups: backups})
 	}
 	return feature.Feature{
 		Endpoints: []feature.Handler{

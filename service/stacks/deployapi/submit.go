@@ -21,6 +21,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
+	"github.com/shoal-cluster/shoal/service/stacks/planning"
 )
 
 // readRequest reads the body itself, because a deployment may be larger than other requests.
@@ -65,7 +66,7 @@ func handlePlan(r feature.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return planner.DryRun(r.HTTP.Context(), &cluster{leader: r.Control, caller: r.Control.Caller()}, in)
+	return planning.DryRun(r.HTTP.Context(), r.Control, in)
 }
 
 func handleSubmit(r feature.Request) (any, error) {
@@ -104,7 +105,11 @@ func pin(ctx context.Context, c *control.Control, stack string, request api.Depl
 	if err != nil {
 		return request, err
 	}
-	return planner.Pin(ctx, &cluster{leader: c, caller: c.Caller()}, in)
+	plan, err := planning.Plan(ctx, c, in, planner.ForPinning)
+	if err != nil {
+		return request, err
+	}
+	return planner.Pin(request, plan)
 }
 
 // checkIndex refuses a request whose plan is outdated, before it can supersede the deployment that has outdated it.

@@ -26,7 +26,6 @@ func Feature() feature.Feature {
 		Endpoints: []feature.Handler{
 			feature.Handle(endpoint.RestorePoints, list),
 			feature.SubmitFor(endpoint.MakeRestorePoint, Make),
-			feature.SetFor(endpoint.RestoreFromPoint, Restore),
 		},
 		NodeCalls: []feature.NodeCall{feature.AnswerFromNode(PermitCall, answerPermit)},
 		Jobs:      []feature.Job{{Name: "restore points", Run: Run}, {Name: "restore point moves", Run: RunMoves}},

@@ -16,11 +16,9 @@ func Feature() feature.Feature {
 		Endpoints: []feature.Handler{
 			feature.Find(endpoint.Releases, History),
 			feature.Find(endpoint.StackOrigin, Origin),
-			feature.Find(endpoint.ManualChanges, ManualChanges),
 			feature.SubmitFor(endpoint.AnnounceDeployment, Announce),
 			feature.Find(endpoint.DownServices, DownServices),
 			feature.Handle(endpoint.PlanStackRollback, handlePlanRollback),
-			feature.SubmitFor(endpoint.RollBackStack, RollBack),
 			feature.Show(endpoint.StackPreviews, Previews),
 			feature.Submit(endpoint.BeginStackPreview, BeginPreview),
 		},

@@ -20,7 +20,7 @@ func ManualChanges(c *control.Control, stack string) ([]api.ManualChange, error)
 	}
 	h, manual := historyOf(c.View(), stack), manualFields{}
 	if len(h.ended) == 0 {
-		return []api.ManualChange{}, nil
+		return nil, nil
 	}
 	first := slices.IndexFunc(h.ended[1:], func(r *api.StoredRelease) bool { return r.Outside })
 	if first < 0 {
@@ -41,7 +41,7 @@ func ManualChanges(c *control.Control, stack string) ([]api.ManualChange, error)
 	isByHand := h.open == nil && len(rolledBackChanges(h.view, stack, h.last().Release, was)) == 0
 	manual.note(was, stateOf(h.view, stack, was), isByHand)
 
-	changes := []api.ManualChange{}
+	var changes []api.ManualChange
 	for _, service := range slices.Sorted(maps.Keys(manual)) {
 		for _, field := range slices.Sorted(maps.Keys(manual[service])) {
 			changes = append(changes, api.ManualChange{Service: service, Field: field})

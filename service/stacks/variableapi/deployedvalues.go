@@ -4,16 +4,16 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/access"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // DeployedValues returns the values in a stack's specs that a dry run must hide. It reveals nothing that the specs do not.
-func DeployedValues(c *control.Control, stack string) (endpoint.PrivateValues, error) {
+func DeployedValues(c *control.Control, stack string) ([]secret.Value, error) {
 	if err := c.May(access.Update, access.Services, "", stack); err != nil {
-		return endpoint.PrivateValues{}, err
+		return nil, err
 	}
 	v := c.View()
 	values := compose.PrivateValuesIn(runningSpecs(v, stack), keptSources(v, stack))
@@ -28,5 +28,5 @@ func DeployedValues(c *control.Control, stack string) (endpoint.PrivateValues, e
 		}
 		values = append(values, compose.PrivateValuesIn(specs, state.Sources)...)
 	}
-	return endpoint.PrivateValues{Values: values}, nil
+	return values, nil
 }

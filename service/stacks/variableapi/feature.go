@@ -15,8 +15,6 @@ import (
 func Feature() feature.Feature {
 	return feature.Feature{
 		Endpoints: []feature.Handler{
-			feature.SubmitFor(endpoint.DryRunSources, DryRunSources),
-			feature.Find(endpoint.DeployedValues, DeployedValues),
 			feature.Find(endpoint.Variables, List),
 			feature.Handle(endpoint.RevealVariables, handleReveal),
 			feature.SubmitFor(endpoint.ChangeVariables, Change),

@@ -1,13 +1,11 @@
 package variableapi
 
 import (
-	"context"
 	"maps"
 	"slices"
 
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/control"
@@ -52,23 +50,23 @@ func mayGenerate(v *store.View, stack string, names []string) error {
 }
 
 // DryRunSources names the variables to which the env files of a deployment give other values than the last deployment did.
-func DryRunSources(_ context.Context, c *control.Control, stack string, next api.ComposeSources) ([]endpoint.EnvFileChange, error) {
+func DryRunSources(c *control.Control, stack string, next api.ComposeSources) (changes []compose.EnvFileChange, _ error) {
 	if err := c.May(access.Update, access.Services, "", stack); err != nil {
 		return nil, err
 	}
+	next.Texts, next.Artifacts, next.Warnings = nil, nil, nil
 	if err := checkSourcesSize(&next); err != nil {
 		return nil, err
 	}
-	changes := []endpoint.EnvFileChange{}
 	v := c.View()
 	last := SourcesOf(v, stack)
 	if last == nil || !HasRemains(v, stack) && !releases.IsDown(v, stack) {
-		return changes, nil
+		return nil, nil
 	}
 	byFile := compose.ChangedByEnvFiles(last, &next)
 	for _, path := range slices.Sorted(maps.Keys(byFile)) {
 		wasRead := slices.ContainsFunc(last.EnvFiles, func(f api.EnvFile) bool { return f.Path == path })
-		changes = append(changes, endpoint.EnvFileChange{Path: path, Variables: byFile[path], IsNew: !wasRead})
+		changes = append(changes, compose.EnvFileChange{Path: path, Variables: byFile[path], IsNew: !wasRead})
 	}
 	return changes, nil
 }

@@ -21,7 +21,7 @@ import (
 func imageActions() []action {
 	return []action{
 		{"try-registry", 1, nil, tryRegistry},
-		{"try-image-volumes", 1, nil, tryImageVolumes},
+		{"try-image-questions", 1, nil, tryImageQuestions},
 		{"try-lost-image", 1, nil, tryLostImage},
 	}
 }
@@ -46,14 +46,10 @@ func tryRegistry(t *trial, _ story.Args) {
 	t.expect(!strings.Contains(t.run("registry ls"), registry.Host()), "the login for %s is still listed", registry.Host())
 }
 
-// tryImageVolumes asks about an image, as deployments do.
-func tryImageVolumes(t *trial, _ story.Args) {
-	t.Registry.Push(t.name+":1", outside.ImageSpec{App: "kind=web", Volumes: []string{"/cache"}})
+// tryImageQuestions asks about an image, as the commands that update a service do.
+func tryImageQuestions(t *trial, _ story.Args) {
+	t.Registry.Push(t.name+":1", outside.ImageSpec{App: "kind=web"})
 	image := t.Registry.Host() + "/" + t.name + ":1"
-	volumes := call(t, func(ctx context.Context, c *client.Client) (endpoint.ImageVolumePaths, error) {
-		return c.ImageVolumes(ctx, endpoint.ImageVolumesParams{Image: image, Registry: true})
-	})
-	t.expect(slices.Equal(volumes.Paths, []string{"/cache"}), "the volumes of %s are wrong: %+v", image, volumes)
 	missing := "sha256:" + strings.Repeat("0", 64)
 	compared := call(t, func(ctx context.Context, c *client.Client) (endpoint.ImageComparison, error) {
 		return c.CompareImages(ctx, endpoint.CompareImagesParams{Image: image + "@" + missing, Digest: missing})

@@ -14,7 +14,7 @@ try-route forward-auth=http://192.168.255.1:9091/verify auth=ann:$2y$05$aaaaaaaa
 try-route-errors
 try-site
 try-registry
-try-image-volumes
+try-image-questions
 try-lost-image
 try-network
 try-network-api

@@ -47,8 +47,7 @@ func (d *execution) runningMigration(ctx context.Context) (service string, _ err
 		return "", err
 	}
 	tasks, err := observe.TasksOf(ctx, d.cluster, observe.StackFilter(d.stack.Name))
-	down, _ := observe.DownNodes(ctx, d.cluster) // A role that cannot list the nodes waits for all tasks.
-	return decide.RunningMigration(d.stack, services, tasks, down), err
+	return decide.RunningMigration(d.stack, services, tasks, d.downNodes(ctx)), err
 }
 
 func (d *execution) howToStopMigration(service string) string {

@@ -34,9 +34,14 @@ func (d *execution) restoreBackup(ctx context.Context) error {
 	if err != nil {
 		return partlyRestored(d.stack.Name, err)
 	}
-	plan, err := planner.Backup(ctx, d.cluster, d.input(), release, !d.Detach)
+	plan, err := d.plan(ctx, &release)
 	if err != nil {
 		return partlyRestored(d.stack.Name, err)
+	}
+	for _, op := range plan.Operations {
+		if d.Detach && op.Service != nil {
+			op.Service.After = nil // The operations are already in a possible order.
+		}
 	}
 	d.stack = plan.Stack
 	return d.apply(ctx, plan)

@@ -62,7 +62,7 @@ func (w *waiter) retry(ctx context.Context, f *decide.Follower) (health.Change, 
 			return nil
 		}
 		change.Changed = true
-		change.Rollout, _, err = w.cluster.UpdateService(ctx, next, w.operations[next.Spec.Name].Auth)
+		change.Rollout, _, err = w.writeService(ctx, next, w.operations[next.Spec.Name].Auth)
 		return err
 	})
 	return change, err

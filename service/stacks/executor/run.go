@@ -13,14 +13,17 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/stacks/planning"
 )
 
 // Job is a stored deployment, as the leader passes it to Run.
@@ -38,13 +41,6 @@ type Job struct {
 	Abort *api.DeploymentError
 	// IsLastAttempt makes a temporary error of the cluster fail the deployment.
 	IsLastAttempt bool
-	// AwaitImages, if set, waits until the stack's built images have their spare copies, so that the loss of a node right
-	// after the deployment does not take the only copy. It returns the services for which that takes too long.
-	AwaitImages func(context.Context) (copying []string)
-	// RunningAfter, if set, returns the depends_on entries of the stack's last release, by the service's name.
-	RunningAfter func() map[string][]api.Dependency
-	// AnnounceUpdate, if set, lets the orchestrator stop a service before its dependencies, until withdraw is called.
-	AnnounceUpdate func(serviceID string, next *swarm.ServiceSpec) (withdraw func())
 }
 
 // Journal keeps what a deployment reports and decides.
@@ -77,7 +73,7 @@ func Failed(why string) Outcome {
 // execution is one run of a stored deployment, or of its revert.
 type execution struct {
 	api.DeploymentOptions
-	cluster Cluster
+	cluster *Cluster
 	// id identifies the deployment and its release.
 	id string
 	// stack is that of the request, and later that of the plan.
@@ -97,10 +93,6 @@ type execution struct {
 	isLastAttempt bool
 	submittedAt   time.Time
 	submitter     submitterWait
-	// runningAfter is Job.RunningAfter.
-	runningAfter func() map[string][]api.Dependency
-	// announceUpdate is Job.AnnounceUpdate.
-	announceUpdate func(serviceID string, next *swarm.ServiceSpec) (withdraw func())
 	// hadSucceeded is set if tasks have crashed after the deployment's success.
 	hadSucceeded bool
 
@@ -126,7 +118,7 @@ var errRepeat = errors.New("the deployment was interrupted")
 
 // Run runs a stored deployment to its end, or continues it. An error means that the deployment has no outcome yet, and
 // that Run must be called again.
-func Run(ctx context.Context, cluster Cluster, job Job) (Outcome, error) {
+func Run(ctx context.Context, cluster *Cluster, job Job) (Outcome, error) {
 	run, err := executionOf(cluster, job)
 	if err != nil {
 		return Failed(err.Error()), nil
@@ -145,8 +137,9 @@ func Run(ctx context.Context, cluster Cluster, job Job) (Outcome, error) {
 	}
 	if failure := cmp.Or(run.checkpoint.Failure, job.Abort); failure != nil {
 		err = run.withDiagnosis(ctx, failure)
-	} else if err = run.planAndApply(ctx); err == nil && job.AwaitImages != nil {
-		for _, service := range job.AwaitImages(ctx) {
+	} else if err = run.planAndApply(ctx); err == nil && cluster.Leader.AwaitImages != nil {
+		// The loss of a node right after the deployment must not take the only copy of a built image.
+		for _, service := range cluster.Leader.AwaitImages(ctx, job.Stack) {
 			run.warn("the image of service " + service + " does not have its spare copies yet: the cluster continues to make them")
 		}
 	}
@@ -189,7 +182,8 @@ func (d *execution) planAndApply(ctx context.Context) (err error) {
 		}
 	}
 	if d.IfIndex != nil && !d.start.Recorded && !d.checkpoint.Data.IsPrepared {
-		if err := d.cluster.RequireIndex(ctx, d.IfIndex); err != nil {
+		d.cluster.condition = &control.Precondition{Stack: d.stack.Name, Index: *d.IfIndex}
+		if err := d.cluster.Leader.Holds(*d.cluster.condition); err != nil {
 			return err
 		}
 	}
@@ -203,15 +197,7 @@ func (d *execution) planAndApply(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	var plan *planner.Plan
-	switch {
-	case d.rollbackTo != 0:
-		plan, err = planner.Rollback(ctx, d.cluster, d.input(), d.rollbackTo)
-	case d.changesOnlyImages():
-		plan, err = planner.NewImages(ctx, d.cluster, d.input())
-	default:
-		plan, err = planner.Remaining(ctx, d.cluster, d.input())
-	}
+	plan, err := d.plan(ctx, nil)
 	if err != nil {
 		return err
 	}
@@ -225,13 +211,15 @@ func (d *execution) planAndApply(ctx context.Context) (err error) {
 	return d.apply(ctx, plan)
 }
 
-// input returns what the planner needs to know about the deployment.
-func (d *execution) input() planner.Input {
+// plan returns the steps that the deployment still needs. release, if set, takes the place of the request's stack.
+func (d *execution) plan(ctx context.Context, release *api.Rollback) (*planner.Plan, error) {
 	request := cmp.Or(d.request, &api.DeploymentRequest{ID: d.id, Options: d.DeploymentOptions})
-	return planner.Input{DeploymentRequest: request, Stack: d.stack}
+	return read(ctx, d.cluster, access.Services, d.stack.Name, func(c *control.Control) (*planner.Plan, error) {
+		return planning.Plan(ctx, c, planner.Input{DeploymentRequest: request, Stack: d.stack, Release: release}, planner.ForRunning)
+	})
 }
 
-func executionOf(cluster Cluster, job Job) (*execution, error) {
+func executionOf(cluster *Cluster, job Job) (*execution, error) {
 	request := &job.Request
 	in, err := planner.InputOf(job.Stack, request)
 	if err != nil {
@@ -252,8 +240,6 @@ func executionOf(cluster Cluster, job Job) (*execution, error) {
 		journal:           job.Journal,
 		isLastAttempt:     job.IsLastAttempt,
 		submittedAt:       time.Now().Add(-job.Elapsed),
-		runningAfter:      job.RunningAfter,
-		announceUpdate:    job.AnnounceUpdate,
 		hadSucceeded:      job.Abort != nil && len(job.Abort.Services) > 0,
 		checkpoint:        &decide.Checkpoint{},
 	}

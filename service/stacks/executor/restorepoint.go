@@ -8,10 +8,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // pointRequestFor returns the request for the restore point of a plan.
@@ -38,7 +41,9 @@ func (d *execution) needsPoint(ctx context.Context, plan *planner.Plan) (bool, e
 	if !plan.ChangesServices() {
 		return false, nil
 	}
-	down, err := d.cluster.DownServices(ctx, d.stack.Name)
+	down, err := read(ctx, d.cluster, access.Services, d.stack.Name, func(c *control.Control) ([]swarm.ServiceSpec, error) {
+		return releaseapi.DownServices(c, d.stack.Name)
+	})
 	if err != nil && !errdefs.IsPermissionDenied(err) {
 		return false, err
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
-	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
@@ -132,9 +131,7 @@ type reverted struct {
 
 // revert returns what the deployment has changed to an earlier release.
 func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (done reverted, err error) {
-	if err := d.cluster.RequireIndex(ctx, nil); err != nil {
-		return done, err
-	}
+	d.cluster.condition = nil
 	back := &execution{
 		DeploymentOptions: api.DeploymentOptions{Unattended: d.Unattended},
 		cluster:           d.cluster,
@@ -148,8 +145,6 @@ func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (don
 		checkpoint:        d.checkpoint,
 		start:             &d.checkpoint.Revert,
 		isRevert:          true,
-		runningAfter:      d.runningAfter,
-		announceUpdate:    d.announceUpdate,
 	}
 	// This check comes first, because the rollback cannot be planned once the stack's secrets are removed, too.
 	services, err := back.cluster.ServicesWithReasons(ctx, observe.StackFilter(d.stack.Name))
@@ -168,7 +163,7 @@ func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (don
 	d.emit(events.Entry{Type: api.EventReverting, Name: d.stack.Name, Detail: state})
 	done.after = scope.After
 	back.stack.Unselected = scope.Untouched
-	plan, err := planner.RollbackTo(ctx, back.cluster, back.input(), scope.Rollback)
+	plan, err := back.plan(ctx, &scope.Rollback)
 	if err == nil {
 		back.stack = plan.Stack
 		err = plan.Refused()

@@ -31,7 +31,7 @@ func (d *execution) rollBackData(ctx context.Context) error {
 	}
 	if !d.checkpoint.Data.IsPrepared {
 		// Nothing may stop for a rollback that the cluster would refuse.
-		plan, err := planner.Rollback(ctx, d.cluster, d.input(), d.rollbackTo)
+		plan, err := d.plan(ctx, nil)
 		if err == nil {
 			err = plan.Refused()
 		}
@@ -138,11 +138,7 @@ func (d *execution) stopForData(ctx context.Context) error {
 	for _, s := range services {
 		objects = append(objects, api.StackObject{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID})
 	}
-	var after map[string][]api.Dependency
-	if d.runningAfter != nil {
-		after = d.runningAfter()
-	}
-	err = d.stops().InOrder(ctx, objects, after, func(stage []api.StackObject) error {
+	err = d.stops().InOrder(ctx, objects, d.runningAfter(), func(stage []api.StackObject) error {
 		return d.markRestoring(ctx, slices.DeleteFunc(slices.Clone(services), func(s swarm.Service) bool {
 			return !slices.ContainsFunc(stage, func(o api.StackObject) bool { return o.ID == s.ID })
 		}))

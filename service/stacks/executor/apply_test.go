@@ -6,22 +6,22 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/network"
+	"go.uber.org/zap"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
-// fakeCluster has no history, and every name of a network is taken.
-type fakeCluster struct{ Cluster }
+// fullHost is a daemon on which every name of a network is taken.
+type fullHost struct{ Host }
 
-func (fakeCluster) Releases(context.Context, string) ([]api.Release, error) { return nil, nil }
+func (fullHost) CheckNetworkName(context.Context, string) error { return errdefs.ErrAlreadyExists }
 
-func (fakeCluster) CreateNetwork(context.Context, network.CreateRequest) (string, error) {
-	return "", errdefs.ErrAlreadyExists
-}
+func (fullHost) NoteRefusal(api.AuditEntry, error) {}
 
 // textLog is a Journal that keeps the texts of the events.
 type textLog struct {
@@ -33,7 +33,8 @@ func (l *textLog) Log(event api.DeploymentEvent) { l.WriteString(events.Entry(ev
 
 func newExecution(log *textLog) *execution {
 	stack := &compose.Stack{Name: "shop", Semantics: compose.ComposeSemantics}
-	return &execution{cluster: fakeCluster{}, stack: stack, logger: &eventLogger{journal: log}}
+	cluster := &Cluster{Leader: control.New(control.Config{Store: store.New(), Log: zap.NewNop()}), Host: fullHost{}}
+	return &execution{cluster: cluster, stack: stack, logger: &eventLogger{journal: log}}
 }
 
 func TestNetworkOfDockerCompose(t *testing.T) {

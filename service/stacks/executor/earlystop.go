@@ -6,7 +6,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
@@ -29,12 +28,13 @@ func replacedServices(p *planner.Plan) map[string]*swarm.ServiceSpec {
 
 // announceUpdates tells the orchestrator which services it may stop before their dependencies.
 func (w *waiter) announceUpdates(ctx context.Context) {
-	if w.announceUpdate == nil {
+	announce := w.cluster.Leader.AnnounceUpdate
+	if announce == nil {
 		return
 	}
 	for _, name := range w.EarlyStops(w.replaced) {
 		if op := w.operations[name]; w.pullAhead(ctx, op) {
-			w.withdrawals[name] = w.announceUpdate(op.ID, new(op.Service.Spec))
+			w.withdrawals[name] = announce(op.ID, new(op.Service.Spec))
 		}
 	}
 }
@@ -48,7 +48,7 @@ func (w *waiter) pullAhead(ctx context.Context, op planner.Operation) bool {
 	}
 	ctx, cancel := w.withTimeout(ctx)
 	defer cancel()
-	pulled, err := w.cluster.PullForService(ctx, op.ID, endpoint.PullRequest{Image: image})
+	pulled, err := w.pull(ctx, op.ID, image)
 	return err == nil && pulled.IsPulled
 }
 

@@ -2,7 +2,6 @@ package executor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
@@ -38,12 +38,11 @@ func (d *execution) copyData(ctx context.Context) error {
 }
 
 func (d *execution) replaceByCopy(ctx context.Context) error {
-	previews, err := d.cluster.StackPreviews(ctx)
-	i := slices.IndexFunc(previews, func(p api.StackPreview) bool { return p.Stack == d.stack.Name })
-	if err != nil || i < 0 {
-		return errors.Join(err, fmt.Errorf("cannot find the preview %s", d.stack.Name))
+	preview, exists := d.cluster.Leader.View().StackPreviews.One(store.ByName, d.stack.Name)
+	if !exists {
+		return fmt.Errorf("cannot find the preview %s", d.stack.Name)
 	}
-	of := previews[i].Of
+	of := preview.Of
 	originals, err := observe.ServicesOf(ctx, d.cluster, observe.StackFilter(of))
 	if err != nil {
 		return err

@@ -18,9 +18,6 @@ import (
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
-// nodesInterval is how often the list of nodes is read during a deployment. There may be many nodes, and few go down.
-const nodesInterval = 2 * time.Second
-
 // waiter applies a stack's services, each after its dependencies, and follows their progress.
 type waiter struct {
 	*applier
@@ -39,8 +36,6 @@ type waiter struct {
 	replaced    map[string]*swarm.ServiceSpec
 	withdrawals map[string]func()
 
-	down   map[string]bool // down is the set of nodes that were down when the nodes were last read (at downAt).
-	downAt time.Time
 	stalls decide.StallClock
 	// logged has the IDs of the tasks whose output is in the deployment's log.
 	logged map[string]bool
@@ -181,11 +176,7 @@ func (w *waiter) applyReady(ctx context.Context) error {
 
 // look reads the state of the services that have not converged or failed yet.
 func (w *waiter) look(ctx context.Context) error {
-	if time.Since(w.downAt) >= nodesInterval {
-		if down, err := observe.DownNodes(ctx, w.cluster); err == nil {
-			w.down, w.downAt = down, time.Now()
-		}
-	}
+	down := w.downNodes(ctx)
 	for _, f := range w.Followers {
 		if f.Done() {
 			continue
@@ -203,7 +194,7 @@ func (w *waiter) look(ctx context.Context) error {
 			return err
 		}
 		now := time.Now()
-		seen.Down = w.down
+		seen.Down = down
 		f.Observe(seen, now)
 		w.warn(f.CheckNewData(w.stack, seen, w.ended)...)
 		w.warn(f.CheckDataWork(seen)...)

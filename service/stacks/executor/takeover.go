@@ -12,7 +12,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/health"
@@ -58,7 +57,7 @@ func (d *execution) prepareReplacement(ctx context.Context, plan *planner.Plan, 
 		return "", ""
 	}
 	// An error says nothing about the image. Neither does a pull without the new credentials.
-	pulled, _ := d.cluster.PullForService(ctx, t.Old.ID, endpoint.PullRequest{Image: image})
+	pulled, _ := d.pull(ctx, t.Old.ID, image)
 	switch {
 	case ctx.Err() != nil:
 		return api.ReleaseTimedOut, "the pull of image " + image + " has not finished"

@@ -12,14 +12,21 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/networks/networkapi"
+	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/rules/autoscale"
+	"github.com/shoal-cluster/shoal/service/secrets"
 )
 
 // applier runs the operations of a plan.
@@ -130,18 +137,26 @@ func (a *applier) applyObject(ctx context.Context, op planner.Operation) error {
 func (a *applier) createObject(ctx context.Context, op planner.Operation) (err error) {
 	switch op.Kind {
 	case api.KindNetwork:
-		a.ids.Networks[op.Name], err = a.cluster.CreateNetwork(ctx, network.CreateRequest{Name: op.Name, CreateOptions: op.Network.Options})
+		request := network.CreateRequest{Name: op.Name, CreateOptions: op.Network.Options}
+		a.ids.Networks[op.Name], err = write(ctx, a.cluster, access.Create, access.Networks, op.Name, request, a.createNetwork)
 		if errdefs.IsAlreadyExists(err) && a.stack.Semantics == compose.ComposeSemantics {
 			// "docker compose stop" leaves the project's bridge, which has the same name.
 			const text = `%w: if the network belongs to Docker Compose, run "docker compose -p %s down" without --volumes, and deploy again`
 			return fmt.Errorf(text, err, a.stack.Name)
 		}
 	case api.KindSecret:
-		a.ids.Secrets[op.Name], err = a.cluster.CreateSecret(ctx, *op.Secret)
+		a.ids.Secrets[op.Name], err = write(ctx, a.cluster, access.Create, access.Secrets, op.Name, *op.Secret, secrets.CreateSecret)
 	default:
-		a.ids.Configs[op.Name], err = a.cluster.CreateConfig(ctx, *op.Config)
+		a.ids.Configs[op.Name], err = write(ctx, a.cluster, access.Create, access.Configs, op.Name, *op.Config, secrets.CreateConfig)
 	}
 	return err
+}
+
+func (a *applier) createNetwork(ctx context.Context, c *control.Control, request network.CreateRequest) (string, error) {
+	if err := a.cluster.Host.CheckNetworkName(ctx, request.Name); err != nil {
+		return "", err
+	}
+	return networkapi.Create(ctx, c, request)
 }
 
 // updateObject enables IPv6 on a network, or updates a secret or config to match the Compose file. New data
@@ -149,17 +164,21 @@ func (a *applier) createObject(ctx context.Context, op planner.Operation) (err e
 // that version. Rolling back a service restores the old version.
 func (a *applier) updateObject(ctx context.Context, op planner.Operation) error {
 	if op.Kind == api.KindNetwork {
-		return a.cluster.EnableIPv6(ctx, op.ID)
+		rights := endpoint.EnableIPv6.Rights
+		return writeOnly(ctx, a.cluster, rights.Verb, rights.Kind, op.Name, op.ID, networkapi.EnableIPv6)
 	}
-	made, err := a.cluster.ReplaceFile(ctx, op.Kind, op.ID, op.FileSpec())
+	files, ids := access.Configs, a.ids.Configs
+	if op.Kind == api.KindSecret {
+		files, ids = access.Secrets, a.ids.Secrets
+	}
+	replace := func(ctx context.Context, c *control.Control, spec swarm.ConfigSpec) (endpoint.Replacement, error) {
+		return secrets.Replace(ctx, c, op.Kind, op.ID, spec, secrets.MoveOthers)
+	}
+	made, err := write(ctx, a.cluster, access.Update, files, op.Name, op.FileSpec(), replace)
 	if err != nil || made.ID == op.ID {
 		return err
 	}
-	if op.Kind == api.KindSecret {
-		a.ids.Secrets[op.Name] = made.ID
-	} else {
-		a.ids.Configs[op.Name] = made.ID
-	}
+	ids[op.Name] = made.ID
 	a.emit(events.Entry{Type: api.EventFileUpdated, Kind: op.Kind, Name: op.Name, Version: made.Version})
 	return nil
 }
@@ -203,11 +222,17 @@ func (a *applier) updateService(ctx context.Context, op planner.Operation, spec 
 
 func (a *applier) createService(ctx context.Context, op planner.Operation, spec swarm.ServiceSpec) (applied, error) {
 	a.emit(writing(op))
-	id, warnings, err := a.cluster.CreateService(ctx, spec, op.Auth)
+	create := func(ctx context.Context, c *control.Control, spec swarm.ServiceSpec) (string, error) {
+		id, err := serviceapi.Create(ctx, c, spec, op.Auth.Reveal())
+		if err == nil {
+			a.warnOfWrite(op.Name, slices.Concat(op.Warnings, serviceapi.Warnings(ctx, c, id), serviceapi.ScaleWarnings(c, id, &spec)))
+		}
+		return id, err
+	}
+	id, err := write(ctx, a.cluster, access.Create, access.Services, spec.Name, client.WithTaggedImage(spec), create)
 	if err != nil {
 		return applied{}, fmt.Errorf("failed to create service %s: %w", spec.Name, err)
 	}
-	a.warnOfWrite(op.Name, slices.Concat(op.Warnings, warnings))
 	return applied{id: id, changed: true}, nil
 }
 
@@ -247,10 +272,12 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 	last := health.NewUpdate(now.UpdateStatus, now.Reason)
 	differs := last.BeforeStuck() || last.PreparationFailed() || planner.SpecsDiffer(now.Spec, next)
 	// A job may have failed or completed since the plan was made. An update without changes starts a new run.
-	if !differs && (u.op.Verb != planner.VerbKeep || u.IfIndex == nil) {
-		if differs, err = planner.JobFailed(ctx, u.cluster, now.Service); err != nil {
+	if !differs && api.Job(now.Spec.Mode) && (u.op.Verb != planner.VerbKeep || u.IfIndex == nil) {
+		seen, err := observe.Service(ctx, u.cluster, now.ID)
+		if err != nil {
 			return err
 		}
+		differs = health.JobFailed(seen)
 	}
 	u.result = applied{id: now.ID, changed: differs, before: now.UpdateStatus}
 	if current := now.Rollouts.Current(); !differs && current.InProgress() && current.Kind != api.RolloutRollback {
@@ -275,7 +302,7 @@ func (u *serviceUpdate) try(ctx context.Context) error {
 		}
 	}
 	now.Spec = next
-	rollout, warnings, err := u.cluster.UpdateService(ctx, now.Service, u.op.Auth)
+	rollout, warnings, err := u.writeService(ctx, now.Service, u.op.Auth)
 	if !differs && u.op.Auth.Reveal() == "" && errdefs.IsPermissionDenied(err) {
 		return nil // A caller who may only create services leaves the old build receipt.
 	}
