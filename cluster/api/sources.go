@@ -48,6 +48,10 @@ type ComposeSources struct {
 	// DataFrom says where each secret got its data from, by the secret's key in the Compose files. It has no data.
 	DataFrom map[string]string `json:",omitempty"`
 
+	// NoFailureAction names the services that have an update_config without a failure_action. Their stored specs have
+	// Docker's default, pause, which must not turn off the revert of a deployment.
+	NoFailureAction []string `json:",omitempty"`
+
 	// Uses names the variables that the files use, whether they are set or not. SecretOnly names other variables, which
 	// only provide the content of secrets.
 	Uses       []string `json:",omitempty"`

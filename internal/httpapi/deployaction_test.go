@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
 )
 
 // pauseUpdate lets a deployment's update of a service pause, as the orchestrator does after a failure.
@@ -72,4 +75,26 @@ func TestRollbackOutlastsItsClient(t *testing.T) {
 	_, err := s.log()
 	s.must(err)
 	s.wantHistory("succeeded, succeeded, succeeded")
+}
+
+// The stored spec of a service has the action pause also if its update_config has no failure_action.
+func TestImageUpdateFollowsTheFailureActionInTheFile(t *testing.T) {
+	const file = `services:
+  api: {image: "api:1", deploy: {update_config: {monitor: 1ms}}}
+  web: {image: "web:1", deploy: {update_config: {monitor: 1ms, failure_action: pause}}}`
+	for key, want := range map[string]string{"api": "api=api:1 web=web:1", "web": "api=api:1 web=web:2"} {
+		t.Run(key, func(t *testing.T) {
+			u := newProjectUser(t, map[string]string{"shop/stack.yml": file})
+			u.run("shop", "stack deploy --resolve-image never -c stack.yml shop", 0)
+			s := shop{harness: u.harness, deployer: deploy.Deployer{Cluster: client.NewUnix(u.recorder.socket)}}
+			paused := s.pauseUpdate(key)
+			request := api.DeploymentRequest{ID: api.NewID(), Images: map[string]string{"shop_" + key: key + ":2"}}
+			request.Options.Rollback = deployments.Last(u.store.View(), "shop").Rollback
+			_, err := deployments.Submit(t.Context(), u.store, deployments.Submission{Stack: "shop", Request: request, Now: time.Now()})
+			s.must(err)
+			eventually(t, func() bool { return deployments.Last(u.store.View(), "shop").Status.HasFailed() })
+			paused()
+			s.wantImages(want)
+		})
+	}
 }

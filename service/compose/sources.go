@@ -40,6 +40,11 @@ func (p *Project) describeInputs(out *Stack) {
 			sources.SecretOnly = append(sources.SecretOnly, name)
 		}
 	}
+	for _, service := range out.Services {
+		if config := service.Spec.UpdateConfig; config != nil && config.FailureAction == "" {
+			sources.NoFailureAction = append(sources.NoFailureAction, service.Spec.Name)
+		}
+	}
 	sources.EnvFiles = s.envFiles()
 	p.addComposeFiles(sources)
 	out.Sources = p.withinLimit(sources)

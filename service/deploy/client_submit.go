@@ -12,7 +12,6 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
@@ -177,8 +176,11 @@ func (d *submission) newRequest() api.DeploymentRequest {
 		ID: d.id, Number: d.Number, Source: d.stack.Source, Checkout: d.stack.Checkout,
 		Options: api.DeploymentOptions{
 			Prune: d.Prune, IgnoreOrphans: d.IgnoreOrphans, Unattended: d.Unattended, Detach: d.Detach, Timeout: d.Timeout,
-			IfIndex: d.IfIndex, Rollback: decide.RollbackPolicy(d.stack, d.RollBackOnFailure), Points: d.RestorePoints,
+			IfIndex: d.IfIndex, Points: d.RestorePoints,
 		},
+	}
+	if d.RollBackOnFailure {
+		request.Options.Rollback = api.RollbackAlways
 	}
 	request.Options.CopyData = d.asPreview != nil && d.asPreview.withData
 	if d.OneOff {

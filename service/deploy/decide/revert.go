@@ -6,32 +6,26 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
-// RollsBack reports whether a deployment is reverted if the service with this spec fails.
-func RollsBack(policy api.RollbackPolicy, failed *swarm.ServiceSpec) bool {
-	return policy == api.RollbackAlways || !keepsFailure(failed)
+// RevertPolicy says which failures revert a deployment.
+type RevertPolicy struct {
+	// IsForced is set if the failure actions of the services do not count.
+	IsForced bool
+	// NoFailureAction is as in api.ComposeSources.
+	NoFailureAction []string
 }
 
-// keepsFailure reports whether a spec asks to leave a failed update in place.
-func keepsFailure(spec *swarm.ServiceSpec) bool {
-	if spec.UpdateConfig == nil {
-		return false
+// Reverts reports whether a deployment is reverted if the service with this spec fails.
+func (p RevertPolicy) Reverts(failed *swarm.ServiceSpec) bool {
+	if p.IsForced || failed.UpdateConfig == nil {
+		return true
 	}
-	action := spec.UpdateConfig.FailureAction
-	return action == swarm.UpdateFailureActionPause || action == swarm.UpdateFailureActionContinue
-}
-
-// RollbackPolicy returns the policy for deploying a stack, which its automatic image updates inherit. These updates
-// see only stored specs, in which pause may be Docker's default. So the policy says if no service has asked for it.
-func RollbackPolicy(stack *compose.Stack, isForced bool) api.RollbackPolicy {
-	mayKeepFailure := stack.IsPartial || slices.ContainsFunc(stack.Services, func(s compose.Service) bool { return keepsFailure(&s.Spec) })
-	if mayKeepFailure && !isForced {
-		return ""
+	if failed.UpdateConfig.FailureAction == swarm.UpdateFailureActionPause {
+		return slices.Contains(p.NoFailureAction, failed.Name)
 	}
-	return api.RollbackAlways
+	return failed.UpdateConfig.FailureAction != swarm.UpdateFailureActionContinue
 }
 
 // RevertAdvice is what the services of a failed deployment say about reverting it.
@@ -44,7 +38,7 @@ type RevertAdvice struct {
 }
 
 // AdviseRevert returns the advice for a deployment that has failed. The caller sets Next.
-func (p *Progress) AdviseRevert(policy api.RollbackPolicy) (advice RevertAdvice) {
+func (p *Progress) AdviseRevert(policy RevertPolicy) (advice RevertAdvice) {
 	isCause := len(p.Pending) > 0
 	for _, f := range p.Followers {
 		// A service that was broken before is no reason to revert. The deployment may even be the first step of the fix.
@@ -52,7 +46,7 @@ func (p *Progress) AdviseRevert(policy api.RollbackPolicy) (advice RevertAdvice)
 			continue
 		}
 		isCause = true
-		advice.IsUnwanted = advice.IsUnwanted || !RollsBack(policy, &f.Service.Spec)
+		advice.IsUnwanted = advice.IsUnwanted || !policy.Reverts(&f.Service.Spec)
 		if f.nextStep != "" {
 			advice.Keep = append(advice.Keep, f.Service.Spec.Name)
 		}

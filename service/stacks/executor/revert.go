@@ -67,7 +67,7 @@ func (d *execution) recordFailure(ctx context.Context, failure error) error {
 			if d.isInterrupted(ctx, err) {
 				return fmt.Errorf("%w: %w", errRepeat, err)
 			}
-			advice.IsUnwanted = err != nil || !decide.RollsBack(d.policy, &spec)
+			advice.IsUnwanted = err != nil || !d.policy.Reverts(&spec)
 		}
 	}
 	isCanceled := api.ReasonOf(failure).Code == api.ReasonCanceled

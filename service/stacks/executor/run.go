@@ -23,6 +23,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 	"github.com/shoal-cluster/shoal/service/stacks/planning"
 )
 
@@ -82,7 +83,7 @@ type execution struct {
 	Decrypted *redact.Redactor
 	logger    *eventLogger
 
-	policy api.RollbackPolicy
+	policy decide.RevertPolicy
 	// rollbackTo is the release that a rollback returns to, or 0.
 	rollbackTo uint64
 	// backup is nil unless the deployment restores the stack from a backup.
@@ -233,7 +234,6 @@ func executionOf(cluster *Cluster, job Job) (*execution, error) {
 		stack:             in.Stack,
 		Decrypted:         secrets,
 		logger:            &eventLogger{journal: job.Journal, secrets: secrets},
-		policy:            request.Options.Rollback,
 		rollbackTo:        request.RollbackTo,
 		backup:            job.Backup,
 		request:           request,
@@ -244,6 +244,11 @@ func executionOf(cluster *Cluster, job Job) (*execution, error) {
 		checkpoint:        &decide.Checkpoint{},
 	}
 	run.start = &run.checkpoint.Deployment
+	run.policy.IsForced = request.Options.Rollback == api.RollbackAlways
+	// An automatic image update has no files, so those of the last deployment apply.
+	if sources := cmp.Or(in.Stack.Sources, variableapi.SourcesOf(cluster.View(), job.Stack)); sources != nil {
+		run.policy.NoFailureAction = sources.NoFailureAction
+	}
 	if !run.Unattended { // Stopping halfway would leave mixed versions, so only the submitter stops waiting.
 		run.submitter = submitterWait{detach: run.Detach, timeout: run.Timeout}
 		run.Detach, run.Timeout = false, 0
