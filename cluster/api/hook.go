@@ -25,10 +25,10 @@ type Hook struct {
 	Recheck uint64 `json:",omitempty"`
 	// Problem is the error from the last round of webhook processing.
 	Problem string `json:",omitempty"`
-	// Given holds the image that the webhook last set on each service, by service ID. The webhook does not
-	// set that image on the service a second time.
+	// Given holds the newest image that the webhook has seen on each service, or has set there, by service ID. The webhook
+	// does not set that image on the service a second time.
 	Given map[string]string `json:",omitempty"`
-	// Rollouts holds the IDs of the rollouts that the last round has started, by service ID.
+	// Rollouts is only part of the stored format. Before says which rollouts a round has started.
 	Rollouts map[string]string `json:",omitempty"`
 	// Before tells what has happened since the last round began. It may be nil.
 	Before *HookBaseline `json:",omitempty"`

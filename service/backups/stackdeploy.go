@@ -22,7 +22,7 @@ func (r *restorer) deployStack(ctx context.Context, stored *api.Restore) error {
 		}
 	}
 	var d *api.StoredDeployment
-	err := r.awaitState(ctx, func(v *store.View) bool {
+	err := r.Await(ctx, func(v *store.View) bool {
 		d, _ = v.Deployments.One(store.ByName, r.id)
 		return d == nil || d.Status.HasEnded()
 	}, api.KindDeployment)
@@ -61,22 +61,6 @@ func (r *restorer) submit(ctx context.Context, stored *api.Restore) error {
 			return err
 		}
 		r.step("waiting for a deployment of stack "+status.Stack, 0)
-	}
-}
-
-// awaitState waits until a condition holds, which depends only on some kinds of objects.
-func (l leader) awaitState(ctx context.Context, holds func(*store.View) bool, kinds ...api.Kind) error {
-	feed := l.Watch(kinds...)
-	defer feed.Close()
-	for {
-		if v, _, _ := feed.TakeView(); holds(v) {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-feed.Ready():
-		}
 	}
 }
 

@@ -121,6 +121,7 @@ func (r *requests) lead() (stop func()) {
 	ctx, cancel := context.WithCancel(r.T.Context())
 	var parts sync.WaitGroup
 	commits := gitapi.Leader{Control: r.Control, Dir: r.T.TempDir(), Every: gitapi.Every, Deploy: r.deployCommit}
+	commits.Registries = func() serviceapi.Registries { return r.outside }
 	parts.Go(func() { _ = commits.Run(ctx) })
 	parts.Go(func() { _ = hookapi.Leader{Control: r.Control, Registries: r.outside, Pause: hookapi.Pause}.Run(ctx) })
 	parts.Go(func() { _ = serviceapi.FollowImages(ctx, r.Control, r.outside) })

@@ -211,6 +211,22 @@ func (c *Control) View() *store.View { return c.Store.View() }
 // Watch returns a feed of changes to objects of these kinds; see store.Feed.
 func (c *Control) Watch(kinds ...api.Kind) *store.Feed { return c.Store.Watch(kinds...) }
 
+// Await waits until a condition holds that depends only on objects of these kinds. It fails only if ctx ends.
+func (c *Control) Await(ctx context.Context, holds func(*store.View) bool, kinds ...api.Kind) error {
+	feed := c.Watch(kinds...)
+	defer feed.Close()
+	for {
+		if v, _, _ := feed.TakeView(); holds(v) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-feed.Ready():
+		}
+	}
+}
+
 // ErrOutOfSequence is the error for an update based on an older version of the object.
 // Clients recognize its text and status 500, read the object again and retry.
 var ErrOutOfSequence = api.WithCode(errdefs.ErrUnknown.WithMessage("rpc error: code = Unknown desc = update out of sequence"), api.ReasonOutOfSequence)

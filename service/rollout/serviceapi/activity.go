@@ -28,7 +28,7 @@ func addActivity(c *control.Control, v *store.View, s *api.Service, o *api.Servi
 	}
 	p, has := problemOf(c, v, s, *o)
 	if !has && s.JobStatus == nil && o.Running < o.Desired && health.MayStayExited(s.Spec) {
-		p, has = health.ExitProblem(*o, Observe(c, v, s))
+		p, has = health.ExitProblem(*o, observe(c, v, s))
 	}
 	if !has {
 		o.Idle = idleState(v, s, *o)

@@ -228,8 +228,9 @@ func TestImageThatADeploymentTriedIsNotFollowed(t *testing.T) {
 		r.Change(id, controltest.Image("app:1.4.2@"+digestOf("b")))
 		r.rollBack(id)
 		r.after(time.Hour, id, "1.4.2", "a")
-		if image, err := serviceapi.NewRefresher(r.Control, r).Refresh(r.T.Context(), r.Service(id), ""); image != "" || err == nil {
-			t.Errorf("a webhook has got %q, %v", image, err)
+		given, err := serviceapi.NewRefresher(r.Control, r).Refresh(r.T.Context(), "webhook", []*api.Service{r.Service(id)}, nil)
+		if given[id] != "" || err == nil {
+			t.Errorf("a webhook has got %q, %v", given[id], err)
 		}
 	})
 }

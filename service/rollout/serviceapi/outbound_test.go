@@ -88,7 +88,8 @@ func TestImageUpdatesAreGuarded(t *testing.T) {
 			id := createWithImage(w, w.LimitedTo("shop"), loopbackImage)
 			admin := w.WithToken(api.TokenRequest{Role: "admin"})
 			refresh := func() (string, error) {
-				return serviceapi.NewRefresher(admin, checkingRegistry{}).Refresh(t.Context(), w.Service(id), "")
+				given, err := serviceapi.NewRefresher(admin, checkingRegistry{}).Refresh(t.Context(), "webhook", []*api.Service{w.Service(id)}, nil)
+				return given[id], err
 			}
 			w.Create(controltest.Spec("no-tasks", controltest.Publish(controltest.Host(5000, 5001))))
 			if limit := w.View().RegistryLimit("node1", "127.0.0.1:5001"); len(limit.Ports) > 0 {

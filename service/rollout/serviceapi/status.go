@@ -72,8 +72,8 @@ func serviceStatus(v *store.View, s *api.Service) *swarm.ServiceStatus {
 	return status
 }
 
-// Observe returns the state of a service as a client that waits for it sees it.
-func Observe(c *control.Control, v *store.View, s *api.Service) health.Observation {
+// observe returns the state of a service as a client that waits for it sees it.
+func observe(c *control.Control, v *store.View, s *api.Service) health.Observation {
 	var tasks []api.TaskWithReason
 	down := map[string]bool{}
 	for t := range v.Tasks.By(store.ByService, s.ID) {

@@ -52,7 +52,7 @@ type Leader struct {
 	SetStatus func(ctx context.Context, address, token string, guarded bool, s git.Status) error
 	// ReadChecks is git.ReadChecks.
 	ReadChecks func(context.Context, git.CheckQuery) (map[string]api.GitCheckState, error)
-	// Registries returns a client that asks registries for new images. If it is nil, webhooks do not look for new images.
+	// Registries returns a client that asks registries for new images.
 	Registries func() serviceapi.Registries
 }
 

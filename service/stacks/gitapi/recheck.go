@@ -127,23 +127,21 @@ func (f *follower) findNewImages(ctx context.Context, g *api.GitStack, facts *re
 	}
 	ctx, cancel := context.WithTimeout(ctx, imagesTimeout)
 	defer cancel()
-	var registries *serviceapi.Refresher
+	registries := serviceapi.NewRefresher(by, f.Registries())
+	registries.Retry = true
+	var withRange []*api.Service
 	for s := range by.Visible().Services.By(store.ByStack, g.Stack) {
-		_, notRange := api.ParseVersionRange(s.Spec.Labels[api.FollowLabel])
-		if f.Registries == nil || serviceapi.Refreshable(by.View(), s) != nil || notRange != nil && !resolvesTag(g, s) {
+		if serviceapi.Refreshable(by.View(), s) != nil {
 			continue
 		}
-		if registries == nil {
-			registries = serviceapi.NewRefresher(by, f.Registries())
-			registries.Retry = true
+		if _, err := api.ParseVersionRange(s.Spec.Labels[api.FollowLabel]); err == nil {
+			withRange = append(withRange, s)
+			continue
 		}
-		image, rolledBack := "", false
-		if notRange == nil {
-			// A deployment never changes the tag, so the newest version in a range is set as by an automatic image update.
-			_, err = registries.Refresh(ctx, s, "")
-		} else {
-			image, rolledBack, err = registries.Newest(ctx, s)
+		if !resolvesTag(g, s) {
+			continue
 		}
+		image, rolledBack, err := registries.Newest(ctx, s)
 		// An image without a digest was in no registry when it was deployed, and may exist only on the nodes.
 		hasDigest := strings.Contains(s.Spec.TaskTemplate.ContainerSpec.Image, "@")
 		switch {
@@ -156,10 +154,9 @@ func (f *follower) findNewImages(ctx context.Context, g *api.GitStack, facts *re
 			facts.newImages = append(facts.newImages, image)
 		}
 	}
-	if registries != nil {
-		if err := registries.Submit(ctx, "webhook"); err != nil {
-			unknown = cmp.Or(unknown, err.Error())
-		}
+	// A commit's deployment never changes the tag, so the newest version in a range is set as by an automatic image update.
+	if _, err := registries.Refresh(ctx, "webhook", withRange, nil); err != nil {
+		unknown = cmp.Or(unknown, err.Error())
 	}
 	slices.Sort(facts.rolledBack)
 	slices.Sort(facts.newImages)

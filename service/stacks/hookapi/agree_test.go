@@ -1,6 +1,8 @@
 package hookapi_test
 
 import (
+	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/rollouttest"
 	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/stacks/hookapi"
 )
 
 // TestWebhookAndCLIAgree ends an update in each possible way. The webhook must fail exactly if "stack deploy" does,
@@ -48,14 +51,25 @@ func TestWebhookAndCLIAgree(t *testing.T) {
 					t.Fatal("the CLI did not wait for the update")
 				}
 
+				round := w.call(hook)
+				time.Sleep(time.Minute)
+
 				s := api.Clone(w.named("shop_web"))
-				rollouttest.SetStatus(s, &swarm.UpdateStatus{State: c.state, Message: c.message}, &c.reason)
+				status := &swarm.UpdateStatus{State: c.state, Message: c.message}
+				if strings.HasPrefix(string(c.state), "rollback") {
+					status.StartedAt = new(time.Now()) // A rollback is a rollout of its own.
+				}
+				rollouttest.SetStatus(s, status, &c.reason)
 				w.Put(s)
 				w.Put(&api.Task{
 					Meta: api.Meta{ID: "t1"}, ServiceID: s.ID, Revision: s.Revision, Slot: 1, NodeID: "node1",
 					DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: c.task},
 				})
-				w.ends(hook, c.want, "")
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				if result := hookapi.Wait(ctx, w.Control, hook, round); result.State != c.want {
+					t.Fatalf("got %+v, want %s", result, c.want)
+				}
 
 				var done bool
 				var err error

@@ -3,6 +3,7 @@ package hookapi_test
 import (
 	"context"
 	"net/http"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -125,5 +126,39 @@ func TestWebhookWaitsForAnUpdateThatHasNotBegun(t *testing.T) {
 		wait(api.HookTimedOut)
 		w.taskIs("shop_web", swarm.TaskStateRunning, 0)
 		wait(api.HookSucceeded)
+	})
+}
+
+func TestRollbackFailsTheCallAlthoughAnotherUpdateHasFollowed(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		id := w.create(w.Control, api.HookSpec{Service: "shop_web"})
+		w.push("b", nil)
+		round := w.call(id)
+		time.Sleep(time.Second)
+		s := api.Clone(w.named("shop_web"))
+		rollouts := slices.Clone(s.Rollouts)
+		rollouts.Current().Phase, rollouts.Current().Result = api.RolloutFinished, api.RolloutRolledBack
+		s.SetRollouts(append(rollouts,
+			api.Rollout{ID: "back", Kind: api.RolloutRollback, Phase: api.RolloutFinished, Result: api.RolloutSucceeded, Message: "rolled back"},
+			api.Rollout{ID: "next", Kind: api.RolloutUpdate, Phase: api.RolloutFinished, Result: api.RolloutSucceeded},
+		))
+		w.Put(s)
+		if got := hookapi.Wait(t.Context(), w.Control, id, round); got.Error != "service shop_web: rolled back" {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
+func TestWebhookKeepsAnImageThatAUserHasChosen(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		id := w.create(w.Control, api.HookSpec{Service: "shop_web"})
+		w.push("b", nil)
+		w.ends(id, api.HookSucceeded, "")
+		w.Change(w.named("shop_web").ID, controltest.Image(image("a")))
+		w.ends(id, api.HookFailed, "rolled back or replaced")
+		w.runs("shop_web", "a")
+		w.push("c", nil)
+		w.ends(id, api.HookSucceeded, "")
+		w.runs("shop_web", "c")
 	})
 }

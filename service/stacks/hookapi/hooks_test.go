@@ -165,7 +165,7 @@ func TestResults(t *testing.T) {
 		w.updateIs("shop_web", swarm.UpdateStateUpdating)
 		w.ends(id, api.HookTimedOut, "continues in the background")
 		w.updateIs("shop_web", swarm.UpdateStatePaused)
-		w.ends(id, api.HookFailed, "service shop_web: paused")
+		w.ends(id, api.HookFailed, "the update is paused")
 
 		// The most recent push takes effect, even if it moves the tag back to an earlier image.
 		w.updateIs("shop_web", swarm.UpdateStateUpdating)
@@ -204,7 +204,7 @@ func TestWaitsForAnUpdateThatHasBegun(t *testing.T) {
 		w.updateIs("shop_web", swarm.UpdateStateUpdating)
 		w.ends(w.create(w.Control, api.HookSpec{Service: "shop_web"}), api.HookTimedOut, "continues in the background")
 		w.updateIs("shop_web", swarm.UpdateStatePaused)
-		w.ends(w.create(w.Control, api.HookSpec{Name: "late", Service: "shop_web"}), api.HookFailed, "service shop_web: paused")
+		w.ends(w.create(w.Control, api.HookSpec{Name: "late", Service: "shop_web"}), api.HookFailed, "the update is paused")
 	})
 }
 

@@ -7,15 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/swarm"
-
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
-	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
-	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 	"github.com/shoal-cluster/shoal/service/stacks/gitapi"
 )
 
@@ -25,7 +22,7 @@ const resultEvery = 100 * time.Millisecond
 // finished, and returns the result. It works on any manager's copy of the cluster state, so it survives a
 // leader change. If the webhook's creator loses access, Wait returns only that permission error.
 func Wait(ctx context.Context, c *control.Control, id string, round uint64) api.HookResult {
-	w := waiter{id: id, round: round, checks: map[string]*check{}}
+	w := waiter{id: id, round: round}
 	for range notify.NowAndEvery(ctx, resultEvery) {
 		if result, ended := w.result(c); ended {
 			return result
@@ -45,31 +42,8 @@ type waiter struct {
 	// looked is set once the git repository has been polled for this webhook call. A later poll of the
 	// repository that fails does not end the wait for the deployment.
 	looked bool
-	// checks follow the updates that have completed with failures, by the ID of the service's revision.
-	checks map[string]*check
 	// failingSince is when this waiter first saw a failing service.
 	failingSince time.Time
-}
-
-// check follows the tasks of a service after an update in which some of them have failed.
-type check struct {
-	watch *health.Watch
-	done  bool
-	err   error
-}
-
-// checkTasks reports whether the tasks of a service have become stable or have failed. It uses the same
-// criteria as the CLI does when it waits for an update.
-func (w *waiter) checkTasks(c *control.Control, v *store.View, s *api.Service) (done, failed bool) {
-	ch := w.checks[s.Revision]
-	if ch == nil {
-		ch = &check{watch: health.WatchUpdate(s.Spec.Name)}
-		w.checks[s.Revision] = ch
-	}
-	if !ch.done {
-		_, ch.done, ch.err = ch.watch.Observe(serviceapi.Observe(c, v, s), c.Now())
-	}
-	return ch.done, ch.err != nil
 }
 
 func (w *waiter) result(c *control.Control) (result api.HookResult, ended bool) {
@@ -96,7 +70,11 @@ func (w *waiter) result(c *control.Control) (result api.HookResult, ended bool) 
 	}
 	switch {
 	case g == nil:
-		return w.ofServices(c, v, h)
+		result.Images = map[string]string{}
+		for _, s := range servicesOf(v, &h.HookSpec) {
+			result.Images[s.Spec.Name] = specs.ImageOf(&s.Spec)
+		}
+		return w.ofServices(c, v, result)
 	case w.hook.Problem != "":
 		return finalResult(result, w.hook.Problem)
 	case g.Looked < w.asked:
@@ -128,12 +106,7 @@ func (w *waiter) result(c *control.Control) (result api.HookResult, ended bool) 
 	if g.RecheckProblem != "" {
 		return finalResult(result, g.RecheckProblem)
 	}
-	return w.ofHealth(c, v, result)
-}
-
-// hasChanged reports whether a service has had a new rollout since the webhook was called.
-func (w *waiter) hasChanged(s *api.Service) bool {
-	return w.hook.Before != nil && s.Rollout().ID != w.hook.Before.Rollouts[s.ID]
+	return w.ofServices(c, v, result)
 }
 
 // imageDeployment returns the last deployment since the call that gives new images to the webhook's services, or nil.
@@ -148,60 +121,6 @@ func (w *waiter) imageDeployment(v *store.View) *api.StoredDeployment {
 		}
 	}
 	return nil
-}
-
-// ofServices returns the result of the service updates that a webhook has started. It ignores an update that
-// was rolled back before the webhook was called.
-func (w *waiter) ofServices(c *control.Control, v *store.View, h *api.Hook) (result api.HookResult, ended bool) {
-	result.Images = map[string]string{}
-	var problems []string
-	if w.hook.Problem != "" {
-		problems = append(problems, w.hook.Problem)
-	}
-	for _, s := range servicesOf(v, &h.HookSpec) {
-		image := s.Spec.TaskTemplate.ContainerSpec.Image
-		result.Images[s.Spec.Name] = image
-		if d := w.imageDeployment(v); d != nil && d.Images[s.Spec.Name] != "" {
-			continue // ofHealth reports the result of the deployment.
-		}
-		if r := health.Outcome(s.Rollouts, w.hook.Rollouts[s.ID]); r != nil {
-			if health.NewUpdate(r.UpdateStatus(), &r.Reason).Failed() {
-				problems = append(problems, fmt.Sprintf("service %s: %s", s.Spec.Name, r.Message))
-			}
-			continue
-		}
-		given, u := h.Given[s.ID], health.StoredUpdate(s)
-		failed := u.Failed()
-		switch {
-		case given == "" || given != image && (s.Previous == nil || s.Previous.TaskTemplate.ContainerSpec.Image != given):
-			continue
-		case !s.Rollout().Begun() && outdated(v, s), u.InProgress():
-			return result, false
-		case given != image && !w.hasChanged(s):
-			continue
-		case u.CompletedWithFailures():
-			if ended, failed = w.checkTasks(c, v, s); !ended {
-				return result, false
-			}
-		}
-		if failed {
-			problems = append(problems, fmt.Sprintf("service %s: %s", s.Spec.Name, u.Message))
-		}
-	}
-	if len(problems) > 0 {
-		return finalResult(result, problems...)
-	}
-	return w.ofHealth(c, v, result)
-}
-
-// outdated reports whether a service has tasks that an update is about to replace.
-func outdated(v *store.View, s *api.Service) bool {
-	for t := range v.Tasks.By(store.ByService, s.ID) {
-		if t.OneOff == nil && t.Revision != s.Revision && t.DesiredState == swarm.TaskStateRunning && !api.Terminal(t.Status.State) {
-			return true
-		}
-	}
-	return false
 }
 
 func finalResult(result api.HookResult, problems ...string) (api.HookResult, bool) {

@@ -1,10 +1,8 @@
 package hookapi
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -125,12 +123,13 @@ func (l Leader) round(ctx context.Context, id string) error {
 	if problem == nil { // For a log-only role, this check writes what would be denied to the audit log, once per round.
 		problem = by.May(access.Update, access.Services, h.Service, h.Stack)
 	}
-	given, rollouts := h.Given, map[string]string{}
+	given := h.Given
 	if problem == nil && repositoryOf(l.Control.View(), h) == nil {
-		given, problem = l.refresh(ctx, by, h, rollouts)
+		given, problem = l.refresh(ctx, by, h)
 		// The deployment in progress may change the services' tags, so the registries are asked again after it.
-		for errors.Is(problem, deployments.ErrBusy) && l.awaitDeployment(ctx, h.Stack) {
-			given, problem = l.refresh(ctx, by, h, rollouts)
+		isIdle := func(v *store.View) bool { return deployments.InProgress(v, h.Stack) == nil }
+		for errors.Is(problem, deployments.ErrBusy) && l.Control.Await(ctx, isIdle, api.KindDeployment) == nil {
+			given, problem = l.refresh(ctx, by, h)
 		}
 	}
 	ask := gitapi.AskToPoll
@@ -138,8 +137,7 @@ func (l Leader) round(ctx context.Context, id string) error {
 		ask = gitapi.Ask
 	}
 	_, err = l.change(ctx, id, func(tx *store.Tx, h *api.Hook) error {
-		h.Done, h.Problem = h.Begun, ""
-		h.Given, h.Rollouts = given, rollouts
+		h.Done, h.Problem, h.Given = h.Begun, "", given
 		if problem != nil {
 			text := strings.ReplaceAll(problem.Error(), "\n", "; ")
 			h.Problem = strings.ToValidUTF8(text[:min(len(text), maxProblem)], "")
@@ -165,16 +163,6 @@ func stateBefore(v *store.View, h *api.Hook) *api.HookBaseline {
 	return before
 }
 
-// awaitDeployment waits until no deployment of a stack is in progress. It returns false if ctx has ended.
-func (l Leader) awaitDeployment(ctx context.Context, stack string) bool {
-	for notify.Sleep(ctx, l.Pause/10) {
-		if deployments.InProgress(l.Control.View(), stack) == nil {
-			return true
-		}
-	}
-	return false
-}
-
 // repositoryOf returns the git stack that a webhook triggers, or nil if the webhook updates images instead.
 func repositoryOf(v *store.View, h *api.Hook) *api.GitStack {
 	if h.Service != "" {
@@ -184,66 +172,21 @@ func repositoryOf(v *store.View, h *api.Hook) *api.GitStack {
 	return g
 }
 
-// refreshTries is the maximum number of attempts to update a service that is being changed concurrently.
-const refreshTries = 10
-
-// refresh updates a webhook's services to their newest images. It returns the image that the webhook has last
-// set on each service, to be stored in Hook.Given. For a stack, it skips services whose image cannot have a
-// newer version in a registry. It adds the rollouts that it starts to the map.
-func (l Leader) refresh(
-	ctx context.Context, by *control.Control, h *api.Hook, rollouts map[string]string,
-) (given map[string]string, problems error) {
+// refresh updates a webhook's services to their newest images, and returns the value for Hook.Given. For a stack, it skips
+// services whose image cannot have a newer version in a registry.
+func (l Leader) refresh(ctx context.Context, by *control.Control, h *api.Hook) (given map[string]string, err error) {
 	services := servicesOf(by.Visible(), &h.HookSpec)
 	switch {
 	case len(services) == 0 && h.Service != "":
 		return nil, control.NotFound(api.KindService, h.Service)
 	case len(services) == 0:
 		return nil, errors.New("stack " + h.Stack + " has no services")
+	case h.Service == "":
+		services = slices.DeleteFunc(services, func(s *api.Service) bool { return serviceapi.Refreshable(by.View(), s) != nil })
 	}
-	given = map[string]string{}
 	refresher := serviceapi.NewRefresher(by, l.Registries)
 	refresher.Retry = h.Recheck > h.Done // A git server's push event is no request to try again.
-	for _, s := range services {
-		image, err := "", serviceapi.Refreshable(by.View(), s)
-		if err != nil && h.Service == "" {
-			continue
-		}
-		ctx := control.OnRollout(ctx, func(id string) { rollouts[s.ID] = id })
-		for try := 0; try == 0 && err == nil || try < refreshTries && errors.Is(err, control.ErrOutOfSequence); try++ {
-			if now, ok := by.View().Services.Get(s.ID); ok {
-				image, err = refresher.Refresh(ctx, now, h.Given[s.ID])
-			}
-		}
-		switch {
-		case err != nil:
-			problems, image = errors.Join(problems, fmt.Errorf("service %s: %w", s.Spec.Name, err)), h.Given[s.ID]
-		case image == "":
-			image = cmp.Or(updatedTo(by.View(), s.ID), h.Given[s.ID])
-		default:
-			l.Control.Log.Info("a webhook updates a service", zap.String("hook", h.Name), zap.String("service", s.Spec.Name), zap.String("image", image))
-		}
-		if image != "" {
-			given[s.ID] = image
-		}
-	}
-	if err := refresher.Submit(ctx, "webhook "+h.Name); err != nil {
-		return h.Given, errors.Join(problems, err)
-	}
-	return given, problems
-}
-
-// updatedTo returns the image that a service's last update changed it to, or "" if that update was a rollback
-// or kept the image. This image counts as deployed by the webhook, because shoal.follow, another webhook or
-// the previous leader may have made the same update first.
-func updatedTo(v *store.View, id string) string {
-	s, ok := v.Services.Get(id)
-	if !ok || s.Previous == nil || s.Rollout().Kind == api.RolloutRollback {
-		return ""
-	}
-	if image := s.Spec.TaskTemplate.ContainerSpec.Image; image != s.Previous.TaskTemplate.ContainerSpec.Image {
-		return image
-	}
-	return ""
+	return refresher.Refresh(ctx, "webhook "+h.Name, services, h.Given)
 }
 
 func (l Leader) change(ctx context.Context, id string, edit func(*store.Tx, *api.Hook) error) (stored *api.Hook, err error) {

@@ -105,18 +105,7 @@ func markForRemoval(ctx context.Context, c *control.Control, id string) error {
 
 // awaitView waits until isDone is true. It looks again after each change of a point.
 func awaitView(ctx context.Context, c *control.Control, isDone func(*store.View) bool) error {
-	feed := c.Watch(api.KindRestorePoint)
-	defer feed.Close()
-	for {
-		if v, _, _ := feed.TakeView(); isDone(v) {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-feed.Ready():
-		}
-	}
+	return c.Await(ctx, isDone, api.KindRestorePoint)
 }
 
 // jobsByNode returns a job for each node that has a part of some points.
