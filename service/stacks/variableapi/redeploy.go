@@ -1,7 +1,6 @@
 package variableapi
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -60,8 +59,8 @@ func planRedeployment(
 	}
 	result.Warnings = append(result.Warnings, unusedWarnings(stack, sources, result.Changed, next)...)
 	if len(differing) == 0 {
-		if len(result.Changed) == 0 && wasChangedWithoutVariables(v, stack) {
-			result.Warnings = append(result.Warnings, "stack "+stack+" was last changed by hand, by Docker or by an older version of shoal, "+
+		if last := releases.Last(v, stack); len(result.Changed) == 0 && last != nil && last.Outside {
+			result.Warnings = append(result.Warnings, "stack "+stack+" was last changed by hand or by Docker, "+
 				"which do not read its variables: if a service has lost a value, deploy the project from its folder")
 		}
 		return nil, nil
@@ -89,22 +88,6 @@ func planRedeployment(
 	}
 	result.Stack, err = json.Marshal(redeployment)
 	return nil, err
-}
-
-// wasChangedWithoutVariables reports whether the newest release of a stack comes from no deployment that the leader has run.
-func wasChangedWithoutVariables(v *store.View, stack string) bool {
-	history := releases.Of(v, stack)
-	if len(history) == 0 {
-		return false
-	}
-	last := history[len(history)-1].Release
-	// Only the newest deployments are stored, so an older release may have lost its deployment.
-	all := deployments.Of(v, stack)
-	if len(all) > 0 && last.Time.Before(all[len(all)-1].Status.Time) {
-		return false
-	}
-	_, isStored := v.Deployments.One(store.ByName, cmp.Or(last.Reverts, last.ID))
-	return !isStored
 }
 
 func unusedWarnings(stack string, sources *api.ComposeSources, changed []string, next []api.Variable) []string {
