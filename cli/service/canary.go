@@ -73,6 +73,13 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if in.Changed("image") && !in.Bool("no-resolve-image") {
 		cli.Warn(repinImage(ctx, cli, &next.TaskTemplate, current, auth))
 	}
+	m, err := cli.Manage()
+	if err != nil {
+		return err
+	}
+	if err := m.SaveBeforeMigration(ctx, stable.Spec.Labels[api.StackLabel], present.ID, next, auth); err != nil {
+		return err
+	}
 	made := manage.Change{Service: present.ID}
 	if exists {
 		present.Spec = next

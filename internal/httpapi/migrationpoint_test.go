@@ -46,3 +46,33 @@ func TestMigrationDoesNotRunWithoutItsPoint(t *testing.T) {
 		})
 	}
 }
+
+func TestServiceUpdateDoesNotMigrateWithoutItsPoint(t *testing.T) {
+	const update, never = "service update --detach --no-resolve-image ", " --label-add shoal.restore-points=never"
+	refused := []string{"was not changed", "volume shop_data", "--label-add shoal.restore-points=never"}
+	u := newProjectUser(t, nil)
+	u.write("shop/compose.yaml", fmt.Sprintf(sharedProject, "app:1", "", ""))
+	u.run("shop", "up", 0)
+	u.run("shop", update+"--image app:2 shop_web", 0)
+	u.run("shop", update+"--label-add shoal.before=migrate shop_web", 0)
+	u.run("shop", "service scale --detach shop_web=1", 0)
+
+	u.run("shop", update+"--image app:3 shop_web", 1, refused...)
+	u.run("shop", update+"--image app:3 --canary 10% shop_web", 1, refused...)
+	if image := u.spec("shop_web").TaskTemplate.ContainerSpec.Image; image != "app:2" {
+		t.Errorf("the refused update has set the image %s", image)
+	}
+	u.run("shop", update+"--image app:3"+never+" shop_web", 0)
+}
+
+func TestJobUpdateDoesNotRunWithoutItsPoint(t *testing.T) {
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": `
+services:
+  migrate: {image: "app:1", deploy: {mode: replicated-job}, volumes: ["data:/data"]}
+volumes:
+  data: {driver_opts: {type: nfs, device: ":/export"}}
+`})
+	u.run("shop", "up --detach", 0)
+	u.run("shop", "service update --detach --force shop_migrate", 1, "was not changed")
+	u.run("shop", "service update --detach --force --label-add shoal.restore-points=never shop_migrate", 0)
+}

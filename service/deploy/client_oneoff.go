@@ -13,10 +13,18 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
-// SaveBeforeCommand makes a restore point before a one-off command runs a new image, which counts as a migration of a
-// Compose project. specs are the project's services, and policy, if set, replaces their labels. A deployment within an
-// hour adopts the point. After an error, the command must not run.
+// SaveBeforeCommand is SavePoint for a one-off command that runs a new image. After an error, the command must not run.
 func (d Deployer) SaveBeforeCommand(ctx context.Context, stack string, specs []swarm.ServiceSpec, policy api.PointPolicy) error {
+	if why := d.SavePoint(ctx, stack, specs, policy); why != "" {
+		return errors.Join(ctx.Err(), events.RefuseWithoutPoint(why))
+	}
+	return nil
+}
+
+// SavePoint makes a restore point before a migration of a Compose project that no deployment runs. specs are the project's
+// services, and policy, if set, replaces their labels. A deployment within an hour adopts the point. If a point is needed
+// and cannot be made, SavePoint says why.
+func (d Deployer) SavePoint(ctx context.Context, stack string, specs []swarm.ServiceSpec, policy api.PointPolicy) (why string) {
 	request := api.PointRequest{
 		Policy:         cmp.Or(policy, planner.PointPolicy(specs, true)),
 		Purpose:        api.PointForOneOff,
@@ -24,20 +32,19 @@ func (d Deployer) SaveBeforeCommand(ctx context.Context, stack string, specs []s
 		Needs:          planner.PointNeeds(specs),
 	}
 	if request.Policy == api.PointsNever {
-		return nil
+		return ""
 	}
 	if d.isDeploying(ctx, stack) { // The data may already belong to the next release.
-		return events.RefuseWithoutPoint("a deployment of stack " + stack + " is in progress")
+		return "a deployment of stack " + stack + " is in progress"
 	}
-	switch result, err := d.Cluster.MakeRestorePoint(ctx, stack, request); {
-	case err != nil:
-		return errors.Join(ctx.Err(), events.RefuseWithoutPoint(d.explain(err)))
-	case result.Skipped != "":
-		return events.RefuseWithoutPoint(result.Skipped)
-	case result.Point != nil:
+	result, err := d.Cluster.MakeRestorePoint(ctx, stack, request)
+	if err != nil {
+		return d.explain(err)
+	}
+	if result.Point != nil {
 		d.emit(events.PointSaved(stack, request, result.Point))
 	}
-	return nil
+	return result.Skipped
 }
 
 // changesServices reports whether a plan changes a service that does not only exist for one-off commands.

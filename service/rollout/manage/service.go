@@ -38,6 +38,12 @@ func (c Client) ChangeService(
 		if nothing, err = change(&service); err != nil || nothing != "" {
 			return err
 		}
+		if options.Rollback == "" {
+			stack := service.Spec.Labels[api.StackLabel]
+			if err := c.SaveBeforeMigration(ctx, stack, service.ID, service.Spec, options.EncodedRegistryAuth); err != nil {
+				return err
+			}
+		}
 		response, rollout, err := c.Cluster.UpdateService(ctx, c.Docker.ClientVersion(), service, *options)
 		made.Rollout = rollout
 		c.warn(response.Warnings...)
