@@ -5,7 +5,6 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
-	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
