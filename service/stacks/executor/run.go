@@ -246,7 +246,7 @@ func executionOf(cluster *Cluster, job Job) (*execution, error) {
 	run.start = &run.checkpoint.Deployment
 	run.policy.IsForced = request.Options.Rollback == api.RollbackAlways
 	// An automatic image update has no files, so those of the last deployment apply.
-	if sources := cmp.Or(in.Stack.Sources, variableapi.SourcesOf(cluster.View(), job.Stack)); sources != nil {
+	if sources := cmp.Or(in.Stack.Sources, variableapi.SourcesOf(cluster.Leader.View(), job.Stack)); sources != nil {
 		run.policy.NoFailureAction = sources.NoFailureAction
 	}
 	if !run.Unattended { // Stopping halfway would leave mixed versions, so only the submitter stops waiting.
