@@ -3,6 +3,8 @@ package httpapi
 import (
 	"fmt"
 	"testing"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // The project keeps its data on a network share, which no restore point can have.
@@ -66,13 +68,11 @@ func TestServiceUpdateDoesNotMigrateWithoutItsPoint(t *testing.T) {
 }
 
 func TestJobUpdateDoesNotRunWithoutItsPoint(t *testing.T) {
-	u := newProjectUser(t, map[string]string{"shop/compose.yaml": `
-services:
-  migrate: {image: "app:1", deploy: {mode: replicated-job}, volumes: ["data:/data"]}
-volumes:
-  data: {driver_opts: {type: nfs, device: ":/export"}}
-`})
-	u.run("shop", "up --detach", 0)
-	u.run("shop", "service update --detach --force shop_migrate", 1, "was not changed")
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": fmt.Sprintf(sharedProject, "app:1", "", "")})
+	u.run("shop", "up", 0)
+	// The fake orchestrator never completes a job, so "up" would wait for it forever.
+	labels := fmt.Sprintf("--label %s=shop --label %s=%s", api.StackLabel, api.ComposeLabel, u.spec("shop_web").Labels[api.ComposeLabel])
+	u.run("shop", "service create --detach --no-resolve-image --mode replicated-job --name shop_migrate "+labels+" app:1", 0)
+	u.run("shop", "service update --detach --force shop_migrate", 1, "was not changed", "volume shop_data")
 	u.run("shop", "service update --detach --force --label-add shoal.restore-points=never shop_migrate", 0)
 }
