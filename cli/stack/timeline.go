@@ -40,26 +40,24 @@ func timelineTable(stack string, history []api.Release, points []api.PointStatus
 		}
 		t.Rows = append(t.Rows, format.Row{
 			"Release": number, "Created": units.HumanDuration(time.Since(r.Time)) + " ago", "Who": r.Who,
-			"Data": briefData(points, r.Number, last.Number), "Story": strings.ReplaceAll(tell(history, r, last), " "+stack+"_", " "),
+			"Data":  briefData(history, points, r.Number, len(t.Rows) == 0),
+			"Story": strings.ReplaceAll(tell(history, r, last), " "+stack+"_", " "),
 		})
 	}
 	return t
 }
 
-// briefData returns the size of the restore point of a row. If the row has two releases, it says which of them has the point.
-func briefData(points []api.PointStatus, first, last uint64) string {
-	i := slices.IndexFunc(points, func(p api.PointStatus) bool { return p.Release == first || p.Release == last })
-	if i < 0 {
-		return ""
+// briefData describes the restore point that precedes a release, with the flag that chooses the point. A point that no release
+// has followed yet, such as that of a one-off command, is in the first row.
+func briefData(history []api.Release, points []api.PointStatus, number uint64, isFirstRow bool) string {
+	var cells []string
+	for _, p := range slices.Backward(points) {
+		if next, exists := decide.ReleaseAfter(history, p.Release); next.Number == number || !exists && isFirstRow {
+			size, _, _ := strings.Cut(describeData(&p, false), ",")
+			cells = append(cells, fmt.Sprintf("%s (--to %d)", size, p.Release))
+		}
 	}
-	size := units.HumanSizeWithPrecision(float64(points[i].Bytes), 3)
-	if points[i].Problem != "" {
-		size = "unavailable"
-	}
-	if first != last {
-		return fmt.Sprintf("%d: %s", points[i].Release, size)
-	}
-	return size
+	return strings.Join(slices.Compact(cells), ", ")
 }
 
 // maxStory limits the changes or the problem in a row. --no-trunc shows the rest.

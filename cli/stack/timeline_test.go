@@ -51,3 +51,22 @@ func TestTimelineHasOneRowForEachCommand(t *testing.T) {
 		t.Errorf("rows (-want +got):\n%s", diff)
 	}
 }
+
+func TestTimelineListsAPointWithTheDeploymentThatItPrecedes(t *testing.T) {
+	history := []api.Release{
+		{Number: 6, Result: api.ReleaseSucceeded},
+		{Number: 5, Type: api.ReleaseOfOneOff, Result: api.ReleaseSucceeded},
+		{Number: 4, Reverts: "c", SameAs: 2, Result: api.ReleaseRolledBack, RollbackTo: 2},
+		{Number: 3, ID: "c", Result: api.ReleaseFailed},
+		{Number: 2, Result: api.ReleaseSucceeded},
+	}
+	points := []api.PointStatus{{Release: 6, Bytes: 3000}, {Release: 4, Bytes: 2000}, {Release: 2, Bytes: 1000}}
+	var got []string
+	for _, row := range timelineTable("shop", history, points).Rows {
+		got = append(got, fmt.Sprint(row["Release"], ": ", row["Data"]))
+	}
+	want := []string{"6 (now): 2kB (--to 4), 3kB (--to 6)", "5: ", "3-4: 1kB (--to 2)", "2: "}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("rows (-want +got):\n%s", diff)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/deploy/decide"
 )
 
 // planData adds the restore point to the plan of a rollback, with the question whether its writes may be undone.
@@ -91,11 +92,8 @@ func mustChoose(why string, points []api.PointStatus, history []api.Release) err
 			flags += " --from-point " + p.ID
 		}
 		line := fmt.Sprintf("  %s: the data of %s", flags, p.Time.Local().Format(pointTime))
-		for _, r := range slices.Backward(history) {
-			if r.Number > p.Release && r.Type != api.ReleaseOfOneOff {
-				line += fmt.Sprintf(", before release %d (%s)", r.Number, describeRelease(r))
-				break
-			}
+		if r, exists := decide.ReleaseAfter(history, p.Release); exists {
+			line += fmt.Sprintf(", before release %d (%s)", r.Number, describeRelease(r))
 		}
 		lines = append(lines, line)
 	}

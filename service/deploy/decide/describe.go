@@ -27,3 +27,13 @@ func DescribeState(history []api.Release, number uint64) string {
 	}
 	return fmt.Sprintf("release %d", r.Number)
 }
+
+// ReleaseAfter returns the deployment that the restore point of a release precedes. history has the newest release first.
+func ReleaseAfter(history []api.Release, number uint64) (_ api.Release, exists bool) {
+	for _, r := range slices.Backward(history) {
+		if r.Number > number && r.Type != api.ReleaseOfOneOff {
+			return r, true
+		}
+	}
+	return api.Release{}, false
+}
