@@ -144,6 +144,5 @@ type RollbackStep struct {
 	Name string
 }
 
-// ReleaseRefused is the result that a client reports for a deployment that failed before it started. No
-// stored release has this result.
+// ReleaseRefused is the result of a command that has failed before it submitted its deployment. No release has it.
 const ReleaseRefused ReleaseResult = "refused"

@@ -74,6 +74,8 @@ type StoredStack struct {
 	Last, Winner uint64 `json:",omitempty"`
 	// Canceled is the value that Last had when a user canceled the deployments that were not submitted yet.
 	Canceled uint64 `json:",omitempty"`
+	// Removed is the number of the last removal of the whole stack.
+	Removed uint64 `json:",omitempty"`
 	// Attempt is set from the beginning of a deployment until it succeeds or makes a release. A rollback undoes that attempt,
 	// and so leaves the last deployment alone.
 	Attempt uint64 `json:",omitempty"`

@@ -183,8 +183,9 @@ type Index struct {
 	Index uint64
 	// ClusterVersion is the highest version that all nodes support.
 	ClusterVersion api.ClusterVersion `json:",omitzero"`
-	// Winner is the number of the deployment that has taken over the stack last; see api.DeploymentHeader.
-	Winner uint64 `json:",omitempty"`
+	// Winner is the number of the deployment that has taken over the stack last, and Removed is that of the last removal; see
+	// api.DeploymentHeader.
+	Winner, Removed uint64 `json:",omitempty"`
 	// Preparing is true while a deployment that began before the caller's is still building or uploading.
 	Preparing bool `json:",omitempty"`
 }

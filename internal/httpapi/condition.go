@@ -63,7 +63,7 @@ func (s *server) stackIndex(r *request, in feature.Path) (endpoint.Index, error)
 	index := endpoint.Index{Index: control.StackIndex(v, in.Ref), ClusterVersion: v.ClusterVersion()}
 	if grant := r.control.Grant(); grant.May(access.Read, access.Services, in.Ref) || grant.LogOnly {
 		order := releases.Stack(v, in.Ref)
-		index.Winner, index.Preparing = order.Winner, r.control.IsPreparing(r.Context(), order)
+		index.Winner, index.Removed, index.Preparing = order.Winner, order.Removed, r.control.IsPreparing(r.Context(), order)
 	}
 	return index, nil
 }

@@ -15,7 +15,7 @@ func (d *submission) awaitRestore(ctx context.Context) error {
 	stack, began := d.stack.Name, time.Now()
 	for isFirst := true; ; isFirst = false {
 		// After an error, the leader still refuses a submission during a restore.
-		newest, _ := d.newestDeployment(ctx, stack)
+		newest := d.newestDeployment(ctx, stack)
 		if newest.Backup == "" || newest.HasEnded() {
 			return nil
 		}

@@ -56,7 +56,7 @@ func (d Deployer) newSubmission(stack *compose.Stack, options Options) (*submiss
 
 // launch makes a plan, has the leader run it, and waits for the result.
 func (d *submission) launch(ctx context.Context, makePlan func() (*Plan, error)) error {
-	if err := d.repeatAnnouncement(ctx); err != nil {
+	if err := d.takeNumber(ctx); err != nil {
 		return d.refuse(ctx, err)
 	}
 	if err := d.awaitRestore(ctx); err != nil {

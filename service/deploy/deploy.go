@@ -19,7 +19,6 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
-	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
@@ -136,7 +135,7 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 		return run.refuse(ctx, err)
 	}
 	// A token that is limited to a stack may only announce the deployment of a preview environment once the preview exists.
-	run.takeNumber(ctx, endpoint.Announcement{})
+	_ = run.takeNumber(ctx)
 	defer d.KeepAlive(ctx, run.stack.Name, run.Number)()
 	if stack.IsPartial && options.Number == 0 && !options.OneOff {
 		if err := run.awaitTurn(ctx); err != nil {

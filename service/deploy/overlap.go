@@ -23,17 +23,17 @@ import (
 // this itself, so only a caller that builds the images before Deploy needs Announce. The result is 0 if the request
 // has failed.
 func (d Deployer) Announce(ctx context.Context, stack string) uint64 {
-	return d.announce(ctx, stack, endpoint.Announcement{})
+	number, _ := d.announce(ctx, stack, endpoint.Announcement{}) // Deploy tries again, and reports an error that lasts.
+	return number
 }
 
 const announceTimeout = 15 * time.Second
 
-func (d Deployer) announce(ctx context.Context, stack string, as endpoint.Announcement) uint64 {
+func (d Deployer) announce(ctx context.Context, stack string, as endpoint.Announcement) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
-	// An error also affects the next request, which reports it.
-	answer, _ := d.Cluster.AnnounceDeployment(ctx, stack, as)
-	return answer.Number
+	answer, err := d.Cluster.AnnounceDeployment(ctx, stack, as)
+	return answer.Number, err
 }
 
 // refusalTimeout keeps an unresponsive cluster from delaying an error message for long.
@@ -50,15 +50,17 @@ func (d Deployer) RecordRefusal(ctx context.Context, stack string, err error) er
 	return err
 }
 
-// takeNumber gets the deployment's number unless it has one, and sends the number with all further requests.
-func (d *deployment) takeNumber(ctx context.Context, as endpoint.Announcement) {
-	if d.OneOff {
-		return
-	}
-	if d.Number == 0 {
-		d.Number = d.announce(ctx, d.stack.Name, as)
+// takeNumber gets the deployment's number unless it has one, and sends the number with all further requests. Only launch must
+// report the error, because it calls takeNumber again: the leader may be changing.
+func (d *submission) takeNumber(ctx context.Context) (err error) {
+	if d.Number == 0 && !d.OneOff {
+		d.Number, err = d.announce(ctx, d.stack.Name, endpoint.Announcement{IsRollback: d.isRollback})
 	}
 	d.sendNumber()
+	if errdefs.IsPermissionDenied(err) {
+		return nil // A caller who may only create services gets no number.
+	}
+	return err
 }
 
 // sendNumber adds the deployment's number, if it has one, to all further requests.
@@ -96,24 +98,10 @@ func (d Deployer) KeepAlive(ctx context.Context, stack string, number uint64) (s
 	}
 }
 
-// repeatAnnouncement gets the deployment's number if the first attempt has failed, for example while the leader was
-// changing.
-func (d *submission) repeatAnnouncement(ctx context.Context) error {
-	if d.Number != 0 || d.OneOff {
-		return nil
-	}
-	answer, err := d.Cluster.AnnounceDeployment(ctx, d.stack.Name, endpoint.Announcement{IsRollback: d.isRollback})
-	if errdefs.IsPermissionDenied(err) {
-		return nil // A caller who may only create services gets no number.
-	}
-	d.Number = answer.Number
-	return err
-}
-
 // isDeploying reports whether a deployment of a stack is in progress.
 func (d Deployer) isDeploying(ctx context.Context, stack string) bool {
-	all, _ := d.Cluster.Deployments(ctx, stack) // The caller's next request reports an error that lasts.
-	return slices.ContainsFunc(all, func(s api.DeploymentStatus) bool { return !s.HasEnded() })
+	newest := d.newestDeployment(ctx, stack)
+	return newest.ID != "" && !newest.HasEnded()
 }
 
 // Turn is the result of AwaitTurn.
@@ -132,7 +120,7 @@ func (d Deployer) AwaitTurn(ctx context.Context, stack *compose.Stack, options O
 	if err != nil {
 		return Turn{}, err
 	}
-	run.takeNumber(ctx, endpoint.Announcement{})
+	_ = run.takeNumber(ctx)
 	if err := run.awaitTurn(ctx); err != nil {
 		return Turn{}, run.refuse(ctx, err)
 	}
@@ -144,14 +132,11 @@ func (d Deployer) AwaitTurn(ctx context.Context, stack *compose.Stack, options O
 func (d *submission) awaitTurn(ctx context.Context) error {
 	stack := d.stack.Name
 	began, answered := time.Now(), time.Now()
-	var first stackOrder
-	if d.OneOff {
-		first.newest, _ = d.newestDeployment(ctx, stack) // The next request reports an error that lasts.
-	}
+	var removed uint64
 	for isFirst := true; ; isFirst = false {
 		index, err := d.cluster.StackIndex(ctx, stack)
 		if isFirst {
-			first.winner = index.Winner
+			removed = index.Removed
 		}
 		switch {
 		case errdefs.IsPermissionDenied(err):
@@ -161,9 +146,11 @@ func (d *submission) awaitTurn(ctx context.Context) error {
 			return err
 		case index.Preparing || d.isDeploying(ctx, stack) && !d.coversRunning(ctx):
 			answered = time.Now()
+		case d.OneOff && index.Removed != removed: // The command has no number of its own that the removal could supersede.
+			return errdefs.ErrConflict.WithMessage("the command was not run, because stack " + stack + " was removed while it waited")
 		case d.OneOff:
 			d.Number = index.Winner
-			return d.checkNotRemoved(ctx, first)
+			return nil
 		default:
 			return nil
 		}
@@ -181,38 +168,13 @@ func (d *submission) awaitTurn(ctx context.Context) error {
 	}
 }
 
-// stackOrder is what a client can see of the order of a stack's deployments.
-type stackOrder struct {
-	newest api.DeploymentStatus
-	winner uint64
-}
-
-// newestDeployment returns the zero value if a stack has no deployments.
-func (d Deployer) newestDeployment(ctx context.Context, stack string) (api.DeploymentStatus, error) {
-	all, err := d.Cluster.Deployments(ctx, stack)
-	if len(all) == 0 {
-		return api.DeploymentStatus{}, err
+// newestDeployment returns the zero value if a stack has no deployments, or after an error. The caller's next request reports
+// an error that lasts.
+func (d Deployer) newestDeployment(ctx context.Context, stack string) api.DeploymentStatus {
+	if all, _ := d.Cluster.Deployments(ctx, stack); len(all) > 0 {
+		return all[0]
 	}
-	return all[0], err
-}
-
-// checkNotRemoved fails a one-off command if its stack was removed during its wait. The command has no number of its own that
-// the removal could supersede. Only a removal takes over a stack without leaving a deployment.
-func (d *submission) checkNotRemoved(ctx context.Context, before stackOrder) error {
-	if !d.hasWaited {
-		return nil
-	}
-	newest, err := d.newestDeployment(ctx, d.stack.Name)
-	if err != nil {
-		return err
-	}
-	isSame := newest.ID == before.newest.ID
-	isTakenOver := isSame && d.Number != before.winner
-	isDeleted := !isSame && newest.ID == ""
-	if isTakenOver || isDeleted || newest.Result == api.ReleaseSuperseded {
-		return errdefs.ErrConflict.WithMessage("the command was not run, because stack " + d.stack.Name + " was removed while it waited")
-	}
-	return nil
+	return api.DeploymentStatus{}
 }
 
 func waitingNotice(stack string) events.Entry {
@@ -221,11 +183,8 @@ func waitingNotice(stack string) events.Entry {
 
 // coversRunning reports whether the submission may supersede the deployment in progress. After an error, it may not.
 func (d *submission) coversRunning(ctx context.Context) bool {
-	if d.OneOff {
-		return false
-	}
-	running, err := d.newestDeployment(ctx, d.stack.Name)
-	if err != nil || running.Phase != api.DeploymentRunning || running.GoesBack() {
+	running := d.newestDeployment(ctx, d.stack.Name)
+	if d.OneOff || running.Phase != api.DeploymentRunning || running.GoesBack() {
 		return false
 	}
 	update, err := d.Cluster.DeploymentEvents(ctx, running.ID, endpoint.DeploymentEventsParams{})

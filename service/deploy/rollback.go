@@ -25,7 +25,7 @@ func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options
 	run.isRollback = true
 	run.readKnownWarnings(ctx)
 	// The announcement also brings the history up to date, which decides the default target.
-	run.takeNumber(ctx, endpoint.Announcement{IsRollback: true})
+	_ = run.takeNumber(ctx)
 	defer d.KeepAlive(ctx, run.stack.Name, run.Number)()
 	return run.launch(ctx, func() (*Plan, error) {
 		plan, err := run.planRollbackTo(ctx, to)

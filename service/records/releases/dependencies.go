@@ -9,10 +9,8 @@ import (
 
 // Last returns the newest release of a stack that has ended, or nil.
 func Last(v *store.View, stack string) *api.StoredRelease {
-	for _, r := range slices.Backward(Of(v, stack)) {
-		if r.Result != api.ReleaseDeploying {
-			return r
-		}
+	if all := Ended(v, stack); len(all) > 0 {
+		return all[len(all)-1]
 	}
 	return nil
 }

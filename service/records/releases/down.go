@@ -13,8 +13,8 @@ func IsDown(v *store.View, stack string) bool {
 	if _, hasService := v.Services.One(store.ByStack, stack); hasService {
 		return false
 	}
-	all := Ended(v, stack)
-	return len(all) > 0 && all[len(all)-1].TakenDown
+	last := Last(v, stack)
+	return last != nil && last.TakenDown
 }
 
 // DownServices returns the services that "down" or "compose rm" has removed from a stack, and that have not existed since.

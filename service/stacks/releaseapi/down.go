@@ -24,7 +24,7 @@ func BeginRemoval(ctx context.Context, c *control.Control, stack string) (uint64
 	if err := errors.Join(c.May(access.Remove, access.Services, "", stack), validStack(stack)); err != nil {
 		return 0, err
 	}
-	return nextNumber(ctx, c, stack, func(s *api.StoredStack) { s.Winner = s.Last })
+	return nextNumber(ctx, c, stack, func(s *api.StoredStack) { s.Winner, s.Removed = s.Last, s.Last })
 }
 
 // MarkDown notes that the named services, or else all services of a stack, are removed. It reports whether the releases

@@ -1,6 +1,7 @@
 package releaseapi
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 
@@ -29,12 +30,9 @@ func Feature() feature.Feature {
 }
 
 func handlePlanRollback(ctx context.Context, c *control.Control, in feature.Query[endpoint.StackRollbackParams]) (api.Rollback, error) {
-	var number uint64
-	if to := in.Params.To; to != "" {
-		var err error
-		if number, err = strconv.ParseUint(to, 10, 64); err != nil {
-			return api.Rollback{}, control.Invalid("invalid release %q: must be a release number", to)
-		}
+	number, err := strconv.ParseUint(cmp.Or(in.Params.To, "0"), 10, 64)
+	if err != nil {
+		return api.Rollback{}, control.Invalid("invalid release %q: must be a release number", in.Params.To)
 	}
 	if number == 0 && in.Params.WithData {
 		return PlanDataRollback(ctx, c, in.Ref)
