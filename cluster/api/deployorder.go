@@ -12,7 +12,7 @@ const DeploymentHeader = "Shoal-Deployment"
 // WithoutBookkeeping returns the labels of a service without those that only record how the service was deployed. A
 // change of these labels is not an update of the service, and not a release of its stack. It does not modify labels.
 func WithoutBookkeeping(labels map[string]string) map[string]string {
-	for _, label := range []string{BuildInputsLabel, ContainerNameLabel, DataGroupLabel, ComposeLabel, DefaultOrderLabel, StoppedByFileLabel} {
+	for _, label := range []string{BuildInputsLabel, ContainerNameLabel, HostPathsLabel, ComposeLabel, DefaultOrderLabel, StoppedByFileLabel} {
 		if _, ok := labels[label]; ok {
 			labels = maps.Clone(labels)
 			delete(labels, label)

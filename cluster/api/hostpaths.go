@@ -2,6 +2,7 @@ package api
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"path"
 	"slices"
@@ -10,6 +11,18 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 )
+
+// HostPathsLabel marks the services of a Compose project that have mounts; see KeepsHostPaths. Its value is a DataGroup as
+// JSON, with the host paths that the service's group writes.
+const HostPathsLabel = "com.shoal.data-group"
+
+// HostPathsOf returns the value of HostPathsLabel, or the zero value if the label is missing or invalid.
+func HostPathsOf(labels map[string]string) (group DataGroup) {
+	if value := labels[HostPathsLabel]; value == "" || json.Unmarshal([]byte(value), &group) != nil {
+		return DataGroup{}
+	}
+	return group.Limited()
+}
 
 // PathContent is what is known about the content of a host path on its home node.
 type PathContent struct {
@@ -28,7 +41,7 @@ type LeftPath struct {
 }
 
 // KeepsHostPaths reports whether a service stays with the host paths that it writes. That holds for the services of
-// Compose projects. A stored spec may have no DataGroupLabel, but the bind mounts of Compose projects create their
+// Compose projects. A stored spec may have no HostPathsLabel, but the bind mounts of Compose projects create their
 // source, which those of a stack file never do.
 func KeepsHostPaths(spec *swarm.ServiceSpec) bool {
 	c := spec.TaskTemplate.ContainerSpec
@@ -36,7 +49,7 @@ func KeepsHostPaths(spec *swarm.ServiceSpec) bool {
 		return false
 	}
 	createsSource := func(m mount.Mount) bool { return m.BindOptions != nil && m.BindOptions.CreateMountpoint }
-	return spec.Labels[DataGroupLabel] != "" || slices.ContainsFunc(c.Mounts, createsSource)
+	return spec.Labels[HostPathsLabel] != "" || slices.ContainsFunc(c.Mounts, createsSource)
 }
 
 // HostPathName returns the name of the Volume for a host path of a stack. The name must never change, because backups
@@ -75,7 +88,7 @@ func withHostPaths(mounts []VolumeMount, s *Service, spec *swarm.ServiceSpec) []
 			mounts = append(mounts, bind)
 		}
 	}
-	return withPathsOfGroup(mounts, stack, DataGroupOf(s.Spec.Labels))
+	return withPathsOfGroup(mounts, stack, HostPathsOf(s.Spec.Labels))
 }
 
 // isTemporaryBind reports whether only one task has a bind mount, and wants no home node for it, as with "compose run -v".

@@ -75,14 +75,10 @@ type Service struct {
 	// RolledBackImages lists the images, each with its digest, that the service was rolled back from and has
 	// not been given again since. The newest is last.
 	RolledBackImages []string `json:",omitempty"`
-	// Homes lists the sources of the mounts whose volumes are assigned a home node (primary) if they do not
-	// have one yet.
+	// Homes is only read by package migration.
 	Homes []string `json:",omitempty"`
-	// DeclaredGroup is the VolumeSpec.Group of the service's volumes. Read it with DataGroup.
-	DeclaredGroup DataGroup `json:",omitzero"`
-	// VolumesLabeledAt is the index of the state in which the labels of the service's volumes last changed. If services
-	// give a volume different values, the latest one applies.
-	VolumesLabeledAt uint64 `json:",omitempty"`
+	// DataGroup is the VolumeSpec.Group of the service's data.
+	DataGroup DataGroup `json:",omitzero"`
 	// Hold is set while the service's tasks must not be updated to the current revision yet.
 	Hold *Hold `json:",omitempty"`
 	// AwaitsRestore keeps new tasks from starting while the restore of the cluster has not got to the service yet.

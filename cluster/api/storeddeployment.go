@@ -24,8 +24,6 @@ type StoredDeployment struct {
 	Rollback RollbackPolicy `json:",omitempty"`
 	// Images is as in the request. It is kept, so that an automatic update does not try a failed image again.
 	Images map[string]string `json:",omitempty"`
-	// Volumes are those that the request's stack declares. They are deleted when the deployment finishes.
-	Volumes []VolumeSpec `json:",omitempty"`
 	// RequestChunks lists the Chunks that hold the compressed request, and RequestSize is their total size. They are
 	// deleted when the deployment finishes.
 	RequestChunks []string `json:",omitempty"`

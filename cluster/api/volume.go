@@ -14,11 +14,10 @@ type Volume struct {
 	Meta
 	Name string
 	Type DataType `json:",omitempty"`
-	// Labels are the Docker volume's labels, which include its settings; see ReadVolumeSettings. SpecLabels
-	// are the labels that the services' specs most recently gave the volume. Specs affect Labels only when
-	// SpecLabels changes, because users may also set Labels directly.
-	Labels     map[string]string `json:",omitempty"`
-	SpecLabels map[string]string `json:",omitempty"`
+	// Labels are the Docker volume's labels, which include its settings; see ReadVolumeSettings.
+	Labels map[string]string `json:",omitempty"`
+	// Declared has the labels of the volume's last declaration. Labels differ from them where a user has set them directly.
+	Declared map[string]string `json:"SpecLabels,omitempty"`
 	// Services lists the IDs of the services that mount the volume. Tasks of any other service wait until
 	// their service is added to the list.
 	Services []string    `json:",omitempty"`
@@ -108,6 +107,13 @@ type Volume struct {
 	Files WrittenFiles `json:",omitzero"`
 }
 
+// NewVolume returns the record of a volume that has just been declared, and whose data has yet to be located.
+func NewVolume(name string, labels map[string]string) *Volume {
+	v := &Volume{Meta: Meta{ID: NewID()}, Name: name, State: VolumeLocating}
+	v.Declare(labels)
+	return v
+}
+
 // Kind implements Object.
 func (*Volume) Kind() Kind { return KindVolume }
 
@@ -115,6 +121,23 @@ func (*Volume) Kind() Kind { return KindVolume }
 func (v *Volume) Settings() VolumeSettings {
 	s, _ := ReadVolumeSettings(v.Labels) // An unknown or invalid label leaves its setting at the default.
 	return s
+}
+
+// Declare replaces the volume's declared labels. A label that a user has set directly stays until its declaration changes.
+func (v *Volume) Declare(declared map[string]string) {
+	labels := map[string]string{}
+	for name, value := range v.Labels {
+		_, was := v.Declared[name]
+		if _, is := declared[name]; is || !was {
+			labels[name] = value
+		}
+	}
+	for name, value := range declared {
+		if old, was := v.Declared[name]; !was || old != value {
+			labels[name] = value
+		}
+	}
+	v.Labels, v.Declared = labels, declared
 }
 
 // CopyOn returns the volume replica that the given node has or is assigned to receive.

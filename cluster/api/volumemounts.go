@@ -24,7 +24,7 @@ type VolumeMount struct {
 	Homeless string
 	Type     DataType
 	Target   string // the path in the container
-	// NeedsHome is set for a host path that gets a home node. For volumes, Service.Homes decides.
+	// NeedsHome is set for a host path that gets a home node.
 	NeedsHome bool
 	// Folder is the ProjectFolder of project files.
 	Folder string
@@ -43,7 +43,7 @@ func (m VolumeMount) RunsOnHomeNode() bool {
 // writing to the volume. vol is the stored volume, or nil. The mount's label applies until the stored volume
 // has adopted that label.
 func (m VolumeMount) AllowsOverlap(vol *Volume) bool {
-	if vol != nil && vol.SpecLabels[VolumeOverlapLabel] == m.Labels[VolumeOverlapLabel] {
+	if vol != nil && vol.Declared[VolumeOverlapLabel] == m.Labels[VolumeOverlapLabel] {
 		return vol.Settings().Overlap
 	}
 	s, _ := ReadVolumeSettings(m.Labels)

@@ -43,9 +43,7 @@ func newWikiUser(t *testing.T) wikiUser {
 	u.write("wiki/compose.yaml", wikiProject)
 	u.write("wiki/key.txt", "first")
 	u.run("wiki", "up", 0)
-	u.update(func(tx *store.Tx) error {
-		return tx.Put(&api.Volume{Meta: api.Meta{ID: "data"}, Name: "wiki_data", Labels: map[string]string{api.StackLabel: "wiki"}})
-	})
+	u.putVolume(&api.Volume{Name: "wiki_data", Labels: map[string]string{api.StackLabel: "wiki"}})
 	m.pushed.Store(2)
 	return u
 }
@@ -132,10 +130,15 @@ func TestProjectOutlivesDown(t *testing.T) {
 	u.hasSecret("wiki_web", "first")
 
 	u.run("wiki", "down", 0)
-	u.update(func(tx *store.Tx) error { return tx.Delete(api.KindVolume, "data") })
+	forgetVolume := func() {
+		volume, _ := u.store.View().Volumes.One(store.ByName, "wiki_data")
+		u.update(func(tx *store.Tx) error { return tx.Delete(api.KindVolume, volume.ID) })
+	}
+	forgetVolume()
 	u.run("wiki", "up", 0)
 	u.runsImage(3)
 	u.hasReleases(1)
+	forgetVolume()
 	u.run("wiki", "down", 0)
 	u.hasReleases(0)
 }

@@ -152,7 +152,7 @@ func (u projectUser) deleteVolume(name string) {
 	}
 }
 
-// recordVolumes stores the volumes of a service, as the volume controller would. That controller does not run in these tests.
+// recordVolumes makes the volumes of a service ready, as the volume controller would. That controller does not run in these tests.
 func (u projectUser) recordVolumes(service string) {
 	u.Helper()
 	s, exists := u.store.View().Services.One(store.ByName, service)
@@ -160,6 +160,6 @@ func (u projectUser) recordVolumes(service string) {
 		return
 	}
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
-		u.put(&api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: m.Name, Labels: m.Labels, SpecLabels: m.Labels})
+		u.putVolume(&api.Volume{Name: m.Name, Labels: m.Labels, Declared: m.Labels})
 	}
 }

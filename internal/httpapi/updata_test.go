@@ -66,10 +66,7 @@ func TestDeploymentPrintsTheWarningsOfItsDryRun(t *testing.T) {
 	u := newProjectUser(t, map[string]string{"shop/compose.yaml": mountingProject("named:/srv"), "shop/.gitignore": "x", "shop/x/a": ""})
 	const up = "up --pull never --wait-timeout 60"
 	u.run("shop", up, 0)
-	volume := &api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: "shop_named", Home: "unreachable", Created: true}
-	if err := u.store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(volume) }); err != nil {
-		t.Fatal(err)
-	}
+	u.putVolume(&api.Volume{Name: "shop_named", Home: "unreachable", Created: true})
 	u.write("shop/compose.yaml", mountingProject("./x:/srv"))
 	const unmounted, replaced, local = "volume shop_named is no longer mounted", "service shop_web starts without", "./x has local content"
 	u.run("shop", up+" --dry-run", 0, "!"+unmounted, "warning: "+replaced, "warning: "+local)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/volumes"
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
@@ -71,7 +72,7 @@ func (found *inventory) addVolumesWithoutHome(survey *volumes.Survey, s *api.Ser
 		isDisposable := settings.NoBackup || settings.NoHome || isInMemory || api.HasNoHome(s.Spec.Labels, m.Target)
 		isListed := slices.ContainsFunc(found.unsaved, func(f failure) bool { return f.name == m.Name })
 		switch {
-		case isDisposable || isListed || survey.Volume(m.Name) != nil || slices.Contains(s.Homes, m.Source):
+		case isDisposable || isListed || survey.Volume(m.Name) != nil || orchestrator.RequestsHome(survey.View(), s, m):
 		case m.Homeless != "":
 			found.warn("volume "+m.Source, m.Homeless)
 		default:

@@ -48,7 +48,7 @@ func (w *stacksWorld) addStack(stack, volume string) {
 	u := volumes.NewSurvey(w.View()).Volume(volume)
 	u.Follow()
 	v := api.Clone(u.Volume)
-	v.ID, v.State, v.Home, v.Created = api.NewID(), api.VolumeReady, "node1", true
+	v.State, v.Home, v.Created = api.VolumeReady, "node1", true
 	w.Put(v)
 }
 

@@ -2,7 +2,6 @@ package backups
 
 import (
 	"cmp"
-	"encoding/json"
 	"maps"
 	"path"
 	"slices"
@@ -184,7 +183,9 @@ func (c copier) copyService(s *releases.Service) {
 	if !api.NeedsLease(spec) {
 		delete(spec.Labels, api.LeaseLabel) // The volumes of the copy are not highly available.
 	}
-	c.copyDataGroup(spec)
+	if spec.Labels[api.HostPathsLabel] != "" {
+		spec.Labels[api.HostPathsLabel] = "{}" // The copy writes no host path.
+	}
 }
 
 // copyFileReferences renames the stack's secrets and configs wherever a spec names them.
@@ -258,23 +259,4 @@ func (c copier) copyMount(original string, m *mount.Mount) {
 	}
 	options.Labels = c.volumeLabels(options.Labels)
 	m.VolumeOptions = &options
-}
-
-// copyDataGroup makes the label of a service's data group name the copy's volumes.
-func (c copier) copyDataGroup(spec *swarm.ServiceSpec) {
-	group := api.DataGroupOf(spec.Labels)
-	if len(group.Data) == 0 {
-		return
-	}
-	var renamed []api.GroupData
-	for _, member := range group.Data {
-		if i := slices.IndexFunc(c.data, func(d plannedData) bool { return d.saved.Name == member.Name }); i >= 0 {
-			renamed = append(renamed, api.GroupData{Name: c.data[i].name})
-		} else if member.HostPath == "" {
-			renamed = append(renamed, api.GroupData{Name: c.rename(member.Name)})
-		}
-	}
-	group.Data = renamed
-	label, _ := json.Marshal(group) // It has only strings.
-	spec.Labels[api.DataGroupLabel] = string(label)
 }

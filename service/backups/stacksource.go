@@ -63,7 +63,7 @@ func (s *stackSource) load(ctx context.Context) (context.Context, error) {
 		}
 		if err == nil {
 			p.leaveSharedData(s.View())
-			s.plan = p
+			s.plan, s.deployment.Volumes = p, releases.DeclareVolumes(p.services)
 		}
 		return err
 	})
@@ -238,6 +238,7 @@ func (s *stackSource) restored(v *store.View, saved *releases.Service) serviceap
 		RegistryAuth: saved.RegistryAuth.Reveal(),
 		Requester:    saved.Requester,
 		RestoreID:    s.id,
+		Volumes:      s.deployment.Volumes,
 		Maintenance:  s.maintenance[saved.Name],
 	}
 }

@@ -171,7 +171,7 @@ func (a *attacher) convertAgain(kept map[string]pathKind) error {
 		spec.TaskTemplate.ContainerSpec.Mounts = next.Spec.TaskTemplate.ContainerSpec.Mounts
 		spec.UpdateConfig, spec.RollbackConfig = next.Spec.UpdateConfig, next.Spec.RollbackConfig
 		a.out.Services[i].DefaultOrder = next.DefaultOrder
-		for _, label := range []string{api.ProjectFilesLabel, api.DataGroupLabel} {
+		for _, label := range []string{api.ProjectFilesLabel, api.HostPathsLabel} {
 			delete(spec.Labels, label)
 			if value := next.Spec.Labels[label]; value != "" {
 				spec.Labels[label] = value

@@ -38,7 +38,7 @@ type Stack struct {
 	External []string
 	Secrets  []swarm.SecretSpec
 	Configs  []swarm.ConfigSpec
-	// Volumes declares the named volumes that several services use, whether or not these services are selected.
+	// Volumes declares the data that several services use, whether or not these services are selected.
 	Volumes []api.VolumeSpec `json:",omitempty"`
 	// Services are sorted by name.
 	Services []Service
@@ -221,7 +221,9 @@ func (p *Project) Stack(name string) (*Stack, error) {
 	if err := cmp.Or(p.disk.inputs.failure(), errors.Join(wrong...)); err != nil {
 		return nil, err
 	}
-	out.DeclareVolumes()
+	if err := out.DeclareVolumes(); err != nil {
+		return nil, err
+	}
 	if c.semantics == ComposeSemantics {
 		c.fillEmptyFiles(out) // This follows the check for errors, because a source that cannot be read has no data either.
 	}

@@ -25,7 +25,7 @@ func (c *Control) audit(tx *store.Tx) error {
 			}
 			continue
 		}
-		if d, ok := describe(&tx.View, was, is); ok {
+		if d, ok := describe(&tx.View, was, is); ok && !isOnlyDeclared(tx, was, is) {
 			e := c.caller.Entry(d.action, d.kind, d.name)
 			e.ID, e.Stack, e.Changes = d.id, d.stack, d.Changes
 			entries = append(entries, e)

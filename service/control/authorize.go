@@ -23,6 +23,9 @@ func (c *Control) authorize(tx *store.Tx) error {
 		return nil
 	}
 	for was, is := range tx.Changed() {
+		if isOnlyDeclared(tx, was, is) {
+			continue
+		}
 		if err := c.authorizeChange(tx, was, is); err != nil {
 			return err
 		}
@@ -328,8 +331,8 @@ func (c *Control) foreignObjectPrivileges(v *store.View, s *api.Service) (out []
 			// left.
 			says := m.VolumeOptions != nil && m.VolumeOptions.Labels[api.StackLabel] == stack
 			// A volume with a home node must also be checked here, because it may be on a different node than
-			// the task, and the task's node would not detect the mismatch.
-			if vol, stored := v.Volumes.One(store.ByName, m.Source); stored {
+			// the task, and the task's node would not detect the mismatch. The request itself may have labeled the volume.
+			if vol, stored := c.View().Volumes.One(store.ByName, m.Source); stored {
 				says = says && vol.Labels[api.StackLabel] == stack
 			}
 			known := func() map[string]string { return c.knownStacks(v) }

@@ -15,6 +15,8 @@ import (
 type Deployment struct {
 	Stack  string
 	Number uint64
+	// Volumes are those that the deployment's stack declares.
+	Volumes []api.VolumeSpec
 }
 
 type deploymentKey struct{}

@@ -3,6 +3,8 @@ package control
 import (
 	"cmp"
 	"context"
+	"reflect"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -29,6 +31,30 @@ func (noVolumeNodes) InspectVolumes(context.Context, []string, bool, ...string) 
 
 func (noVolumeNodes) RunVolumeJob(context.Context, string, api.VolumeJob, func(uint64)) (api.JobResult, error) {
 	return api.JobResult{}, errdefs.ErrUnavailable.WithMessage("no node is connected")
+}
+
+// isOnlyDeclared reports whether a change only stores the declaration of a volume, together with a service that mounts the
+// volume. The rights on that service decide, and its entry in the audit log names the mounts.
+func isOnlyDeclared(tx *store.Tx, was, is api.Object) bool {
+	vol, isVolume := is.(*api.Volume)
+	if !isVolume {
+		return false
+	}
+	declared := api.Volume{Name: vol.Name, State: api.VolumeLocating}
+	if old, existed := was.(*api.Volume); existed {
+		declared = *old
+	}
+	declared.Meta = vol.Meta
+	declared.Declare(vol.Declared)
+	for _, other := range tx.Changed() {
+		if s, isService := other.(*api.Service); isService {
+			mounts := func(m api.VolumeMount) bool { return m.Name == vol.Name }
+			if slices.ContainsFunc(api.DataMounts(s, &s.Spec, 1), mounts) {
+				return reflect.DeepEqual(&declared, vol)
+			}
+		}
+	}
+	return false
 }
 
 // volumeFacts returns the fields of a volume that the audit log shows. The URL of a backup target contains no

@@ -18,6 +18,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/tunnel"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
 // Copying is the progress of copying a local directory into its new volume.
@@ -67,7 +68,8 @@ func (p *Plan) importOf(local compose.LocalCopy) (volume string, options api.Vol
 		}
 		volume = mounts[i].Name
 		options.Labels = mounts[i].Labels
-		options.Constraints = append(options.Constraints, api.DataGroupOf(step.Spec.Labels).Constraints...)
+		declared, _ := writers.Find(p.volumes, volume)
+		options.Constraints = append(options.Constraints, declared.Group.Constraints...)
 		if placement := step.Spec.TaskTemplate.Placement; placement != nil {
 			options.Constraints = append(options.Constraints, placement.Constraints...)
 		}

@@ -62,8 +62,7 @@ func (p *stackPreview) convert(stack *compose.Stack) (*previewConverter, error) 
 		c.ports(s)
 		c.routes(s)
 	}
-	stack.DeclareVolumes()
-	return c, errors.Join(c.wrong...)
+	return c, errors.Join(append(c.wrong, stack.DeclareVolumes())...)
 }
 
 func (c *previewConverter) note(format string, args ...any) {

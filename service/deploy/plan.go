@@ -18,6 +18,7 @@ type Plan struct {
 	Stack string
 
 	refused error
+	volumes []api.VolumeSpec
 	// input is what the client has told the leader besides the stack.
 	input planner.ClientInput
 	// bridges lists the external networks that the deployment replaces by overlay networks before it plans again.
@@ -30,7 +31,8 @@ type Plan struct {
 
 // planOf wraps the leader's plan. release is as in Plan.
 func planOf(stack *compose.Stack, release uint64, made api.DeploymentPlan) *Plan {
-	return &Plan{DeploymentPlan: made, Stack: stack.Name, refused: planner.Refusal(stack, release, &made), release: release}
+	refused := planner.Refusal(stack, release, &made)
+	return &Plan{DeploymentPlan: made, Stack: stack.Name, refused: refused, volumes: stack.Volumes, release: release}
 }
 
 // Refused returns the reasons why the cluster would refuse services of the plan, or nil. Deploy rejects such a plan.

@@ -38,6 +38,8 @@ var steps = []step{
 	{name: "passphrases of volume backups", early: each(volumes, addTrimmedPassphrases)},
 	{name: "incomplete restores of volumes", early: each(volumes, markIncompleteRestore)},
 	{name: "refused transfers to volume replicas", early: each(volumes, retryRefusedTransfers)},
+	{name: "declarations of volumes", early: declareVolumes},
+	{name: "groups of services with data", early: each(services, adoptDataGroup)},
 	{name: "problems of alert receivers", early: each(receivers, redactReceiver)},
 	{name: "problems of audit log forwarding", early: each(auditDeliveries, redactAuditDelivery)},
 	{name: "unfetched paths of git stacks", early: each(gitStacks, tolerateUnfetched)},

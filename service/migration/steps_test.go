@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -192,5 +193,28 @@ func TestUpdateReason(t *testing.T) {
 		if got := updateReason(text); !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: got %+v, want %+v", text, got, want)
 		}
+	}
+}
+
+func TestRequestedVolumeIsStored(t *testing.T) {
+	db := &api.Service{Meta: api.Meta{ID: "db"}, Homes: []string{"data", "slot{{.Task.Slot}}"}}
+	db.Spec.Labels = map[string]string{api.HostPathsLabel: `{"Data":[{"Name":"data"}],"Constraints":["node.role==worker"]}`}
+	db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{}
+	for _, source := range []string{"data", "separate", "slot{{.Task.Slot}}"} {
+		options := &mount.VolumeOptions{Labels: map[string]string{api.TrashLabel: "1d"}}
+		c := db.Spec.TaskTemplate.ContainerSpec
+		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: source, Target: "/" + source, VolumeOptions: options})
+	}
+	s := store.New()
+	put(t, s, db)
+	must(t, Prepare(t.Context(), s))
+	must(t, Prepare(t.Context(), s))
+	stored := slices.Collect(s.View().Volumes.All())
+	if len(stored) != 1 || stored[0].Name != "data" || stored[0].Labels[api.TrashLabel] != "1d" {
+		t.Errorf("the volumes are %+v", stored)
+	}
+	converted, _ := s.View().Services.Get("db")
+	if !reflect.DeepEqual(converted.Spec, db.Spec) || !slices.Equal(converted.DataGroup.Constraints, []string{"node.role==worker"}) {
+		t.Errorf("the service is %+v", converted)
 	}
 }

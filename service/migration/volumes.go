@@ -1,13 +1,45 @@
 package migration
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
+
+// declareVolumes stores the volumes that a service of release 0.6.0 has requested in its Homes, and that the leader had not
+// stored yet. Their tasks are still waiting.
+func declareVolumes(ctx context.Context, s *store.Store) error {
+	return s.Update(ctx, func(tx *store.Tx) error {
+		for _, service := range slices.Collect(tx.Services.By(store.ByVolume, store.AnyVolume)) {
+			for _, m := range writers.DeclaringMounts(service) {
+				_, isStored := tx.Volumes.One(store.ByName, m.Name)
+				if isStored || m.PerSlot || m.Type != api.DataVolume || !slices.Contains(service.Homes, m.Source) {
+					continue
+				}
+				if err := tx.Put(api.NewVolume(m.Name, m.Labels)); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// adoptDataGroup takes the group of a service from the label in which release 0.6.0 has all of it.
+func adoptDataGroup(s *api.Service) bool {
+	group := api.HostPathsOf(s.Spec.Labels)
+	if len(s.DataGroup.Data) > 0 || len(group.Data) == 0 {
+		return false
+	}
+	s.DataGroup = group
+	return true
+}
 
 // locateBackups records the home node as the place of the backups in a directory, which release 0.3.0 does not do. They
 // could not be found after the volume has moved.

@@ -134,9 +134,9 @@ func (s *step) given(v *store.View) (out []lease) {
 func (t *leaderState) write(tx *store.Tx, s step) error {
 	for _, o := range s.puts {
 		// A plan changes a service's revision only when it rolls the service back.
-		if is, ok := o.(*api.Service); ok && t.onRollback != nil {
+		if is, ok := o.(*api.Service); ok {
 			if was, ok := tx.Services.Get(is.ID); ok && was.Revision != is.Revision {
-				if err := t.onRollback(tx, was, is); err != nil {
+				if err := t.recordRollback(tx, was, is); err != nil {
 					return err
 				}
 			}
@@ -157,6 +157,13 @@ func (t *leaderState) write(tx *store.Tx, s step) error {
 		tx.Check(v)
 	}
 	return nil
+}
+
+func (t *leaderState) recordRollback(tx *store.Tx, was, is *api.Service) error {
+	if err := DeclareLabels(tx, is, ChangedVolumes(&tx.View, is, was, nil)); err != nil || t.onRollback == nil {
+		return err
+	}
+	return t.onRollback(tx, was, is)
 }
 
 // batchSize is the number of plan steps per store transaction. A task takes well under a kilobyte, so a batch

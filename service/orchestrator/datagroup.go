@@ -14,7 +14,7 @@ func (p *pin) followGroup(v *store.View, s *api.Service) {
 	if p.wait || p.nodeID != "" || len(p.volumes) == 0 {
 		return
 	}
-	group := s.DataGroup()
+	group := s.DataGroup
 	isCommon := func(data api.GroupData) bool { return p.has(data.Name) }
 	if !RunsOneTask(&s.Spec) && !slices.ContainsFunc(group.Data, isCommon) {
 		return // Replicas that only have their own volumes are spread as usual.
@@ -22,7 +22,7 @@ func (p *pin) followGroup(v *store.View, s *api.Service) {
 	own := ConstraintsOf(&s.Spec)
 	for _, data := range group.Data {
 		vol, stored := v.Volumes.One(store.ByName, data.Name)
-		// The label is user input, so it must not show a limited token where the data of other stacks is.
+		// The group is user input, so it must not show a limited token where the data of other stacks is.
 		if !stored || vol.Logs || s.Scope() != nil && vol.Labels[api.StackLabel] != s.Spec.Labels[api.StackLabel] {
 			continue
 		}

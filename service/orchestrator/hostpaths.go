@@ -10,18 +10,21 @@ import (
 	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
-// RequestsHomes reports whether a service may have data that needs a home node.
-func RequestsHomes(s *api.Service) bool { return len(s.Homes) > 0 || api.KeepsHostPaths(&s.Spec) }
+// RequestsHomes reports whether a service may have data that needs a home node, and is not stored together with the service.
+func RequestsHomes(s *api.Service) bool { return api.KeepsHostPaths(&s.Spec) || hasSlotVolumes(s) }
 
-// RequestsHome reports whether the data of a mount gets a home node if it has none yet.
+// RequestsHome reports whether the data of a mount gets a home node although it is not stored yet.
 func RequestsHome(v *store.View, s *api.Service, m api.VolumeMount) bool {
-	if m.Type == api.DataHostPath {
+	switch {
+	case m.Type == api.DataHostPath:
 		return m.NeedsHome && !NeedsSeveralNodes(&s.Spec)
-	}
-	if m.Type == api.DataProjectFiles {
+	case m.Type == api.DataProjectFiles:
 		return FilesNeedHome(v, m)
+	case !m.PerSlot || !m.RunsOnHomeNode():
+		return false
 	}
-	return slices.Contains(s.Homes, m.Source)
+	settings, _ := api.ReadVolumeSettings(m.Labels)
+	return settings.Home || v.Cluster() != nil && v.Cluster().AssignsVolumeHomes()
 }
 
 // NeedsSeveralNodes reports whether a service's spec says that its replicas must not all run on one node. Like a global

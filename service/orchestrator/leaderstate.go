@@ -125,7 +125,6 @@ func (t *leaderState) applyChanges(v *store.View, dirty []store.Dirty) {
 			old, _ := d.Old.(*api.Service)
 			t.markGroup(v, old)
 			t.free(old != nil && old.Spec.Labels[api.ApartLabel] != "") // The service may have left its group.
-			t.free(hasChangedHomes(v, old))
 		case api.KindContainerAttachment:
 			t.applyAttachment(v, d.ID)
 		case api.KindVolume:
@@ -376,7 +375,7 @@ func (t *leaderState) input(v *store.View, id string, now time.Time) *input {
 		apart:      t.apartOf(v, s, now),
 		recovered:  t.recovered,
 	}
-	if s != nil && (mayFollowData(v, s) || in.group != nil || s.AwaitsRestore) {
+	if s != nil && (HasData(v) || RequestsHomes(s) || in.group != nil || s.AwaitsRestore) {
 		in.pins = func(spec *swarm.ServiceSpec, slot int) pin { return pinOf(v, s, spec, slot) }
 	}
 	t.addStopOrder(v, in)

@@ -60,7 +60,7 @@ func pinOf(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) pin
 
 // ownPin returns the constraints that the volumes of a service revision put on the tasks in a slot.
 func ownPin(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p pin) {
-	if s == nil || !mayFollowData(v, s) {
+	if s == nil || !HasData(v) && !RequestsHomes(s) {
 		return p
 	}
 	for _, m := range hostPathsLast(v, api.DataMounts(s, spec, slot)) {
@@ -68,7 +68,7 @@ func ownPin(v *store.View, s *api.Service, spec *swarm.ServiceSpec, slot int) (p
 		switch {
 		case !m.RunsOnHomeNode(), vol.IsPerNodeFor(s):
 		case !stored:
-			p.wait = p.wait || RequestsHome(v, s, m) || isHomeRequested(v, m)
+			p.wait = p.wait || RequestsHome(v, s, m)
 		case !slices.Contains(vol.Services, s.ID):
 			p.wait = true
 		case vol.State == api.VolumeShared || p.has(vol.Name):
@@ -250,11 +250,10 @@ func (p *serviceView) volumeRepaired(t *task) bool {
 	})
 }
 
-// hasSlotVolumes reports whether each slot of the service has its own volume with a home node.
+// hasSlotVolumes reports whether each slot of the service has its own volume that can have a home node.
 func hasSlotVolumes(s *api.Service) bool {
-	return len(s.Homes) > 0 && slices.ContainsFunc(api.VolumeMounts(s.ID, &s.Spec, 1), func(m api.VolumeMount) bool {
-		return m.PerSlot && slices.Contains(s.Homes, m.Source)
-	})
+	mounts := api.WithNoHome(api.VolumeMounts(s.ID, &s.Spec, 1), s.Spec.Labels)
+	return slices.ContainsFunc(mounts, func(m api.VolumeMount) bool { return m.PerSlot && m.RunsOnHomeNode() })
 }
 
 // errVolumeWait is returned for a task that cannot be scheduled for a moment because of its volume. The wait

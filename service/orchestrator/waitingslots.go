@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // An update with a high parallelism replaces thousands of tasks at a time, and each report of a node causes a plan.
@@ -46,8 +47,7 @@ func (p *settleView) dependsOnlyOnNode(t *task) bool {
 	if n := p.node(t.NodeID); n == nil || n.Status.State != swarm.NodeStateReady {
 		return false
 	}
-	container := p.revision(t).Spec.TaskTemplate.ContainerSpec
-	return len(p.service.Homes) == 0 && (container == nil || len(container.Mounts) == 0)
+	return len(specs.MountsOf(&p.service.Spec)) == 0 && len(specs.MountsOf(&p.revision(t).Spec)) == 0
 }
 
 // addWaiting records that a settled slot waits for a node.

@@ -34,7 +34,7 @@ func (nv NodeView) allowedNodes(u *Use) (ids []string) {
 		narrow(orchestrator.ConstraintsOf(&svc.Spec))
 	}
 	for _, svc := range u.Users {
-		constraints, _ := scheduler.ParseConstraints(svc.DataGroup().Constraints) // Invalid ones exclude no node.
+		constraints, _ := scheduler.ParseConstraints(svc.DataGroup.Constraints) // Invalid ones exclude no node.
 		narrow(constraints)
 	}
 	for _, n := range nodes {

@@ -27,9 +27,9 @@ func (l *Locator) Related(u *Use) (names []string) {
 		}
 	}
 	for _, svc := range u.Users {
-		for _, data := range svc.DataGroup().Data {
+		for _, data := range svc.DataGroup.Data {
 			known := l.byName[data.Name]
-			// The label is user input. A limited token must not learn from a task's node where other data is.
+			// The group is user input. A limited token must not learn from a task's node where other data is.
 			isOwn := data.HostPath == "" && strings.HasPrefix(data.Name, svc.Spec.Labels[api.StackLabel]+"_")
 			if known != u && (known == nil || known.Home == "") && (svc.Scope() == nil || isOwn) {
 				names = append(names, cmp.Or(data.HostPath, data.Name))
@@ -55,7 +55,7 @@ func (p *planner) askAboutGroup(u *Use, purpose ...string) (reports Reports, don
 func (l *Locator) homeOfGroup(u *Use) string {
 	others := slices.Clone(u.with)
 	for _, svc := range u.Users {
-		for _, data := range svc.DataGroup().Data {
+		for _, data := range svc.DataGroup.Data {
 			others = append(others, l.byName[data.Name])
 		}
 	}

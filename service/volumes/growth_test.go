@@ -25,8 +25,7 @@ func crowd(t testing.TB, with, without int) *controltest.World {
 		if i < with {
 			mounts(id, "shoal.copies=2")(&s.Spec)
 			labels := labelMap("shoal.copies=2")
-			s.Homes = []string{id}
-			w.Put(&api.Volume{Meta: s.Meta, Name: id, Home: "node1", Created: true, Services: []string{id}, Labels: labels, SpecLabels: labels})
+			w.Put(&api.Volume{Meta: s.Meta, Name: id, Home: "node1", Created: true, Services: []string{id}, Labels: labels, Declared: labels})
 		}
 		w.Put(s, &api.Revision{Meta: s.Meta, ServiceID: id, Spec: s.Spec}, &api.Task{
 			Meta: s.Meta, ServiceID: id, Revision: id, Slot: 1, NodeID: "node1",

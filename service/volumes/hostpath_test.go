@@ -42,9 +42,9 @@ func binds(path string) option {
 	}
 }
 
-func inGroup(group api.DataGroup) option {
+func withHostPaths(group api.DataGroup) option {
 	value, _ := json.Marshal(group)
-	return addLabel(api.DataGroupLabel, string(value))
+	return addLabel(api.HostPathsLabel, string(value))
 }
 
 func (w *world) setPath(path string, f api.VolumeFacts, nodeIDs ...string) {
@@ -260,7 +260,7 @@ func TestBoundVolume(t *testing.T) {
 			w.setPath("media", bound, "n1", "n3")
 			w.setPath(shopPath, withFiles, "n3")
 			// A rollback is the only request that may name another device than the engine has.
-			spec := controltest.Spec("db", mounts("media"), addLabel(api.StackLabel, "shop"), inGroup(api.DataGroup{}), change)
+			spec := controltest.Spec("db", mounts("media"), addLabel(api.StackLabel, "shop"), withHostPaths(api.DataGroup{}), change)
 			_, err := serviceapi.Restore(w.ctx, w.Control, nil, serviceapi.Restored{Spec: spec})
 			w.must(err)
 			w.runs("db", "n3")
@@ -287,12 +287,14 @@ func TestBoundVolume(t *testing.T) {
 
 func TestGroupGetsOneHome(t *testing.T) {
 	chain := func(w *world, constraints ...string) (home string) {
-		group := inGroup(api.DataGroup{Data: []api.GroupData{{Name: "one"}, {Name: "two"}, {Name: "three"}}, Constraints: constraints})
-		w.create("a", mounts("one"), group)
-		w.create("b", mounts("two"), group)
+		a, b := controltest.Spec("a", mounts("one")), controltest.Spec("b", mounts("two"))
+		c := controltest.Spec("c", mounts("one"), mounts("two"), mounts("three"), constrained(constraints...))
+		create := w.deployment(&a, &b, &c)
+		create(a)
+		create(b)
 		w.rest()
 		home = w.runsOn("a")[0]
-		w.create("c", mounts("one"), mounts("two"), mounts("three"), group, constrained(constraints...))
+		create(c)
 		w.runs("c", home)
 		return home
 	}
@@ -308,7 +310,7 @@ func TestGroupGetsOneHome(t *testing.T) {
 			w.runs("a", "n3")
 		},
 		"the reader of a subdirectory is created first": func(w *world) {
-			group := inGroup(api.DataGroup{Data: []api.GroupData{{Name: shopPathName, HostPath: shopPath}}})
+			group := withHostPaths(api.DataGroup{Data: []api.GroupData{{Name: shopPathName, HostPath: shopPath}}})
 			w.deploy("web", "n2", binds(shopPath+"/public:ro"), group)
 			w.create("app", binds(shopPath), group)
 			w.runs("app", "n2")

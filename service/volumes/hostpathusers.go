@@ -7,6 +7,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/orchestrator"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
 // The same path on two nodes is two directories, and a project may want that: a primary and a standby database with
@@ -36,7 +37,7 @@ func (l *Locator) keepRunningTasks(u *Use, facts map[string]api.VolumeFacts) {
 		at, _ := u.tasksOf(svc).nodesOfTasks()
 		switch {
 		case len(at) == 0 || len(at) == 1 && at[0] == u.Home:
-		case len(at) > 1 && slices.Contains(u.Writers, svc), len(svc.Homes) > 0:
+		case len(at) > 1 && slices.Contains(u.Writers, svc), l.hasVolume(svc):
 			u.setElsewhere(svc, "")
 		case !slices.Contains(u.Writers, svc):
 		case home.HasData && u.findsContent(facts[at[0]], home.Digest):
@@ -46,6 +47,13 @@ func (l *Locator) keepRunningTasks(u *Use, facts map[string]api.VolumeFacts) {
 		}
 	}
 	l.updateElsewhere(u)
+}
+
+// hasVolume reports whether a service follows a named volume with a home node.
+func (l *Locator) hasVolume(svc *api.Service) bool {
+	return slices.ContainsFunc(writers.DeclaringMounts(svc), func(m api.VolumeMount) bool {
+		return m.Type == api.DataVolume && l.byName[m.Name] != nil
+	})
 }
 
 // updateElsewhere lists the services whose constraints keep them from joining the other users of a host path.

@@ -149,7 +149,8 @@ func (u *Use) SetHome(nodeID string, facts map[string]api.VolumeFacts, now time.
 	v.Created = chosen.Exists || chosen.Lost != ""
 	v.Fresh, v.Notice, v.Bytes = false, "", 0
 	if u.stored == nil {
-		v.Labels = chosen.Labels
+		v.Labels, v.Declared = chosen.Labels, nil
+		u.declareGiven()
 	}
 	u.Follow()
 	v.State = api.VolumeReady // a change in the volume's services must not trigger a new search for the data

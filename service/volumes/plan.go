@@ -208,7 +208,6 @@ func (u *Use) Follow() {
 		u.Edit().Services = ids
 	}
 	u.recordMounts()
-	u.recordLabels()
 	if u.State != api.VolumeReady || u.Operation != nil && u.Operation.Kind != api.OperationBackup {
 		return
 	}
@@ -232,23 +231,6 @@ func (u *Use) Follow() {
 			u.Edit().Fresh = false
 		}
 	}
-}
-
-// relabel returns a copy of labels with the differences between was and is applied.
-func relabel(labels, was, is map[string]string) map[string]string {
-	out := map[string]string{}
-	for name, value := range labels {
-		_, had := was[name]
-		if _, has := is[name]; has || !had {
-			out[name] = value
-		}
-	}
-	for name, value := range is {
-		if old, had := was[name]; !had || old != value {
-			out[name] = value
-		}
-	}
-	return out
 }
 
 // Edit returns a modifiable copy of the volume, with its own slices. The stored object is not changed.

@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -13,7 +12,7 @@ import (
 func (u *Use) IsPreviewData() bool { return u.isPreviewData }
 
 func belongsToPreview(v *store.View, u *Use) bool {
-	owner := cmp.Or(u.Labels[api.StackLabel], mergeLabels(u.given, "")[api.StackLabel])
+	owner := u.Labels[api.StackLabel]
 	isOwned := api.IsPreviewVolume(owner, u.Name) || u.Type == api.DataProjectFiles && v.Stack(owner).IsPreview()
 	return isOwned && !slices.ContainsFunc(u.Users, func(svc *api.Service) bool {
 		return !v.Stack(svc.Spec.Labels[api.StackLabel]).IsPreview()

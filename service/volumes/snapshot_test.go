@@ -59,7 +59,7 @@ func (w *stackWorld) add(name, nodeID string, dependsOn []string, labels ...stri
 	u := volumes.NewSurvey(w.View()).Volume(name)
 	u.Follow()
 	v := api.Clone(u.Volume)
-	v.ID, v.State, v.Home, v.Created = api.NewID(), api.VolumeReady, nodeID, true
+	v.State, v.Home, v.Created = api.VolumeReady, nodeID, true
 	w.Put(v)
 }
 

@@ -29,9 +29,9 @@ type Use struct {
 	*api.Volume                // the version is 0 if the volume is not stored yet
 	Users       []*api.Service // sorted by name
 	Writers     []*api.Service
-	Tasks       []*api.Task   // includes tasks that have exited
-	given       []givenLabels // the labels that the service specs give the volume
-	with        []*Use        // other volumes that are mounted by the same task; see also findPartners
+	Tasks       []*api.Task       // includes tasks that have exited
+	given       map[string]string // the labels of the mounts, for data that is not stored together with its service
+	with        []*Use            // other volumes that are mounted by the same task; see also findPartners
 	// savedWith links host paths with logs to the other data of their tasks. Only backups follow these links.
 	savedWith []*Use
 	// partners has one entry for each replica of the volume. Each entry is the set of volumes whose replicas
@@ -52,6 +52,7 @@ func (s *Survey) Add(name string) *Use {
 	for svc := range s.view.Services.By(store.ByVolume, store.AnyVolume) {
 		with.eachSlot(svc, func(mounts []api.VolumeMount, t *api.Task, current bool) { with.use(svc, mounts, t, current) })
 	}
+	u.declareGiven()
 	return u
 }
 

@@ -61,6 +61,7 @@ func NewSurvey(v *store.View) *Survey {
 	var volumes []*Use
 	for _, name := range slices.Sorted(maps.Keys(b.byName)) {
 		u := b.byName[name]
+		u.declareGiven()
 		u.isPreviewData = belongsToPreview(v, u)
 		volumes = append(volumes, u)
 	}
@@ -138,8 +139,11 @@ func (b *surveyBuilder) use(svc *api.Service, mounts []api.VolumeMount, t *api.T
 		if t != nil {
 			u.Tasks = appendNew(u.Tasks, t)
 		}
-		if current && b.mayLabel(svc, m, u) {
-			u.given = append(u.given, givenLabels{svc, m.Labels})
+		if current && (u.stored == nil || m.PerSlot) && orchestrator.MayLabel(b.view, svc, m.Labels, u.stored) {
+			if u.given == nil {
+				u.given = map[string]string{}
+			}
+			maps.Copy(u.given, m.Labels)
 		}
 		if u.State == api.VolumeShared {
 			continue
@@ -155,18 +159,11 @@ func (b *surveyBuilder) use(svc *api.Service, mounts []api.VolumeMount, t *api.T
 	}
 }
 
-// mayLabel reports whether the labels of a mount apply to its volume. A service that only uses the volume of
-// another stack must not be able to remove the volume's replicas. A token that is limited to one stack must
-// not be able to take over the volume.
-func (b *surveyBuilder) mayLabel(svc *api.Service, m api.VolumeMount, u *Use) bool {
-	stack, owner := orchestrator.StackOf(b.view, svc.Spec.Labels), u.Labels[api.StackLabel]
-	switch {
-	case u.stored == nil || stack == owner:
-		return true
-	case svc.Scope() != nil:
-		return owner == "" && strings.HasPrefix(u.Name, stack+"_") && !api.Ambiguous(u.Name, stack)
+// declareGiven labels the data that appears later than its service: host paths, written files, and the volumes of slots.
+func (u *Use) declareGiven() {
+	if u.given != nil && !maps.Equal(u.given, u.Declared) {
+		u.Edit().Declare(u.given)
 	}
-	return owner == "" || len(m.Labels) > 0
 }
 
 // appendNew appends v unless it is already the last element. Duplicates in a survey are always adjacent, so

@@ -148,6 +148,11 @@ func (p *planner) remove(u *Use) {
 			left = append(left, h.NodeID)
 		}
 	}
+	if len(left) == 0 && len(u.Users) > 0 && u.Type == api.DataVolume {
+		// A service has declared the volume again during its removal, and gets an empty one.
+		*u.Edit() = api.Volume{Meta: u.Meta, Name: u.Name, Labels: u.Declared, Declared: u.Declared, State: api.VolumeLocating}
+		return
+	}
 	p.deleted[u] = len(left) == 0
 	problem := ""
 	if i := slices.IndexFunc(left, func(id string) bool { return !p.Nodes.Up(id) }); i >= 0 {

@@ -339,6 +339,9 @@ func (e *Executor) Remove(ctx context.Context, id string) error {
 		if err := c.ContainerRemove(ctx, id, container.RemoveOptions{RemoveVolumes: true, Force: true}); err != nil {
 			return err
 		}
+		if in.ContainerJSONBase != nil && in.HostConfig != nil {
+			removeOptionVolumes(ctx, c, in.HostConfig.Mounts)
+		}
 		e.probes.end(id)
 		e.copies.forget(id)
 		if in.Config != nil {

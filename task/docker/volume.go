@@ -33,10 +33,27 @@ func applyVolumeOptions(ctx context.Context, c *client.Client, mounts []mount.Mo
 		}
 		hidesShare := want.Options["type"] == "tmpfs" && have.Options["type"] != "tmpfs"
 		if api.IsShareOrMemory(have.Driver, have.Options) && !hidesShare && !maps.Equal(have.Options, want.Options) {
-			mounts[i].Source = fmt.Sprintf("%s.options-%.6x", m.Source, sha256.Sum256(fmt.Appendf(nil, "%q", want.Options)))
+			mounts[i].Source = m.Source + optionsSuffix(want.Options)
 		}
 	}
 	return mounts, nil
+}
+
+func optionsSuffix(options map[string]string) string {
+	return fmt.Sprintf(".options-%.6x", sha256.Sum256(fmt.Appendf(nil, "%q", options)))
+}
+
+// removeOptionVolumes removes the volumes that applyVolumeOptions has chosen for a container that is gone. They have no data
+// on the node, and the engine creates them again for the next container.
+func removeOptionVolumes(ctx context.Context, c *client.Client, mounts []mount.Mount) {
+	for _, m := range mounts {
+		if m.VolumeOptions == nil || m.VolumeOptions.DriverConfig == nil {
+			continue
+		}
+		if d := m.VolumeOptions.DriverConfig; api.IsShareOrMemory(d.Name, d.Options) && strings.HasSuffix(m.Source, optionsSuffix(d.Options)) {
+			_ = c.VolumeRemove(ctx, m.Source, false) // The engine refuses while another container uses the volume.
+		}
+	}
 }
 
 // volumeWarnings returns a warning for each volume that already exists on this node with different driver

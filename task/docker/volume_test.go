@@ -69,6 +69,16 @@ func testNewOptionsOfTmpfs(t *testing.T, b *bench) {
 	if sourceFor("1m") != name || larger == name || sourceFor("8m") != larger || sourceFor("9m") == larger {
 		t.Errorf("the volumes are %s for the present options, and %s and %s for others", sourceFor("1m"), larger, sourceFor("9m"))
 	}
+	if _, err := c.VolumeCreate(t.Context(), volume.CreateOptions{Name: larger, DriverOpts: sized("8m")}); err != nil {
+		t.Fatal(err)
+	}
+	for source, size := range map[string]string{name: "1m", larger: "8m"} {
+		options := &mount.VolumeOptions{DriverConfig: &mount.Driver{Options: sized(size)}}
+		removeOptionVolumes(t.Context(), c, []mount.Mount{{Type: mount.TypeVolume, Source: source, VolumeOptions: options}})
+		if _, err := c.VolumeInspect(t.Context(), source); (err == nil) != (source == name) {
+			t.Errorf("volume %s after its container was removed: %v", source, err)
+		}
+	}
 }
 
 // testVolumesInScope checks that a service that is limited to its stack can mount only that stack's volumes,

@@ -15,12 +15,20 @@ import (
 // RunsMigration reports whether a deployment runs a pre-update command, or a job without a schedule.
 func (p *Plan) RunsMigration() bool {
 	return p.Release == 0 && slices.ContainsFunc(p.Operations, func(op Operation) bool {
-		return mayStartTasks(op) && (observe.IsJobWithoutSchedule(op.Service.Spec) || decide.HasCommand(op.Service) && p.startsCommand(op))
+		return p.mayStartTasks(op) && (observe.IsJobWithoutSchedule(op.Service.Spec) || decide.HasCommand(op.Service) && p.startsCommand(op))
 	})
 }
 
-func mayStartTasks(op Operation) bool {
-	return op.Service != nil && op.Verb.Changes() && !IsDormant(op.Service.Spec)
+func (p *Plan) mayStartTasks(op Operation) bool {
+	return op.Service != nil && op.Verb.Changes() && !IsDormant(op.Service.Spec) && !p.keepsRun(op)
+}
+
+// keepsRun reports whether the dry run has shown that a changed job does not run again, as after a new setting of its volume.
+func (p *Plan) keepsRun(op Operation) bool {
+	return observe.IsJobWithoutSchedule(op.Service.Spec) && slices.ContainsFunc(p.Changes, func(c api.PlannedChange) bool {
+		isInPlace := c.Kind == string(api.KindService) && c.Name == op.Name && c.Action == InPlace && c.Preview != nil
+		return isInPlace && len(c.Preview.Nodes) == 0 && c.Preview.Waiting == 0 && !p.startsCommand(op)
+	})
 }
 
 // startsCommand reports whether a change runs the pre-update command of its service, which scaling does not, for example.
@@ -37,7 +45,7 @@ func (p *Plan) startsCommand(op Operation) bool {
 // version may be a migration, too. former has the specs that the stack has, or had before "down", the newest first.
 func (p *Plan) MayChangeData(former []swarm.ServiceSpec) bool {
 	return p.RunsMigration() || slices.ContainsFunc(p.Operations, func(op Operation) bool {
-		if !mayStartTasks(op) {
+		if !p.mayStartTasks(op) {
 			return false
 		}
 		spec := &op.Service.Spec

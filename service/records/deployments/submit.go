@@ -109,10 +109,6 @@ func (sub Submission) objects() (*api.StoredDeployment, []*api.Chunk, error) {
 		Images:      r.Images,
 		RequestSize: data.Len(),
 	}
-	var stack struct{ Volumes []api.VolumeSpec }
-	if json.Unmarshal(r.Stack, &stack) == nil { // A rollback has no stack, and an invalid one fails the deployment.
-		d.Volumes = stack.Volumes
-	}
 	var chunks []*api.Chunk
 	chunks, d.RequestChunks = api.SplitChunks(d.ID, data.Bytes())
 	return d, chunks, nil

@@ -28,7 +28,9 @@ type State struct {
 	Older []api.ReleasedFile `json:",omitempty"`
 	// Networks lists the stack's own networks that its services used.
 	Networks []network.CreateRequest `json:",omitempty"`
-	Services []Service               `json:"-"` // sorted by name
+	// Volumes declares the data that several services use.
+	Volumes  []api.VolumeSpec `json:",omitempty"`
+	Services []Service        `json:"-"` // sorted by name
 	// Sources is what the stack's last deployment had read, with the values of the stack's variables.
 	Sources *api.ComposeSources `json:",omitempty"`
 }

@@ -22,12 +22,13 @@ func (ch *change) joinDeployment(ctx context.Context, v *store.View) {
 	if open := releases.Open(v, d.Stack); open != nil {
 		ch.release = open.Release.ID
 	}
-	running := deployments.InProgress(v, d.Stack)
-	if running != nil {
-		ch.volumes = running.Volumes
+	if ch.Rollback || ch.restored != nil {
+		return
 	}
+	ch.volumes = d.Volumes
+	running := deployments.InProgress(v, d.Stack)
 	old, exists := v.Services.Get(ch.ref)
-	if running == nil || !exists || ch.Rollback || ch.restored != nil {
+	if running == nil || !exists {
 		return
 	}
 	if image := running.Images[old.Spec.Name]; image != "" && image == specs.ImageOf(&ch.Spec) {

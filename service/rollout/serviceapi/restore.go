@@ -23,6 +23,8 @@ type Restored struct {
 	RegistryAuth string         // "" keeps the current registry credentials
 	Requester    *api.Requester // the user who submitted the spec, or nil if unknown
 	RestoreID    string         // the ID of the restore, if the service comes from a backup
+	// Volumes are those that the restored stack declares.
+	Volumes []api.VolumeSpec
 	// Maintenance is the maintenance mode of a service that this one replaces, or nil.
 	Maintenance *api.HTTPMaintenance
 }
@@ -41,6 +43,7 @@ func restoreChange(c *control.Control, old *api.Service, to Restored) *change {
 	to.Images.Since = c.Now().UTC()
 	ch := newService(to.Spec, to.RegistryAuth)
 	ch.restored, ch.SkipBefore = &to, !to.Unprepared
+	ch.volumes = to.Volumes
 	if old != nil {
 		ch.id, ch.ref, ch.Version = old.ID, old.ID, old.Version
 	}

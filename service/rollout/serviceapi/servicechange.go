@@ -347,7 +347,7 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	c.SetImageGuard(&tx.View, s, old, ch.followed != nil)
 	keepAuthor(c, &tx.View, s, old, ch)
 	setImageAuthor(c, &tx.View, s, old, ch)
-	if err := volumeapi.Declare(&tx.View, s, old, ch.volumes); err != nil {
+	if err := volumeapi.Declare(tx, s, old, ch.volumes); err != nil {
 		return err
 	}
 	if err := volumeapi.CheckWriters(&tx.View, s, old); err != nil {

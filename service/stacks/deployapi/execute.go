@@ -3,6 +3,7 @@ package deployapi
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -135,8 +136,10 @@ func (e *execution) run(ctx context.Context) (outcome executor.Outcome, err erro
 	}
 	feed := e.c.Watch(api.KindService, api.KindTask, api.KindNode)
 	defer feed.Close()
+	var stack struct{ Volumes []api.VolumeSpec }
+	_ = json.Unmarshal(request.Stack, &stack) // A rollback has no stack, and the executor reports an invalid one.
 	cluster := &executor.Cluster{
-		Leader: e.c, Caller: caller, Deployment: control.Deployment{Stack: job.Stack, Number: d.Number},
+		Leader: e.c, Caller: caller, Deployment: control.Deployment{Stack: job.Stack, Number: d.Number, Volumes: stack.Volumes},
 		Host: e.parts.Host, Feed: feed, BeforeStep: e.parts.BeforeStep,
 	}
 	return executor.Run(ctx, cluster, job)

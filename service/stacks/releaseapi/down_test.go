@@ -19,7 +19,6 @@ func announceDown(t *testing.T) *world {
 			s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "external", Target: "/data"}}
 		})
 	})
-	w.must(w.Store.Update(t.Context(), func(tx *store.Tx) error { return tx.Put(&api.Volume{Meta: api.Meta{ID: "v"}, Name: "external"}) }))
 	if answer, err := releaseapi.MarkDown(t.Context(), w.Control, "shop", nil); err != nil || !answer {
 		t.Fatalf("the releases are not kept: %v", err)
 	}
@@ -31,7 +30,8 @@ func TestReleasesStayAsLongAsTheData(t *testing.T) {
 	w.remove("web")
 	w.check()
 	w.wantHistory("1 succeeded: +web")
-	w.must(w.Store.Update(t.Context(), func(tx *store.Tx) error { return tx.Delete(api.KindVolume, "v") }))
+	volume, _ := w.View().Volumes.One(store.ByName, "external")
+	w.must(w.Store.Update(t.Context(), func(tx *store.Tx) error { return tx.Delete(api.KindVolume, volume.ID) }))
 	w.check()
 	w.wantHistory()
 }

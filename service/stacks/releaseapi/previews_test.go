@@ -240,6 +240,7 @@ func TestPreviewSparesVolumesOfEarlierStack(t *testing.T) {
 	w.mustPreview(w.Control, "eu")
 	labels := map[string]string{api.StackLabel: "shop--eu"}
 	id := controltest.MustCreate(t, w.Control, controltest.Spec("shop--eu_db", controltest.InStack("shop--eu"), func(s *swarm.ServiceSpec) {
+		s.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(2))} // The volumes get no home node.
 		for name := range volumes {
 			box := s.TaskTemplate.ContainerSpec
 			box.Mounts = append(box.Mounts, mount.Mount{Type: mount.TypeVolume, Source: name, Target: "/" + name, VolumeOptions: &mount.VolumeOptions{Labels: labels}})

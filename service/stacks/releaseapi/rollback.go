@@ -224,7 +224,7 @@ func RollBack(ctx context.Context, c *control.Control, stack string, step api.Ro
 	if s := was.Service(step.Name); s != nil && step.Kind == api.KindService {
 		// The state of a release may have been saved before its jobs completed, for example after --detach.
 		s.Completed = s.Completed || to.Worked()
-		if done.ID, err = restoreService(ctx, c, stack, s); err != nil {
+		if done.ID, err = restoreService(ctx, c, stack, s, was.Volumes); err != nil {
 			return done, err
 		}
 		if job, ok := c.View().Services.Get(done.ID); ok && s.Completed && serviceapi.JobCompleted(c.View(), job) {
@@ -242,7 +242,9 @@ func RollBack(ctx context.Context, c *control.Control, stack string, step api.Ro
 	return done, control.Invalid("release %d of stack %s has no %s %s", to.Number, stack, step.Kind, step.Name)
 }
 
-func restoreService(ctx context.Context, c *control.Control, stack string, s *releases.Service) (id string, err error) {
+func restoreService(
+	ctx context.Context, c *control.Control, stack string, s *releases.Service, volumes []api.VolumeSpec,
+) (id string, err error) {
 	for range editRetries {
 		v := c.View()
 		present, ok := v.Services.One(store.ByName, s.Name)
@@ -255,6 +257,7 @@ func restoreService(ctx context.Context, c *control.Control, stack string, s *re
 			return "", errdefs.ErrFailedPrecondition.WithMessage(strings.Join(gone, "; "))
 		}
 		to := serviceapi.Restored{Spec: spec, Images: s.Images, Unprepared: s.Unprepared, Completed: s.Completed, Requester: s.Requester}
+		to.Volumes = volumes
 		// Restore the release's registry credentials only if the service has no credentials for the image.
 		// Existing credentials are kept, because they are newer.
 		if !ok || present.RegistryAuthFor(spec.TaskTemplate.ContainerSpec.Image) == "" {

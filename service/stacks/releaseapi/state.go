@@ -37,6 +37,7 @@ func stateOf(v *store.View, stack string, earlier *releases.State) *releases.Sta
 		r.Services = append(r.Services, one)
 	}
 	slices.SortFunc(r.Services, func(a, b releases.Service) int { return strings.Compare(a.Name, b.Name) })
+	r.Volumes = releases.PresentVolumes(v, r.Services)
 	return &r.State
 }
 

@@ -133,14 +133,14 @@ func validName(name string) bool { return len(name) <= 200 && engineName().Match
 
 // findOrAdd returns the named volume if it has a home node (primary). Otherwise it adds a new volume to the
 // in-memory list of volumes and their users (Survey), and checks that the volume may get a home node.
-func findOrAdd(v *store.View, survey *volumes.Survey, name string, readers readerRule) (*volumes.Use, error) {
+func findOrAdd(v *store.View, survey *volumes.Survey, name string) (*volumes.Use, error) {
 	if u := survey.Volume(name); u != nil {
 		return u, nil
 	}
 	if !validName(name) {
 		return nil, control.Invalid("volume name %q: must be 2 to 200 letters, digits, dots, dashes or underscores, and begin with a letter or digit", name)
 	}
-	return survey.Add(name), mayGetHome(v, name, nil, readers)
+	return survey.Add(name), mayGetHome(v, name, nil)
 }
 
 // findNode resolves a node name or ID to the node's ID. It returns an error if the node is not available for
@@ -238,7 +238,7 @@ func Update(ctx context.Context, c *control.Control, name string, change api.Vol
 	return updateOrRehearse(ctx, c, change.DryRun, func(v *store.View, survey *volumes.Survey) (volumes.Group, error) {
 		u, err := find(c, survey, name)
 		if err != nil && home != "" {
-			u, err = findOrAdd(v, survey, name, readersMayMove)
+			u, err = findOrAdd(v, survey, name)
 		}
 		if err != nil {
 			return nil, err

@@ -2,7 +2,6 @@ package volumeapi
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -17,24 +16,6 @@ import (
 
 // minHAManagers is the number of managers that keeps a quorum after the loss of any one host.
 const minHAManagers = 3
-
-// checkHA refuses a mount with api.HALabel if the label cannot work. before has the mounts of the service's old spec.
-func checkHA(s *api.Service, m api.VolumeMount, before []api.VolumeMount) error {
-	if _, isSet := m.Labels[api.HALabel]; !isSet {
-		return nil
-	}
-	if why := whyNotFenced(s.Spec.Labels); why != "" && api.IsHA(m.Labels) && !m.ReadOnly {
-		return control.Invalid("volume %s: label %s=true: service %s must stop when its node is cut off, but %s",
-			m.Source, api.HALabel, s.Spec.Name, why)
-	}
-	if slices.ContainsFunc(before, func(o api.VolumeMount) bool { return o.Source == m.Source && maps.Equal(o.Labels, m.Labels) }) {
-		return nil
-	}
-	if _, err := api.ReadVolumeSettings(m.Labels); err != nil {
-		return control.Invalid("volume %s: %v", m.Source, err)
-	}
-	return nil
-}
 
 // whyNotFenced names the service label that rules out fencing, and says what to do. It returns "" if there is none.
 func whyNotFenced(labels map[string]string) string {
@@ -51,7 +32,7 @@ func whyNotFenced(labels map[string]string) string {
 // are fenced. A label that no service gives the volume can be removed.
 func refuseHAChange(u *volumes.Use, change api.VolumeChange) error {
 	_, isAdded := change.AddLabels[api.HALabel]
-	isInUse := api.IsHA(u.SpecLabels) && len(u.Users) > 0
+	isInUse := slices.ContainsFunc(u.Users, func(s *api.Service) bool { return api.IsHA(u.Declared) && api.HAVolume(&s.Spec) != "" })
 	if isAdded || isInUse && slices.Contains(change.RemoveLabels, api.HALabel) {
 		return control.Invalid("label %s also changes the tasks that write the volume: "+
 			"set it in the stack file, or with volume-label in --mount", api.HALabel)

@@ -4,6 +4,7 @@
 package volumeapi
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,62 +22,84 @@ import (
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
-// Declare records in a changed service what it declares about its volumes. project has the declarations of the deployment
-// that the change belongs to, if any. old is nil for a new service.
-func Declare(v *store.View, s, old *api.Service, project []api.VolumeSpec) (err error) {
-	mounts := namedMounts(s)
-	sameLabels := func(a, b api.VolumeMount) bool { return a.Source == b.Source && maps.Equal(a.Labels, b.Labels) }
-	if len(mounts) > 0 && (old == nil || !slices.EqualFunc(namedMounts(old), mounts, sameLabels)) {
-		s.VolumesLabeledAt = v.Index
-	}
-	declared := map[string]api.VolumeSpec{}
-	for _, volume := range slices.Concat(writers.DeclareVolumes(s.ID, &s.Spec), project) {
-		declared[volume.Name] = volume
-	}
-	for _, m := range mounts {
-		if group := declared[m.Name].Group; len(group.Data) > 0 && m.RunsOnHomeNode() {
-			s.DeclaredGroup = group
-		}
-	}
-	s.Homes, err = requestedHomes(v, s, old, declared)
-	return err
-}
-
-// requestedHomes returns the service's Homes field, or an error if the labels of a volume are rejected. A stored
-// service may have invalid labels, so only labels that change can cause an error. For the same reason, an
-// unknown or invalid label on a volume without a home node only causes a warning; see Warnings.
-func requestedHomes(v *store.View, s, old *api.Service, declared map[string]api.VolumeSpec) (homes []string, err error) {
+// Declare stores the volumes that a changed service declares, in the transaction that writes the service. project has the
+// declarations of the deployment that the change belongs to, if any. old is nil for a new service.
+func Declare(tx *store.Tx, s, old *api.Service, project []api.VolumeSpec) error {
+	v := &tx.View
 	var before []api.VolumeMount
 	if old != nil {
 		before = namedMounts(old)
 	}
+	if err := checkLabels(v, s, before); err != nil {
+		return err
+	}
+	changed := orchestrator.ChangedVolumes(v, s, old, project)
+	if group := writers.GroupOf(s, project); len(group.Data)+len(changed) > 0 {
+		s.DataGroup = group
+	}
+	if err := checkConflicts(v, s, changed); err != nil {
+		return err
+	}
 	for _, m := range namedMounts(s) {
-		had := slices.IndexFunc(before, func(o api.VolumeMount) bool { return o.Source == m.Source })
-		if err := checkNewLabels(v, m, old, before); err != nil {
-			return nil, err
+		isNew := !slices.ContainsFunc(before, func(o api.VolumeMount) bool {
+			return o.Source == m.Source && !api.HasNoHome(old.Spec.Labels, o.Target)
+		})
+		volume, isChanged := writers.Find(changed, m.Name)
+		if !isChanged || !needsRecord(v, s, m, isNew && volume.HasHome) {
+			continue
 		}
-		if err := checkHA(s, m, before); err != nil {
-			return nil, err
-		}
-		var err error
-		settings, _ := api.ReadVolumeSettings(m.Labels)
-		if settings.Home && !settings.NoHome {
-			err = mayHaveHome(v, s, m)
-		}
-		isNew := had < 0 || api.HasNoHome(old.Spec.Labels, before[had].Target)
-		switch {
-		case err != nil && (had < 0 || !maps.Equal(before[had].Labels, m.Labels)):
-			return nil, err
-		case !m.RunsOnHomeNode() || slices.Contains(homes, m.Source):
-		case old != nil && slices.Contains(old.Homes, m.Source), settings.Home && err == nil,
-			isNew && declared[m.Name].HasHome && v.Cluster() != nil && v.Cluster().AssignsVolumeHomes() && mayHaveHome(v, s, m) == nil:
-			homes = append(homes, m.Source)
+		if err := tx.Put(api.NewVolume(m.Name, volume.Labels)); err != nil {
+			return err
 		}
 	}
-	if err := checkGroupPauses(v, s, before); err != nil {
-		return nil, err
+	return orchestrator.DeclareLabels(tx, s, changed)
+}
+
+// needsRecord reports whether the volume of a mount gets a home node now. The volume of a slot gets it with the slot's first
+// task. Replicas that already have separate volumes may not fit on one node, so only a label moves them, and no default.
+func needsRecord(v *store.View, s *api.Service, m api.VolumeMount, hasHomeByDefault bool) bool {
+	if _, stored := v.Volumes.One(store.ByName, m.Name); stored || m.PerSlot || !m.RunsOnHomeNode() {
+		return false
 	}
-	return homes, nil
+	settings, _ := api.ReadVolumeSettings(m.Labels)
+	isDefault := hasHomeByDefault && v.Cluster() != nil && v.Cluster().AssignsVolumeHomes()
+	return (settings.Home || isDefault && len(replicatedReaders(v, s, m.Name)) == 0) && mayGetHome(v, m.Name, s) == nil
+}
+
+// checkLabels returns an error if the labels of a service's volumes are rejected. before has the mounts of the service's old
+// spec. A stored service may have invalid labels, so only labels that change can cause an error. For the same reason, an
+// unknown or invalid label on a volume without a home node only causes a warning; see Warnings.
+func checkLabels(v *store.View, s *api.Service, before []api.VolumeMount) error {
+	for _, m := range namedMounts(s) {
+		if why := whyNotFenced(s.Spec.Labels); why != "" && api.IsHA(m.Labels) && !m.ReadOnly {
+			return control.Invalid("volume %s: label %s=true: service %s must stop when its node is cut off, but %s",
+				m.Source, api.HALabel, s.Spec.Name, why)
+		}
+		if slices.ContainsFunc(before, func(o api.VolumeMount) bool { return o.Source == m.Source && maps.Equal(o.Labels, m.Labels) }) {
+			continue
+		}
+		if err := cmp.Or(checkNewLabels(v, m, before), checkHomeRequest(v, s, m)); err != nil {
+			return err
+		}
+	}
+	return checkGroupPauses(v, s, before)
+}
+
+// checkConflicts refuses changed settings to which another mount gives other values, because the result would depend on the
+// order of the requests.
+func checkConflicts(v *store.View, s *api.Service, changed []api.VolumeSpec) error {
+	if _, err := writers.DeclareVolumes(s.ID, &s.Spec); err != nil && len(changed) > 0 {
+		return control.Invalid("%v", err)
+	}
+	for _, volume := range changed {
+		for _, other := range orchestrator.OtherDeclarations(v, s, volume) {
+			if label := writers.Conflict(volume.Labels, other.Labels); label != "" {
+				return refuse("%v", writers.ConflictError(volume.Name, label,
+					serviceName(s, s), volume.Labels[label], serviceName(other.Service, s), other.Labels[label]))
+			}
+		}
+	}
+	return nil
 }
 
 // namedMounts returns the named volumes of a service's first slot.
@@ -97,16 +120,18 @@ func noHomeWarnings(s *api.Service) (out []string) {
 // checkNewLabels refuses new label problems where ignoring the label would do harm. A typo in the label of a volume
 // that has a home node would reset the setting to its default, and for example remove the volume's replicas. Labels
 // that contradict each other would leave a volume without the replicas that the user asked for.
-func checkNewLabels(v *store.View, m api.VolumeMount, old *api.Service, before []api.VolumeMount) error {
+func checkNewLabels(v *store.View, m api.VolumeMount, before []api.VolumeMount) error {
 	vol, stored := v.Volumes.One(store.ByName, m.Name)
-	hasHome := stored || old != nil && slices.Contains(old.Homes, m.Source)
-	settings, _ := api.ReadVolumeSettings(m.Labels)
-	if contradictory := settings.Home && settings.NoHome; !hasHome && !contradictory {
+	settings, err := api.ReadVolumeSettings(m.Labels)
+	if _, mentionsHA := m.Labels[api.HALabel]; mentionsHA && err != nil {
+		return control.Invalid("volume %s: %v", m.Source, err)
+	}
+	if contradictory := settings.Home && settings.NoHome; !stored && !contradictory {
 		return nil
 	}
 	var known []error
 	if stored { // The volume outlives its service, so the same stack file must deploy again after "stack rm".
-		known = api.VolumeLabelProblems(vol.SpecLabels)
+		known = api.VolumeLabelProblems(vol.Declared)
 	}
 	for _, earlier := range before {
 		if earlier.Source == m.Source {
@@ -125,8 +150,11 @@ func runsSeveralReplicas(spec *swarm.ServiceSpec) bool {
 	return spec.Mode.Replicated != nil && !orchestrator.RunsOneTask(spec)
 }
 
-// mayHaveHome returns an error if a volume that a service mounts cannot have a home node.
-func mayHaveHome(v *store.View, s *api.Service, m api.VolumeMount) error {
+// checkHomeRequest returns an error if the labels of a mount ask for a home node that its volume cannot have.
+func checkHomeRequest(v *store.View, s *api.Service, m api.VolumeMount) error {
+	if settings, _ := api.ReadVolumeSettings(m.Labels); !settings.Home || settings.NoHome {
+		return nil
+	}
 	if m.Homeless != "" {
 		return control.Invalid("volume %s cannot have a home node, volume replicas or backups, because %s: "+
 			"remove its labels that begin with %q", m.Source, m.Homeless, api.SettingPrefix)
@@ -134,28 +162,19 @@ func mayHaveHome(v *store.View, s *api.Service, m api.VolumeMount) error {
 	if _, has := v.Volumes.One(store.ByName, m.Name); has {
 		return nil
 	}
-	return mayGetHome(v, m.Name, s, readersStay)
+	return mayGetHome(v, m.Name, s)
 }
 
-// readerRule says whether a new home node may move the replicas that read a volume on their own nodes. They leave no data
-// behind, but may not fit on one node. So they move only if a user chooses the home node, and not as a side effect.
-type readerRule int
-
-const (
-	readersStay readerRule = iota
-	readersMayMove
-)
-
 // mayGetHome returns an error if a volume without a home node cannot be given a home node. The argument s is
-// the service that requests the home node, or nil if a user requests it directly.
-func mayGetHome(v *store.View, name string, s *api.Service, readers readerRule) error {
+// the service that requests the home node, or nil if a user requests it directly. Replicas that only read may move,
+// because they leave no data behind.
+func mayGetHome(v *store.View, name string, s *api.Service) error {
 	for other := range v.Services.By(store.ByVolume, name) {
 		if s != nil && other.ID == s.ID || !runsSeveralReplicas(&other.Spec) {
 			continue
 		}
 		if slices.ContainsFunc(api.VolumeMounts(other.ID, &other.Spec, 1), func(m api.VolumeMount) bool {
-			mayFollow := m.ReadOnly && readers == readersMayMove
-			return m.Name == name && !m.PerSlot && m.RunsOnHomeNode() && !mayFollow && !slices.Contains(other.Homes, m.Source)
+			return m.Name == name && !m.PerSlot && m.RunsOnHomeNode() && !m.ReadOnly
 		}) {
 			return refuse("volume %s cannot have a home node: each replica of %s uses the volume on its own node; "+
 				"rename the volume in one of the services, or first give it the label %s=true in that service", name, serviceName(other, s), api.HomeLabel)
@@ -172,7 +191,7 @@ func Warnings(v *store.View, s *api.Service) (out []string) {
 			out = append(out, fmt.Sprintf("volume %s has a label that shoal ignores: %v", m.Source, problem))
 		}
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
-		if !m.RunsOnHomeNode() || m.PerSlot || !stored && !slices.Contains(s.Homes, m.Source) || stored && vol.State == api.VolumeShared {
+		if !m.RunsOnHomeNode() || m.PerSlot || !stored || vol.State == api.VolumeShared {
 			continue
 		}
 		// Under Docker Compose, all replicas share their volumes.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
@@ -28,6 +29,16 @@ func TestIgnoredVolumeLabelsAreWarnings(t *testing.T) {
 			}
 		}
 	}
+}
+
+// homes returns the sources of a service's mounts that have a home node, or are about to get one.
+func (w *world) homes(s *api.Service) (sources []string) {
+	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
+		if orchestrator.HasHome(w.View(), s, m, w.volume(m.Name)) {
+			sources = append(sources, m.Source)
+		}
+	}
+	return sources
 }
 
 func TestWhichVolumesGetHomes(t *testing.T) {
@@ -87,8 +98,8 @@ func TestWhichVolumesGetHomes(t *testing.T) {
 			if got := controltest.ErrorText(err); (got == "") != (c.refusal == "") || !strings.Contains(got, c.refusal) {
 				t.Fatalf("error %q, want %q", got, c.refusal)
 			}
-			if err == nil && c.home != (len(w.Service(id).Homes) > 0) {
-				t.Errorf("homes: %q", w.Service(id).Homes)
+			if err == nil && c.home != (len(w.homes(w.Service(id))) > 0) {
+				t.Errorf("homes: %q", w.homes(w.Service(id)))
 			}
 		})
 	}
@@ -119,8 +130,8 @@ func TestHomesInUpdates(t *testing.T) {
 				change(s)
 			}
 		})
-		if !slices.Equal(s.Homes, step.want) {
-			t.Fatalf("step %d: homes %q, want %q", i, s.Homes, step.want)
+		if !slices.Equal(w.homes(s), step.want) {
+			t.Fatalf("step %d: homes %q, want %q", i, w.homes(s), step.want)
 		}
 	}
 }

@@ -112,7 +112,7 @@ func putImported(c *control.Control, tx *store.Tx, name, nodeID string, o api.Vo
 	}
 	u := survey.Add(name)
 	u.SetHome(nodeID, map[string]api.VolumeFacts{nodeID: {Exists: true, HasData: true, Labels: o.Labels}}, c.Now())
-	u.Edit().SpecLabels = o.Labels
+	u.Edit().Declared = o.Labels
 	u.Edit().Bytes = o.Bytes
 	return u.Put(tx)
 }

@@ -16,7 +16,7 @@ func TestTypoInLabelOfExistingVolumeIsRefused(t *testing.T) {
 	update := func(label string) error {
 		next := api.Clone(old)
 		next.Spec = controltest.Spec("db", mounts("data", "shoal.team=x", label))
-		return volumeapi.Declare(w.View(), next, old, nil)
+		return volumeapi.Declare(w.Store.Rehearse(), next, old, nil)
 	}
 	for _, typo := range []string{"shoal.copies=three", "shoal.copys=3"} {
 		if err := update(typo); err == nil || !strings.Contains(err.Error(), "label "+typo) {
@@ -36,20 +36,20 @@ func TestIgnoredLabelOnSecondMountStaysAccepted(t *testing.T) {
 	container := spec.TaskTemplate.ContainerSpec
 	container.Mounts = append(container.Mounts, second)
 	old := w.Create(spec)
-	if len(old.Homes) == 0 {
+	if w.volume("data") == nil {
 		t.Fatal("the volume has no home node, so its labels are not checked")
 	}
-	if err := volumeapi.Declare(w.View(), api.Clone(old), old, nil); err != nil {
+	if err := volumeapi.Declare(w.Store.Rehearse(), api.Clone(old), old, nil); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestIgnoredLabelIsAcceptedAfterItsServiceWasRemoved(t *testing.T) {
 	w := newWorld(t)
-	w.Put(&api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: "data", SpecLabels: map[string]string{"shoal.team": "x"}})
+	w.Put(&api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: "data", Declared: map[string]string{"shoal.team": "x"}})
 	for label, accepted := range map[string]bool{"shoal.team=x": true, "shoal.copys=3": false} {
 		s := &api.Service{Meta: api.Meta{ID: api.NewID()}, Spec: controltest.Spec("db", mounts("data", label))}
-		if err := volumeapi.Declare(w.View(), s, nil, nil); (err == nil) != accepted {
+		if err := volumeapi.Declare(w.Store.Rehearse(), s, nil, nil); (err == nil) != accepted {
 			t.Errorf("%s: %v", label, err)
 		}
 	}

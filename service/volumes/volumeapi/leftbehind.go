@@ -76,7 +76,7 @@ func volumesWithoutHome(v *store.View, s *api.Service) (out []string) {
 
 func lacksDefaultHome(v *store.View, s *api.Service, m api.VolumeMount) bool {
 	_, stored := v.Volumes.One(store.ByName, m.Name)
-	return !stored && m.RunsOnHomeNode() && writers.IsOnlyWriter(&s.Spec, m) && !slices.Contains(s.Homes, m.Source)
+	return !stored && m.RunsOnHomeNode() && writers.IsOnlyWriter(&s.Spec, m) && !orchestrator.RequestsHome(v, s, m)
 }
 
 // mayChangeNode reports whether a task of a service may be rescheduled to another node. That cannot happen if
@@ -105,7 +105,7 @@ func followsHome(v *store.View, s *api.Service) bool {
 		if vol, stored := v.Volumes.One(store.ByName, m.Name); stored {
 			return m.RunsOnHomeNode() && !m.HoldsLogs(vol) && vol.State != api.VolumeShared
 		}
-		return slices.Contains(s.Homes, m.Source)
+		return m.PerSlot && orchestrator.RequestsHome(v, s, m)
 	})
 }
 

@@ -48,7 +48,7 @@ func unguardedData(v *store.View, s *api.Service) []string {
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
 		vol, _ := v.Volumes.One(store.ByName, m.Name)
 		settings, _ := api.ReadVolumeSettings(m.Labels)
-		withoutHome := vol == nil && m.RunsOnHomeNode() && !slices.Contains(s.Homes, m.Source)
+		withoutHome := vol == nil && m.RunsOnHomeNode() && !orchestrator.RequestsHome(v, s, m)
 		if !m.ReadOnly && !settings.Overlap && (withoutHome || hostPath(m, vol) != "") {
 			out = append(out, "volume "+m.Source)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
@@ -93,7 +94,7 @@ func describeMountOutcome(v *store.View, s *api.Service, m api.VolumeMount, vol 
 		return "has no home node, because " + m.Homeless
 	case settings.NoHome:
 		return "each node has its own"
-	case vol == nil && !slices.Contains(s.Homes, m.Source):
+	case vol == nil && !orchestrator.RequestsHome(v, s, m):
 		return "each node has its own volume, so a task that moves leaves its data behind; the label " + api.HomeLabel +
 			"=true keeps the task on the node with its data"
 	case m.PerSlot:

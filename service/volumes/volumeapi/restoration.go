@@ -207,13 +207,13 @@ func (m VolumeRestore) record(v *store.View, survey *volumes.Survey) (*volumes.U
 		u = survey.Add(m.Name)
 	case u == nil:
 		var err error
-		if u, err = findOrAdd(v, survey, m.Name, readersStay); err != nil {
+		if u, err = findOrAdd(v, survey, m.Name); err != nil {
 			return nil, err
 		}
 	}
 	if u.Version == 0 {
 		if m.Labels != nil {
-			u.Labels, u.SpecLabels = m.Labels, m.Labels
+			u.Labels, u.Declared = m.Labels, m.Labels
 		}
 		if m.HostPath != "" {
 			u.Type, u.HostPath = api.DataHostPath, m.HostPath

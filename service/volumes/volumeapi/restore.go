@@ -182,7 +182,7 @@ const hasData = "volume %s has data on node %s: restore to another name with --t
 
 // toRestore returns the volume that a restore writes to, or an error if the volume is busy.
 func toRestore(v *store.View, survey *volumes.Survey, name string, force bool) (*volumes.Use, error) {
-	u, err := findOrAdd(v, survey, name, readersStay)
+	u, err := findOrAdd(v, survey, name)
 	if err != nil {
 		return u, err
 	}

@@ -137,7 +137,7 @@ func (r *restorePlanner) addMember(ctx context.Context, name, moment string) err
 		return nil
 	}
 	v := r.c.View()
-	o, err := findOrAdd(v, r.survey, name, readersStay)
+	o, err := findOrAdd(v, r.survey, name)
 	if err != nil {
 		return r.leaveOut(name, err.Error())
 	}

@@ -100,13 +100,14 @@ func TestMoveAndCancelNeedTheRightToUpdateServices(t *testing.T) {
 func TestTokenUsesVolumeOfOtherStack(t *testing.T) {
 	w := twoStacks(t)
 	before := w.volume("blog_data").Labels
-	// If several services set labels for a volume, the labels of the first service in name order apply.
 	app := w.LimitedTo("app", "volume:blog_data")
 	id := controltest.MustCreate(t, app, controltest.Spec("app_dump", controltest.InStack("app"), mounts("blog_data", of("app"), "shoal.copies=1", "shoal.copies.failover=0s")))
 	controltest.MustCreate(t, app, controltest.Spec("app_web", controltest.InStack("app"), mounts("blog_data"), replicas(2)))
 	if w.follow(); !maps.Equal(w.volume("blog_data").Labels, before) {
 		t.Errorf("labels: %v, want %v", w.volume("blog_data").Labels, before)
 	}
+	// The token's labels do not contradict those of the owner either.
+	w.Create(controltest.Spec("blog_cron", controltest.InStack("blog"), mounts("blog_data", of("blog"), "shoal.copies=3"), onlyReads))
 	warnings := serviceapi.Warnings(t.Context(), app, id)
 	if !strings.Contains(strings.Join(warnings, "\n"), "a service of another stack") {
 		t.Errorf("warnings: %q", warnings)

@@ -11,6 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
@@ -235,7 +236,8 @@ func perNode(v, all *store.View, survey *volumes.Survey) []api.VolumeStatus {
 	found := map[string]api.VolumeStatus{}
 	for svc := range v.Services.By(store.ByVolume, store.AnyVolume) {
 		for _, m := range api.VolumeMounts(svc.ID, &svc.Spec, 1) {
-			if _, stored := all.Volumes.One(store.ByName, m.Name); stored || survey.Volume(m.Name) != nil || slices.Contains(svc.Homes, m.Source) {
+			_, stored := all.Volumes.One(store.ByName, m.Name)
+			if stored || survey.Volume(m.Name) != nil || orchestrator.RequestsHome(all, svc, m) {
 				continue
 			}
 			s := api.VolumeStatus{Name: m.Source, Stack: m.Labels[api.StackLabel], Labels: m.Labels, PerNode: true, State: statePerNode, WantedCopies: 1}

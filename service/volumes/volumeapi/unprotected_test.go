@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
@@ -84,16 +85,17 @@ func TestHomesOfServicesThatDoNotAlwaysRun(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			s := w.Create(controltest.Spec("db", append(c.spec, mounts("data"))...))
-			if c.home != (len(s.Homes) > 0) {
-				t.Fatalf("homes: %q", s.Homes)
+			if c.home != (len(w.homes(s)) > 0) {
+				t.Fatalf("homes: %q", w.homes(s))
 			}
 			wantLine(t, "warnings", volumeapi.Warnings(w.View(), s), "")
 			if !c.home {
 				return
 			}
-			s = api.Clone(s)
-			s.Homes = nil // as an earlier shoal release would have stored the service
-			w.Put(s)
+			// An earlier shoal release would have stored only the service.
+			if err := w.Store.Update(t.Context(), func(tx *store.Tx) error { return tx.Delete(api.KindVolume, w.volume("data").ID) }); err != nil {
+				t.Fatal(err)
+			}
 			wantLine(t, "doctor", volumeapi.Unprotected(w.View())[0].LeftBehind, "volume data (no home node)")
 		})
 	}

@@ -1,6 +1,7 @@
 package volumeapi_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,8 +56,8 @@ func (w *world) follow() {
 		u.Follow()
 		v := api.Clone(u.Volume)
 		v.State = api.VolumeReady
-		if v.ID == "" {
-			v.ID, v.Home, v.Created = api.NewID(), "node1", true
+		if v.ID == "" || u.Home == "" && u.State == api.VolumeLocating {
+			v.ID, v.Home, v.Created = cmp.Or(v.ID, api.NewID()), "node1", true
 			w.answers["node1"].Volumes[v.Name] = api.VolumeFacts{Exists: true, HasData: true}
 		}
 		w.Put(v)

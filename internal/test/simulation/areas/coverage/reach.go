@@ -96,7 +96,7 @@ func reachLabels(r *play.Run, object api.Object) {
 		reach(serviceLabelPrefix, o.Spec.Labels)
 	case *api.Volume:
 		reach(volumeLabelPrefix, o.Labels)
-		reach(volumeLabelPrefix, o.SpecLabels)
+		reach(volumeLabelPrefix, o.Declared)
 	case *api.Node:
 		reach(nodeLabelPrefix, o.Spec.Labels)
 	case *api.Cluster:

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
 func TestGroupData(t *testing.T) {
@@ -27,14 +28,14 @@ volumes:
 	const chain = "one /srv/media node.role==worker"
 	for semantics, want := range map[Semantics]map[string]string{
 		ComposeSemantics: {"a": chain, "b": chain, "link": chain, "bound": "/srv/bound", "reader": "/srv/bound"},
-		SwarmSemantics:   {},
+		SwarmSemantics:   {"a": "one node.role==worker", "link": "one node.role==worker"},
 	} {
 		stack, err := convertAs(t, semantics, file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, s := range stack.Services {
-			group := api.DataGroupOf(s.Spec.Labels)
+			group := writers.GroupOf(&api.Service{Spec: s.Spec}, stack.Volumes)
 			var words []string
 			for _, data := range group.Data {
 				words = append(words, cmp.Or(data.HostPath, data.Name))
@@ -80,6 +81,19 @@ func TestDeclaredVolumes(t *testing.T) {
 					t.Errorf("%s, with semantics %v and the services %s: the volumes are %+v", name, semantics, layout, got)
 				}
 			}
+		}
+	}
+}
+
+func TestConflictingVolumeLabelsAreRefused(t *testing.T) {
+	const file = `
+services: {a: {image: x, volumes: ["one:/data"]}, z: {image: x, volumes: ["two:/data"]}}
+volumes: {one: {name: data, labels: {shoal.trash: 1d}}, two: {name: data, labels: {shoal.trash: 2d}}}
+`
+	_, err := convertAs(t, ComposeSemantics, file)
+	for _, want := range []string{"shoal.trash=1d in service", "_a, and shoal.trash=2d in service", "_z: "} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("error %v, want %q", err, want)
 		}
 	}
 }
