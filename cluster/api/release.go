@@ -137,12 +137,5 @@ type ReleasedFile struct {
 	Version uint64
 }
 
-// RollbackStep is a request to roll one object of a stack back to a release.
-type RollbackStep struct {
-	To   uint64
-	Kind Kind // Kind is the kind of the object: service, secret, config or variables.
-	Name string
-}
-
 // ReleaseRefused is the result of a command that has failed before it submitted its deployment. No release has it.
 const ReleaseRefused ReleaseResult = "refused"

@@ -71,12 +71,6 @@ type NewObjects struct {
 	Volumes  []VolumeSpec            `json:",omitempty"`
 }
 
-// Refusal says why an object would be rejected.
-type Refusal struct {
-	Kind         Kind
-	Name, Reason string
-}
-
 // Explanation says why a service or a task is in its current state.
 type Explanation struct {
 	Name    string   // Name is the name of the service.

@@ -164,33 +164,6 @@ type PointResult struct {
 	LeftOut []string `json:",omitempty"`
 }
 
-// PointRestore is one step of giving a stack the data of a restore point. Each step can be repeated.
-type PointRestore struct {
-	// Deployment is the ID of the stack's deployment that is in progress.
-	Deployment string
-	Point      string
-	Step       RestoreStep
-	// Into says which volumes of a preview environment get the data.
-	Into []PointCopy `json:",omitempty"`
-}
-
-// PointCopy names a volume of a restore point, and the volume of a preview environment that gets its data.
-type PointCopy struct {
-	From, To string
-	// ProjectPath is the relative path in the Compose project that the volume stands for, if there is one.
-	ProjectPath string `json:",omitempty"`
-}
-
-// RestoreStep is a step of a PointRestore.
-type RestoreStep string
-
-// The steps of a PointRestore.
-const (
-	RestorePrepare RestoreStep = "prepare" // The nodes read the point, next to the volumes. Nothing else changes.
-	RestoreCommit  RestoreStep = "commit"  // The data of the point replaces the data of the volumes.
-	RestoreCancel  RestoreStep = "cancel"  // The prepared data is dropped. This fails once data was replaced.
-)
-
 // NodePoint is the part of a restore point that a node has for one volume.
 type NodePoint struct {
 	ID, Volume string

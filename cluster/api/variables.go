@@ -168,13 +168,6 @@ func ReferencedVariable(data []byte) (name string, ok bool) {
 	return strings.TrimPrefix(string(data), variableReference), true
 }
 
-// ManualChange is a field of a service that was last changed by other means than a deployment of its stack.
-type ManualChange struct {
-	Service string
-	// Field has the name that the field has in a Compose file, such as environment.DEBUG.
-	Field string
-}
-
 // StoppedByFileLabel marks a service whose Compose file has stopped it in an automatic deployment. A later automatic
 // deployment may start such a service, but not a service that a person has stopped.
 const StoppedByFileLabel = "com.shoal.stopped-by-file"

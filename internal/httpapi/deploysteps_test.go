@@ -11,6 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/stacks/executor"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // beforeStep passes a step of a deployment to the runner's hook, and records it if it is a write.
@@ -60,7 +61,7 @@ func requestFor(v *store.View, stack string, step executor.Step) (method, path s
 		}
 	case uint64:
 		return http.MethodGet, "/shoal/stacks/" + stack + "/rollback", nil
-	case api.RollbackStep:
+	case releaseapi.RollbackStep:
 		return http.MethodPost, "/shoal/stacks/" + stack + "/rollback", in
 	case api.PointRequest:
 		return http.MethodPost, "/shoal/stacks/" + stack + "/restore-points", in

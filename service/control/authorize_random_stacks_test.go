@@ -199,7 +199,7 @@ func (r *requests) rollBackStack() {
 		}
 		for _, s := range plan.Services {
 			if s.Changes {
-				_, failure := releaseapi.RollBack(ctx, c, "shop", api.RollbackStep{To: to, Kind: api.KindService, Name: s.Spec.Name})
+				_, failure := releaseapi.RollBack(ctx, c, "shop", releaseapi.RollbackStep{To: to, Kind: api.KindService, Name: s.Spec.Name})
 				err = errors.Join(err, failure)
 			}
 		}

@@ -99,12 +99,12 @@ var unguardedWriters = map[string]string{
 	"service/stacks/hookapi.change":     leaderJob,
 	"service/stacks/hookapi.recordCall": adminOnly,
 
-	"service/stacks/pointapi.Restore":  mayDeploy,
-	"service/stacks/pointapi.commit":   mayDeploy,
-	"service/stacks/pointapi.edit":     mayDeploy,
-	"service/stacks/pointapi.snapshot": mayDeploy,
-	"service/stacks/pointapi.store":    mayDeploy,
-	"service/stacks/pointapi.remove":   leaderJob,
+	"service/stacks/pointapi.asCluster": mayDeploy,
+	"service/stacks/pointapi.Commit":    mayDeploy,
+	"service/stacks/pointapi.edit":      mayDeploy,
+	"service/stacks/pointapi.snapshot":  mayDeploy,
+	"service/stacks/pointapi.store":     mayDeploy,
+	"service/stacks/pointapi.remove":    leaderJob,
 
 	"service/stacks/releaseapi.collectDeployments":  leaderJob,
 	"service/stacks/releaseapi.collectOrder":        leaderJob,

@@ -34,10 +34,6 @@ func (c fakeCluster) TasksWithReasons(context.Context, filters.Args) (tasks []ap
 	return tasks, err
 }
 
-func (fakeCluster) NodeList(context.Context, swarm.NodeListOptions) ([]swarm.Node, error) {
-	return nil, nil
-}
-
 func (fakeCluster) NodeInspectWithRaw(context.Context, string) (swarm.Node, []byte, error) {
 	return swarm.Node{}, nil, errdefs.ErrNotFound
 }

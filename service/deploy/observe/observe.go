@@ -38,7 +38,6 @@ type Details interface {
 
 // Nodes reads nodes and the logs of their tasks. Docker's client implements it.
 type Nodes interface {
-	NodeList(context.Context, swarm.NodeListOptions) ([]swarm.Node, error)
 	NodeInspectWithRaw(ctx context.Context, id string) (swarm.Node, []byte, error)
 	TaskLogs(ctx context.Context, id string, options container.LogsOptions) (io.ReadCloser, error)
 }
@@ -79,18 +78,6 @@ func Service(ctx context.Context, cluster Services, id string) (health.Observati
 	}
 	tasks, err := cluster.TasksWithReasons(ctx, CurrentTasks(service.ID))
 	return health.NewObservation(service, tasks), err
-}
-
-// DownNodes returns the IDs of nodes that are down.
-func DownNodes(ctx context.Context, docker Nodes) (map[string]bool, error) {
-	nodes, err := docker.NodeList(ctx, swarm.NodeListOptions{})
-	down := map[string]bool{}
-	for _, n := range nodes {
-		if n.Status.State == swarm.NodeStateDown {
-			down[n.ID] = true
-		}
-	}
-	return down, err
 }
 
 // TaskWarnings returns warnings about problems that become visible only when a service's tasks are running:

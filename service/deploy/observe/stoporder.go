@@ -16,7 +16,8 @@ import (
 type Stops struct {
 	Stack    string
 	Services Services
-	Nodes    Nodes
+	// Down returns the IDs of the nodes that are down.
+	Down func(context.Context) map[string]bool
 	// Wait returns when tasks may have changed, and at least once a second. An error ends the wait.
 	Wait func(context.Context) error
 }
@@ -81,22 +82,15 @@ func NamesOf(objects []api.StackObject) (names []string) {
 	return names
 }
 
-// nodesInterval is how often the list of nodes is read during a wait. There may be many nodes, and few go down.
-const nodesInterval = 2 * time.Second
-
 // AwaitTasks waits until the selected tasks have exited, or their nodes are down.
 func (d Stops) AwaitTasks(ctx context.Context, filter filters.Args, isSelected func(swarm.Task) bool) error {
 	var down map[string]bool
-	downAt := time.Now()
 	mayRun := func(t swarm.Task) bool {
 		isPlaced := t.NodeID != "" && !down[t.NodeID] && t.Status.State != swarm.TaskStatePending
 		return isPlaced && !api.Terminal(t.Status.State) && isSelected(t)
 	}
 	for {
-		if time.Since(downAt) >= nodesInterval {
-			down, _ = DownNodes(ctx, d.Nodes) // A role that cannot list the nodes waits for all tasks.
-			downAt = time.Now()
-		}
+		down = d.Down(ctx)
 		tasks, err := TasksOf(ctx, d.Services, filter)
 		if err != nil || !slices.ContainsFunc(tasks, mayRun) {
 			return err

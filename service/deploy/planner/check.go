@@ -105,9 +105,7 @@ func (p *planner) checkNewObjects() {
 				"network with name %s already exists, and does not belong to this stack: choose another name, or declare it as external", n.Name)
 		}
 	}
-	for _, r := range p.state.Refused {
-		p.invalid(r.Kind, r.Name, "%s %s: %s", r.Kind, r.Name, r.Reason)
-	}
+	p.result.Problems = append(p.result.Problems, p.state.Refused...)
 }
 
 // externalFiles checks the existence of the secrets and configs that the stack uses but does not create.

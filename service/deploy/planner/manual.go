@@ -72,7 +72,7 @@ func (p *planner) revertedFields(had, spec swarm.ServiceSpec) []string {
 	// The warning that a service returns to the image of its Compose file has the names of both images.
 	hasImageWarning := SameImage(spec, had) && !p.hasFileImage(spec, had)
 	fields := slices.DeleteFunc(compose.ChangedFields(had, spec, p.state.Networks), func(field string) bool {
-		return !slices.Contains(p.state.Manual, api.ManualChange{Service: had.Name, Field: field}) || field == "image" && hasImageWarning
+		return !p.state.Manual[had.Name][field] || field == "image" && hasImageWarning
 	})
 	if isStoppedByHand(had) && !IsStopped(spec.Labels) && !p.NoStartWarning {
 		fields = append(fields, "it was stopped, and is started")

@@ -122,7 +122,7 @@ func TestDryRun(t *testing.T) {
 		"a refused network": {
 			file: app, want: "refuse default",
 			edit: func(s *State) {
-				s.Refused = []api.Refusal{{Kind: api.KindNetwork, Name: "shop_default", Reason: "taken"}}
+				s.Refused = []api.PlanProblem{{Kind: api.KindNetwork, Name: "shop_default", Text: "taken"}}
 			},
 		},
 		"a network of another stack": {

@@ -26,7 +26,7 @@ type State struct {
 	// NewVersions has the secrets to which the files give other data, by name, with the services that use them.
 	NewVersions map[string][]string
 	// Refused has the objects of NewObjects that the cluster would refuse.
-	Refused []api.Refusal
+	Refused []api.PlanProblem
 	// Volumes are those of the stack.
 	Volumes []api.VolumeStatus
 	// Down has the last specs of the services that "down" has removed.
@@ -35,8 +35,8 @@ type State struct {
 	Labeled []swarm.ServiceSpec
 	// Routes has the routes that the cluster serves. It is set only if the stack has Traefik labels.
 	Routes []api.HTTPRoute
-	// Manual and EnvChanges only give the warnings of a dry run.
-	Manual     []api.ManualChange
+	// Manual has the fields of each service that were last changed by hand. It and EnvChanges are set only for a dry run.
+	Manual     map[string]map[string]bool
 	EnvChanges []compose.EnvFileChange
 }
 

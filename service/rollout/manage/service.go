@@ -162,7 +162,7 @@ func (c Client) IsUnfinished(ctx context.Context, id string) (bool, error) {
 		return false, nil
 	}
 	// A caller who may not list the nodes gets the last known states of the tasks.
-	seen.Down, _ = observe.DownNodes(ctx, c.Docker)
+	seen.Down, _ = c.downNodes(ctx)
 	return !health.RunsAllTasks(seen), nil
 }
 

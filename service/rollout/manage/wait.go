@@ -73,7 +73,7 @@ func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, 
 	)
 	for {
 		if time.Since(nodesAt) >= nodesEvery {
-			if down, err := observe.DownNodes(ctx, c.Docker); err == nil {
+			if down, err := c.downNodes(ctx); err == nil {
 				nodes, nodesAt = down, time.Now()
 			}
 		}
@@ -167,4 +167,16 @@ func (c Client) withBeforeOutput(ctx context.Context, seen health.Observation, e
 		return err
 	}
 	return fmt.Errorf("%w\n%s\nto see the command's full output, run: shoal service logs %s", err, strings.Join(lines, "\n"), id)
+}
+
+// downNodes returns the IDs of the nodes that are down.
+func (c Client) downNodes(ctx context.Context) (map[string]bool, error) {
+	nodes, err := c.Docker.NodeList(ctx, swarm.NodeListOptions{})
+	down := map[string]bool{}
+	for _, n := range nodes {
+		if n.Status.State == swarm.NodeStateDown {
+			down[n.ID] = true
+		}
+	}
+	return down, err
 }

@@ -3,6 +3,7 @@ package serviceapi
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -277,7 +278,10 @@ func asksForRoutes(labels map[string]string) bool {
 
 // Refusals does a dry run of creating secrets, configs and networks in order, and returns the objects that
 // would be rejected. It writes nothing.
-func Refusals(c *control.Control, o api.NewObjects) (out []api.Refusal) {
+func Refusals(c *control.Control, o api.NewObjects) (out []api.PlanProblem) {
+	refuse := func(kind api.Kind, name string, err error) {
+		out = append(out, api.PlanProblem{Kind: kind, Name: name, Text: fmt.Sprintf("%s %s: %v", kind, name, err)})
+	}
 	check := func(kind api.Kind, spec swarm.ConfigSpec, err error) {
 		if err == nil {
 			err = ValidateFile(kind, &spec)
@@ -286,7 +290,7 @@ func Refusals(c *control.Control, o api.NewObjects) (out []api.Refusal) {
 			err = c.MayCreate(&api.File{Of: kind, Spec: spec})
 		}
 		if err != nil {
-			out = append(out, api.Refusal{Kind: kind, Name: spec.Name, Reason: err.Error()})
+			refuse(kind, spec.Name, err)
 		}
 	}
 	for _, s := range o.Secrets {
@@ -303,7 +307,7 @@ func Refusals(c *control.Control, o api.NewObjects) (out []api.Refusal) {
 			err = c.Permit(next)
 		}
 		if err != nil {
-			out = append(out, api.Refusal{Kind: api.KindNetwork, Name: request.Name, Reason: err.Error()})
+			refuse(api.KindNetwork, request.Name, err)
 			continue
 		}
 		tx = next

@@ -1,7 +1,6 @@
 package serviceapi_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -116,8 +115,8 @@ func TestRefusals(t *testing.T) {
 		"network there: network with name there already exists", "network wide: subnet 10.0.0.0/8 contains the IP address of node n1", "network two: invalid pool request",
 	}
 	for i, r := range got {
-		if text := fmt.Sprintf("%s %s: %s", r.Kind, r.Name, r.Reason); i >= len(want) || !strings.HasPrefix(text, want[i]) {
-			t.Errorf("%d: %s", i, text)
+		if i >= len(want) || !strings.HasPrefix(r.Text, want[i]) {
+			t.Errorf("%d: %s", i, r.Text)
 		}
 	}
 	if now := w.View().Index; len(got) != len(want) || now != before {

@@ -9,10 +9,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
+	"github.com/shoal-cluster/shoal/service/stacks/pointapi"
 )
 
 // A rollback with data replaces the data while all services of the stack are stopped, so that no version of the code ever
@@ -39,7 +42,7 @@ func (d *execution) rollBackData(ctx context.Context) error {
 			return err
 		}
 	}
-	return d.replaceData(ctx, api.PointRestore{Point: d.request.Options.FromPoint}, d.savePresentData)
+	return d.replaceData(ctx, d.request.Options.FromPoint, nil, d.savePresentData)
 }
 
 // dataSource gives a stack other data: that of a restore point, or of a backup. The methods are as in Backup.
@@ -51,30 +54,29 @@ type dataSource interface {
 // pointSource is the dataSource for a restore point.
 type pointSource struct {
 	*execution
-	restore api.PointRestore
+	restore pointapi.Restore
 }
 
 func (p pointSource) Prepare(ctx context.Context) error {
 	p.emit(events.Notice("Reading the restore point while the services keep running"))
-	p.restore.Step = api.RestorePrepare
-	if err := p.send(ctx); err != nil {
+	if err := p.takePointStep(ctx, p.restore.Prepare); err != nil {
 		return fmt.Errorf("failed to read the restore point: %w", err)
 	}
 	return nil
 }
 
 func (p pointSource) Commit(ctx context.Context) error {
-	p.restore.Step = api.RestoreCommit
-	return p.send(ctx)
+	return p.takePointStep(ctx, p.restore.Commit)
 }
 
-func (p pointSource) send(ctx context.Context) error {
-	p.restore.Deployment = p.id
-	return p.cluster.RestoreFromPoint(ctx, p.stack.Name, p.restore)
+func (d *execution) takePointStep(ctx context.Context, step func(context.Context, *control.Control) error) error {
+	run := func(ctx context.Context, c *control.Control, _ any) error { return step(ctx, c) }
+	return writeOnly(ctx, d.cluster, access.Update, access.Services, d.stack.Name, nil, run)
 }
 
-// replaceData is replaceDataFrom for a restore point.
-func (d *execution) replaceData(ctx context.Context, restore api.PointRestore, beforeCommit func(context.Context) error) error {
+// replaceData is replaceDataFrom for a restore point. into is set for a preview environment.
+func (d *execution) replaceData(ctx context.Context, point string, into []pointapi.Copy, beforeCommit func(context.Context) error) error {
+	restore := pointapi.Restore{Stack: d.stack.Name, Deployment: d.id, Point: point, Into: into}
 	return d.replaceDataFrom(ctx, pointSource{d, restore}, beforeCommit)
 }
 
@@ -217,7 +219,7 @@ func (d *execution) savePresentData(ctx context.Context) error {
 // keepData ends the replacement of data, and starts the stopped services again. It fails if some data was already replaced.
 func (d *execution) keepData(ctx context.Context) error {
 	// This also drops the prepared data of a backup, and the point that waits for the data to be replaced.
-	if err := d.cluster.RestoreFromPoint(ctx, d.stack.Name, api.PointRestore{Deployment: d.id, Step: api.RestoreCancel}); err != nil {
+	if err := d.takePointStep(ctx, pointapi.Restore{Stack: d.stack.Name, Deployment: d.id}.Cancel); err != nil {
 		return err
 	}
 	services, err := observe.ServicesOf(ctx, d.cluster, observe.StackFilter(d.stack.Name))

@@ -49,8 +49,8 @@ func (k *Cluster) RollbackTarget(ctx context.Context, stack string, release uint
 }
 
 // RestoreObject returns an object to its state in a release, and the ID of the rollout that this has started, or "".
-func (k *Cluster) RestoreObject(ctx context.Context, stack string, step api.RollbackStep) (done swarm.ServiceCreateResponse, rollout string, err error) {
-	run := func(ctx context.Context, c *control.Control, step api.RollbackStep) (swarm.ServiceCreateResponse, error) {
+func (k *Cluster) RestoreObject(ctx context.Context, stack string, step releaseapi.RollbackStep) (done swarm.ServiceCreateResponse, rollout string, err error) {
+	run := func(ctx context.Context, c *control.Control, step releaseapi.RollbackStep) (swarm.ServiceCreateResponse, error) {
 		return releaseapi.RollBack(control.OnRollout(ctx, func(id string) { rollout = id }), c, stack, step)
 	}
 	done, err = write(ctx, k, access.Update, access.Services, step.Name, step, run)
@@ -66,12 +66,5 @@ func (k *Cluster) RestorePoints(ctx context.Context, stack string) ([]api.PointS
 func (k *Cluster) MakeRestorePoint(ctx context.Context, stack string, request api.PointRequest) (api.PointResult, error) {
 	return call(ctx, k, Step{access.Update, access.Services, stack, request}, func(ctx context.Context, c *control.Control) (api.PointResult, error) {
 		return pointapi.Make(ctx, c, stack, request)
-	})
-}
-
-// RestoreFromPoint takes one step of giving a stack the data of a restore point.
-func (k *Cluster) RestoreFromPoint(ctx context.Context, stack string, step api.PointRestore) error {
-	return writeOnly(ctx, k, access.Update, access.Services, stack, step, func(ctx context.Context, c *control.Control, step api.PointRestore) error {
-		return pointapi.Restore(ctx, c, stack, step)
 	})
 }

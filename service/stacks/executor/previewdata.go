@@ -15,6 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
+	"github.com/shoal-cluster/shoal/service/stacks/pointapi"
 )
 
 func (d *execution) copiesData() bool { return d.request != nil && d.request.Options.CopyData }
@@ -67,13 +68,13 @@ func (d *execution) replaceByCopy(ctx context.Context) error {
 		return nil
 	}
 	d.emit(events.Notice("The preview gets " + events.DescribePoint(result.Point)))
-	copies = slices.DeleteFunc(copies, func(c api.PointCopy) bool { return !slices.Contains(result.Point.Volumes, c.From) })
-	return d.replaceData(ctx, api.PointRestore{Point: result.Point.ID, Into: copies}, func(context.Context) error { return nil })
+	copies = slices.DeleteFunc(copies, func(c pointapi.Copy) bool { return !slices.Contains(result.Point.Volumes, c.From) })
+	return d.replaceData(ctx, result.Point.ID, copies, func(context.Context) error { return nil })
 }
 
 // matchVolumes pairs each volume of a preview environment with the volume that the same files would give the original
 // stack. If the original has no volume of that name, it takes the one that the same service mounts at the same path.
-func matchVolumes(of string, originals []swarm.Service, preview *compose.Stack) (copies []api.PointCopy) {
+func matchVolumes(of string, originals []swarm.Service, preview *compose.Stack) (copies []pointapi.Copy) {
 	type place struct {
 		key, target string
 		slot        int
@@ -94,9 +95,9 @@ func matchVolumes(of string, originals []swarm.Service, preview *compose.Stack) 
 				from, isMatched = byPlace[place{strings.TrimPrefix(s.Spec.Name, preview.Name+"_"), m.Target, slot}]
 			}
 			isSameType := api.IsProjectFilesName(from) == (m.Type == api.DataProjectFiles)
-			isListed := slices.ContainsFunc(copies, func(c api.PointCopy) bool { return c.To == m.Name })
+			isListed := slices.ContainsFunc(copies, func(c pointapi.Copy) bool { return c.To == m.Name })
 			if isOwn && isMatched && isSameType && !isListed {
-				copies = append(copies, api.PointCopy{From: from, To: m.Name, ProjectPath: m.Labels[api.ProjectPathLabel]})
+				copies = append(copies, pointapi.Copy{From: from, To: m.Name, ProjectPath: m.Labels[api.ProjectPathLabel]})
 			}
 		})
 	}

@@ -45,11 +45,6 @@ func (k *Cluster) Task(ctx context.Context, id string) (swarm.Task, error) {
 	return read(ctx, k, access.Services, id, func(c *control.Control) (swarm.Task, error) { return serviceapi.Task(c, id) })
 }
 
-// NodeList implements observe.Nodes.
-func (k *Cluster) NodeList(ctx context.Context, options swarm.NodeListOptions) ([]swarm.Node, error) {
-	return read(ctx, k, access.Nodes, "", func(c *control.Control) ([]swarm.Node, error) { return clusterapi.Nodes(c, options.Filters) })
-}
-
 // NodeInspectWithRaw implements observe.Nodes.
 func (k *Cluster) NodeInspectWithRaw(ctx context.Context, id string) (swarm.Node, []byte, error) {
 	node, err := read(ctx, k, access.Nodes, id, func(c *control.Control) (swarm.Node, error) { return clusterapi.Node(c, id) })

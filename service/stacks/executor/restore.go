@@ -10,6 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/rules/writers"
+	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
 // restoreService asks the cluster to restore a service to its state in the release that the stack is being
@@ -39,7 +40,7 @@ func (a *applier) restoreService(ctx context.Context, op planner.Operation) (app
 
 // restore returns a service, secret or config to its state in the target release of a rollback.
 func (a *applier) restore(ctx context.Context, op planner.Operation) (id, rollout string, err error) {
-	step := api.RollbackStep{To: a.release, Kind: op.Kind, Name: op.Name}
+	step := releaseapi.RollbackStep{To: a.release, Kind: op.Kind, Name: op.Name}
 	done, rollout, err := a.cluster.RestoreObject(ctx, a.stack.Name, step)
 	if err != nil {
 		return "", "", fmt.Errorf("failed to roll back %s %s: %w", op.Kind, op.Name, err)
@@ -85,6 +86,6 @@ func (d *execution) restoreSources(ctx context.Context, revert *execution, relea
 	if d.stack.Sources == nil {
 		return nil
 	}
-	_, _, err := revert.cluster.RestoreObject(ctx, d.stack.Name, api.RollbackStep{To: release, Kind: api.KindStackVariables})
+	_, _, err := revert.cluster.RestoreObject(ctx, d.stack.Name, releaseapi.RollbackStep{To: release, Kind: api.KindStackVariables})
 	return err
 }

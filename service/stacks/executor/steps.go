@@ -51,7 +51,9 @@ func (d *execution) downNodes(ctx context.Context) map[string]bool {
 	down, _ := read(ctx, d.cluster, access.Nodes, "", func(c *control.Control) (map[string]bool, error) {
 		down := map[string]bool{}
 		for n := range c.Visible().Nodes.All() {
-			down[n.ID] = n.Status.State == swarm.NodeStateDown
+			if n.Status.State == swarm.NodeStateDown {
+				down[n.ID] = true
+			}
 		}
 		return down, nil
 	})
@@ -104,7 +106,7 @@ func (d *execution) awaitChange(ctx context.Context) error {
 }
 
 func (d *execution) stops() observe.Stops {
-	return observe.Stops{Stack: d.stack.Name, Services: d.cluster, Nodes: d.cluster, Wait: d.awaitChange}
+	return observe.Stops{Stack: d.stack.Name, Services: d.cluster, Down: d.downNodes, Wait: d.awaitChange}
 }
 
 func (d *execution) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -2,6 +2,7 @@
 package pointapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,11 +26,20 @@ func Feature() feature.Feature {
 	return feature.Feature{
 		Endpoints: []feature.Handler{
 			feature.Handle(endpoint.RestorePoints, list),
-			feature.SubmitFor(endpoint.MakeRestorePoint, Make),
+			feature.SubmitFor(endpoint.MakeRestorePoint, makeForClient),
 		},
 		NodeCalls: []feature.NodeCall{feature.AnswerFromNode(PermitCall, answerPermit)},
 		Jobs:      []feature.Job{{Name: "restore points", Run: Run}, {Name: "restore point moves", Run: RunMoves}},
 	}
+}
+
+// makeForClient is Make for the points that precede a deployment. Only the leader makes those of the deployment itself.
+func makeForClient(ctx context.Context, c *control.Control, stack string, r api.PointRequest) (api.PointResult, error) {
+	if r.Purpose != api.PointForOneOff && r.Purpose != api.PointForBuild {
+		invalid := control.Invalid("Purpose %.50q: must be %s or %s", r.Purpose, api.PointForOneOff, api.PointForBuild)
+		return api.PointResult{}, cmp.Or(c.May(access.Update, access.Services, "", stack), invalid)
+	}
+	return Make(ctx, c, stack, r)
 }
 
 func refuse(format string, args ...any) error {

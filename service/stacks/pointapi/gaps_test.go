@@ -107,7 +107,7 @@ func TestPointWithAGapIsRestoredOnlyOnceTheDataIsMarked(t *testing.T) {
 	w.editVolume(name, func(v *api.Volume) { v.Created = true })
 	p := w.point(1)
 
-	err := Restore(t.Context(), w.Control, "shop", api.PointRestore{Deployment: "d", Point: p.ID, Step: api.RestorePrepare})
+	err := Restore{Stack: "shop", Deployment: "d", Point: p.ID}.Prepare(t.Context(), w.Control)
 	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "shoal volume update --label-add shoal.restore-points=never "+name)
 	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "list /share in the label shoal.no-home of service shop_app")
 	if hasBegun(w.View(), "d") {
@@ -147,7 +147,7 @@ func TestHostPathThatAnotherServiceWritesNowIsNotReplaced(t *testing.T) {
 		t.Errorf("got the problem %q", problem)
 	}
 	w.editVolume(api.HostPathName("shop", "/srv/db"), func(v *api.Volume) { v.Labels = map[string]string{api.RestorePointsLabel: "never"} })
-	restoration, err := restorer{c: w.Control, stack: "shop"}.restorationOf(p)
+	restoration, err := Restore{Stack: "shop"}.restorationOf(w.Control, p)
 	if err != nil || w.problemOf(p) != "" || len(restoration.Volumes) != 1 || restoration.Volumes[0].Name != "shop_data" {
 		t.Errorf("got %+v, %v, and the problem %q", restoration.Volumes, err, w.problemOf(p))
 	}

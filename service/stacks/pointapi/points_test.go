@@ -194,11 +194,13 @@ func TestStepsNeedTheDeploymentAndItsRights(t *testing.T) {
 	w := newWorld(t)
 	_, err := Make(t.Context(), w.Control, "shop", api.PointRequest{Deployment: "other", Policy: api.PointsAuto})
 	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "in progress")
+	_, err = makeForClient(t.Context(), w.Control, "shop", api.PointRequest{Deployment: "d", Policy: api.PointsAuto})
+	controltest.WantError(t, err, errdefs.IsInvalidArgument, "Purpose")
 	_, err = Make(t.Context(), w.Control, "shop", api.PointRequest{Deployment: "d", Policy: "often"})
 	controltest.WantError(t, err, errdefs.IsInvalidArgument, `Policy "often"`)
 	_, err = Make(t.Context(), w.Control, "shop", api.PointRequest{Deployment: "d", Policy: api.PointsAuto, Purpose: api.PointForPreview})
 	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "not a preview")
-	err = Restore(t.Context(), w.LimitedTo("blog"), "shop", api.PointRestore{Deployment: "d", Point: "p1", Step: api.RestorePrepare})
+	err = Restore{Stack: "shop", Deployment: "d", Point: "p1"}.Prepare(t.Context(), w.LimitedTo("blog"))
 	controltest.WantError(t, err, errdefs.IsPermissionDenied, "shop")
 
 	w.Put(&api.StackPreview{Meta: api.Meta{ID: api.NewID()}, Stack: "shop--pr", Of: "shop", HasData: true})
@@ -211,8 +213,8 @@ func TestPreviewGetsDataOnlyIntoItsOwnVolumes(t *testing.T) {
 	w.Put(&api.StackPreview{Meta: api.Meta{ID: api.NewID()}, Stack: "shop--pr", Of: "shop", HasData: true})
 	p := &api.RestorePoint{Stack: "shop--pr", Volumes: []api.PointVolume{{Name: "shop_data"}}}
 	for to, isAllowed := range map[string]bool{"shop--pr_data" + api.PreviewVolumeSuffix: true, "shop_data": false, "shop--pr_data": false} {
-		r := restorer{c: w.Control, stack: p.Stack, step: api.PointRestore{Into: []api.PointCopy{{From: "shop_data", To: to}}}}
-		if _, err := r.restorationOf(p); (err == nil) != isAllowed {
+		r := Restore{Stack: p.Stack, Into: []Copy{{From: "shop_data", To: to}}}
+		if _, err := r.restorationOf(w.Control, p); (err == nil) != isAllowed {
 			t.Errorf("a copy to %s: %v", to, err)
 		}
 	}
@@ -352,7 +354,7 @@ func TestEachPointOfADeploymentIsChecked(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // No node completes a restore that has begun.
 	defer cancel()
-	err := Restore(ctx, w.LimitedTo("shop"), "shop", api.PointRestore{Deployment: "d", Point: "p1", Step: api.RestorePrepare})
+	err := Restore{Stack: "shop", Deployment: "d", Point: "p1"}.Prepare(ctx, w.LimitedTo("shop"))
 	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "another stack uses")
 }
 
@@ -368,7 +370,7 @@ func TestDeploymentIDGivesNoAccessToOtherStacks(t *testing.T) {
 			caller := w.LimitedTo("shop")
 			_, err := Make(t.Context(), caller, "shop", api.PointRequest{Deployment: "d", Policy: api.PointsAuto})
 			controltest.WantError(t, err, errdefs.IsFailedPrecondition, "already in use")
-			err = Restore(t.Context(), caller, "shop", api.PointRestore{Deployment: "d", Step: api.RestoreCancel})
+			err = Restore{Stack: "shop", Deployment: "d"}.Cancel(t.Context(), caller)
 			controltest.WantError(t, err, errdefs.IsFailedPrecondition, "already in use")
 		})
 	}

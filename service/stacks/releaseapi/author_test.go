@@ -32,7 +32,7 @@ func isLimited(s *api.Service) bool {
 
 func TestRollbackKeepsLimitsOfAuthor(t *testing.T) {
 	stackRollback := func(w *world, by *control.Control) error {
-		_, err := releaseapi.RollBack(w.T.Context(), by, "shop", api.RollbackStep{To: 1, Kind: api.KindService, Name: "shop_web"})
+		_, err := releaseapi.RollBack(w.T.Context(), by, "shop", releaseapi.RollbackStep{To: 1, Kind: api.KindService, Name: "shop_web"})
 		return err
 	}
 	serviceRollback := func(to string) func(*world, *control.Control) error {
@@ -82,7 +82,7 @@ func TestRollbackGivesNoRightsOfAuthor(t *testing.T) {
 	admin, shop := w.WithToken(api.TokenRequest{Role: access.Admin}), w.LimitedTo("shop")
 	w.deploy(ok, func() { controltest.MustCreate(t, admin, controltest.Spec("shop_web", controltest.InStack("shop"))) })
 	w.deployImage(ok, "web:2")
-	_, err := releaseapi.RollBack(t.Context(), shop, "shop", api.RollbackStep{To: 1, Kind: api.KindService, Name: "shop_web"})
+	_, err := releaseapi.RollBack(t.Context(), shop, "shop", releaseapi.RollbackStep{To: 1, Kind: api.KindService, Name: "shop_web"})
 	w.must(err)
 	if by := w.named("web").Requester; by.ID != shop.Caller().ID || by.Scope == nil {
 		t.Errorf("requester %+v", by)

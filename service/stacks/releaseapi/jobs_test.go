@@ -43,7 +43,7 @@ func TestRollbackRunsOnlyJobsThatHadNotCompleted(t *testing.T) {
 				}
 			})
 			w.deploy(ok, func() { w.set("migrate", controltest.Image("app:2")) })
-			done, err := releaseapi.RollBack(t.Context(), w.LimitedTo("shop"), "shop", api.RollbackStep{To: 1, Kind: api.KindService, Name: "shop_migrate"})
+			done, err := releaseapi.RollBack(t.Context(), w.LimitedTo("shop"), "shop", releaseapi.RollbackStep{To: 1, Kind: api.KindService, Name: "shop_migrate"})
 			w.must(err)
 			job := w.named("migrate")
 			if job.Spec.TaskTemplate.ContainerSpec.Image != "app:1" || serviceapi.JobCompleted(w.View(), job) != c.skip || (len(done.Warnings) > 0) != c.skip {

@@ -12,9 +12,9 @@ import (
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
-// ManualChanges returns the fields of a stack's services whose last change was not made by a deployment. A deployment
-// may leave such a change alone, so the search goes back to the oldest release that was made by hand.
-func ManualChanges(c *control.Control, stack string) ([]api.ManualChange, error) {
+// ManualChanges returns the fields of a stack's services whose last change was not made by a deployment, by service.
+// A deployment may leave such a change alone, so the search goes back to the oldest release that was made by hand.
+func ManualChanges(c *control.Control, stack string) (map[string]map[string]bool, error) {
 	if err := c.May(access.Read, access.Services, "", stack); err != nil {
 		return nil, err
 	}
@@ -40,14 +40,7 @@ func ManualChanges(c *control.Control, stack string) ([]api.ManualChange, error)
 	// The steps of an open deployment, and an automatic rollback that no release has yet, are not manual changes.
 	isByHand := h.open == nil && len(rolledBackChanges(h.view, stack, h.last().Release, was)) == 0
 	manual.note(was, stateOf(h.view, stack, was), isByHand)
-
-	var changes []api.ManualChange
-	for _, service := range slices.Sorted(maps.Keys(manual)) {
-		for _, field := range slices.Sorted(maps.Keys(manual[service])) {
-			changes = append(changes, api.ManualChange{Service: service, Field: field})
-		}
-	}
-	return changes, nil
+	return manual, nil
 }
 
 // manualFields holds the fields that were last changed by hand, by service.

@@ -230,7 +230,7 @@ func TestRightsToReleases(t *testing.T) {
 	})
 	w.set("web", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.CapabilityAdd = nil })
 	w.end(w.begin(api.DeploymentStatus{}), api.ReleaseEnding{Result: ok})
-	step := api.RollbackStep{To: 1, Kind: api.KindService, Name: "shop_web"}
+	step := releaseapi.RollbackStep{To: 1, Kind: api.KindService, Name: "shop_web"}
 	_, err := releaseapi.RollBack(ctx, own, "shop", step)
 	// A rollback needs the same permissions as making the change manually.
 	controltest.WantError(t, err, errdefs.IsPermissionDenied, "SYS_ADMIN")

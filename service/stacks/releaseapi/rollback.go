@@ -195,14 +195,18 @@ func missingImages(ctx context.Context, c *control.Control, was *releases.State,
 	return slices.DeleteFunc(gone, func(text string) bool { return text == "" })
 }
 
+// RollbackStep names a service, secret or config of a stack, or its variables, and the release that it returns to.
+type RollbackStep struct {
+	To   uint64
+	Kind api.Kind
+	Name string
+}
+
 // RollBack restores one service, secret or config of a stack to its state in a release, using the caller's
 // permissions. The response contains the ID of the restored object.
-func RollBack(ctx context.Context, c *control.Control, stack string, step api.RollbackStep) (done swarm.ServiceCreateResponse, err error) {
+func RollBack(ctx context.Context, c *control.Control, stack string, step RollbackStep) (done swarm.ServiceCreateResponse, err error) {
 	if err := c.May(access.Read, access.Services, "", stack); err != nil {
 		return done, err
-	}
-	if step.To == 0 {
-		return done, control.Invalid("the number of the release is missing")
 	}
 	v := c.View()
 	to, err := historyOf(v, stack).release(step.To)

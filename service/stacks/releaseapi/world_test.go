@@ -152,7 +152,7 @@ func (w *world) rollBack(to uint64) (uint64, error) {
 		w.CreateNetwork(n)
 	}
 	step := func(kind api.Kind, name string) {
-		_, err := releaseapi.RollBack(ctx, w.Control, "shop", api.RollbackStep{To: plan.To.Number, Kind: kind, Name: name})
+		_, err := releaseapi.RollBack(ctx, w.Control, "shop", releaseapi.RollbackStep{To: plan.To.Number, Kind: kind, Name: name})
 		w.must(err)
 	}
 	for _, f := range plan.Files {
