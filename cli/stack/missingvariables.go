@@ -3,7 +3,6 @@ package stack
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,9 +12,10 @@ import (
 // explainWithheld names the variables of the original stack that a preview environment uses and does not have: in the
 // error of loading its files, or else in a note.
 func (f *stackFiles) explainWithheld(stack *compose.Stack, err error) error {
+	unset, isUnset := errors.AsType[*compose.UnsetVariableError](err)
 	missing := slices.DeleteFunc(slices.Clone(f.withheld), func(name string) bool {
 		if err != nil {
-			return !regexp.MustCompile(`\b` + regexp.QuoteMeta(name) + `\b`).MatchString(err.Error())
+			return !isUnset || unset.Name != name
 		}
 		return stack.Sources == nil || !stack.Sources.Needs(name) || compose.LocalValues(stack.Sources)[name] != "" ||
 			compose.FillsSecretLocally(stack.Sources, name)

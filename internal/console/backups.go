@@ -53,9 +53,9 @@ func backupTargets(v *visit) (any, error) {
 	all, err := v.cluster.FullBackupTargets(v.Context())
 	var rows []backupTargetRow
 	for _, s := range all {
-		state, why, hasReason := strings.Cut(health.DescribeBackupTarget(s, time.Now()), ": ")
+		state, why := health.BackupTargetState(s, time.Now())
 		row := backupTargetRow{FullBackupStatus: s, State: cmp.Or(s.Progress.Step, state)}
-		if hasReason {
+		if why != "" {
 			row.Problems = []string{why}
 		}
 		if o := s.Outcome; o != nil {

@@ -20,21 +20,32 @@ func DescribeBackup(b *api.FullBackup) string {
 
 // DescribeBackupTarget describes the last full backup at a target.
 func DescribeBackupTarget(s api.FullBackupStatus, now time.Time) string {
+	state, why := BackupTargetState(s, now)
+	if why == "" {
+		return state
+	}
+	return state + ": " + why
+}
+
+// BackupTargetState returns the state of the last full backup at a target, and the cause if that state is a problem.
+func BackupTargetState(s api.FullBackupStatus, now time.Time) (state, why string) {
 	switch o := s.Outcome; {
 	case s.RunID != "":
-		return "waiting"
+		return "waiting", ""
 	case o == nil:
-		return "no backups from this cluster"
+		return "no backups from this cluster", ""
 	case o.Backup == nil:
-		return "failed: " + o.Error
+		return "failed", o.Error
 	case o.Damage != "":
-		return "damaged: " + o.Damage
+		return "damaged", o.Damage
 	case o.IsComplete() && s.IsLate(now):
-		return "late"
+		return "late", ""
 	case o.IsComplete() && o.ReadBackProblem != "":
-		return "complete, but cannot be read back: " + o.ReadBackProblem
+		return "complete, but cannot be read back", o.ReadBackProblem
+	case len(o.Backup.Missing) > 0:
+		return "incomplete", strings.Join(o.Backup.Missing, "; ")
 	default:
-		return DescribeBackup(o.Backup)
+		return BackupComplete, ""
 	}
 }
 

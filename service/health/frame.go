@@ -15,6 +15,8 @@ import (
 
 // Frame is the content of the progress display at one moment.
 type Frame struct {
+	// State says how far the tasks have come. Overall has it with a label, as Docker prints it, and further lines.
+	State   string
 	Overall []string
 	Slots   []Slot
 	// Note is a message about the whole service, such as the reason for a rollback.
@@ -211,7 +213,7 @@ func (f *Frame) count(s swarm.Service, slots []*attempts, want int) {
 	if there+f.lost < want {
 		f.lost = 0 // Other tasks have yet to start, so do not report failed tasks yet.
 	}
-	f.Overall = []string{fmt.Sprintf("overall progress: %d out of %d tasks", there, want)}
+	f.setState(fmt.Sprintf("%d out of %d tasks", there, want))
 	f.met = there >= want
 }
 
@@ -272,7 +274,7 @@ func replicated(o Observation) Frame {
 	}
 	f.count(o.Service, counted, want)
 	if away > 0 {
-		f.Overall[0] += fmt.Sprintf(", and %d on nodes that are down (%s)", away, api.StayLabel)
+		f.setState(fmt.Sprintf("%s, and %d on nodes that are down (%s)", f.State, away, api.StayLabel))
 	}
 	return f
 }
@@ -305,7 +307,9 @@ func global(o Observation) Frame {
 		}
 	}
 	if len(counted) == 0 {
-		return Frame{Overall: []string{"overall progress: waiting for new tasks"}, none: true}
+		empty := frameWith("waiting for new tasks")
+		empty.none = true
+		return empty
 	}
 	f.count(o.Service, counted, len(counted))
 	return f
@@ -316,7 +320,7 @@ func global(o Observation) Frame {
 func job(o Observation) Frame {
 	f := Frame{Job: true}
 	if o.Service.JobStatus == nil {
-		f.Overall = []string{"job progress: waiting for the job to start"}
+		f.setJobState("waiting for the job to start")
 		return f
 	}
 	iteration := o.Service.JobStatus.JobIteration.Index
@@ -358,10 +362,8 @@ func job(o Observation) Frame {
 		}
 		f.Slots = append(f.Slots, a.slot(label[:min(len(label), 12)]))
 	}
-	f.Overall = []string{
-		fmt.Sprintf("job progress: %d out of %d complete", complete, total),
-		fmt.Sprintf("active tasks: %d out of %d tasks", active, min(concurrent, total-complete)),
-	}
+	f.setJobState(fmt.Sprintf("%d out of %d complete", complete, total))
+	f.Overall = append(f.Overall, fmt.Sprintf("active tasks: %d out of %d tasks", active, min(concurrent, total-complete)))
 	f.met = complete >= total && (total > 0 || o.Service.Spec.Mode.ReplicatedJob != nil)
 	f.none = total == 0 && !f.met
 	if active == 0 && complete+lost >= total {
@@ -394,10 +396,11 @@ func (w *Watch) scheduled(f Frame, u Update) (Frame, bool, error) {
 	w.completed = true
 	f.Verify = "job complete"
 	if !w.ran {
-		f.Overall, f.Slots, f.Verify = []string{"job is waiting for its next scheduled run"}, nil, u.Message
+		f.State = "job is waiting for its next scheduled run"
 		if u.Reason.Code == api.ReasonNoSchedule {
-			f.Overall[0] = "job was not started"
+			f.State = "job was not started"
 		}
+		f.Overall, f.Slots, f.Verify = []string{f.State}, nil, u.Message
 	}
 	return f, true, nil
 }
@@ -415,9 +418,21 @@ func stopping(o Observation) Frame {
 			left++
 		}
 	}
-	f := Frame{Overall: []string{fmt.Sprintf("overall progress: %d tasks still to stop", left)}}
 	if left == 1 {
-		f.Overall[0] = "overall progress: 1 task still to stop"
+		return frameWith("1 task still to stop")
 	}
+	return frameWith(fmt.Sprintf("%d tasks still to stop", left))
+}
+
+func frameWith(state string) (f Frame) {
+	f.setState(state)
 	return f
+}
+
+func (f *Frame) setState(state string) {
+	f.State, f.Overall = state, []string{"overall progress: " + state}
+}
+
+func (f *Frame) setJobState(state string) {
+	f.State, f.Overall = state, []string{"job progress: " + state}
 }

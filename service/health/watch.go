@@ -90,9 +90,9 @@ func (w *Watch) observe(o Observation, now time.Time) (f Frame, done bool, err e
 	switch {
 	case u.BeforeRuns():
 		w.since = time.Time{}
-		return Frame{Overall: []string{"overall progress: " + u.Message}}, false, nil
+		return frameWith(u.Message), false, nil
 	case u.BeforeFailed():
-		return Frame{Overall: []string{"overall progress: " + api.BeforeLabel + " failed"}}, true, w.beforeFailed(u)
+		return frameWith(api.BeforeLabel + " failed"), true, w.beforeFailed(u)
 	case u.Paused():
 		return f, true, pausedError(u)
 	case o.past:
@@ -150,7 +150,7 @@ func (w *Watch) observe(o Observation, now time.Time) (f Frame, done bool, err e
 		return f, false, nil
 	case f.none && lost:
 		w.completed = true
-		f.Overall = []string{"overall progress: 0 out of 0 tasks"}
+		f.setState("0 out of 0 tasks")
 		f.Verify = fmt.Sprintf("No node is currently eligible to run a task of %s; see 'shoal service explain %s'", w.name, w.name)
 		return f, true, nil
 	case f.Job && f.lost > 0 && lost:

@@ -59,14 +59,10 @@ func (f *Follower) state() string {
 		return string(api.ReleaseUnplaceable)
 	case f.Done():
 		return "failed" // The final report has the reason.
-	case len(f.Frame.Overall) == 0:
-		return ""
+	case f.Frame.Remaining > 0:
+		return f.Frame.State + ", verifying that the tasks are stable"
 	}
-	state := strings.TrimPrefix(f.Frame.Overall[0], "overall progress: ")
-	if f.Frame.Remaining > 0 {
-		state += ", verifying that the tasks are stable"
-	}
-	return state
+	return f.Frame.State
 }
 
 func (f *Follower) progress() api.ServiceProgress {
@@ -82,7 +78,7 @@ func (f *Follower) progress() api.ServiceProgress {
 		p.Result, _ = f.Outcome(0, time.Time{})
 		return p
 	}
-	p.State, p.IsRollingBack = strings.TrimPrefix(f.state(), "job progress: "), f.RollingBack()
+	p.State, p.IsRollingBack = f.state(), f.RollingBack()
 	if !p.IsRollingBack {
 		p.Note = f.Frame.Note
 	}
