@@ -13,9 +13,9 @@ import (
 
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
-	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 // printEndpoints prints where the services of a stack can be reached. The deployment has succeeded by then, so a
@@ -28,13 +28,13 @@ func printEndpoints(ctx context.Context, cli *command.CLI, stack, state string) 
 	}
 	// A limited token may not be allowed to read the routes.
 	routes, _ := cli.Cluster().HTTPRoutes(ctx)
-	checked := map[string]deploy.Ports{}
+	checked := map[string]api.Explanation{}
 	for _, s := range services {
 		if len(s.Endpoint.Ports) == 0 {
 			continue
 		}
-		if ports, err := deploy.CheckPorts(ctx, cli.Cluster(), s.ID); err == nil {
-			checked[s.Spec.Name] = ports
+		if state, err := cli.Cluster().Explain(ctx, s.ID, endpoint.ExplainParams{}); err == nil {
+			checked[s.Spec.Name] = state
 		}
 	}
 	return cli.PrintMarked(endpointsPage(stack, state, services, routes, checked, nodeAddress(ctx, cli)).String())
@@ -54,7 +54,7 @@ func nodeAddress(ctx context.Context, cli *command.CLI) string {
 // endpointsPage lists the routes and published ports of services. checked has the state of the ports by service name, as
 // far as it is known. node is the IP address of one node.
 func endpointsPage(
-	stack, state string, services []swarm.Service, routes []api.HTTPRoute, checked map[string]deploy.Ports, node string,
+	stack, state string, services []swarm.Service, routes []api.HTTPRoute, checked map[string]api.Explanation, node string,
 ) *format.Page {
 	slices.SortFunc(services, func(a, b swarm.Service) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
 	var lines, closed []string
@@ -104,13 +104,15 @@ func endpointsPage(
 }
 
 // whyClosed returns why a published port does not accept connections, or "" if that is not known to be so.
-func whyClosed(s swarm.Service, p swarm.PortConfig, checked map[string]deploy.Ports) string {
-	ports, known := checked[s.Spec.Name]
-	switch {
-	case known && ports.Running == 0 && s.Spec.Labels[api.AutoscaleLabel] == "": // A connection wakes a sleeping service.
+func whyClosed(s swarm.Service, p swarm.PortConfig, checked map[string]api.Explanation) string {
+	state, known := checked[s.Spec.Name]
+	if known && state.Running == 0 && s.Spec.Labels[api.AutoscaleLabel] == "" { // A connection wakes a sleeping service.
 		return fmt.Sprintf("no task is running for port %d", cmp.Or(p.PublishedPort, p.TargetPort))
-	case p.Protocol == swarm.PortConfigProtocolTCP:
-		return ports.Closed[p.TargetPort]
+	}
+	for _, note := range api.NotesWith(state.CodedNotes, api.ReasonNotListening) {
+		if p.Protocol == swarm.PortConfigProtocolTCP && note.Port == p.TargetPort {
+			return note.Text
+		}
 	}
 	return ""
 }

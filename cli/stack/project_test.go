@@ -10,7 +10,6 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
-	"github.com/shoal-cluster/shoal/service/deploy"
 )
 
 func TestEndpointsPage(t *testing.T) {
@@ -25,7 +24,8 @@ func TestEndpointsPage(t *testing.T) {
 		{Service: "shop_web", HTTPS: true, Rule: "Host(`a.test`) || Host(`b.test`) && PathPrefix(`/api`)"},
 		{Service: "blog_web", HTTP: true, Rule: "Host(`blog.test`)"},
 	}
-	checked := map[string]deploy.Ports{"shop_web": {Running: 1, Closed: map[uint32]string{80: "closed 80"}}, "shop_db": {}}
+	closed := api.Note{Code: api.ReasonNotListening, Port: 80, Text: "closed 80"}
+	checked := map[string]api.Explanation{"shop_web": {Running: 1, CodedNotes: []api.Note{closed}}, "shop_db": {}}
 	text := endpointsPage("shop", "up", services, nil, checked, "192.0.2.1").String()
 	if strings.Contains(text, "can be reached") || !strings.Contains(text, "web: closed 80") || !strings.Contains(text, "db: no task is running") {
 		t.Errorf("closed ports must be listed as such:\n%s", text)

@@ -204,7 +204,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 		}
 	}
 	stack.Origin = claim.origin // An OCI artifact needs one, too, or the next "shoal up" would refuse its stack.
-	if err := adaptToRunning(ctx, cli, in, stack); err != nil {
+	if err := forceRecreate(ctx, cli, in, stack); err != nil {
 		return reportUpFailure(ctx, cli, in, claim, err)
 	}
 	options.RegistryAuth = projectRegistryAuth(files, in, stack)
@@ -309,31 +309,30 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 // theirs, because they are often databases.
 func servicesToRenew(in command.Input, stack *compose.Stack) (keys []string) {
 	for _, s := range stack.Services {
-		named := slices.ContainsFunc(in.Args, func(arg string) bool { return stack.KeyOf(arg) == s.Key })
-		if in.Bool("renew-anon-volumes") && (len(in.Args) == 0 || named) {
+		if in.Bool("renew-anon-volumes") && isTarget(in, stack, s) {
 			keys = append(keys, s.Key)
 		}
 	}
 	return keys
 }
 
-// adaptToRunning applies the flags whose effect depends on the services that the stack has in the cluster.
-func adaptToRunning(ctx context.Context, cli *command.CLI, in command.Input, stack *compose.Stack) error {
-	services, err := stackServices(ctx, cli, stack.Name)
-	if err != nil {
-		return err
+// isTarget reports whether a command is about a service, which is then more than a dependency.
+func isTarget(in command.Input, stack *compose.Stack, s compose.Service) bool {
+	return len(in.Args) == 0 || slices.ContainsFunc(in.Args, func(arg string) bool { return stack.KeyOf(arg) == s.Key })
+}
+
+// forceRecreate applies --force-recreate to the services that exist.
+func forceRecreate(ctx context.Context, cli *command.CLI, in command.Input, stack *compose.Stack) error {
+	if !in.Bool("force-recreate") {
+		return nil
 	}
-	running := map[string]swarm.ServiceSpec{}
-	for _, s := range services {
-		running[s.Spec.Name] = s.Spec
-	}
-	for i := range stack.Services {
-		s := &stack.Services[i]
-		had, exists := running[s.Spec.Name]
-		named := slices.ContainsFunc(in.Args, func(arg string) bool { return stack.KeyOf(arg) == s.Key })
-		if in.Bool("force-recreate") && exists && (len(in.Args) == 0 || named) {
-			s.Spec.TaskTemplate.ForceUpdate = had.TaskTemplate.ForceUpdate + 1
+	running, err := stackServices(ctx, cli, stack.Name)
+	for _, had := range running {
+		for i, s := range stack.Services {
+			if s.Spec.Name == had.Spec.Name && isTarget(in, stack, s) {
+				stack.Services[i].Spec.TaskTemplate.ForceUpdate = had.Spec.TaskTemplate.ForceUpdate + 1
+			}
 		}
 	}
-	return nil
+	return err
 }

@@ -1,6 +1,7 @@
 package swarmimport
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,7 +20,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/registry"
 	shoalclient "github.com/shoal-cluster/shoal/cluster/client"
-	"github.com/shoal-cluster/shoal/service/deploy"
+	stackplanner "github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
 // fetchImages pulls the service images that this node does not have, before any migration step depends on them.
@@ -118,19 +119,20 @@ func (s *importer) createObjects(ctx context.Context, conn *client.Client, j *jo
 			return fmt.Errorf("create config %s: %w", spec.Name, err)
 		}
 	}
-	secrets, configs, err := deploy.FileIDs(ctx, s.Client)
-	if err != nil {
+	secrets, secretsErr := conn.SecretList(ctx, swarm.SecretListOptions{})
+	configs, configsErr := conn.ConfigList(ctx, swarm.ConfigListOptions{})
+	if err := cmp.Or(secretsErr, configsErr); err != nil {
 		return err
 	}
-	networks := map[string]string{}
+	ids := stackplanner.NewIDs(secrets, configs)
 	for _, service := range o.Services {
 		for _, n := range service.Spec.TaskTemplate.Networks {
-			if networks[n.Target] == "" {
+			if ids.Networks[n.Target] == "" {
 				found, err := conn.NetworkInspect(ctx, n.Target, network.InspectOptions{Scope: "swarm"})
 				if err != nil {
 					return err
 				}
-				networks[n.Target] = found.ID
+				ids.Networks[n.Target] = found.ID
 			}
 		}
 	}
@@ -143,8 +145,8 @@ func (s *importer) createObjects(ctx context.Context, conn *client.Client, j *jo
 		if slices.ContainsFunc(services, func(s swarm.Service) bool { return s.Spec.Name == service.Spec.Name }) {
 			continue
 		}
-		spec := service.Start(Progress{Nodes: []string{j.Node.Name}, Ended: len(j.Next) == 0}, j.Nodes)
-		if missing := deploy.InsertIDs(&spec, secrets, configs, networks); len(missing) > 0 {
+		spec, missing := ids.Insert(service.Start(Progress{Nodes: []string{j.Node.Name}, Ended: len(j.Next) == 0}, j.Nodes))
+		if len(missing) > 0 {
 			return fmt.Errorf("create service %s: %s is missing", spec.Name, strings.Join(missing, ", "))
 		}
 		auth, err := registry.Auth(ctx, spec.TaskTemplate.ContainerSpec.Image)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 
@@ -128,4 +129,13 @@ func repositoryName(url string) string {
 		host = host[:i] // SSH and HTTPS use different ports.
 	}
 	return strings.TrimSuffix(strings.TrimSuffix(host+"/"+strings.Trim(path, "/"), ".git"), "/")
+}
+
+// GitOrigin returns the origin that a checkout has for a stack that deploys from git.
+func GitOrigin(spec api.GitSpec) api.Origin {
+	dir := path.Join(".", spec.Path)
+	if len(spec.Files) > 0 {
+		dir = path.Join(dir, path.Dir(spec.Files[0]))
+	}
+	return api.Origin{Repository: repositoryName(spec.URL), Path: dir}
 }
