@@ -148,7 +148,7 @@ func requireManager(ctx context.Context, cli *command.CLI) error {
 // reportEarlyFailure handles a deployment that failed before it changed anything. It records the failure in
 // the cluster if possible, and returns the error.
 func reportEarlyFailure(ctx context.Context, cli *command.CLI, stack string, err error) error {
-	return deploy.Deployer{Cluster: cli.Cluster()}.RecordRefusal(ctx, stack, err)
+	return deploy.Deployer{Cluster: cli.Cluster()}.RecordRefusal(ctx, stack, api.Origin{}, err)
 }
 
 // namedStack returns the stack name from the "stack deploy" command line, or "" if the command line has no

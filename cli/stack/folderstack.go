@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/docker/docker/api/types/filters"
 
@@ -71,10 +71,13 @@ func stackOfFolder(ctx context.Context, cli *command.CLI, changes bool) (string,
 	if err != nil || !changes {
 		return stack, err
 	}
-	if other := claim.otherUnfinished(stack, time.Now()); other != "" {
-		return "", fmt.Errorf("a deployment of this folder as %s is running or has failed: name the stack, such as %[1]s or %[2]s", other, stack)
+	attempts, err := cli.Cluster().DeploymentAttempts(ctx)
+	for _, other := range slices.Sorted(maps.Keys(attempts)) {
+		if other != stack && attempts[other] == claim.origin {
+			return "", fmt.Errorf("a deployment of this folder as %s is running or has failed: name the stack, such as %[1]s or %[2]s", other, stack)
+		}
 	}
-	return stack, nil
+	return stack, err
 }
 
 // chooseStack chooses among the project's own stacks. all has the stacks of all projects.

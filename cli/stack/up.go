@@ -152,10 +152,6 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	}
 	project := files.input.Discovery
 	claim := claimOf(project, in)
-	unmark := func() {}
-	if !in.Bool("dry-run") && !hooks.OneOff && !hooks.DeploysNothing {
-		unmark = claim.markUnfinished()
-	}
 	result := cmp.Or(hooks.outcome, &outcome{})
 	result.Stack = claim.stack
 	files.input.Selection = selectionOf(in)
@@ -187,7 +183,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	if needsTurn(ctx, cli, in, stack, hooks) {
 		certain := stack
 		if hooks.IsPartial {
-			certain = &compose.Stack{Name: stack.Name} // Edit may leave out any service.
+			certain = &compose.Stack{Name: stack.Name, Origin: stack.Origin} // Edit may leave out any service.
 		}
 		waiting := newPrinter(cli, in)
 		turn, err := waiting.deployer().AwaitTurn(ctx, certain, options)
@@ -233,9 +229,6 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	if err := out.finish(ctx, out.deployer().Deploy(ctx, stack, options)); err != nil {
 		return err
 	}
-	if ctx.Err() == nil {
-		unmark()
-	}
 	prepared.deployed(cli, in, stack)
 	if out.quiet || hooks.NoEndpoints || ctx.Err() != nil {
 		return nil
@@ -259,7 +252,7 @@ func reportUpFailure(ctx context.Context, cli *command.CLI, in command.Input, cl
 	if in.Bool("dry-run") || !claim.named && !claim.isRecorded(ctx, cli) {
 		return err
 	}
-	return reportEarlyFailure(ctx, cli, claim.stack, err)
+	return deploy.Deployer{Cluster: cli.Cluster()}.RecordRefusal(ctx, claim.stack, claim.origin, err)
 }
 
 // upOptions converts the flags of "shoal up" to deployment options.

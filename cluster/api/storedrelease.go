@@ -79,6 +79,8 @@ type StoredStack struct {
 	// Attempt is set from the beginning of a deployment until it succeeds or makes a release. A rollback undoes that attempt,
 	// and so leaves the last deployment alone.
 	Attempt uint64 `json:",omitempty"`
+	// AttemptFrom is the folder of that attempt. It becomes the Origin only if the deployment is accepted.
+	AttemptFrom Origin `json:",omitzero"`
 }
 
 // Kind implements Object.

@@ -241,6 +241,11 @@ func (c *Client) AnnounceDeployment(ctx context.Context, name string, request en
 	return Call(ctx, c, endpoint.AnnounceDeployment, name, endpoint.None{}, request)
 }
 
+// DeploymentAttempts returns the folders of the last day's deployments that are running or have failed without a release, by stack.
+func (c *Client) DeploymentAttempts(ctx context.Context) (map[string]api.Origin, error) {
+	return Call(ctx, c, endpoint.DeploymentAttempts, "", endpoint.None{}, endpoint.None{})
+}
+
 // SubmitDeployment stores a deployment or rollback of a stack, which the leader then runs with the caller's rights.
 func (c *Client) SubmitDeployment(ctx context.Context, name string, request api.DeploymentRequest) (api.DeploymentStatus, error) {
 	return Call(ctx, c, endpoint.SubmitDeployment, name, endpoint.None{}, request)

@@ -18,6 +18,14 @@ var (
 		RunsOn:     Leader,
 		Repeatable: true,
 	})
+	DeploymentAttempts = declare[None, None, map[string]api.Origin](Spec{
+		Name:    "DeploymentAttempts",
+		Summary: "returns the folders of the last day's deployments that are running or have failed without a release, by stack",
+		Method:  http.MethodGet,
+		Path:    "/shoal/deployment-attempts",
+		Rights:  May(access.Read, access.Services),
+		RunsOn:  Leader,
+	})
 	SubmitDeployment = declare[None, api.DeploymentRequest, api.DeploymentStatus](Spec{
 		Name:       "SubmitDeployment",
 		Summary:    "stores a deployment or rollback of a stack, which the leader then runs with the caller's rights",
@@ -65,6 +73,8 @@ var (
 // Announcement is the request body of AnnounceDeployment.
 type Announcement struct {
 	IsRollback bool `json:",omitempty"`
+	// From is the folder that is deployed, if there is one.
+	From api.Origin `json:",omitzero"`
 }
 
 // Announced is the response body of AnnounceDeployment.

@@ -24,7 +24,7 @@ var notInConsole = map[string][]string{
 	"it reads or writes files, keys or ports on the user's machine": {
 		"SignalTask", "TaskProcesses",
 		"PortForward", "CopyFiles", "CreateClientCert", "SaveBackup", "RecordBackup", "SetRole", "SetPolicy", "StackOrigin",
-		"PlanRestore", "PlanClusterRestore", "VerifyBackup",
+		"PlanRestore", "PlanClusterRestore", "VerifyBackup", "DeploymentAttempts",
 		"StageUpgrade", "UpgradeNodes",
 		"PreviewVariables",
 	},

@@ -49,7 +49,7 @@ func (s *console) submit(d *draft, request *http.Request, index uint64) error {
 		if !compose.ValidName(d.Stack) {
 			return err
 		}
-		return deployer.RecordRefusal(ctx, d.Stack, err)
+		return deployer.RecordRefusal(ctx, d.Stack, api.Origin{}, err)
 	}
 	options := d.options()
 	options.IfIndex, options.Timeout, options.OnlySubmit = &index, deployTimeout, true

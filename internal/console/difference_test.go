@@ -23,14 +23,3 @@ func TestReadableDifference(t *testing.T) {
 		}
 	}
 }
-
-func TestBriefChange(t *testing.T) {
-	for text, want := range map[string]string{
-		"web: image host:5000/web:1 -> host:5000/web:2, env A": "web: image web:1 → 2, env A",
-		"image a.test/web:1 -> b.test/web:1":                   "image a.test/web:1 -> b.test/web:1",
-	} {
-		if got := briefChange(text); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}

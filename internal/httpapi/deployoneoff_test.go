@@ -38,7 +38,7 @@ func TestRollbackIgnoresOneOffCommands(t *testing.T) {
 			s.must(s.deploy(web("3"), deploy.Options{}, nil))
 		}, "web=app:2"},
 		"after a refused deployment": {func(s shop) {
-			s.must(s.deployer.RecordRefusal(s.t.Context(), "shop", nil))
+			s.must(s.deployer.RecordRefusal(s.t.Context(), "shop", api.Origin{}, nil))
 			s.must(s.deploy(web("2"), s.oneOff(), nil))
 		}, "web=app:2"},
 		"a deployment that fails without a change": {func(s shop) {
@@ -50,7 +50,7 @@ func TestRollbackIgnoresOneOffCommands(t *testing.T) {
 		}, "web=app:2"},
 		"a success without a change": {func(s shop) {
 			s.must(s.deploy(`services: {db: {image: "db:1"}}`, s.oneOff(), nil))
-			s.must(s.deployer.RecordRefusal(s.t.Context(), "shop", nil))
+			s.must(s.deployer.RecordRefusal(s.t.Context(), "shop", api.Origin{}, nil))
 			s.must(s.deploy(web("2"), deploy.Options{}, nil))
 		}, "web=app:1"},
 		"a refused command": {func(s shop) {

@@ -40,6 +40,17 @@ func TestStackCommandsUseTheFolder(t *testing.T) {
 	}
 }
 
+func TestFailedFirstDeploymentCountsAsAStackOfItsFolder(t *testing.T) {
+	u := newCheckouts(t)
+	u.run("ann/shop", "up --pull never", 0)
+	u.run("ann/shop", "env set --wait-timeout 60 A=2", 0)
+	u.run("ann/shop", "up --pull never -p staging nosuchservice", 1)
+	for _, command := range []string{"stack rollback", "stack cancel"} {
+		u.run("ann/shop", command, 1, "as staging is running or has failed")
+	}
+	u.run("bob/shop", "stack rollback", 0)
+}
+
 func TestCheckoutOfGitStackIsItsProject(t *testing.T) {
 	u := newCheckouts(t)
 	u.run("ann/shop", "stack deploy --resolve-image never -c compose.yaml shop", 0)

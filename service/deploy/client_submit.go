@@ -19,7 +19,6 @@ import (
 // the accepted plan to the leader.
 type submission struct {
 	*deployment
-	isRollback bool
 	// asPreview is nil unless the stack is deployed as a preview environment of another stack.
 	asPreview *stackPreview
 	// auths caches the results of Options.RegistryAuth, which may run a credential helper.
@@ -85,7 +84,7 @@ func (d *submission) refuse(ctx context.Context, err error) error {
 	if d.isRollback || d.OneOff || d.Number != 0 && !isOvertaken {
 		return err
 	}
-	return d.RecordRefusal(ctx, d.stack.Name, err)
+	return d.RecordRefusal(ctx, d.stack.Name, d.stack.Origin, err)
 }
 
 // acceptedPlan returns a plan that neither the cluster nor the user has refused.

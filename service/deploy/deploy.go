@@ -165,7 +165,8 @@ type deployment struct {
 	// environment modify it.
 	stack *compose.Stack
 	// id identifies the deployment and its release.
-	id string
+	id         string
+	isRollback bool
 	// fileWarnings collects the arguments of warnOfFiles.
 	fileWarnings []string
 }
@@ -209,7 +210,7 @@ func (d *deployment) begin(ctx context.Context) error {
 		// Check now whether the stack has changed since the plan was made. Write requests would also detect
 		// that, but the deployment may not send any.
 		if _, err := d.cluster.StackIndex(ctx, d.stack.Name); err != nil {
-			return d.RecordRefusal(ctx, d.stack.Name, err)
+			return d.RecordRefusal(ctx, d.stack.Name, d.stack.Origin, err)
 		}
 	}
 	d.warnIfFollowed(ctx)

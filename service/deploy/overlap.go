@@ -41,11 +41,11 @@ const refusalTimeout = 3 * time.Second
 
 // RecordRefusal announces a deployment that has failed before it could begin, as for an invalid Compose file, and returns err.
 // "stack deploy || stack rollback" would otherwise undo the previous release. stack is "" if its name is unknown.
-func (d Deployer) RecordRefusal(ctx context.Context, stack string, err error) error {
+func (d Deployer) RecordRefusal(ctx context.Context, stack string, from api.Origin, err error) error {
 	if stack != "" {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), refusalTimeout)
 		defer cancel()
-		d.Announce(ctx, stack)
+		_, _ = d.announce(ctx, stack, endpoint.Announcement{From: from}) // The caller has a more important error.
 	}
 	return err
 }
@@ -54,7 +54,7 @@ func (d Deployer) RecordRefusal(ctx context.Context, stack string, err error) er
 // report the error, because it calls takeNumber again: the leader may be changing.
 func (d *submission) takeNumber(ctx context.Context) (err error) {
 	if d.Number == 0 && !d.OneOff {
-		d.Number, err = d.announce(ctx, d.stack.Name, endpoint.Announcement{IsRollback: d.isRollback})
+		d.Number, err = d.announce(ctx, d.stack.Name, endpoint.Announcement{IsRollback: d.isRollback, From: d.stack.Origin})
 	}
 	d.sendNumber()
 	if errdefs.IsPermissionDenied(err) {

@@ -23,6 +23,7 @@ var notReached = map[string]string{
 	"endpoint: SignalTask":           "It changes nothing in the store. The end-to-end test of shoal compose signals a real process.",
 	"endpoint: ContentStatus":        "Only managers of the last release call it.",
 	"endpoint: ManagerAddresses":     "Only logins call it, and simulated commands use the sockets of their hosts.",
+	"endpoint: DeploymentAttempts":   "Only commands that take their stack from the folder call it, and simulated commands name their stacks.",
 	"job: move to WireGuard":         "Simulated hosts have no kernel with WireGuard.",
 	"cluster label: shoal.addresses": "Simulated hosts have no network interfaces, so the cluster refuses every floating IP.",
 	"job: floating IPs":              "Simulated hosts have no network interfaces, so the cluster refuses every floating IP.",

@@ -18,6 +18,7 @@ func Feature() feature.Feature {
 			feature.Find(endpoint.Releases, History),
 			feature.Find(endpoint.StackOrigin, Origin),
 			feature.SubmitFor(endpoint.AnnounceDeployment, Announce),
+			feature.Show(endpoint.DeploymentAttempts, Attempts),
 			feature.Find(endpoint.DownServices, DownServices),
 			feature.Handle(endpoint.PlanStackRollback, handlePlanRollback),
 			feature.Show(endpoint.StackPreviews, Previews),

@@ -19,7 +19,7 @@ import (
 // Announce returns the number of a deployment that begins now; see api.DeploymentHeader. The deployment counts as a failed
 // attempt until it succeeds, so a client need not report that its build or its plan has failed.
 func Announce(ctx context.Context, c *control.Control, stack string, a endpoint.Announcement) (answer endpoint.Announced, err error) {
-	if err := errors.Join(c.May(access.Update, access.Services, "", stack), validStack(stack)); err != nil {
+	if err := errors.Join(c.May(access.Update, access.Services, "", stack), validStack(stack), validOrigin(a.From)); err != nil {
 		return answer, err
 	}
 	counts := anyChange
@@ -31,10 +31,23 @@ func Announce(ctx context.Context, c *control.Control, stack string, a endpoint.
 	_ = ifIdle(c, stack, func(h history) error { return h.catchUp(ctx, c, counts) })
 	answer.Number, err = nextNumber(ctx, c, stack, func(s *api.StoredStack) {
 		if !a.IsRollback {
-			s.Attempt = s.Last
+			s.Attempt, s.AttemptFrom = s.Last, a.From
 		}
 	})
 	return answer, err
+}
+
+// Attempts returns the folders of the unfinished attempts to deploy, by stack. A first deployment has no other trace before
+// its first step. Attempts expire, so that a mistyped name is forgotten.
+func Attempts(c *control.Control) map[string]api.Origin {
+	folders := map[string]api.Origin{}
+	for s := range c.View().StoredStacks.All() {
+		isOpen := s.Attempt != 0 && s.AttemptFrom != api.Origin{} && c.Now().Sub(s.UpdatedAt) < recordKeptFor
+		if isOpen && c.Grant().May(access.Read, access.Services, s.Stack) {
+			folders[s.Stack] = s.AttemptFrom
+		}
+	}
+	return folders
 }
 
 func nextNumber(ctx context.Context, c *control.Control, stack string, also func(*api.StoredStack)) (number uint64, err error) {
@@ -57,6 +70,13 @@ func validStack(stack string) error {
 
 // maxOrigin limits the total length of the fields of an origin.
 const maxOrigin = 16 << 10
+
+func validOrigin(o api.Origin) error {
+	if n := len(o.Host) + len(o.Dir) + len(o.Repository) + len(o.Path); n > maxOrigin {
+		return control.Invalid("the origin of the deployment has %d bytes, and the limit is %d", n, maxOrigin)
+	}
+	return nil
+}
 
 // Origin returns the folder that a stack was last deployed from, or the zero value if that is not known. The origin
 // outlives the stack's services for as long as the stack has volumes, because another project must not get their data.
@@ -84,11 +104,8 @@ func stacksWithVolumes(v *store.View) map[string]bool {
 // SetOrigin stores the folder of a deployment that is about to take its first step. The origin decides from which folder
 // "down --volumes" works, so a deployment that is refused must not change it, and a one-off command only creates it.
 func SetOrigin(ctx context.Context, c *control.Control, stack string, o api.Origin) error {
-	if err := c.May(access.Update, access.Services, "", stack); err != nil {
+	if err := cmp.Or(c.May(access.Update, access.Services, "", stack), validOrigin(o)); err != nil {
 		return err
-	}
-	if n := len(o.Host) + len(o.Dir) + len(o.Repository) + len(o.Path); n > maxOrigin {
-		return control.Invalid("the origin of the deployment has %d bytes, and the limit is %d", n, maxOrigin)
 	}
 	return c.Store.Update(ctx, func(tx *store.Tx) error {
 		open := releases.Open(&tx.View, stack)
