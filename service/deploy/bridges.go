@@ -22,7 +22,7 @@ import (
 
 // findBridges returns the external networks of the stack that are bridges of the connected node, and that the deployment
 // can replace. The error names the other local networks, and says how the user can replace them.
-func (d *submission) findBridges(ctx context.Context) (bridges []network.Summary, wrong error) {
+func (d *deployment) findBridges(ctx context.Context) (bridges []network.Summary, wrong error) {
 	if len(d.stack.External) == 0 {
 		return nil, nil
 	}
@@ -46,7 +46,7 @@ func (d *submission) findBridges(ctx context.Context) (bridges []network.Summary
 }
 
 // checkBridge returns an error unless the deployment can replace an external network that is local to a node.
-func (d *submission) checkBridge(ctx context.Context, local network.Summary) error {
+func (d *deployment) checkBridge(ctx context.Context, local network.Summary) error {
 	if local.Driver != network.NetworkBridge {
 		const text = `network %q is declared as external, but it is a %s network of one node: replace it with "shoal network rm %[1]s" ` +
 			`and "shoal network create --scope swarm -d %[2]s %[1]s", to which you must add the network's other options`
@@ -73,7 +73,7 @@ func (p *Plan) addBridges(bridges []network.Summary) {
 }
 
 // overlayFlags returns the flags of "network create" that keep what services rely on in a bridge.
-func (d *submission) overlayFlags(bridge network.Summary) (flags string) {
+func (d *deployment) overlayFlags(bridge network.Summary) (flags string) {
 	if bridge.Internal {
 		flags += " --internal"
 	}
@@ -89,7 +89,7 @@ func (d *submission) overlayFlags(bridge network.Summary) (flags string) {
 }
 
 // whyBridgeStays returns the end of a sentence that says why a deployment must not replace a bridge, or "".
-func (d *submission) whyBridgeStays(ctx context.Context, bridge network.Summary) string {
+func (d *deployment) whyBridgeStays(ctx context.Context, bridge network.Summary) string {
 	switch {
 	case d.stack.Semantics != compose.ComposeSemantics || d.Unattended:
 		return ", which services cannot use"
@@ -115,7 +115,7 @@ func (d *submission) whyBridgeStays(ctx context.Context, bridge network.Summary)
 	return ""
 }
 
-func (d *submission) hasFixedAddressOn(name string) bool {
+func (d *deployment) hasFixedAddressOn(name string) bool {
 	isFixed := func(a swarm.NetworkAttachmentConfig) bool { return a.Target == name && api.FixedAddress(a).IsValid() }
 	return slices.ContainsFunc(d.stack.Services, func(s compose.Service) bool { return slices.ContainsFunc(s.Spec.TaskTemplate.Networks, isFixed) })
 }
@@ -131,7 +131,7 @@ func overlayFor(bridge network.Summary) network.CreateOptions {
 
 // planWithNetworks returns the plan of a deployment. If the plan replaces bridges, it does that once the plan is accepted,
 // and plans again: the leader runs the rest, and does not see the connected node's networks.
-func (d *submission) planWithNetworks(ctx context.Context) (*Plan, error) {
+func (d *deployment) planWithNetworks(ctx context.Context) (*Plan, error) {
 	plan, err := d.plan(ctx, d.stack)
 	if err != nil || len(plan.bridges) == 0 || plan.Refused() != nil {
 		return plan, err

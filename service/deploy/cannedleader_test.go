@@ -25,7 +25,7 @@ func (l cannedLeader) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // submission returns a deployment of the project shop, which is empty if file is.
-func (l cannedLeader) submission(t *testing.T, file string) *submission {
+func (l cannedLeader) submission(t *testing.T, file string) *deployment {
 	t.Helper()
 	stack := &compose.Stack{Name: "shop", Semantics: compose.ComposeSemantics}
 	if file != "" {
@@ -38,7 +38,7 @@ func (l cannedLeader) submission(t *testing.T, file string) *submission {
 			t.Fatal(err)
 		}
 	}
-	d, err := Deployer{Cluster: client.New("http://shoal", l)}.newSubmission(stack, Options{})
+	d, err := Deployer{Cluster: client.New("http://shoal", l)}.newDeployment(stack, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 
 // buildImages builds the stack's images. A new image for a deployed service is followed by a restore point, so the nodes
 // begin to read the stack's data meanwhile.
-func (d *submission) buildImages(ctx context.Context) error {
+func (d *deployment) buildImages(ctx context.Context) error {
 	var specs []swarm.ServiceSpec
 	hasData := false
 	for _, s := range d.stack.Services {

@@ -41,7 +41,7 @@ const copyProgressInterval = 2 * time.Second
 
 // copyLocalContent fills new volumes from local directories. It runs before any service changes, so that a failure leaves
 // no service that could start with an empty volume.
-func (d *submission) copyLocalContent(ctx context.Context, plan *Plan) error {
+func (d *deployment) copyLocalContent(ctx context.Context, plan *Plan) error {
 	for _, local := range d.stack.Copies {
 		volume, options := plan.importOf(local)
 		if volume == "" {
@@ -82,7 +82,7 @@ func (p *Plan) importOf(local compose.LocalCopy) (volume string, options api.Vol
 	return volume, options
 }
 
-func (d *submission) importVolume(ctx context.Context, local compose.LocalCopy, volume string, options api.VolumeImport) error {
+func (d *deployment) importVolume(ctx context.Context, local compose.LocalCopy, volume string, options api.VolumeImport) error {
 	stream, target, err := tunnel.Open(ctx, d.cluster, endpoint.ImportVolume, volume, options)
 	if err != nil {
 		return err

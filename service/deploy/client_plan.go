@@ -19,7 +19,7 @@ import (
 // It returns an error if objects that the stack needs are missing or invalid; compose.Problems finds their positions in
 // the files. If the cluster would refuse a service, Plan returns the plan, and Plan.Refused has the reason.
 func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Options) (*Plan, error) {
-	run, err := d.newSubmission(stack, options)
+	run, err := d.newDeployment(stack, options)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (d Deployer) Plan(ctx context.Context, stack *compose.Stack, options Option
 }
 
 // plan has the leader plan a stack, whose images must already be built. It adds what only the connected node knows.
-func (d *submission) plan(ctx context.Context, stack *compose.Stack) (*Plan, error) {
+func (d *deployment) plan(ctx context.Context, stack *compose.Stack) (*Plan, error) {
 	bridges, err := d.findBridges(ctx)
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func (d *submission) plan(ctx context.Context, stack *compose.Stack) (*Plan, err
 	return plan, nil
 }
 
-func (d *submission) clientInput(bridges []network.Summary) planner.ClientInput {
+func (d *deployment) clientInput(bridges []network.Summary) planner.ClientInput {
 	input := planner.ClientInput{
 		ResolveImage:          d.ResolveImage,
 		KeepImagesAfterDown:   d.KeepImagesAfterDown,
@@ -121,7 +121,7 @@ func (d *submission) clientInput(bridges []network.Summary) planner.ClientInput 
 }
 
 // askLeader returns the leader's plan. It asks registries about the images that the plan needs, and adds all answers to input.
-func (d *submission) askLeader(ctx context.Context, stack *compose.Stack, input *planner.ClientInput) (api.DeploymentPlan, error) {
+func (d *deployment) askLeader(ctx context.Context, stack *compose.Stack, input *planner.ClientInput) (api.DeploymentPlan, error) {
 	for {
 		request, err := d.requestFor(ctx, stack, *input)
 		if err != nil {
@@ -145,7 +145,7 @@ func (d *submission) askLeader(ctx context.Context, stack *compose.Stack, input 
 }
 
 // requestFor returns the request to plan or to deploy a stack.
-func (d *submission) requestFor(ctx context.Context, stack *compose.Stack, input planner.ClientInput) (api.DeploymentRequest, error) {
+func (d *deployment) requestFor(ctx context.Context, stack *compose.Stack, input planner.ClientInput) (api.DeploymentRequest, error) {
 	request := d.newRequest()
 	spec := planner.Spec{Stack: *stack, Client: input}
 	spec.Services, spec.Inactive = slices.Clone(stack.Services), nil
@@ -164,7 +164,7 @@ func (d *submission) requestFor(ctx context.Context, stack *compose.Stack, input
 }
 
 // registryAuth returns the encoded credentials for the images of a stack, or nil without Options.RegistryAuth.
-func (d *submission) registryAuth(ctx context.Context, stack *compose.Stack) (map[string]secret.Value, error) {
+func (d *deployment) registryAuth(ctx context.Context, stack *compose.Stack) (map[string]secret.Value, error) {
 	if d.RegistryAuth == nil {
 		return nil, nil
 	}

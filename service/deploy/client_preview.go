@@ -41,7 +41,7 @@ type stackPreview struct {
 
 // beginPreview converts the stack to a preview environment if --preview is set, and asks the managers to
 // create or renew the preview.
-func (d *submission) beginPreview(ctx context.Context) error {
+func (d *deployment) beginPreview(ctx context.Context) error {
 	p := d.asPreview
 	if p == nil {
 		return d.refusePreview(ctx)
@@ -69,7 +69,7 @@ func (d *submission) beginPreview(ctx context.Context) error {
 
 // renewPreview registers the preview environment again after image builds, because the preview may have
 // expired during the builds.
-func (d *submission) renewPreview(ctx context.Context) (err error) {
+func (d *deployment) renewPreview(ctx context.Context) (err error) {
 	if d.asPreview != nil && slices.ContainsFunc(d.stack.Services, func(s compose.Service) bool { return s.Build != nil }) {
 		_, err = d.askForPreview(ctx)
 	}
@@ -78,7 +78,7 @@ func (d *submission) renewPreview(ctx context.Context) (err error) {
 
 // refusePreview returns an error if an existing preview environment is deployed without --preview. The
 // unconverted Compose files would give the preview the resources of the original stack.
-func (d *submission) refusePreview(ctx context.Context) error {
+func (d *deployment) refusePreview(ctx context.Context) error {
 	if !strings.Contains(d.stack.Name, api.PreviewSeparator) {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (d *submission) refusePreview(ctx context.Context) error {
 // removalPatience is the timeout for waiting until an earlier preview environment of the same name has been removed.
 const removalPatience = 2 * time.Minute
 
-func (d *submission) askForPreview(ctx context.Context) (api.StackPreview, error) {
+func (d *deployment) askForPreview(ctx context.Context) (api.StackPreview, error) {
 	p := d.asPreview
 	req := api.StackPreviewRequest{Of: p.of, Name: p.name, TTL: p.ttl, Volumes: p.volumes, WithData: p.withData, Allow: p.allowed}
 	giveUp := time.Now().Add(removalPatience)

@@ -121,7 +121,7 @@ func (c *previewConverter) dropNetwork(external string) {
 
 // plannedPreview returns the record that a deployment of the preview environment would get, for a dry run. The leader checks
 // a dry run against the record that it has, so --allow counts only for a new preview.
-func (d *submission) plannedPreview(ctx context.Context) api.StackPreview {
+func (d *deployment) plannedPreview(ctx context.Context) api.StackPreview {
 	preview := api.StackPreview{Stack: d.stack.Name, Of: d.asPreview.of}
 	preview.Allow(d.asPreview.allowed)
 	previews, _ := d.cluster.StackPreviews(ctx) // The next request of the plan reports an error that lasts.

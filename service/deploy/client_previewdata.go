@@ -18,7 +18,7 @@ import (
 
 // isolatePreview isolates the services of a preview environment that has, or is about to get, real data. What a user has
 // allowed the preview before stays allowed.
-func (d *submission) isolatePreview(ctx context.Context, c *previewConverter, hasData bool) error {
+func (d *deployment) isolatePreview(ctx context.Context, c *previewConverter, hasData bool) error {
 	if !hasData {
 		return nil
 	}

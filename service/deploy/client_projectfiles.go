@@ -23,7 +23,7 @@ func (e PathMounted) String() string { return e.Text }
 
 // attachFiles adds the files of a Compose project to the stack. It must run before anything else changes the stack.
 // deployed has the fields for questions, and attachFiles adds the state of the cluster.
-func (d *submission) attachFiles(ctx context.Context, deployed compose.Deployed) error {
+func (d *deployment) attachFiles(ctx context.Context, deployed compose.Deployed) error {
 	if !d.stack.MountsProjectPaths() {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (d *submission) attachFiles(ctx context.Context, deployed compose.Deployed)
 }
 
 // addVolumes tells deployed which data the cluster has.
-func (d *submission) addVolumes(ctx context.Context, deployed *compose.Deployed) error {
+func (d *deployment) addVolumes(ctx context.Context, deployed *compose.Deployed) error {
 	if d.asPreview != nil {
 		return nil // The volumes of a preview are removed with its services.
 	}
@@ -85,7 +85,7 @@ func (d *submission) addVolumes(ctx context.Context, deployed *compose.Deployed)
 }
 
 // markPreviewFiles puts the ID of a preview environment into its writable mounts of project files.
-func (d *submission) markPreviewFiles(id string) error {
+func (d *deployment) markPreviewFiles(id string) error {
 	for _, s := range d.stack.Services {
 		mounts := api.ProjectMounts(s.Spec.Labels)
 		if len(mounts) == 0 {
@@ -106,7 +106,7 @@ func (d *submission) markPreviewFiles(id string) error {
 }
 
 // planPreviewFiles calls markPreviewFiles for a dry run, which does not create the preview environment.
-func (d *submission) planPreviewFiles(ctx context.Context) error {
+func (d *deployment) planPreviewFiles(ctx context.Context) error {
 	hasFiles := func(s compose.Service) bool { return s.Spec.Labels[api.ProjectFilesLabel] != "" }
 	if !slices.ContainsFunc(d.stack.Services, hasFiles) {
 		return nil
@@ -124,7 +124,7 @@ func (d *submission) planPreviewFiles(ctx context.Context) error {
 }
 
 // announceFiles attaches the files of a Compose project, and reports what has become of each path.
-func (d *submission) announceFiles(ctx context.Context) error {
+func (d *deployment) announceFiles(ctx context.Context) error {
 	ask := func(q api.Question) (api.Answer, error) { return d.askOrWarn(ctx, q) }
 	if err := d.attachFiles(ctx, compose.Deployed{Ask: ask, Interactive: d.Ask != nil}); err != nil {
 		return err

@@ -40,7 +40,7 @@ func (d Deployer) askOrWarn(ctx context.Context, q api.Question) (api.Answer, er
 }
 
 // confirmPlan asks the questions of a plan. A deployment may plan twice, but asks each question once.
-func (d *submission) confirmPlan(ctx context.Context, plan *Plan) error {
+func (d *deployment) confirmPlan(ctx context.Context, plan *Plan) error {
 	for _, q := range plan.Questions {
 		if slices.Contains(d.confirmed, q.ID()) {
 			continue
@@ -55,7 +55,7 @@ func (d *submission) confirmPlan(ctx context.Context, plan *Plan) error {
 
 // askingBuilder returns a builder that asks the questions of the plan before its first build, so that the user need not
 // watch the build. Questions that depend on the new images still come afterwards.
-func (d *submission) askingBuilder() *imageBuilder {
+func (d *deployment) askingBuilder() *imageBuilder {
 	builder := d.builder()
 	if d.Ask != nil {
 		builder.beforeBuilding = d.askAhead
@@ -64,7 +64,7 @@ func (d *submission) askingBuilder() *imageBuilder {
 }
 
 // askAhead plans a copy of the stack with placeholders for the images that do not exist yet, and asks its questions.
-func (d *submission) askAhead(ctx context.Context, builds []*imageBuild) error {
+func (d *deployment) askAhead(ctx context.Context, builds []*imageBuild) error {
 	ahead, err := planner.CloneStack(d.stack)
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 )
 
 // awaitRestore waits while the stack is being restored from a backup, because a plan depends on the restored services.
-func (d *submission) awaitRestore(ctx context.Context) error {
+func (d *deployment) awaitRestore(ctx context.Context) error {
 	stack, began := d.stack.Name, time.Now()
 	for isFirst := true; ; isFirst = false {
 		// After an error, the leader still refuses a submission during a restore.

@@ -47,14 +47,14 @@ func (d Deployer) KnownWarnings(ctx context.Context, stack string) KnownWarnings
 // Has reports whether a warning is known.
 func (k KnownWarnings) Has(text string) bool { return k.ids[standing.ID(text)] }
 
-func (d *submission) readKnownWarnings(ctx context.Context) {
+func (d *deployment) readKnownWarnings(ctx context.Context) {
 	if d.OnlyNewWarnings {
 		d.known = d.KnownWarnings(ctx, d.stack.Name)
 	}
 }
 
 // isKnown reports whether an event is a warning that the user has seen.
-func (d *submission) isKnown(event events.Event) bool {
+func (d *deployment) isKnown(event events.Event) bool {
 	e := events.EntryOf(event)
 	return e.Type == api.EventWarning && (d.known.Has(standing.About(e.Name, e.Text)) || d.known.Has(d.Decrypted.Text(e.Text)))
 }
@@ -71,7 +71,7 @@ func (d *deployment) warnOfFiles(warnings ...string) {
 }
 
 // warnOfPlan reports all warnings of a plan.
-func (d *submission) warnOfPlan(plan *Plan) {
+func (d *deployment) warnOfPlan(plan *Plan) {
 	d.warn(plan.Warnings...)
 	var texts []string
 	for _, c := range plan.Changes {
@@ -86,7 +86,7 @@ func (d *submission) warnOfPlan(plan *Plan) {
 }
 
 // warnOfOrphans names all orphans if one of them is new, because the suggested flag removes them all.
-func (d *submission) warnOfOrphans(plan *Plan) {
+func (d *deployment) warnOfOrphans(plan *Plan) {
 	isNew := func(service string) bool { return !d.known.ids[standing.OrphanID(service)] }
 	if d.WarnOfOrphans && slices.ContainsFunc(plan.Orphans, isNew) {
 		d.warn("these services are not in the Compose files, and keep running: " + strings.Join(plan.Orphans, ", ") +
@@ -110,7 +110,7 @@ func withOrphans(ids []string, plan *Plan) []string {
 const maxRecordedWarnings = 8 << 10
 
 // withWarnings returns the sources of the deployment with the warnings that the user has seen by now.
-func (d *submission) withWarnings(sources api.ComposeSources, plan *Plan) *api.ComposeSources {
+func (d *deployment) withWarnings(sources api.ComposeSources, plan *Plan) *api.ComposeSources {
 	ofFiles := slices.Concat(sources.Warnings, d.fileWarnings)
 	if d.stack.IsPartial && d.Options.Build.ReadFiles {
 		ofFiles = append(ofFiles, d.known.ofFiles...) // The files of the other services were not checked.

@@ -10,51 +10,11 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
-	"github.com/shoal-cluster/shoal/cluster/lib/secret"
-	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
-// submission is the client's half of a deployment. It takes the steps that need files, a registry or the user, and hands
-// the accepted plan to the leader.
-type submission struct {
-	*deployment
-	// asPreview is nil unless the stack is deployed as a preview environment of another stack.
-	asPreview *stackPreview
-	// auths caches the results of Options.RegistryAuth, which may run a credential helper.
-	auths map[string]secret.Value
-	// confirmed holds the IDs of the questions that were already asked.
-	confirmed []string
-	// mounted says what has become of the relative paths.
-	mounted []compose.MountedPath
-	// shown collects the events before the submission, for the deployment's log.
-	shown transcript
-	// hasWaited is as in Turn.
-	hasWaited bool
-	// known has the warnings to omit.
-	known KnownWarnings
-}
-
-func (d Deployer) newSubmission(stack *compose.Stack, options Options) (*submission, error) {
-	shared, err := d.newDeployment(stack, options)
-	if err != nil {
-		return nil, err
-	}
-	s := &submission{deployment: shared, auths: map[string]secret.Value{}}
-	s.OnEvent = func(e events.Event) {
-		s.shown.add(e)
-		if !s.isKnown(e) {
-			d.emit(e)
-		}
-	}
-	if p := options.Preview; p != nil {
-		s.asPreview = &stackPreview{of: p.Of, name: p.Name, ttl: p.TTL, withData: p.WithData, allowed: options.Allow}
-	}
-	return s, nil
-}
-
 // launch makes a plan, has the leader run it, and waits for the result.
-func (d *submission) launch(ctx context.Context, makePlan func() (*Plan, error)) error {
+func (d *deployment) launch(ctx context.Context, makePlan func() (*Plan, error)) error {
 	if err := d.takeNumber(ctx); err != nil {
 		return d.refuse(ctx, err)
 	}
@@ -79,7 +39,7 @@ func (d *submission) launch(ctx context.Context, makePlan func() (*Plan, error))
 
 // refuse returns the error of a deployment that has changed no service. The deployment must be the stack's last attempt, which
 // it is unless it has no number yet, or a later deployment has ended. Rollbacks and one-off commands are no attempts.
-func (d *submission) refuse(ctx context.Context, err error) error {
+func (d *deployment) refuse(ctx context.Context, err error) error {
 	isOvertaken := api.ReasonOf(err).Code == api.ReasonSuperseded && !d.isDeploying(ctx, d.stack.Name)
 	if d.isRollback || d.OneOff || d.Number != 0 && !isOvertaken {
 		return err
@@ -88,7 +48,7 @@ func (d *submission) refuse(ctx context.Context, err error) error {
 }
 
 // acceptedPlan returns a plan that neither the cluster nor the user has refused.
-func (d *submission) acceptedPlan(ctx context.Context, makePlan func() (*Plan, error)) (*Plan, error) {
+func (d *deployment) acceptedPlan(ctx context.Context, makePlan func() (*Plan, error)) (*Plan, error) {
 	plan, err := makePlan()
 	if err != nil {
 		return nil, err
@@ -100,7 +60,7 @@ func (d *submission) acceptedPlan(ctx context.Context, makePlan func() (*Plan, e
 }
 
 // prepare reports the warnings of an accepted plan, and takes the steps that need the client's files.
-func (d *submission) prepare(ctx context.Context, plan *Plan) error {
+func (d *deployment) prepare(ctx context.Context, plan *Plan) error {
 	d.warnOfPlan(plan)
 	d.emit(Applying{Plan: plan})
 	if err := d.uploadFiles(ctx); err != nil {
@@ -111,7 +71,7 @@ func (d *submission) prepare(ctx context.Context, plan *Plan) error {
 
 // submit hands the deployment to the leader. If the caller may not supersede the stack's current deployment, submit waits
 // until that deployment has finished.
-func (d *submission) submit(ctx context.Context, plan *Plan) error {
+func (d *deployment) submit(ctx context.Context, plan *Plan) error {
 	request, err := d.submissionFor(ctx, plan)
 	if err != nil {
 		return err
@@ -157,7 +117,7 @@ func (d *submission) submit(ctx context.Context, plan *Plan) error {
 const busyInterval = time.Second
 
 // send repeats a submission whose outcome is unknown, which the ID makes safe.
-func (d *submission) send(ctx context.Context, request api.DeploymentRequest) error {
+func (d *deployment) send(ctx context.Context, request api.DeploymentRequest) error {
 	for began := time.Now(); ; {
 		_, err := d.Cluster.SubmitDeployment(ctx, d.stack.Name, request)
 		if !isLeaderLost(err) {
@@ -170,7 +130,7 @@ func (d *submission) send(ctx context.Context, request api.DeploymentRequest) er
 }
 
 // newRequest returns the fields that all requests of the deployment have.
-func (d *submission) newRequest() api.DeploymentRequest {
+func (d *deployment) newRequest() api.DeploymentRequest {
 	request := api.DeploymentRequest{
 		ID: d.id, Number: d.Number, Source: d.stack.Source, Checkout: d.stack.Checkout,
 		Options: api.DeploymentOptions{
@@ -189,7 +149,7 @@ func (d *submission) newRequest() api.DeploymentRequest {
 }
 
 // submissionFor returns the request with which the leader does what a plan says.
-func (d *submission) submissionFor(ctx context.Context, plan *Plan) (request api.DeploymentRequest, err error) {
+func (d *deployment) submissionFor(ctx context.Context, plan *Plan) (request api.DeploymentRequest, err error) {
 	redaction, omitted := redactionOf(d.Decrypted)
 	if omitted > 0 {
 		d.warn(fmt.Sprintf("the decrypted values take more than %d MiB: the longest values (%d) are not redacted in the "+

@@ -28,7 +28,7 @@ const (
 
 // uploadFiles sends the parts of the project files that the managers do not have, and returns when they are durable. It
 // changes nothing that a user can see: the managers remove parts that no secret refers to.
-func (d *submission) uploadFiles(ctx context.Context) error {
+func (d *deployment) uploadFiles(ctx context.Context) error {
 	for _, upload := range d.stack.Uploads {
 		if err := d.upload(ctx, upload); err != nil {
 			return fmt.Errorf("send the project files %s: %w", upload.Path, err)
@@ -37,7 +37,7 @@ func (d *submission) uploadFiles(ctx context.Context) error {
 	return nil
 }
 
-func (d *submission) upload(ctx context.Context, upload compose.Upload) error {
+func (d *deployment) upload(ctx context.Context, upload compose.Upload) error {
 	var err error
 	for round := range uploadRounds {
 		if err != nil && !notify.Sleep(ctx, reconcile.Delay(250*time.Millisecond, 4*time.Second, round)) {
@@ -58,7 +58,7 @@ func (d *submission) upload(ctx context.Context, upload compose.Upload) error {
 	return cmp.Or(err, errors.New("the leader has changed too often: try again"))
 }
 
-func (d *submission) uploadParts(ctx context.Context, upload compose.Upload, blobs []api.Blob) error {
+func (d *deployment) uploadParts(ctx context.Context, upload compose.Upload, blobs []api.Blob) error {
 	sending, ctx := errgroup.WithContext(ctx)
 	sending.SetLimit(uploadsAtOnce)
 	readErr := upload.Read(blobs, func(blob api.Blob, data []byte) error {

@@ -69,7 +69,7 @@ func (d Deployer) Cancel(ctx context.Context, stack string, options Options) err
 }
 
 // awaitSubmitted reports the events of the deployment that this client has submitted, and returns its result.
-func (d *submission) awaitSubmitted(ctx context.Context, plan *Plan) error {
+func (d *deployment) awaitSubmitted(ctx context.Context, plan *Plan) error {
 	limited, cancel := context.WithCancel(ctx)
 	if d.Timeout > 0 && !d.Unattended {
 		limited, cancel = context.WithTimeout(ctx, d.Timeout+reportWithin)

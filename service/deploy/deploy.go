@@ -19,6 +19,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
@@ -120,7 +121,7 @@ type Options struct {
 // Deploy fails with a conflict if a deployment of the
 // stack that began later has taken over. A part of a project (compose.Stack.IsPartial) waits for earlier deployments.
 func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Options) error {
-	run, err := d.newSubmission(stack, options)
+	run, err := d.newDeployment(stack, options)
 	if err != nil {
 		return err
 	}
@@ -152,8 +153,8 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 	return run.launch(ctx, func() (*Plan, error) { return run.planWithNetworks(ctx) })
 }
 
-// deployment is what the client's half (submission) and the leader's half (execution) of a deployment share: the stack, the
-// options and the connection. It lasts for a single call to a Deployer method.
+// deployment takes the steps that need files, a registry or the user, and hands the accepted plan to the leader.
+// It lasts for a single call to a Deployer method.
 type deployment struct {
 	Deployer
 	Options
@@ -169,6 +170,20 @@ type deployment struct {
 	isRollback bool
 	// fileWarnings collects the arguments of warnOfFiles.
 	fileWarnings []string
+	// asPreview is nil unless the stack is deployed as a preview environment of another stack.
+	asPreview *stackPreview
+	// auths caches the results of Options.RegistryAuth, which may run a credential helper.
+	auths map[string]secret.Value
+	// confirmed holds the IDs of the questions that were already asked.
+	confirmed []string
+	// mounted says what has become of the relative paths.
+	mounted []compose.MountedPath
+	// shown collects the events before the submission, for the deployment's log.
+	shown transcript
+	// hasWaited is as in Turn.
+	hasWaited bool
+	// known has the warnings to omit.
+	known KnownWarnings
 }
 
 func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deployment, error) {
@@ -186,10 +201,19 @@ func (d Deployer) newDeployment(stack *compose.Stack, options Options) (*deploym
 		return nil, err
 	}
 	run := &deployment{Deployer: d, Options: options, docker: docker, cluster: client.New(placeholderURL, transport), condition: transport}
-	if p := options.Preview; p != nil && stack.Name != p.Stack() {
-		return nil, fmt.Errorf("a preview must be loaded under its own stack name %s, not as %s", p.Stack(), stack.Name)
+	if p := options.Preview; p != nil {
+		if stack.Name != p.Stack() {
+			return nil, fmt.Errorf("a preview must be loaded under its own stack name %s, not as %s", p.Stack(), stack.Name)
+		}
+		run.asPreview = &stackPreview{of: p.Of, name: p.Name, ttl: p.TTL, withData: p.WithData, allowed: options.Allow}
 	}
-	run.id = api.NewID()
+	run.OnEvent = func(e events.Event) {
+		run.shown.add(e)
+		if !run.isKnown(e) {
+			d.emit(e)
+		}
+	}
+	run.id, run.auths = api.NewID(), map[string]secret.Value{}
 	run.stack, err = planner.CloneStack(stack)
 	return run, err
 }

@@ -52,7 +52,7 @@ func (d Deployer) RecordRefusal(ctx context.Context, stack string, from api.Orig
 
 // takeNumber gets the deployment's number unless it has one, and sends the number with all further requests. Only launch must
 // report the error, because it calls takeNumber again: the leader may be changing.
-func (d *submission) takeNumber(ctx context.Context) (err error) {
+func (d *deployment) takeNumber(ctx context.Context) (err error) {
 	if d.Number == 0 && !d.OneOff {
 		d.Number, err = d.announce(ctx, d.stack.Name, endpoint.Announcement{IsRollback: d.isRollback, From: d.stack.Origin})
 	}
@@ -116,7 +116,7 @@ type Turn struct {
 // itself for a part of a project, so only a caller that first reads the running services needs AwaitTurn.
 // Only OneOff and Timeout of the options apply.
 func (d Deployer) AwaitTurn(ctx context.Context, stack *compose.Stack, options Options) (Turn, error) {
-	run, err := d.newSubmission(stack, Options{OneOff: options.OneOff, Timeout: options.Timeout})
+	run, err := d.newDeployment(stack, Options{OneOff: options.OneOff, Timeout: options.Timeout})
 	if err != nil {
 		return Turn{}, err
 	}
@@ -129,7 +129,7 @@ func (d Deployer) AwaitTurn(ctx context.Context, stack *compose.Stack, options O
 
 // awaitTurn waits for the earlier deployments of the stack. A part of a project cannot take their place if it would
 // leave other services on mixed versions. Its requests keep the deployment's place among those that wait.
-func (d *submission) awaitTurn(ctx context.Context) error {
+func (d *deployment) awaitTurn(ctx context.Context) error {
 	stack := d.stack.Name
 	began, answered := time.Now(), time.Now()
 	var removed uint64
@@ -182,7 +182,7 @@ func waitingNotice(stack string) events.Entry {
 }
 
 // coversRunning reports whether the submission may supersede the deployment in progress. After an error, it may not.
-func (d *submission) coversRunning(ctx context.Context) bool {
+func (d *deployment) coversRunning(ctx context.Context) bool {
 	running := d.newestDeployment(ctx, d.stack.Name)
 	if d.OneOff || running.Phase != api.DeploymentRunning || running.GoesBack() {
 		return false

@@ -55,7 +55,7 @@ func containerName(c container.Summary) string {
 }
 
 // checkLocalWriters refuses to copy a directory that plain containers write, and asks before it sends such project files.
-func (d *submission) checkLocalWriters(ctx context.Context, ask func(api.Question) (api.Answer, error)) error {
+func (d *deployment) checkLocalWriters(ctx context.Context, ask func(api.Question) (api.Answer, error)) error {
 	paths, writers := d.findLocalWriters(ctx)
 	if len(paths) == 0 {
 		return nil
@@ -77,7 +77,7 @@ func (d *submission) checkLocalWriters(ctx context.Context, ask func(api.Questio
 const volumeListTimeout = 5 * time.Second
 
 // findLocalWriters returns the newly uploaded paths that plain containers can write, and the names of these containers.
-func (d *submission) findLocalWriters(ctx context.Context) (paths, writers []string) {
+func (d *deployment) findLocalWriters(ctx context.Context) (paths, writers []string) {
 	uploads := slices.DeleteFunc(slices.Clone(d.mounted), func(m compose.MountedPath) bool { return m.InitialData == "" })
 	if len(uploads) == 0 {
 		return nil, nil

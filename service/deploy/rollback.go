@@ -15,7 +15,7 @@ import (
 // returns to the release that worked last before the current one. Only WithData, KeepData, FromPoint, Detach, Timeout,
 // IfIndex, OnlySubmit, OnlyNewWarnings and NoGitWarning of the options apply.
 func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options Options) error {
-	run, err := d.newSubmission(&compose.Stack{Name: stack}, options)
+	run, err := d.newDeployment(&compose.Stack{Name: stack}, options)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/docker/docker/api/types/swarm"
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/control"
@@ -49,8 +48,8 @@ func (k *Cluster) RollbackTarget(ctx context.Context, stack string, release uint
 }
 
 // RestoreObject returns an object to its state in a release, and the ID of the rollout that this has started, or "".
-func (k *Cluster) RestoreObject(ctx context.Context, stack string, step releaseapi.RollbackStep) (done swarm.ServiceCreateResponse, rollout string, err error) {
-	run := func(ctx context.Context, c *control.Control, step releaseapi.RollbackStep) (swarm.ServiceCreateResponse, error) {
+func (k *Cluster) RestoreObject(ctx context.Context, stack string, step releaseapi.RollbackStep) (done releaseapi.Restored, rollout string, err error) {
+	run := func(ctx context.Context, c *control.Control, step releaseapi.RollbackStep) (releaseapi.Restored, error) {
 		return releaseapi.RollBack(control.OnRollout(ctx, func(id string) { rollout = id }), c, stack, step)
 	}
 	done, err = write(ctx, k, access.Update, access.Services, step.Name, step, run)

@@ -45,9 +45,8 @@ func (a *applier) restore(ctx context.Context, op planner.Operation) (id, rollou
 	if err != nil {
 		return "", "", fmt.Errorf("failed to roll back %s %s: %w", op.Kind, op.Name, err)
 	}
-	if op.Kind != api.KindService {
-		a.warn(done.Warnings...)
-	} else if len(done.Warnings) > 0 { // A service has no other warning.
+	a.warn(done.Warnings...)
+	if done.IsJobKept {
 		a.emit(events.Entry{Type: api.EventJobKept, Name: op.Name, Version: a.release})
 	}
 	return done.ID, rollout, nil

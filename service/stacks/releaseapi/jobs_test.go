@@ -46,8 +46,8 @@ func TestRollbackRunsOnlyJobsThatHadNotCompleted(t *testing.T) {
 			done, err := releaseapi.RollBack(t.Context(), w.LimitedTo("shop"), "shop", releaseapi.RollbackStep{To: 1, Kind: api.KindService, Name: "shop_migrate"})
 			w.must(err)
 			job := w.named("migrate")
-			if job.Spec.TaskTemplate.ContainerSpec.Image != "app:1" || serviceapi.JobCompleted(w.View(), job) != c.skip || (len(done.Warnings) > 0) != c.skip {
-				t.Errorf("the job is %+v, with the warnings %q", job, done.Warnings)
+			if job.Spec.TaskTemplate.ContainerSpec.Image != "app:1" || serviceapi.JobCompleted(w.View(), job) != c.skip || done.IsJobKept != c.skip {
+				t.Errorf("the job is %+v, with the result %+v", job, done)
 			}
 			w.set("migrate", controltest.Image("app:2"))
 			if serviceapi.JobCompleted(w.View(), w.named("migrate")) {

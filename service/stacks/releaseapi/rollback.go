@@ -203,8 +203,8 @@ type RollbackStep struct {
 }
 
 // RollBack restores one service, secret or config of a stack to its state in a release, using the caller's
-// permissions. The response contains the ID of the restored object.
-func RollBack(ctx context.Context, c *control.Control, stack string, step RollbackStep) (done swarm.ServiceCreateResponse, err error) {
+// permissions.
+func RollBack(ctx context.Context, c *control.Control, stack string, step RollbackStep) (done Restored, err error) {
 	if err := c.May(access.Read, access.Services, "", stack); err != nil {
 		return done, err
 	}
@@ -231,10 +231,8 @@ func RollBack(ctx context.Context, c *control.Control, stack string, step Rollba
 		if done.ID, err = restoreService(ctx, c, stack, s, was.Volumes); err != nil {
 			return done, err
 		}
-		if job, ok := c.View().Services.Get(done.ID); ok && s.Completed && serviceapi.JobCompleted(c.View(), job) {
-			done.Warnings = []string{fmt.Sprintf("job %s does not run again, because it had completed in release %d: "+
-				"to run it, use 'shoal service update --force %[1]s'", s.Name, to.Number)}
-		}
+		job, ok := c.View().Services.Get(done.ID)
+		done.IsJobKept = ok && s.Completed && serviceapi.JobCompleted(c.View(), job)
 		return done, nil
 	}
 	for _, f := range was.Files {
@@ -272,4 +270,12 @@ func restoreService(
 		}
 	}
 	return id, err
+}
+
+// Restored is the result of RollBack.
+type Restored struct {
+	ID       string
+	Warnings []string
+	// IsJobKept is set if the object is a job that had completed in the release, and so does not run again.
+	IsJobKept bool
 }
