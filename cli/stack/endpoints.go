@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -68,12 +68,13 @@ func endpointsPage(
 				isInMaintenance = isInMaintenance || r.Maintenance != nil
 			}
 		}
-		for _, port := range s.Endpoint.Ports {
-			if why := whyClosed(s, port, checked); why != "" {
+		hostIPs := api.HostIPsOf(s.Spec.Labels)
+		for _, run := range portRuns(s.Endpoint.Ports, hostIPs, checked[s.Spec.Name]) {
+			if why := whyClosed(s, run, checked); why != "" {
 				closed = append(closed, name+": "+why)
 				continue
 			}
-			places = append(places, portAddresses(port, api.HostIPsOf(s.Spec.Labels), node)...)
+			places = append(places, portAddresses(run, hostIPs, node)...)
 		}
 		for _, place := range slices.Compact(places) {
 			lines = append(lines, name+": "+place)
@@ -103,14 +104,49 @@ func endpointsPage(
 	return &page
 }
 
+// portRun is a published port, with the number of further ports that continue it as a range.
+type portRun struct {
+	swarm.PortConfig
+	more uint32
+}
+
+// from returns the range of the run's length that begins with a port.
+func (r portRun) from(first uint32) string {
+	return api.PortRange{First: uint16(first), Last: uint16(first + r.more)}.String()
+}
+
+// portRuns joins the ports that differ only in their numbers, so that a range is shown once.
+func portRuns(ports []swarm.PortConfig, hostIPs api.HostIPs, state api.Explanation) (runs []portRun) {
+	continues := func(r portRun, p swarm.PortConfig) bool {
+		next := r.PortConfig
+		next.TargetPort += r.more + 1
+		next.PublishedPort += r.more + 1
+		ips := func(p swarm.PortConfig) []netip.Addr { return hostIPs.Of(string(p.Protocol), uint16(p.PublishedPort)) }
+		return p == next && slices.Equal(ips(p), ips(r.PortConfig)) && notListening(state, p) == notListening(state, r.PortConfig)
+	}
+	for _, p := range ports {
+		if n := len(runs); n > 0 && continues(runs[n-1], p) {
+			runs[n-1].more++
+		} else {
+			runs = append(runs, portRun{PortConfig: p})
+		}
+	}
+	return runs
+}
+
 // whyClosed returns why a published port does not accept connections, or "" if that is not known to be so.
-func whyClosed(s swarm.Service, p swarm.PortConfig, checked map[string]api.Explanation) string {
+func whyClosed(s swarm.Service, p portRun, checked map[string]api.Explanation) string {
 	state, known := checked[s.Spec.Name]
 	if known && state.Running == 0 && s.Spec.Labels[api.AutoscaleLabel] == "" { // A connection wakes a sleeping service.
-		return fmt.Sprintf("no task is running for port %d", cmp.Or(p.PublishedPort, p.TargetPort))
+		return "no task is running for port " + p.from(cmp.Or(p.PublishedPort, p.TargetPort))
 	}
+	return notListening(state, p.PortConfig)
+}
+
+// notListening returns the note that no task listens on a port, or "".
+func notListening(state api.Explanation, p swarm.PortConfig) string {
 	for _, note := range api.NotesWith(state.CodedNotes, api.ReasonNotListening) {
-		if p.Protocol == swarm.PortConfigProtocolTCP && note.Port == p.TargetPort {
+		if p.Protocol == swarm.PortConfigProtocolTCP && note.Ports().Contains(p.TargetPort) {
 			return note.Text
 		}
 	}
@@ -137,9 +173,9 @@ func routeURLs(r api.HTTPRoute) (urls []string) {
 }
 
 // portAddresses describes where a published port can be reached.
-func portAddresses(p swarm.PortConfig, hostIPs api.HostIPs, node string) (places []string) {
-	target := fmt.Sprintf(" -> %d/%s", p.TargetPort, cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP))
-	published := strconv.Itoa(int(p.PublishedPort))
+func portAddresses(p portRun, hostIPs api.HostIPs, node string) (places []string) {
+	target := fmt.Sprintf(" -> %s/%s", p.from(p.TargetPort), cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP))
+	published := p.from(p.PublishedPort)
 	if p.PublishedPort == 0 {
 		return []string{"a random port" + target + ", on the nodes that run its tasks"}
 	}

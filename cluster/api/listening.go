@@ -15,6 +15,9 @@ const ExposedPort uint16 = 0
 type Listening struct {
 	Open   []uint16 `json:",omitempty"` // Open lists the ports that accept connections.
 	Closed []uint16 `json:",omitempty"` // Closed lists the ports that refuse connections.
+	// Transient lists the ports of Open that the task has closed again, or has opened long after its start. The next
+	// task need not open them.
+	Transient []uint16 `json:",omitempty"`
 	// IPv4Only are the targets of published ports, TCP or UDP, on which the task listens with IPv4 only,
 	// although it has an IPv6 address.
 	IPv4Only []SocketPort `json:",omitempty"`
@@ -45,6 +48,7 @@ func (l *Listening) Equal(o *Listening) bool {
 		return l == o
 	}
 	ports := slices.Equal(l.Open, o.Open) && slices.Equal(l.Closed, o.Closed) && slices.Equal(l.IPv4Only, o.IPv4Only)
+	ports = ports && slices.Equal(l.Transient, o.Transient)
 	return ports && l.Route.Equal(o.Route) && l.Overdue == o.Overdue && l.NoPorts == o.NoPorts && l.Awaited == o.Awaited
 }
 

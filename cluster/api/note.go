@@ -18,6 +18,13 @@ type Note struct {
 	// Path and Port are a path and a TCP port inside a container.
 	Path string `json:",omitempty"`
 	Port uint32 `json:",omitempty"`
+	// LastPort is set if the note is about a range of ports that begins with Port.
+	LastPort uint32 `json:",omitempty"`
+}
+
+// Ports returns the ports that a note is about.
+func (n Note) Ports() PortRange {
+	return PortRange{First: uint16(n.Port), Last: uint16(max(n.Port, n.LastPort))}
 }
 
 // NewNotes returns a note for each text. They have the same code, and no fields.

@@ -95,6 +95,18 @@ func PortRanges(all []PortRange) string {
 	return strings.Join(list, ",")
 }
 
+// JoinPorts returns the fewest ranges that contain the given ports, in ascending order.
+func JoinPorts(ports []uint16) (ranges []PortRange) {
+	for _, port := range slices.Sorted(slices.Values(ports)) {
+		if n := len(ranges); n > 0 && port-ranges[n-1].Last <= 1 {
+			ranges[n-1].Last = port
+		} else {
+			ranges = append(ranges, PortRange{First: port, Last: port})
+		}
+	}
+	return ranges
+}
+
 // ParsePortRanges parses a list of ports and port ranges, such as 8000-8099,9000.
 func ParsePortRanges(text string) ([]PortRange, error) {
 	out := []PortRange{}

@@ -106,8 +106,8 @@ const (
 
 // The notes of an explanation, and the warnings of a dry run.
 const (
-	ReasonNotListening       ReasonCode = "NotListening"       // No task listens on a port. Fields: Port.
-	ReasonPortUnchecked      ReasonCode = "PortUnchecked"      // The nodes could not tell whether a task listens on a port. Fields: Port.
+	ReasonNotListening       ReasonCode = "NotListening"       // No task listens on a port. Fields: Port, LastPort.
+	ReasonPortUnchecked      ReasonCode = "PortUnchecked"      // The nodes could not tell whether a task listens on a port. Fields: Port, LastPort.
 	ReasonTaskWarning        ReasonCode = "TaskWarning"        // A running task has warnings. Fields: Name.
 	ReasonTaskMayResume      ReasonCode = "TaskMayResume"      // A task may still run on a node that is down. Fields: Name.
 	ReasonUpdateUnfinished   ReasonCode = "UpdateUnfinished"   // An update or a rollback is in progress, or paused.

@@ -24,6 +24,9 @@ type portCounts map[uint16]struct{ open, closed int }
 // long as the task runs.
 func (c portCounts) add(t *api.Task, sign int) {
 	change := func(port uint16, open, closed int) {
+		if t.Listening != nil && slices.Contains(t.Listening.Transient, port) {
+			return // The task has not had this port open since its start.
+		}
 		n := c[port]
 		n.open, n.closed = n.open+sign*open, n.closed+sign*closed
 		if c[port] = n; n.open == 0 && n.closed == 0 {

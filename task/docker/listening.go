@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,8 +22,8 @@ import (
 // A container without a health check is ready when it accepts connections on all TCP ports that clients use.
 // Some programs never listen on some or all of these ports. The node therefore requires only the ports on
 // which earlier tasks of the service accepted connections. For the other ports it waits only for the update
-// monitor period, but at least five seconds. The node keeps probing closed ports afterwards, because a port
-// gets no traffic until it is open.
+// monitor period, but at least five seconds. The node keeps checking closed ports afterwards, because a port
+// gets no traffic until it is open. It then reads the task's sockets, because a program may open a port for exactly one client.
 
 const (
 	// readyWithin is the minimum time that a container gets to open its ports. It equals Swarm's default
@@ -142,7 +143,12 @@ type listening struct {
 	// others describes the ports on which the container listens. It may be nil.
 	others func() string
 
-	state map[uint16]portState
+	// sockets returns the container's listening TCP sockets, and how long a new task has to open its ports. It may be nil.
+	sockets func() ([]netip.AddrPort, time.Duration, error)
+
+	state   map[uint16]portState
+	history portHistory
+	isReady bool
 }
 
 // listeningOf returns the port readiness condition stored in a container's labels, or nil if there is none.
@@ -166,21 +172,45 @@ func (p *probes) listeningOf(in *container.InspectResponse, started time.Time) *
 
 // look implements condition.
 func (l *listening) look(ctx context.Context) (f finding, final bool) {
-	final = true
 	if l.obsolete != nil {
 		l.ports = slices.DeleteFunc(l.ports, func(p uint16) bool { return l.state[p] != accepts && l.obsolete(p) })
 	}
-	for _, p := range l.ports {
-		if l.state[p] != accepts {
+	pending := slices.DeleteFunc(slices.Clone(l.ports), func(p uint16) bool { return l.state[p] == accepts })
+	if l.isReady {
+		l.lookAtSockets(ctx, pending)
+	} else {
+		for _, p := range pending {
 			l.state[p] = l.probe(ctx, p)
 		}
-		final = final && l.state[p] == accepts
 	}
 	f = l.finding(time.Since(l.started))
+	final = !l.history.isUnsettled && !slices.ContainsFunc(pending, func(p uint16) bool { return l.state[p] != accepts })
+	if !l.isReady && !final && f.health != task.Starting {
+		l.isReady = true
+		l.lookAtSockets(ctx, nil) // The history begins with the ports that the task has opened by now.
+	}
 	if f.problem != "" && l.others != nil {
 		f.others = l.others()
 	}
 	return f, final
+}
+
+// lookAtSockets checks the pending ports of a ready task.
+func (l *listening) lookAtSockets(ctx context.Context, pending []uint16) {
+	var sockets []netip.AddrPort
+	if l.sockets != nil {
+		if found, limit, err := l.sockets(); err == nil { // After an error, connections decide.
+			sockets = found
+			l.history.look(l.ports, sockets, time.Since(l.started) < limit)
+		}
+	}
+	probed := probeSockets(sockets, pending, func(port uint16) portState { return l.probe(ctx, port) })
+	for _, p := range probed.Open {
+		l.state[p] = accepts
+	}
+	for _, p := range probed.Closed {
+		l.state[p] = refuses
+	}
 }
 
 // pause returns how long to wait before the next port probe. It shortens the interval so that a probe runs as
@@ -198,7 +228,7 @@ func (l *listening) pause() time.Duration {
 
 // finding derives a container's readiness from the state of its ports and the time since the container started.
 func (l *listening) finding(age time.Duration) finding {
-	found, missing := &api.Listening{}, []uint16(nil)
+	found, missing := &api.Listening{Transient: l.history.transientPorts()}, []uint16(nil)
 	for _, p := range l.ports {
 		switch l.state[p] {
 		case accepts:
@@ -233,7 +263,7 @@ func notAccepted(ports []uint16) string {
 	if len(ports) == 1 {
 		return fmt.Sprintf("no connection accepted on port %d", ports[0])
 	}
-	return "no connections accepted on ports " + strings.ReplaceAll(portLabel(ports), ",", ", ")
+	return "no connections accepted on ports " + strings.ReplaceAll(api.PortRanges(api.JoinPorts(ports)), ",", ", ")
 }
 
 // probePort tries a TCP connection to a port on each IP address of a container, until a connection succeeds.

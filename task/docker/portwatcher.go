@@ -42,6 +42,7 @@ type portWatcher struct {
 	since time.Time
 	// ports are the targets that were checked last. opened has every port that the task was ever found to listen on.
 	ports, opened []uint16
+	history       portHistory
 	// hasListened is set once a task without published ports has had a socket that clients can reach.
 	hasListened bool
 	found       portFindings
@@ -52,6 +53,7 @@ type portWatcher struct {
 type portFindings struct {
 	checked      bool
 	open, closed []uint16
+	transient    []uint16 // transient is api.Listening.Transient.
 	// missing lists the closed ports on which the task must listen before it is ready.
 	missing []uint16
 	// due is the time at which closed ports become a failure. It is zero if none of them was served before.
@@ -95,6 +97,7 @@ func (f portFindings) addTo(c *task.Container, byPorts bool) {
 	l := *cmp.Or(c.Listening, &api.Listening{})
 	isKnown := func(port uint16) bool { return slices.Contains(l.Open, port) || slices.Contains(l.Closed, port) }
 	l.Open = slices.Concat(l.Open, slices.DeleteFunc(slices.Clone(f.open), isKnown))
+	l.Transient = slices.Compact(slices.Sorted(slices.Values(slices.Concat(l.Transient, f.transient))))
 	if !f.awaited {
 		l.Closed = slices.Concat(l.Closed, slices.DeleteFunc(slices.Clone(f.closed), isKnown))
 	}
@@ -144,7 +147,8 @@ func (r *portWatchers) needsPolling(w *portWatcher) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.of[w.taskID] == w && hasPortChecks(state.Tasks[w.taskID]) && (len(w.found.closed) > 0 || w.found.noPorts)
+	mayChange := len(w.found.closed) > 0 || w.found.noPorts || w.history.isUnsettled
+	return r.of[w.taskID] == w && hasPortChecks(state.Tasks[w.taskID]) && mayChange
 }
 
 // poll repeats the check, and makes the worker inspect the task whenever the result changes.
@@ -195,13 +199,17 @@ func (r *portWatchers) look(ctx context.Context, w *portWatcher) {
 	}
 	isOpened := func(port uint16) bool { return slices.Contains(w.opened, port) }
 	var probed api.RouteProbe
-	if pending := slices.DeleteFunc(slices.Concat(want.ports, want.former), isOpened); len(pending) > 0 {
-		sockets, _ := r.probes.sockets.listeners(w.pid, "tcp") // After an error, connections decide.
+	if pending := slices.DeleteFunc(slices.Concat(want.ports, want.former), isOpened); len(pending) > 0 || w.history.isUnsettled {
+		sockets, err := r.probes.sockets.listeners(w.pid, "tcp")
+		if err == nil { // After an error, connections decide.
+			w.history.look(want.ports, sockets, time.Since(w.since) < timeToListen(state, w.taskID))
+		}
 		probed = probeSockets(sockets, pending, func(port uint16) portState { return r.dial(ctx, w.hosts, port) })
 		w.opened = append(w.opened, probed.Open...)
 	}
 	w.found = want.evaluate(w.opened, probed.Closed, w.healthy, w.since, time.Now())
 	w.found.others = probed.Others
+	w.found.transient = w.history.transientPorts()
 }
 
 // firstClientPort is the lowest port that Linux gives to clients. A client's UDP socket looks like that of a server.

@@ -212,6 +212,10 @@ func (p *probes) applyResult(c *task.Container, want condition) {
 		if l, ok := want.(*listening); ok {
 			taskID, pid := c.TaskID, c.PID
 			l.others = func() string { return p.otherPorts(pid) }
+			l.sockets = func() ([]netip.AddrPort, time.Duration, error) {
+				sockets, err := p.sockets.listeners(pid, "tcp")
+				return sockets, timeToListen(p.sockets.nodeState(), taskID), err
+			}
 			l.obsolete = func(port uint16) bool { return isFormerRoutePort(p.sockets.nodeState(), taskID, port) }
 		}
 		now = p.start(c.ID, c.TaskID, want)

@@ -61,17 +61,19 @@ func withUncheckedPorts(notes []api.Note, ports []uint16, probed map[string]api.
 	for _, found := range probed {
 		open = append(open, found.Open...)
 	}
-	for _, port := range ports {
-		saysClosed := func(note api.Note) bool { return note.Code == api.ReasonNotListening && note.Port == uint32(port) }
-		if !slices.Contains(open, port) && !slices.ContainsFunc(notes, saysClosed) {
-			text := fmt.Sprintf("%s%d (no result from a node)", health.PortUnchecked, port)
-			notes = append(notes, api.Note{Text: text, Code: api.ReasonPortUnchecked, Port: uint32(port)})
+	unchecked := slices.DeleteFunc(slices.Clone(ports), func(port uint16) bool {
+		saysClosed := func(note api.Note) bool {
+			return note.Code == api.ReasonNotListening && note.Ports().Contains(uint32(port))
 		}
+		return slices.Contains(open, port) || slices.ContainsFunc(notes, saysClosed)
+	})
+	for _, r := range api.JoinPorts(unchecked) {
+		notes = append(notes, portNote(api.ReasonPortUnchecked, r, fmt.Sprintf("%s%s (no result from a node)", health.PortUnchecked, r)))
 	}
 	return notes
 }
 
-// notListeningWarnings returns a warning for each port of a service on which none of the service's running tasks
+// notListeningWarnings returns a warning for each port or range of ports of a service on which none of the service's running tasks
 // listens. The program may use a different port, or listen only on 127.0.0.1. probed has fresh results by task ID, if any.
 func notListeningWarnings(v *store.View, s *api.Service, probed map[string]api.RouteProbe) (notes []api.Note) {
 	var open, others, loopback []uint16
@@ -95,23 +97,23 @@ func notListeningWarnings(v *store.View, s *api.Service, probed map[string]api.R
 	}
 	slices.Sort(others)
 	others = slices.Compact(others)
-	for _, port := range slices.Sorted(maps.Keys(closed)) {
-		if slices.Contains(open, port) {
-			continue // One listening task is enough: for example, only the leader of a database may listen.
-		}
+	for _, port := range open {
+		delete(closed, port) // One listening task is enough: for example, only the leader of a database may listen.
+	}
+	for _, ports := range api.JoinPorts(slices.Collect(maps.Keys(closed))) {
 		var published []uint16
 		for _, p := range s.Endpoint.Ports {
-			if p.TargetPort == uint32(port) && p.Protocol == swarm.PortConfigProtocolTCP && p.PublishedPort != 0 {
+			if ports.Contains(p.TargetPort) && p.Protocol == swarm.PortConfigProtocolTCP && p.PublishedPort != 0 {
 				published = append(published, uint16(p.PublishedPort))
 			}
 		}
-		note := fmt.Sprintf("%s%d", api.NotListening, port)
+		note := api.NotListening + ports.String()
 		if len(published) > 0 {
 			note += " (published as " + joinPorts(published) + ")"
 		}
 		note += " yet"
 		switch {
-		case slices.Contains(loopback, port):
+		case slices.ContainsFunc(loopback, func(port uint16) bool { return ports.Contains(uint32(port)) }):
 			note += ", except on 127.0.0.1 or ::1"
 		case len(others) == 1:
 			note += ", only on port " + joinPorts(others)
@@ -119,15 +121,19 @@ func notListeningWarnings(v *store.View, s *api.Service, probed map[string]api.R
 			note += ", only on ports " + joinPorts(others)
 		}
 		note += "; if this lasts, name the port that the program uses, or have it listen on all addresses (0.0.0.0)"
-		notes = append(notes, api.Note{Text: note, Code: api.ReasonNotListening, Port: uint32(port)})
+		notes = append(notes, portNote(api.ReasonNotListening, ports, note))
 	}
 	return notes
 }
 
-func joinPorts(ports []uint16) string {
-	var numbers []string
-	for _, port := range ports {
-		numbers = append(numbers, fmt.Sprint(port))
+func portNote(code api.ReasonCode, ports api.PortRange, text string) api.Note {
+	note := api.Note{Text: text, Code: code, Port: uint32(ports.First)}
+	if ports.Last != ports.First {
+		note.LastPort = uint32(ports.Last)
 	}
-	return strings.Join(numbers, ", ")
+	return note
+}
+
+func joinPorts(ports []uint16) string {
+	return strings.ReplaceAll(api.PortRanges(api.JoinPorts(ports)), ",", ", ")
 }

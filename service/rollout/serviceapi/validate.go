@@ -179,10 +179,16 @@ func validateSize(s *swarm.ServiceSpec) error {
 	if err != nil {
 		return control.Invalid("service spec: %v", err)
 	}
-	if len(raw) > MaxSpec {
-		return control.Invalid("service spec is too large: %d bytes, at most %d", len(raw), MaxSpec)
+	if len(raw) <= MaxSpec {
+		return nil
 	}
-	return nil
+	if ports, _ := json.Marshal(s.EndpointSpec); len(ports) > len(raw)/2 {
+		n := len(s.EndpointSpec.Ports)
+		fitting := max(0, MaxSpec-(len(raw)-len(ports))) * n / len(ports)
+		return control.Invalid("ports: %d published ports are too many, as about %d fit into this service: "+
+			`publish a smaller range, or use the host's network ("network_mode: host" or --network host)`, n, fitting)
+	}
+	return control.Invalid("service spec is too large: %d bytes, at most %d", len(raw), MaxSpec)
 }
 
 func validateTask(t *swarm.TaskSpec) error {
