@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -15,25 +16,26 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
 
-// warnOfEditedFiles names the edited files that restarted services do not get. With Docker Compose, a restart reads them.
-func (p *project) warnOfEditedFiles(ctx context.Context, in command.Input, services []*deployed) {
+// checkEditedFiles refuses a restart that would not get edited files. With Docker Compose, a restart reads them.
+func (p *project) checkEditedFiles(ctx context.Context, in command.Input, services []*deployed) error {
 	services = filter(services, func(s *deployed) bool { return !p.isOrphan(s) && len(filesOf(s.Spec)) > 0 })
 	if !p.hasFiles() || len(services) == 0 {
-		return
+		return nil
 	}
 	plan := p.planSilently(ctx, in, services)
 	if plan == nil {
-		return
+		return nil
 	}
 	var edited []string
 	for _, s := range services {
 		edited = append(edited, editedFiles(plan, s.Spec)...)
 	}
 	slices.Sort(edited)
-	if len(edited) > 0 {
-		p.cli.Warnf(`a restart does not send edited files to the nodes: to deploy %s, use "up -d" instead of "restart"`,
-			strings.Join(slices.Compact(edited), ", "))
+	if len(edited) == 0 {
+		return nil
 	}
+	return fmt.Errorf(`nothing was restarted, because a restart does not send edited files to the nodes: to deploy %s, use "up -d" instead `+
+		`of "restart"; "shoal service restart" restarts a service with the deployed files`, strings.Join(slices.Compact(edited), ", "))
 }
 
 // editedFiles returns the existing secrets and configs of a service whose content a plan changes. Project files have the

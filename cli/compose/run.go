@@ -320,8 +320,9 @@ func (r *oneOff) compare(ctx context.Context, d stack.Deployment, had *deployed,
 			}
 		}
 	}
-	for _, name := range editedFiles(plan, had.Spec) {
-		fields = append(fields, "the content of "+name)
+	if edited := editedFiles(plan, had.Spec); len(edited) > 0 {
+		return fmt.Errorf(`the command was not run, because it would not get the edits of %s: deploy them with "up -d %s", `+
+			`or run the command with the deployed files, with "shoal run %s"`, strings.Join(edited, ", "), r.key, had.Spec.Name)
 	}
 	if len(fields) > 0 {
 		r.cli.Warnf(`the command does not get these changes, because they are not deployed: %s; "up -d %s" deploys them`,

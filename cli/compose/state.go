@@ -190,7 +190,9 @@ func runRestart(ctx context.Context, cli *command.CLI, in command.Input) error {
 	services = filter(services, func(s *deployed) bool {
 		return !s.isOnlyForRun() && (!s.isScheduled() || slices.Contains(in.Args, s.key))
 	})
-	p.warnOfEditedFiles(ctx, in, services)
+	if err := p.checkEditedFiles(ctx, in, services); err != nil {
+		return err
+	}
 	defer p.killAfterTimeout(ctx, in, services)()
 	for _, stage := range p.startOrder(services) {
 		if err := p.change(ctx, "Restarting", service.Restart, stage); err != nil {

@@ -107,6 +107,8 @@ type stackFiles struct {
 	source string
 	// confirm gets the questions about values from the cluster. If it is nil, they become warnings.
 	confirm func([]api.Question) error
+	// checksEnvironment is set if a user deploys or plans the files. The flags of a git stack yield to its stored variables.
+	checksEnvironment bool
 	// onlyNewWarnings is as in deploy.Options.
 	onlyNewWarnings bool
 	// clusterErr is the reason why the cluster could not be asked for its values.

@@ -35,6 +35,7 @@ func (f *stackFiles) useCluster(ctx context.Context, in command.Input) {
 		}
 		return inputs
 	}
+	f.checksEnvironment = isDryRun || slices.Contains(in.Names(), "yes")
 	if slices.Contains(in.Names(), "yes") && !in.Bool("dry-run") {
 		f.confirm = func(questions []api.Question) error { return f.cli.AskOrWarn(ctx, in, questions) }
 	}
@@ -90,6 +91,9 @@ func (f *stackFiles) useClusterForCommit(ctx context.Context, job api.GitJob) {
 
 // confirmInputs asks the questions about the values that a project has got from the cluster so far.
 func (f *stackFiles) confirmInputs(ctx context.Context, project *compose.Project) error {
+	if err := project.CheckEnvironment(); err != nil && f.checksEnvironment {
+		return err
+	}
 	if f.confirm != nil {
 		return f.confirm(project.Questions())
 	}

@@ -272,6 +272,7 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 	options.OnlyNewWarnings = true
 	options.WarnOfOrphans = true
 	options.Build.Always = in.Bool("build")
+	options.Build.OnlyWithSource = !in.Bool("build")
 	options.Build.From, options.Build.AcceptsDifferences = in.Text("images-from"), in.Bool("yes")
 	switch in.Text("pull") {
 	case "always":

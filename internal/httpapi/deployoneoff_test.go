@@ -136,7 +136,9 @@ func TestCommandsSayWhatTheyLeaveUndone(t *testing.T) {
 	u.run("shop", "up --pull never", 0)
 	u.run("shop", "compose restart", 0, "!app.conf")
 	u.write("shop/app.conf", "two")
-	u.run("shop", "compose restart", 0, `to deploy ./app.conf, use "up -d" instead of "restart"`)
+	u.run("shop", "compose restart", 1, `to deploy ./app.conf, use "up -d" instead of "restart"`)
+	u.wroteOnly("/content/match") // That request only compares the files.
+	u.run("shop", "compose run web true", 1, "would not get the edits of ./app.conf", `"up -d web"`)
 	u.run("shop", "compose run -v .:/src web", 1, `--volume ".:/src"`, "does not have this folder")
 	u.run("shop", "http maintenance on shop", 0)
 	u.run("shop", "down", 0, "ends their maintenance mode")

@@ -37,6 +37,8 @@ type Build struct {
 	// Ignored is the warning that the build section is ignored. It is set if the service is built only with --build, and
 	// otherwise runs the image that it names.
 	Ignored string
+	// HasNoSource is set if the build section is ignored because its Dockerfile does not exist.
+	HasNoSource bool `json:",omitempty"`
 	// WrittenName is the service's name in the Compose file, if the cluster does not accept that name as Service.Key.
 	WrittenName string `json:",omitempty"`
 	// Unselected is set for a service in Stack.Inactive whose profiles are active, but which the command does not name.
@@ -98,6 +100,10 @@ func (c converter) build(key string, s types.ServiceConfig) *Build {
 		b.File = file
 	default:
 		b.File = filepath.Join(b.Context, file)
+	}
+	if c.semantics == ComposeSemantics && s.Image != "" && c.hasNoSource(key, b) {
+		b.HasNoSource = true
+		b.Ignored = fmt.Sprintf("%s: %s is ignored: %s does not exist, so the service runs image %s", c.checker.at(path), path, b.File, s.Image)
 	}
 	switch {
 	case slices.Contains([]string{"", "default", "none"}, in.Network):
@@ -165,6 +171,16 @@ func (p *Project) ignoredBuild(key string, s types.ServiceConfig) string {
 		return fmt.Sprintf("%s: %s is ignored: pull_policy is %s; use --build to build the image instead", p.checker.at(path), path, s.PullPolicy)
 	}
 	return ""
+}
+
+// hasNoSource reports whether a Compose file was copied without the source of a build. That is not so for a service that runs a
+// build: its checkout is incomplete, and a registry may have a stranger's image under its name.
+func (c converter) hasNoSource(key string, b *Build) bool {
+	if b.File == "" || b.Git != nil || c.disk.none || c.disk.isFile(b.File) {
+		return false
+	}
+	deployed := c.disk.inputs.deployedContainer(scope(c.stack, key))
+	return deployed == nil || !api.IsBuilt(deployed.Image)
 }
 
 // IgnoredBuilds returns a warning for each build section that is ignored because its service also names an

@@ -15,7 +15,7 @@ type fileRef struct {
 	mode                   os.FileMode
 }
 
-func (c converter) reference(path string, f types.FileReferenceConfig, object types.FileObjectConfig) fileRef {
+func (c converter) reference(key string, s types.ServiceConfig, f types.FileReferenceConfig, object types.FileObjectConfig) fileRef {
 	r := fileRef{name: c.objectName(f.Source, object), target: f.Target, uid: f.UID, gid: f.GID, mode: 0o444}
 	if r.target == "" {
 		r.target = f.Source
@@ -29,6 +29,9 @@ func (c converter) reference(path string, f types.FileReferenceConfig, object ty
 	if f.Mode != nil {
 		r.mode = os.FileMode(*f.Mode)
 	}
+	if f.Mode == nil && f.UID == "" && f.GID == "" {
+		return c.withFileMode(r, key, s, object.File)
+	}
 	return r
 }
 
@@ -38,16 +41,17 @@ func (c converter) undefined(path, kind, name string) error {
 	return c.checker.errorAt(path, "undefined %s %q: add it to the top-level section %ss", kind, name, kind)
 }
 
-func (c converter) secretReferences(path string, files []types.ServiceSecretConfig) ([]*swarm.SecretReference, error) {
+func (c converter) secretReferences(key string, s types.ServiceConfig) ([]*swarm.SecretReference, error) {
+	path := "services." + key
 	var list []*swarm.SecretReference
 	var wrong error
-	for _, f := range files {
+	for _, f := range s.Secrets {
 		object, ok := c.model.Secrets[f.Source]
 		if !ok {
 			wrong = errors.Join(wrong, c.undefined(path+".secrets", "secret", f.Source))
 			continue
 		}
-		r := c.reference(path, types.FileReferenceConfig(f), types.FileObjectConfig(object))
+		r := c.reference(key, s, types.FileReferenceConfig(f), types.FileObjectConfig(object))
 		list = append(list, &swarm.SecretReference{
 			SecretName: r.name,
 			File:       &swarm.SecretReferenceFileTarget{Name: r.target, UID: r.uid, GID: r.gid, Mode: r.mode},
@@ -57,7 +61,8 @@ func (c converter) secretReferences(path string, files []types.ServiceSecretConf
 	return list, wrong
 }
 
-func (c converter) configReferences(path string, s types.ServiceConfig) ([]*swarm.ConfigReference, error) {
+func (c converter) configReferences(key string, s types.ServiceConfig) ([]*swarm.ConfigReference, error) {
+	path := "services." + key
 	var list []*swarm.ConfigReference
 	var wrong error
 	for _, f := range s.Configs {
@@ -66,7 +71,7 @@ func (c converter) configReferences(path string, s types.ServiceConfig) ([]*swar
 			wrong = errors.Join(wrong, c.undefined(path+".configs", "config", f.Source))
 			continue
 		}
-		r := c.reference(path, types.FileReferenceConfig(f), types.FileObjectConfig(object))
+		r := c.reference(key, s, types.FileReferenceConfig(f), types.FileObjectConfig(object))
 		list = append(list, &swarm.ConfigReference{
 			ConfigName: r.name,
 			File:       &swarm.ConfigReferenceFileTarget{Name: r.target, UID: r.uid, GID: r.gid, Mode: r.mode},

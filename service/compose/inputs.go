@@ -78,8 +78,8 @@ type inputs struct {
 
 	// secretOnly names the variables that the Compose files use only as the content of secrets.
 	secretOnly map[string]bool
-	// deployed holds the environment of each service in the cluster, by its name. It is nil until it is needed.
-	deployed map[string][]string
+	// deployed holds the container of each service in the cluster, by its name. It is nil until it is needed.
+	deployed map[string]*swarm.ContainerSpec
 }
 
 // envText is the content of an env file.

@@ -75,7 +75,8 @@ func (p *Project) keepsVariable(key string, service types.ServiceConfig, variabl
 		key = validName(key, maxName-len(scope(s.stack, "")))
 	}
 	name := scope(s.stack, key)
-	isKept := slices.ContainsFunc(s.deployedEnvironment(name), func(pair string) bool {
+	deployed := s.deployedContainer(name)
+	isKept := deployed != nil && slices.ContainsFunc(deployed.Env, func(pair string) bool {
 		value, isSet := strings.CutPrefix(pair, variable+"=")
 		return isSet && value != "" && !strings.HasPrefix(value, api.SecretScheme)
 	})
@@ -86,16 +87,17 @@ func (p *Project) keepsVariable(key string, service types.ServiceConfig, variabl
 	return isKept
 }
 
-// deployedEnvironment returns the variables that a service has in the cluster. It asks the cluster only once.
-func (s *inputs) deployedEnvironment(service string) []string {
+// deployedContainer returns the container that a service has in the cluster, or nil. It asks the cluster only once.
+func (s *inputs) deployedContainer(service string) *swarm.ContainerSpec {
+	if s == nil {
+		return nil
+	}
 	if s.deployed == nil && s.cluster.Services != nil && s.err == nil {
 		var specs []swarm.ServiceSpec
 		specs, s.err = s.cluster.Services()
-		s.deployed = map[string][]string{}
+		s.deployed = map[string]*swarm.ContainerSpec{}
 		for _, spec := range specs {
-			if c := spec.TaskTemplate.ContainerSpec; c != nil {
-				s.deployed[spec.Name] = c.Env
-			}
+			s.deployed[spec.Name] = spec.TaskTemplate.ContainerSpec
 		}
 	}
 	return s.deployed[service]

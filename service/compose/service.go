@@ -65,8 +65,8 @@ func (c converter) service(key string, s types.ServiceConfig) (Service, error) {
 		func() (err error) { spec.EndpointSpec, err = c.endpoint(path, s.Ports, deploy); return err },
 		func() (err error) { box.Mounts, err = c.mounts(path, s); return err },
 		func() (err error) { box.Healthcheck, err = c.healthcheck(path, s.HealthCheck); return err },
-		func() (err error) { box.Secrets, err = c.secretReferences(path, s.Secrets); return err },
-		func() (err error) { box.Configs, err = c.configReferences(path, s); return err },
+		func() (err error) { box.Secrets, err = c.secretReferences(key, s); return err },
+		func() (err error) { box.Configs, err = c.configReferences(key, s); return err },
 		func() (err error) {
 			box.Privileges.CredentialSpec, err = c.credentialSpec(path, s.CredentialSpec)
 			return err

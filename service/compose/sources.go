@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -281,6 +282,24 @@ func (p *Project) warnOfUnsetVariables() {
 				name, s.key(path)))
 		}
 	}
+}
+
+// CheckEnvironment returns an error if the environment of the command contradicts a variable of the stack that the project
+// has used. The stack's variable would win, although the user has asked for the other value.
+func (p *Project) CheckEnvironment() (wrong error) {
+	s := p.disk.inputs
+	if s == nil {
+		return nil
+	}
+	for _, name := range s.cluster.Variables {
+		given, isGiven := s.shell[name]
+		stored, isKnown := s.fetched[name]
+		if isGiven && isKnown && s.used[name] && given != stored.Value.Reveal() {
+			wrong = errors.Join(wrong, fmt.Errorf(`variable %s has one value in the environment or the flags of this command, and another in `+
+				`"shoal env": leave it out of the command, change it with "shoal env set", or remove it with "shoal env rm"`, name))
+		}
+	}
+	return wrong
 }
 
 // Questions returns what the user should confirm before the project is deployed. Stack may add further questions.

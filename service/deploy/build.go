@@ -30,6 +30,8 @@ type BuildOptions struct {
 	// All builds every service with a build section. Without it, a service that also names an image is built only under
 	// compose.ComposeSemantics, and only if its pull_policy does not ask for the registry's image.
 	All bool
+	// OnlyWithSource keeps All from building a service that names an image, and whose Dockerfile does not exist.
+	OnlyWithSource bool
 	// Always runs a build even if its files have not changed, so that it uses the base images that the node has now. If the
 	// build cache gives the same image, the tasks stay.
 	Always bool

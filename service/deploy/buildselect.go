@@ -39,6 +39,9 @@ func (d *imageBuilder) wantedBuilds() (builds []*imageBuild, wrong error) {
 }
 
 func (d *imageBuilder) usesBuildSection(s *compose.Service) bool {
+	if s.Build.HasNoSource && d.Options.Build.OnlyWithSource {
+		return false
+	}
 	return s.Build.Ignored == "" || d.Options.Build.All
 }
 

@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// ownerOf returns a file's owner, which is also its owner in a container that Docker Compose starts on this machine.
-func ownerOf(info fs.FileInfo) (uid, gid int, ok bool) {
+// OwnerOf returns a file's owner, which is also its owner in a container that Docker Compose starts on this machine.
+func OwnerOf(info fs.FileInfo) (uid, gid int, ok bool) {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		return 0, 0, false

@@ -163,7 +163,7 @@ const usualOwner = 1000
 func (p *packer) header(path string, info fs.FileInfo) (*tar.Header, error) {
 	h := &tar.Header{Name: pathpkg.Join(api.ProjectArchiveRoot, p.relative(path)), Mode: int64(info.Mode().Perm())}
 	h.Uid, h.Gid = usualOwner, usualOwner
-	if uid, gid, ok := ownerOf(info); ok && !p.dir.Checkout {
+	if uid, gid, ok := OwnerOf(info); ok && !p.dir.Checkout {
 		h.Uid, h.Gid = uid, gid
 	}
 	switch {

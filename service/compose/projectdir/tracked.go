@@ -78,7 +78,7 @@ func (p *packer) ofOtherUsers() (names []string) {
 	if err != nil {
 		return nil
 	}
-	owner, _, isKnown := ownerOf(info)
+	owner, _, isKnown := OwnerOf(info)
 	for _, e := range p.entries {
 		if e.header.Typeflag != tar.TypeDir && !isPlaceholder(filepath.Base(e.path)) && (!isKnown || e.header.Uid != owner) {
 			names = append(names, p.relative(e.path))
