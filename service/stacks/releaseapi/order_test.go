@@ -55,3 +55,15 @@ func TestOrderOutlivesItsStack(t *testing.T) {
 		t.Errorf("objects of %v are left, and the next check is in %s", releases.Stacks(w.View()), again)
 	}
 }
+
+func TestAttemptOutlastsAnEarlierRollback(t *testing.T) {
+	w := newWorld(t)
+	for _, image := range []string{"web:1", "web:2", "web:3"} {
+		w.deployImage(ok, image)
+	}
+	rollback := w.begin(api.DeploymentStatus{RollbackTo: 2})
+	w.refuse()
+	w.set("web", controltest.Image("web:2"))
+	w.end(rollback, api.ReleaseEnding{Result: ok})
+	w.wantRollback(0, 4)
+}

@@ -253,7 +253,9 @@ func (h history) noteAttempt(tx *store.Tx, r api.Release, number uint64, hasFail
 		case hasFailedUnchanged:
 			s.Attempt = max(s.Attempt, number)
 		case r.Type == api.ReleaseOfOneOff:
-		case r.Type != api.ReleaseOfFiles || number >= s.Attempt: // Otherwise a later deployment has begun meanwhile.
+		case number < s.Attempt && control.OneOf(r.Type, api.ReleaseOfFiles, api.ReleaseOfRollback):
+			// A later deployment has begun meanwhile. The other types need not have a number of their own.
+		default:
 			s.Attempt = 0
 		}
 	})
