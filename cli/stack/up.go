@@ -179,7 +179,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	if err := claim.check(ctx, cli); err != nil {
 		return err // The refusal is not recorded, because the stack's history belongs to the other project.
 	}
-	options.OneOff = hooks.OneOff
+	options.OneOff, options.MayDeployNothing = hooks.OneOff, hooks.IsPartial
 	if needsTurn(ctx, cli, in, stack, hooks) {
 		certain := stack
 		if hooks.IsPartial {
@@ -201,7 +201,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	}
 	stack.Origin = claim.origin // An OCI artifact needs one, too, or the next "shoal up" would refuse its stack.
 	if err := forceRecreate(ctx, cli, in, stack); err != nil {
-		return reportUpFailure(ctx, cli, in, claim, err)
+		return loadFailure(err)
 	}
 	options.RegistryAuth = projectRegistryAuth(files, in, stack)
 	options.RenewAnonymousVolumes = servicesToRenew(in, stack)

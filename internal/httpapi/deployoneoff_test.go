@@ -71,6 +71,47 @@ func TestRollbackIgnoresOneOffCommands(t *testing.T) {
 	}
 }
 
+func TestWhichCommandsAreAttempts(t *testing.T) {
+	file := func(version string) string {
+		return "services: {web: {image: 'app:1', environment: [V=" + version + "], " + idle + "}}"
+	}
+	for command, tt := range map[string]struct {
+		exit int
+		want string
+	}{
+		"up --pull never":                                {0, "V=1"},
+		"up --pull never --dry-run":                      {0, "V=1"},
+		"compose up -d --no-recreate":                    {0, "V=1"},
+		"compose -f new.yaml up -d --no-recreate":        {1, "V=2"},
+		"stack deploy --if-index 1 -c compose.yaml shop": {1, "V=2"},
+	} {
+		t.Run(command, func(t *testing.T) {
+			u := newProjectUser(t, map[string]string{
+				"shop/compose.yaml": file("1"),
+				"shop/new.yaml":     "services: {new: {image: 'app:not a tag'}}",
+			})
+			u.run("shop", "up --pull never", 0)
+			u.write("shop/compose.yaml", file("2"))
+			u.run("shop", "up --pull never", 0)
+			u.run("shop", command, tt.exit, "!unknown flag")
+			u.run("shop", "stack rollback shop", 0)
+			u.run("shop", "service inspect shop_web", 0, tt.want)
+		})
+	}
+}
+
+func TestOutdatedRollbackIsNoAttempt(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.must(s.deploy(`services: {web: {image: "app:1"}}`, deploy.Options{}, nil))
+	s.must(s.deploy(`services: {web: {image: "app:2"}}`, deploy.Options{}, nil))
+	if s.deployer.Rollback(t.Context(), "shop", 0, deploy.Options{IfIndex: new(uint64(1))}) == nil {
+		t.Fatal("the index was accepted")
+	}
+	s.must(s.undo())
+	s.wantImages("web=app:1")
+}
+
 func TestPartOfAProjectSupersedesNothing(t *testing.T) {
 	t.Parallel()
 	const part = `services: {api: {image: "app:1"}}`

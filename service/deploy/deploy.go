@@ -88,6 +88,9 @@ type Options struct {
 	// Timeout limits the wait for the services. 0 means no limit. The leader continues the deployment after the timeout,
 	// unless it is Unattended.
 	Timeout time.Duration
+	// MayDeployNothing is set if the caller of AwaitTurn may succeed without calling Deploy. The deployment then counts as an
+	// attempt only from its submission or its failure, so that such a success does not change the target of a rollback.
+	MayDeployNothing bool
 	// RollBackOnFailure reverts a failed deployment even if the failure action of a failed service is pause or continue.
 	RollBackOnFailure bool
 	// RestorePoints, if set, replaces the policy in the labels of the stack's services.
@@ -126,7 +129,7 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 		return err
 	}
 	if err := run.begin(ctx); err != nil {
-		return err
+		return run.refuse(ctx, err)
 	}
 	run.readKnownWarnings(ctx)
 	if err := run.announceFiles(ctx); err != nil {
@@ -234,7 +237,7 @@ func (d *deployment) begin(ctx context.Context) error {
 		// Check now whether the stack has changed since the plan was made. Write requests would also detect
 		// that, but the deployment may not send any.
 		if _, err := d.cluster.StackIndex(ctx, d.stack.Name); err != nil {
-			return d.RecordRefusal(ctx, d.stack.Name, d.stack.Origin, err)
+			return err
 		}
 	}
 	d.warnIfFollowed(ctx)

@@ -54,7 +54,8 @@ func (d Deployer) RecordRefusal(ctx context.Context, stack string, from api.Orig
 // report the error, because it calls takeNumber again: the leader may be changing.
 func (d *deployment) takeNumber(ctx context.Context) (err error) {
 	if d.Number == 0 && !d.OneOff {
-		d.Number, err = d.announce(ctx, d.stack.Name, endpoint.Announcement{IsRollback: d.isRollback, From: d.stack.Origin})
+		isNoAttempt := d.isRollback || d.MayDeployNothing // The announcement of a rollback only takes a number.
+		d.Number, err = d.announce(ctx, d.stack.Name, endpoint.Announcement{IsRollback: isNoAttempt, From: d.stack.Origin})
 	}
 	d.sendNumber()
 	if errdefs.IsPermissionDenied(err) {
@@ -114,9 +115,9 @@ type Turn struct {
 
 // AwaitTurn waits until the earlier deployments have ended, or have only services left that stack has, too. Deploy does this
 // itself for a part of a project, so only a caller that first reads the running services needs AwaitTurn.
-// Only OneOff and Timeout of the options apply.
+// Only OneOff, MayDeployNothing and Timeout of the options apply.
 func (d Deployer) AwaitTurn(ctx context.Context, stack *compose.Stack, options Options) (Turn, error) {
-	run, err := d.newDeployment(stack, Options{OneOff: options.OneOff, Timeout: options.Timeout})
+	run, err := d.newDeployment(stack, Options{OneOff: options.OneOff, MayDeployNothing: options.MayDeployNothing, Timeout: options.Timeout})
 	if err != nil {
 		return Turn{}, err
 	}

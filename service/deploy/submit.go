@@ -38,10 +38,13 @@ func (d *deployment) launch(ctx context.Context, makePlan func() (*Plan, error))
 }
 
 // refuse returns the error of a deployment that has changed no service. The deployment must be the stack's last attempt, which
-// it is unless it has no number yet, or a later deployment has ended. Rollbacks and one-off commands are no attempts.
+// it is unless it was not announced as one, or a later deployment has ended. Rollbacks and one-off commands are no attempts.
 func (d *deployment) refuse(ctx context.Context, err error) error {
-	isOvertaken := api.ReasonOf(err).Code == api.ReasonSuperseded && !d.isDeploying(ctx, d.stack.Name)
-	if d.isRollback || d.OneOff || d.Number != 0 && !isOvertaken {
+	hasAttempt := d.Number != 0 && !d.MayDeployNothing
+	if api.ReasonOf(err).Code == api.ReasonSuperseded {
+		hasAttempt = d.isDeploying(ctx, d.stack.Name)
+	}
+	if d.isRollback || d.OneOff || hasAttempt {
 		return err
 	}
 	return d.RecordRefusal(ctx, d.stack.Name, d.stack.Origin, err)
