@@ -23,12 +23,8 @@ var ownTextReaders = map[string]string{
 	"cluster/api.WithImageVolumes":   "it does not append a warning twice",
 	"cluster/api.WithWarning":        "it does not append a warning twice",
 	"service/compose.positionPrefix": "it separates the position from the text of a problem in a Compose file",
-	"service/deploy/decide.progress": "it shortens a line of the progress",
-	"service/deploy/decide.state":    "it shortens a line of the progress",
 
 	// These only shorten the output of a deployment. A text that they do not recognize is shown as it is.
-	"cli/stack.setTitle":                "it omits a routine note, with the constant that the note is made from",
-	"cli/stack.update":                  "it shows a routine warning in the row of its job",
 	"service/rules/standing.About":      "it does not show a warning twice, with the constant that the warning is made from",
 	"service/rules/standing.incidental": "it does not repeat a warning in which only a number has changed",
 
