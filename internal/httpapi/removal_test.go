@@ -14,6 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/deploy"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 const workerAndDatabase = `
@@ -75,5 +76,22 @@ func TestRemovalLeavesTimeBeforeItsDeadline(t *testing.T) {
 	s.must(s.deployer.Remove(ctx, "shop", deploy.Removal{}))
 	if s.service("db") != nil {
 		t.Error("the database was not removed")
+	}
+}
+
+func TestRemovalOfAStackWithADamagedRelease(t *testing.T) {
+	s := newShop(t)
+	s.must(s.deploy(workerAndDatabase, deploy.Options{}, nil))
+	s.must(s.node.store.Update(t.Context(), func(tx *store.Tx) error {
+		damaged := api.Clone(releases.Last(&tx.View, "shop"))
+		damaged.StateChunks = nil
+		return tx.Put(damaged)
+	}))
+	if err := s.deployer.Remove(t.Context(), "shop", deploy.Removal{KeepsReleases: true}); err == nil || s.service("db") == nil {
+		t.Fatalf("the stack was taken down without a release to return to: %v", err)
+	}
+	s.must(s.deployer.Remove(t.Context(), "shop", deploy.Removal{}))
+	if s.service("db") != nil || releases.Last(s.node.store.View(), "shop") != nil {
+		t.Error("the stack was not removed")
 	}
 }

@@ -138,7 +138,8 @@ func (r *removal) step(ctx context.Context) (endpoint.RemovalPhase, error) {
 	}
 	if r.Phase != endpoint.RemovalWaiting {
 		// This comes before the services stop, so that the stack's last release has them as they ran.
-		if _, err := releaseapi.MarkDown(ctx, r.c, r.stack, r.Services); err != nil {
+		// A damaged history must not prevent a removal that deletes it anyway.
+		if _, err := releaseapi.MarkDown(ctx, r.c, r.stack, r.Services); err != nil && r.KeepsReleases {
 			return "", err
 		}
 		if r.OnlyBegins {
