@@ -24,6 +24,7 @@ func TestClientVersions(t *testing.T) {
 		{2, "shoal/0.6.0", "GET /nodes", false},
 		{2, "shoal/0.6.0", plan, true},
 		{2, goAgent, plan, true},
+		{2, goAgent, "POST /shoal/stacks/shop/down", true}, // After a 404, "down" would continue, and lose the releases.
 		{2, goAgent, "GET /shoal/maintenance", false},
 		{2, "", plan, false}, // The web console sends its requests in the context of "shoal ui".
 		{3, goAgent, plan, false},
