@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 )
 
@@ -66,4 +67,22 @@ func TestEnvironmentContradictsAStoredVariable(t *testing.T) {
 	u.run("shop", "compose ps", 0)
 	t.Setenv("LEVEL", "stored-value")
 	u.run("shop", "up --pull never", 0)
+}
+
+// The cluster accepts no dot in the name of a service, so the service has another name than in the file.
+func TestRenamedServiceKeepsTheModeOfAMissingFile(t *testing.T) {
+	u := newProjectUser(t, map[string]string{
+		"shop/compose.yaml": `{services: {my.web: {image: "app:1", secrets: [key], ` + idle + `}}, secrets: {key: {file: key}}}`,
+		"shop/key":          "key",
+	})
+	if err := os.Chmod(filepath.Join(u.root, "shop/key"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	u.run("shop", "up --pull never", 0)
+	u.remove("shop/key")
+	u.run("shop", "up --pull never", 0)
+	services := slices.Collect(u.store.View().Services.All())
+	if got := services[0].Spec.TaskTemplate.ContainerSpec.Secrets[0].File; got.Mode != 0o555 {
+		t.Errorf("the service gets the key as %+v", got)
+	}
 }

@@ -179,7 +179,7 @@ func (c converter) hasNoSource(key string, b *Build) bool {
 	if b.File == "" || b.Git != nil || c.disk.none || c.disk.isFile(b.File) {
 		return false
 	}
-	deployed := c.disk.inputs.deployedContainer(scope(c.stack, key))
+	deployed := c.disk.inputs.deployedContainer(c.deployedName(c.stack, key))
 	return deployed == nil || !api.IsBuilt(deployed.Image)
 }
 

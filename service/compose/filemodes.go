@@ -23,7 +23,7 @@ func (c converter) withFileMode(r fileRef, key string, s types.ServiceConfig, fi
 	info, err := os.Stat(file)
 	if err != nil {
 		// A checkout without the file keeps the secret's content, so it keeps the mode, too.
-		return deployedReference(r, c.disk.inputs.deployedContainer(scope(c.stack, key)))
+		return deployedReference(r, c.disk.inputs.deployedContainer(c.deployedName(c.stack, key)))
 	}
 	uid, gid, hasOwner := projectdir.OwnerOf(info)
 	user, _, _ := strings.Cut(s.User, ":")

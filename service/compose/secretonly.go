@@ -71,10 +71,7 @@ func (p *Project) keepsVariable(key string, service types.ServiceConfig, variabl
 		return false
 	}
 	s := p.disk.inputs
-	if p.semantics == ComposeSemantics {
-		key = validName(key, maxName-len(scope(s.stack, "")))
-	}
-	name := scope(s.stack, key)
+	name := p.deployedName(s.stack, key)
 	deployed := s.deployedContainer(name)
 	isKept := deployed != nil && slices.ContainsFunc(deployed.Env, func(pair string) bool {
 		value, isSet := strings.CutPrefix(pair, variable+"=")
@@ -85,6 +82,14 @@ func (p *Project) keepsVariable(key string, service types.ServiceConfig, variabl
 			`if the service does not need it, run "shoal service update --env-rm %[2]s %[1]s"`, name, variable))
 	}
 	return isKept
+}
+
+// deployedName returns the name in the cluster of the service that has a key in the Compose files.
+func (p *Project) deployedName(stack, key string) string {
+	if p.semantics == ComposeSemantics {
+		key = validName(key, maxName-len(scope(stack, "")))
+	}
+	return scope(stack, key)
 }
 
 // deployedContainer returns the container that a service has in the cluster, or nil. It asks the cluster only once.
