@@ -156,6 +156,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	result.Stack = claim.stack
 	files.input.Selection = selectionOf(in)
 	files.onlyNewWarnings = !in.Bool("dry-run")
+	files.checksEnvironment = files.checksEnvironment && !hooks.DeploysNothing // A refusal would hide edited files from a restart.
 	var stack *compose.Stack
 	var options deploy.Options
 	if err == nil {

@@ -86,3 +86,16 @@ func TestRenamedServiceKeepsTheModeOfAMissingFile(t *testing.T) {
 		t.Errorf("the service gets the key as %+v", got)
 	}
 }
+
+func TestRestartFindsEditedFilesDespiteTheEnvironment(t *testing.T) {
+	u := newProjectUser(t, map[string]string{
+		"shop/compose.yaml": `{services: {web: {image: "app:1", environment: ["LEVEL=${LEVEL:-0}"], configs: [site]}},
+configs: {site: {file: site.conf}}}`,
+		"shop/site.conf": "one",
+	})
+	u.run("shop", "up --pull never", 0)
+	u.run("shop", "env set LEVEL=1", 0)
+	t.Setenv("LEVEL", "2")
+	u.write("shop/site.conf", "two")
+	u.run("shop", "compose restart", 1, "nothing was restarted", "config shop_site")
+}
