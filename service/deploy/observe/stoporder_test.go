@@ -29,7 +29,9 @@ func TestStopOrderLeavesTimeBeforeTheDeadline(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 				return nil
 			}
-			err := Stops{Services: leader, Down: func(context.Context) map[string]bool { return nil }, Wait: wait}.InOrder(ctx, services, map[string][]api.Dependency{"worker": {{Service: "db"}}}, func(stage []api.StackObject) error {
+			stops := Stops{Services: leader, Down: func(context.Context) map[string]bool { return nil }, Wait: wait}
+			after := map[string][]api.Dependency{"worker": {{Service: "db"}}}
+			err := stops.InOrder(ctx, services, after, func(stage []api.StackObject) error {
 				for _, s := range stage {
 					order = append(order, s.Name)
 				}

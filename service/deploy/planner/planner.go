@@ -168,7 +168,8 @@ func (p *planner) planStack(ctx context.Context) error {
 // removeService adds a step that removes a service to the deployment plan. The calling function must add the
 // description of that step that users see.
 func (p *planner) removeService(s swarm.Service) serviceCheck {
-	p.result.Operations = append(p.result.Operations, Operation{Verb: VerbRemove, StackObject: api.StackObject{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID}})
+	service := api.StackObject{Kind: api.KindService, Name: s.Spec.Name, ID: s.ID}
+	p.result.Operations = append(p.result.Operations, Operation{Verb: VerbRemove, StackObject: service})
 	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: s.Spec.Name}}
 	return serviceCheck{request: api.PreviewRequest{ID: s.ID, Remove: true, Spec: spec}}
 }

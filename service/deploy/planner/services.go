@@ -81,7 +81,10 @@ func (p *planner) serviceOperation(service compose.Service) Operation {
 	auth := p.request.RegistryAuth[image].Reveal()
 	had, exists := p.had[spec.Name]
 	spec.Labels = KeepStopped(spec.Labels, had.Spec, p.Unattended)
-	op := Operation{Verb: VerbCreate, StackObject: api.StackObject{Kind: api.KindService, Name: spec.Name, ID: had.ID}, Service: &service, Had: had, Auth: secret.New(auth)}
+	op := Operation{
+		Verb: VerbCreate, StackObject: api.StackObject{Kind: api.KindService, Name: spec.Name, ID: had.ID},
+		Service: &service, Had: had, Auth: secret.New(auth),
+	}
 	if exists {
 		op.Verb = VerbUpdate
 	}

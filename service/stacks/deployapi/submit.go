@@ -176,7 +176,8 @@ func validate(r *api.DeploymentRequest) error {
 	case len(r.Source) > maxSource:
 		return control.Invalid("Source %.50q of the deployment: must have at most %d bytes", r.Source, maxSource)
 	case events.RedactionSize(r.Redaction) > events.MaxRedaction:
-		return control.Invalid("Redaction of the deployment takes %d bytes: must take at most %d MiB", events.RedactionSize(r.Redaction), events.MaxRedaction>>20)
+		return control.Invalid("Redaction of the deployment takes %d bytes: must take at most %d MiB",
+			events.RedactionSize(r.Redaction), events.MaxRedaction>>20)
 	case !validCommit().MatchString(r.Checkout.Commit):
 		return control.Invalid("Checkout.Commit %.70q of the deployment: must be the hash of a commit", r.Checkout.Commit)
 	case !control.OneOf(r.Checkout.State, "", api.CheckoutClean, api.CheckoutModified):
