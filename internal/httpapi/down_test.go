@@ -244,4 +244,10 @@ func TestRemovalChecksAllRightsFirst(t *testing.T) {
 		u.run("wiki", remover+command, 1, "nothing was removed from stack wiki")
 	}
 	u.runsImage(1)
+
+	// The releases that a stack keeps after "down" are not "nothing".
+	u.write("other.yaml", "rules:\n  - {verbs: [read], kinds: ['*']}\n  - {verbs: [remove], kinds: [service], stacks: [other]}\n")
+	u.run(".", "role set other other.yaml", 0)
+	u.run("wiki", "down", 0)
+	u.run("wiki", u.token("--role other other")+"stack rm wiki", 1, "nothing was removed from stack wiki")
 }

@@ -52,7 +52,7 @@ func Remove(ctx context.Context, c *control.Control, stack string, request endpo
 
 func (r *removal) run(ctx context.Context) (err error) {
 	if err := r.checkRights(); err != nil {
-		if len(r.objects(r.c.Visible())) == 0 {
+		if !r.isVisible() {
 			r.progress.Phase = endpoint.RemovalDone // A stack that the caller cannot see does not exist for the caller.
 			return nil
 		}
@@ -92,6 +92,13 @@ func (r *removal) objects(v *store.View) []api.StackObject {
 	return slices.DeleteFunc(releaseapi.StackObjects(v, r.stack), func(o api.StackObject) bool {
 		return len(r.Services) > 0 && (o.Kind != api.KindService || !slices.Contains(r.Services, o.Name))
 	})
+}
+
+// isVisible reports whether the caller can see anything that the removal would remove.
+func (r *removal) isVisible() bool {
+	_, notFollowed := gitapi.Inspect(r.c, r.stack)
+	seesHistory := r.c.Grant().May(access.Read, access.Services, r.stack) && releases.IsDown(r.c.View(), r.stack)
+	return len(r.objects(r.c.Visible())) > 0 || notFollowed == nil || seesHistory && !r.KeepsReleases
 }
 
 // checkRights keeps a removal from ending halfway.
