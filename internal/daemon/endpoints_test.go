@@ -555,9 +555,10 @@ func TestAManagerThatWasAwayIsBroughtUpToDate(t *testing.T) {
 	remove := func(id string) {
 		t.Helper()
 		if l := leads(); l == ships[id] {
-			if err := l.raft.TransferLeadership(f.context(), "c"); err != nil {
-				t.Fatal(err)
-			}
+			// Raft gives up a transfer after one election timeout, so managers repeat it, too.
+			waitFor(t, "c leads instead of "+id, func() bool {
+				return ships["c"].Leading() || leads().raft.TransferLeadership(f.context(), "c") == nil
+			})
 			waitFor(t, id+" leads no more", func() bool { return !l.Leading() })
 		}
 		l := leads()
