@@ -20,12 +20,12 @@ func TestRebootWaitsForHighlyAvailableVolume(t *testing.T) {
 		},
 	} {
 		w := newWorld(t, 1, 1)
+		w.Put(&api.Volume{Meta: api.Meta{ID: "data"}, Name: "data", Labels: labels, Home: "node2", Created: true})
 		w.runTask("db", "n2", func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{
 				{Type: mount.TypeVolume, Source: "data", Target: "/data", VolumeOptions: &mount.VolumeOptions{Labels: labels}},
 			}
 		})
-		w.Put(&api.Volume{Meta: api.Meta{ID: "data"}, Name: "data", Labels: labels, Home: "node2", Created: true})
 		if got := w.reboot("n2").Nodes[0].Interruptions; len(got) != 1 || !strings.Contains(got[0].Reason, "restarts on another node") {
 			t.Errorf("interruptions: %+v", got)
 		}
