@@ -49,3 +49,16 @@ func TestClientVersions(t *testing.T) {
 		}
 	}
 }
+
+// The client of 0.6.0 would continue its "down" after status 403 or 404, and lose the releases.
+func TestUnknownRequestFromAnotherManager(t *testing.T) {
+	h := newHarness(t, noEngine)
+	h.found()
+	c := administrator()
+	c.way = fromManager
+	w := httptest.NewRecorder()
+	h.handler.ServeHTTP(w, httptest.NewRequestWithContext(withCaller(t.Context(), c), http.MethodPost, "/shoal/stacks/shop/down", nil))
+	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "shoal swarm upgrade") {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}

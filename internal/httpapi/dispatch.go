@@ -127,6 +127,8 @@ func admits(r *route, c caller) error {
 		return nil
 	case r.Who.Rule == endpoint.Connected && (c.way != overNetwork || c.Means != ""):
 		return nil
+	case c.way == fromManager && r.Pattern == unknownEndpoints:
+		return errForwardedUnknown
 	case c.way == 0, c.way == fromManager && r.Where.runsOn == endpoint.AnyNode:
 		return api.WithCode(errdefs.ErrPermissionDenied.WithMessage("this connection is not allowed to use the API"), api.ReasonConnectionNotAllowed)
 	case r.Who.Rule == endpoint.LocalAdmin && c.Means != access.Socket && c.Means != "":
@@ -225,6 +227,14 @@ func notManager(st NodeStatus) error {
 	}
 	return api.WithCode(unavailable(msgWorker), api.ReasonNotManager)
 }
+
+// unknownEndpoints is the pattern for the paths of shoal's own API that no endpoint has.
+const unknownEndpoints = "/shoal/{rest...}"
+
+// errForwardedUnknown is neither "not found" nor "permission denied", because earlier clients skip a step after those errors.
+var errForwardedUnknown = api.WithCode(errdefs.ErrFailedPrecondition.WithMessage(
+	"the leader does not know this request, which came through a manager that runs another release: "+
+		`upgrade all nodes with "shoal swarm upgrade", and use the client of that release`), api.ReasonConnectionNotAllowed)
 
 var errPageNotFound = api.WithCode(errdefs.ErrNotFound.WithMessage("page not found"), api.ReasonUnknownEndpoint)
 

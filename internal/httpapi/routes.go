@@ -77,7 +77,7 @@ func (s *server) dockerRoutes() routeTable {
 		on("", "/configs/{rest...}", may(access.Read, access.Configs), anyNode, pageNotFound),
 
 		// An earlier client that asks for an endpoint which is gone learns that it is too old, and not that the daemon is.
-		on("", "/shoal/{rest...}", may(access.Read, access.Cluster), placement{runsOn: endpoint.AnyNode, oldestClient: api.Version07}, pageNotFound),
+		on("", unknownEndpoints, may(access.Read, access.Cluster), placement{runsOn: endpoint.AnyNode, oldestClient: api.Version07}, pageNotFound),
 
 		on("GET", "/networks", may(access.Read, access.Networks), anyNodeOrStale, s.networkList),
 		on("GET", "/networks/{id}", may(access.Read, access.Networks), anyNodeOrStale, s.networkInspect),

@@ -110,8 +110,8 @@ func (p *upgradedProject) isNotPlannedByOldLeader(t *testing.T, newClient string
 	refused(t, r, "./site", "node "+leader.Name+" still runs", "shoal swarm upgrade")
 }
 
-// finishesAndRollsBack completes the update that the last release began, and returns to the project's first release with
-// that release's client. The folder must still count as the project's origin.
+// finishesAndRollsBack completes the update that the last release began, and returns to the project's first release,
+// which that release's client cannot do. The folder must still count as the project's origin.
 func (p *upgradedProject) finishesAndRollsBack(t *testing.T, olderClient string) {
 	p.Write("compose.yaml", fmt.Sprintf(upgradedCompose, "three", "0s"))
 	elsewhere := testbed.NewProject(t, p.manager, "other/shop")
@@ -120,6 +120,8 @@ func (p *upgradedProject) finishesAndRollsBack(t *testing.T, olderClient string)
 	testbed.Must(t, p.Shoal("up"))
 	p.runs(t, "two two three", "two two three")
 
-	contains(t, runClient(t, olderClient, p.manager, "stack", "rollback", "--to", "1", "shop"), "of stack shop: succeeded")
+	refused(t, p.manager.Run(t.Context(), olderClient, "stack", "rollback", "--to", "1", "shop"), "too old")
+	p.runs(t, "two two three", "two two three")
+	contains(t, testbed.Must(t, p.Shoal("stack", "rollback", "--to", "1", "shop")), "of stack shop: succeeded")
 	p.runs(t, "one one one", "one one one")
 }
