@@ -23,8 +23,8 @@ import (
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 	"github.com/shoal-cluster/shoal/service/health"
-	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 	"github.com/shoal-cluster/shoal/service/stacks/planning"
+	"github.com/shoal-cluster/shoal/service/stacks/variableapi"
 )
 
 // Job is a stored deployment, as the leader passes it to Run.
