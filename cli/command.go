@@ -159,7 +159,7 @@ func (s *invocation) newCommand(parent string, l command.Spec) *cli.Command {
 		} else {
 			s.WarnOfFormerHost()
 		}
-		return suggest.Error(cc.Context, s.CLI, err)
+		return suggest.Error(cc.Context, s.CLI, command.SuggestYes(in, err))
 	}
 	s.leaves[c] = l
 	return c

@@ -18,7 +18,7 @@ import (
 
 // YesFlag returns --yes, which every command that calls Asker needs.
 func YesFlag() *flags.Flag {
-	return flags.Bool("yes", "y", "Do not ask questions about data in a terminal: print them as warnings, and continue")
+	return flags.Bool("yes", "y", "Confirm risky changes, such as a start without data, which are otherwise refused without a terminal")
 }
 
 // Asker returns the value for deploy.Deployer.Ask. It is nil with --yes, and if no user would see a question: a script
@@ -58,28 +58,45 @@ func answerTimeout(in Input) time.Duration {
 	return 0
 }
 
-// AskOrWarn asks the user each question once, or else prints it as a marked warning. It returns an error if the user cancels.
+// AskOrWarn asks the user each question once. With --yes, it prints the question as a marked warning. It returns an error if
+// the user cancels, or cannot be asked.
 func (c *CLI) AskOrWarn(ctx context.Context, in Input, questions []api.Question) error {
-	return c.confirmOnce(ctx, c.Asker(in), questions)
+	return c.confirmOnce(ctx, deploy.Deployer{Ask: c.Asker(in), Yes: in.Bool("yes")}, questions)
+}
+
+// Confirmer returns the value for manage.Client.Confirm.
+func (c *CLI) Confirmer(in Input) func(context.Context, []api.Question) error {
+	return func(ctx context.Context, questions []api.Question) error { return c.AskOrWarn(ctx, in, questions) }
 }
 
 // WarnOnce is AskOrWarn for a command that changes nothing, and so asks nothing.
 func (c *CLI) WarnOnce(ctx context.Context, questions []api.Question) error {
-	return c.confirmOnce(ctx, nil, questions)
+	return c.confirmOnce(ctx, deploy.Deployer{Yes: true}, questions)
 }
 
-func (c *CLI) confirmOnce(ctx context.Context, ask func(context.Context, api.Question) (api.Answer, error), questions []api.Question) error {
-	confirmer := deploy.Deployer{Ask: ask, OnEvent: func(e events.Event) { c.Warnf("%s", e) }}
+func (c *CLI) confirmOnce(ctx context.Context, confirmer deploy.Deployer, questions []api.Question) error {
+	confirmer.OnEvent = func(e events.Event) { c.Warnf("%s", e) }
+	var open []api.Question
+	shown := slices.Clone(c.confirmed)
 	for _, q := range questions {
-		if slices.Contains(c.confirmed, q.Text) {
-			continue
+		if !slices.Contains(shown, q.Text) {
+			open = append(open, q)
+			shown = append(shown, q.Text)
 		}
-		if err := confirmer.Confirm(ctx, q); err != nil {
-			return err
-		}
-		c.confirmed = append(c.confirmed, q.Text)
 	}
+	if err := confirmer.Confirm(ctx, open...); err != nil {
+		return err
+	}
+	c.confirmed = shown
 	return nil
+}
+
+// SuggestYes adds --yes to the refusal of an unanswered question, if the command has that flag.
+func SuggestYes(in Input, err error) error {
+	if api.ReasonOf(err).Code != api.ReasonUnanswered || in.Lookup("yes") == nil || in.Bool("yes") {
+		return err
+	}
+	return fmt.Errorf("%w To continue anyway, repeat the command with --yes.", err) //nolint:staticcheck // ST1005: It follows a sentence.
 }
 
 // ask prints a question, and reads lines until it gets a valid answer. An empty line cancels.

@@ -75,6 +75,7 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
+	m.Confirm = cli.Confirmer(in)
 	same := manage.Unchanged()
 	made, _, err := m.ChangeService(ctx, name, &options, func(now *swarm.Service) (_ string, err error) {
 		current := specs.ImageOf(&now.Spec)

@@ -234,6 +234,7 @@ func runScale(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if err != nil {
 		return err
 	}
+	m.Confirm = cli.Confirmer(in)
 	for _, o := range orders {
 		if err := cli.AskOrWarn(ctx, in, m.ScaleQuestions(ctx, o.name, o.n)); err != nil {
 			return err

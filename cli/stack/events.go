@@ -29,6 +29,8 @@ type printer struct {
 	newVolumes []string
 	// ask is nil if the user cannot be asked.
 	ask func(context.Context, api.Question) (api.Answer, error)
+	// yes is the value of --yes.
+	yes bool
 
 	// screen is nil unless the deployment is shown in the layout for terminals.
 	screen  *screen
@@ -42,13 +44,13 @@ type printer struct {
 }
 
 func newPrinter(cli *command.CLI, in command.Input) *printer {
-	return &printer{cli: cli, quiet: in.Bool("quiet"), detach: in.Bool("detach"), ask: cli.Asker(in), outcome: &outcome{}}
+	return &printer{cli: cli, quiet: in.Bool("quiet"), detach: in.Bool("detach"), ask: cli.Asker(in), yes: in.Bool("yes"), outcome: &outcome{}}
 }
 
 // deployer returns an object that deploys stacks (Deployer) and that sends its deployment events to this
 // printer for display.
 func (p *printer) deployer() deploy.Deployer {
-	return deploy.Deployer{Cluster: p.cli.Cluster(), OnEvent: p.show, Explain: p.cli.Explain, Ask: p.ask}
+	return deploy.Deployer{Cluster: p.cli.Cluster(), OnEvent: p.show, Explain: p.cli.Explain, Ask: p.ask, Yes: p.yes}
 }
 
 func (p *printer) show(event events.Event) {

@@ -2,7 +2,6 @@ package stack
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -77,16 +76,7 @@ func (f *stackFiles) useClusterForCommit(ctx context.Context, job api.GitJob) {
 		}
 		return inputs
 	}
-	f.confirm = func(questions []api.Question) (err error) {
-		for _, q := range questions {
-			if q.Kind != api.QuestionOtherAuthor {
-				err = errors.Join(err, f.cli.WarnOnce(ctx, []api.Question{q}))
-				continue
-			}
-			err = errors.Join(err, fmt.Errorf(`%s; set such values with "shoal env set", or deploy the project once by hand`, q.Text))
-		}
-		return err
-	}
+	f.confirm = func(questions []api.Question) error { return api.RefuseUnanswered(questions...) }
 }
 
 // confirmInputs asks the questions about the values that a project has got from the cluster so far.

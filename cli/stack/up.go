@@ -208,7 +208,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	options.RenewAnonymousVolumes = servicesToRenew(in, stack)
 	out := &printer{
 		cli: cli, quiet: in.Bool("quiet"), detach: hooks.NoProgress, ask: cli.Asker(in), applying: hooks.Applying,
-		outcome: result,
+		yes: in.Bool("yes"), outcome: result,
 	}
 	out.hidesDetached, options.NoStartWarning = hooks.StopsLater, hooks.StartsStopped
 	prepared, err := usePrepared(ctx, cli, in, stack)

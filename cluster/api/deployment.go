@@ -36,6 +36,8 @@ type DeploymentRequest struct {
 	Source   string   `json:",omitempty"` // Source is as in Release.
 	Checkout Checkout `json:",omitzero"`
 	Options  DeploymentOptions
+	// Answered must have every question of the leader's plan for a Stack, or the leader refuses the request.
+	Answered Answered `json:",omitempty"`
 	// RegistryAuth has the encoded credentials for each image. If it is nil, services keep the credentials that they have.
 	RegistryAuth map[string]secret.Value `json:",omitzero"`
 	// Warnings has the warnings to report when a service is written, by the service's name. The leader sets them.

@@ -25,7 +25,7 @@ type DeploymentPlan struct {
 	Steps   []PlannedStep   `json:",omitempty"`
 	// Refusals are the reasons why the cluster would refuse the deployment.
 	Refusals []PlanProblem `json:",omitempty"`
-	// Questions are for the user, before the deployment is submitted.
+	// Questions are for the user. A submission needs their IDs in DeploymentRequest.Answered: Kind, a space, and Subject.
 	Questions []Question `json:",omitempty"`
 	// Notes are about the whole stack, and are shown by a dry run.
 	Notes []string `json:",omitempty"`

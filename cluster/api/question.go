@@ -1,14 +1,19 @@
 package api
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"slices"
+	"strings"
 
-// Question is a decision that the user should make before a change is applied. A client that cannot ask
-// prints Text as a warning, and continues.
+	"github.com/containerd/errdefs"
+)
+
+// Question is a decision that the user must make before a change is applied. Without an answer, the change is refused.
 type Question struct {
 	Kind QuestionKind
 	// Subject distinguishes the questions of one kind, for example by a path or by the name of a volume.
 	Subject string
-	// Text says what happens if the change continues without an answer.
+	// Text says what happens if the change continues, and how to remove the cause.
 	Text string
 	// Choices is empty if the user can only continue or cancel.
 	Choices []Choice `json:",omitempty"`
@@ -19,6 +24,40 @@ type Question struct {
 
 // ID identifies a question, also in a later plan of the same deployment.
 func (q Question) ID() string { return string(q.Kind) + " " + q.Subject }
+
+// Answered has the IDs of the questions that the user has answered.
+type Answered []string
+
+// AnsweredHeader is the HTTP header in which the update of a service has Answered, as a JSON array. Docker's clients
+// cannot ask, and do not send it.
+const AnsweredHeader = "Shoal-Answered"
+
+// Open returns the questions that have no answer.
+func (a Answered) Open(questions []Question) []Question {
+	return slices.DeleteFunc(slices.Clone(questions), func(q Question) bool { return slices.Contains(a, q.ID()) })
+}
+
+// With returns a list that also has the IDs of these questions.
+func (a Answered) With(questions ...Question) Answered {
+	a = slices.Clone(a)
+	for _, q := range questions {
+		a = append(a, q.ID())
+	}
+	return a
+}
+
+// RefuseUnanswered returns the error for a change whose questions have no answer, or nil if there are none.
+func RefuseUnanswered(questions ...Question) error {
+	if len(questions) == 0 {
+		return nil
+	}
+	var lines []string
+	for _, q := range questions {
+		lines = append(lines, q.Text)
+	}
+	err := errdefs.ErrFailedPrecondition.WithMessage(strings.Join(lines, "\n") + "\nNothing was changed.")
+	return WithReason(err, Reason{Code: ReasonUnanswered, Name: questions[0].ID()})
+}
 
 // QuestionKind says what a Question is about.
 type QuestionKind string

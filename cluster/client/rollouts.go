@@ -29,8 +29,9 @@ func (c *Client) CreateService(
 
 // UpdateService is like ServiceUpdate of Docker's client, which drops the ID of the rollout. It ignores
 // options.QueryRegistry. apiVersion is the version of the Docker Engine API with which the caller has read the spec.
+// answered has the IDs of the questions that the user has answered.
 func (c *Client) UpdateService(
-	ctx context.Context, apiVersion string, service swarm.Service, options swarm.ServiceUpdateOptions,
+	ctx context.Context, apiVersion string, service swarm.Service, options swarm.ServiceUpdateOptions, answered ...string,
 ) (response swarm.ServiceUpdateResponse, rollout string, err error) {
 	query := url.Values{"version": {service.Version.String()}}
 	if options.RegistryAuthFrom != "" {
@@ -40,17 +41,18 @@ func (c *Client) UpdateService(
 		query.Set("rollback", options.Rollback)
 	}
 	target := "/v" + apiVersion + "/services/" + url.PathEscape(service.ID) + "/update?" + query.Encode()
-	return sendSpec[swarm.ServiceUpdateResponse](ctx, c, target, service.Spec, options.EncodedRegistryAuth)
+	return sendSpec[swarm.ServiceUpdateResponse](ctx, c, target, service.Spec, options.EncodedRegistryAuth, answered...)
 }
 
 func sendSpec[Response any](
-	ctx context.Context, c *Client, target string, spec swarm.ServiceSpec, auth string,
+	ctx context.Context, c *Client, target string, spec swarm.ServiceSpec, auth string, answered ...string,
 ) (response Response, rollout string, err error) {
 	body, err := json.Marshal(WithTaggedImage(spec))
 	if err != nil {
 		return response, "", fmt.Errorf("encode the spec of service %s: %w", spec.Name, err)
 	}
-	header := http.Header{"Content-Type": {"application/json"}}
+	ids, _ := json.Marshal(append([]string{}, answered...)) // Strings can always be encoded.
+	header := http.Header{"Content-Type": {"application/json"}, api.AnsweredHeader: {string(ids)}}
 	if auth != "" {
 		header.Set(registry.AuthHeader, auth)
 	}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"encoding/json"
 	"strconv"
 	"strings"
 
@@ -45,6 +46,20 @@ func (r *request) joinDeployment() error {
 	ctx, err := r.control.WithDeployment(r.Context(), control.Deployment{Stack: stack, Number: number})
 	r.Request = r.WithContext(ctx)
 	return err
+}
+
+// takeAnswers adds the answers in api.AnsweredHeader to the request's context.
+func (r *request) takeAnswers() error {
+	text := r.Header.Get(api.AnsweredHeader)
+	if text == "" {
+		return nil
+	}
+	var answered api.Answered
+	if err := json.Unmarshal([]byte(text), &answered); err != nil {
+		return invalid("malformed %s header %.100q: it must be a JSON array of strings", api.AnsweredHeader, text)
+	}
+	r.Request = r.WithContext(control.WithAnswered(r.Context(), answered))
+	return nil
 }
 
 // stackIndex returns the index that identifies the current version of a stack. If the request has a

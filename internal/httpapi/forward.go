@@ -175,6 +175,9 @@ func (s *server) tryLeader(w http.ResponseWriter, r *request, route *route) erro
 		if err := r.joinDeployment(); err != nil {
 			return err
 		}
+		if err := r.takeAnswers(); err != nil {
+			return err
+		}
 		ctx, done := r.control.TrackPreparation(r.Context())
 		defer done()
 		r.Request = r.WithContext(control.OnRollout(ctx, func(id string) { w.Header().Set(api.RolloutHeader, id) }))

@@ -36,8 +36,13 @@ type Deployer struct {
 	// Explain returns the text for an error that becomes part of a warning or of another error. The default is err.Error().
 	Explain func(err error) string
 	// Ask lets the user decide a question before any service changes. It returns one of the question's choices, api.AnswerYes
-	// if there are none, or an error such as ErrDeclined. If Ask is nil, each question becomes a Warning.
+	// if there are none, or an error such as ErrDeclined. If Ask is nil, a question refuses the change.
 	Ask func(context.Context, api.Question) (api.Answer, error)
+	// Yes continues after a question if Ask is nil, and reports the question as a Warning.
+	Yes bool
+
+	// answered has the questions that are not asked again.
+	answered api.Answered
 }
 
 // Options control a deployment. The zero value deploys a stack and waits until its services have converged.
@@ -177,8 +182,6 @@ type deployment struct {
 	asPreview *stackPreview
 	// auths caches the results of Options.RegistryAuth, which may run a credential helper.
 	auths map[string]secret.Value
-	// confirmed holds the IDs of the questions that were already asked.
-	confirmed []string
 	// mounted says what has become of the relative paths.
 	mounted []compose.MountedPath
 	// shown collects the events before the submission, for the deployment's log.

@@ -14,9 +14,11 @@ import (
 // ErrDeclined is the error with which Deployer.Ask cancels a change.
 var ErrDeclined = errors.New("canceled: nothing was changed")
 
-// Confirm asks questions that have no choices. It returns an error if the user cancels. Without Ask, it reports
-// each question as a warning.
+// Confirm asks questions that have no choices. It returns an error if the user cancels, or cannot be asked.
 func (d Deployer) Confirm(ctx context.Context, questions ...api.Question) error {
+	if d.Ask == nil && !d.Yes {
+		return api.RefuseUnanswered(questions...) // One error names all causes.
+	}
 	for _, q := range questions {
 		if _, err := d.askOrWarn(ctx, q); err != nil {
 			return err
@@ -25,10 +27,14 @@ func (d Deployer) Confirm(ctx context.Context, questions ...api.Question) error 
 	return nil
 }
 
+// askOrWarn returns the user's answer, which is empty with Yes.
 func (d Deployer) askOrWarn(ctx context.Context, q api.Question) (api.Answer, error) {
-	if d.Ask == nil {
+	switch {
+	case d.Ask == nil && d.Yes:
 		d.warn(q.Text)
 		return "", nil
+	case d.Ask == nil:
+		return "", api.RefuseUnanswered(q)
 	}
 	answer, err := d.Ask(ctx, q)
 	isOffered := slices.ContainsFunc(q.Choices, func(c api.Choice) bool { return c.Answer == answer })
@@ -41,15 +47,11 @@ func (d Deployer) askOrWarn(ctx context.Context, q api.Question) (api.Answer, er
 
 // confirmPlan asks the questions of a plan. A deployment may plan twice, but asks each question once.
 func (d *deployment) confirmPlan(ctx context.Context, plan *Plan) error {
-	for _, q := range plan.Questions {
-		if slices.Contains(d.confirmed, q.ID()) {
-			continue
-		}
-		if err := d.Confirm(ctx, q); err != nil {
-			return err
-		}
-		d.confirmed = append(d.confirmed, q.ID())
+	open := d.answered.Open(plan.Questions)
+	if err := d.Confirm(ctx, open...); err != nil {
+		return err
 	}
+	d.answered = d.answered.With(open...)
 	return nil
 }
 
@@ -85,16 +87,4 @@ func (d *deployment) askAhead(ctx context.Context, builds []*imageBuild) error {
 		return nil // The placeholders may be the cause. If not, the real plan has the same error.
 	}
 	return d.confirmPlan(ctx, plan)
-}
-
-// withAnswers returns a Deployer that does not ask questions again that the user has confirmed.
-func (d Deployer) withAnswers(confirmed []api.Question) Deployer {
-	ask := d.Ask
-	d.Ask = func(ctx context.Context, q api.Question) (api.Answer, error) {
-		if slices.ContainsFunc(confirmed, func(had api.Question) bool { return had.ID() == q.ID() }) {
-			return api.AnswerYes, nil
-		}
-		return ask(ctx, q)
-	}
-	return d
 }

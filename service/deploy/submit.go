@@ -11,6 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
+	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 // launch makes a plan, has the leader run it, and waits for the result.
@@ -80,13 +81,21 @@ func (d *deployment) submit(ctx context.Context, plan *Plan) error {
 		return err
 	}
 	mayWait := d.stack.IsPartial || d.OneOff
-	began := time.Now()
+	began, refusals := time.Now(), 0
 	for isFirst := true; ; isFirst = false {
 		request.Options.Partial = mayWait && !d.coversRunning(ctx)
 		err := d.send(ctx, request)
-		if api.ReasonOf(err).Code == api.ReasonOutOfSequence {
-			// Another deployment has changed the services since the plan was made, so the leader needs further digests.
-			if _, err := d.askLeader(ctx, d.stack, &plan.input); err != nil {
+		code := api.ReasonOf(err).Code
+		if code == api.ReasonUnanswered {
+			refusals++
+		}
+		if code == api.ReasonOutOfSequence || code == api.ReasonUnanswered && refusals < observe.ChangeTries {
+			// The cluster has changed since the plan was made, so the leader needs further digests or answers.
+			made, err := d.askLeader(ctx, d.stack, &plan.input)
+			if err == nil {
+				err = d.confirmPlan(ctx, planOf(d.stack, 0, made))
+			}
+			if err != nil {
 				return err
 			}
 			if request, err = d.submissionFor(ctx, plan); err != nil {
@@ -171,6 +180,7 @@ func (d *deployment) submissionFor(ctx context.Context, plan *Plan) (request api
 		}
 		request, err = d.requestFor(ctx, &stack, plan.input)
 	}
+	request.Answered = d.answered
 	request.Output, request.Redaction = d.Decrypted.Text(d.shown.text), redaction
 	return request, err
 }

@@ -84,9 +84,9 @@ func (d Deployer) ChangeVariables(ctx context.Context, stack string, change api.
 	if err == nil {
 		err = d.Confirm(ctx, planned.Questions...)
 	}
-	if err == nil && planned.Plan != nil && d.Ask != nil { // A user who declines expects that nothing is stored.
+	if err == nil && planned.Plan != nil { // Nothing is stored if the deployment is declined or refused.
 		err = d.Confirm(ctx, planned.Plan.Questions...)
-		d = d.withAnswers(planned.Plan.Questions)
+		d.answered = d.answered.With(planned.Plan.Questions...)
 	}
 	if err != nil {
 		return api.VariableResult{}, err

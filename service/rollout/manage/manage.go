@@ -6,8 +6,11 @@
 package manage
 
 import (
+	"context"
+
 	dockerclient "github.com/docker/docker/client"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
 )
 
@@ -18,6 +21,8 @@ type Client struct {
 	Cluster *client.Client
 	// OnWarning receives problems that do not stop a change. It may be nil.
 	OnWarning func(text string)
+	// Confirm returns nil if the user accepts the questions of an update. If it is nil, such an update is refused.
+	Confirm func(context.Context, []api.Question) error
 }
 
 func (c Client) warn(warnings ...string) {

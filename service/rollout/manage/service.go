@@ -44,12 +44,39 @@ func (c Client) ChangeService(
 				return err
 			}
 		}
-		response, rollout, err := c.Cluster.UpdateService(ctx, c.Docker.ClientVersion(), service, *options)
-		made.Rollout = rollout
-		c.warn(response.Warnings...)
+		made.Rollout, err = c.update(ctx, service, *options)
 		return err
 	})
 	return made, nothing, err
+}
+
+// update sends an update. If the leader has questions about it, update has the user confirm them, and sends it again.
+func (c Client) update(ctx context.Context, service swarm.Service, options swarm.ServiceUpdateOptions) (string, error) {
+	var answered api.Answered
+	for {
+		response, rollout, refusal := c.Cluster.UpdateService(ctx, c.Docker.ClientVersion(), service, options, answered...)
+		c.warn(response.Warnings...)
+		if api.ReasonOf(refusal).Code != api.ReasonUnanswered || c.Confirm == nil {
+			return rollout, refusal
+		}
+		open := answered.Open(c.questions(ctx, service.ID, service.Spec))
+		if len(open) == 0 {
+			return "", refusal
+		}
+		if err := c.Confirm(ctx, open); err != nil {
+			return "", err
+		}
+		answered = answered.With(open...)
+	}
+}
+
+// questions returns the questions of an update's dry run. It leaves errors to the update.
+func (c Client) questions(ctx context.Context, id string, spec swarm.ServiceSpec) []api.Question {
+	previews, err := c.Cluster.DryRunServices(ctx, []api.PreviewRequest{{ID: id, Spec: spec}})
+	if err != nil || len(previews) != 1 {
+		return nil
+	}
+	return previews[0].Questions
 }
 
 // Unchanged returns a check for service updates that must apply only to the spec that was read first. The
@@ -95,11 +122,7 @@ func (c Client) ScaleQuestions(ctx context.Context, name string, n uint64) []api
 	if err != nil || SetReplicas(&s.Spec.Mode, n) != nil {
 		return nil
 	}
-	previews, err := c.Cluster.DryRunServices(ctx, []api.PreviewRequest{{ID: s.ID, Spec: s.Spec}})
-	if err != nil || len(previews) != 1 {
-		return nil
-	}
-	return previews[0].Questions
+	return c.questions(ctx, s.ID, s.Spec)
 }
 
 // Scale sets the number of a service's replicas.

@@ -142,7 +142,7 @@ func (e *execution) run(ctx context.Context) (outcome executor.Outcome, err erro
 		Leader: e.c, Caller: caller, Deployment: control.Deployment{Stack: job.Stack, Number: d.Number, Volumes: stack.Volumes},
 		Host: e.parts.Host, Feed: feed, BeforeStep: e.parts.BeforeStep,
 	}
-	return executor.Run(ctx, cluster, job)
+	return executor.Run(control.WithAnswered(ctx, request.Answered), cluster, job)
 }
 
 // Log implements executor.Journal.

@@ -96,7 +96,7 @@ func handleSubmit(r feature.Request) (any, error) {
 	return r.Control.SubmitDeployment(r.HTTP.Context(), r.Ref, request)
 }
 
-// pin returns a request with the specs that the leader's plan chooses.
+// pin returns a request with the specs that the leader's plan chooses. It refuses a request with an open question.
 func pin(ctx context.Context, c *control.Control, stack string, request api.DeploymentRequest) (api.DeploymentRequest, error) {
 	if _, isRepeated := c.View().Deployments.One(store.ByName, request.ID); isRepeated || request.RollbackTo != 0 {
 		return request, nil
@@ -109,7 +109,15 @@ func pin(ctx context.Context, c *control.Control, stack string, request api.Depl
 	if err != nil {
 		return request, err
 	}
-	return planner.Pin(request, plan)
+	pinned, err := planner.Pin(request, plan)
+	if err != nil {
+		return request, err
+	}
+	// The client's dry run may be outdated, and a direct caller of the API may have made none.
+	if plan, err = planning.Plan(ctx, c, in, planner.ForDryRun); err != nil {
+		return request, err
+	}
+	return pinned, api.RefuseUnanswered(request.Answered.Open(plan.Questions)...)
 }
 
 // checkIndex refuses a request whose plan is outdated, before it can supersede the deployment that has outdated it.
