@@ -24,6 +24,8 @@ type Volume struct {
 	State    VolumeState `json:",omitempty"`
 	// LastMounts says where services mount the volume. It keeps its value when the last service is removed.
 	LastMounts []LastMount `json:",omitempty"`
+	// LastWriters says how each service has last written the volume, also if the service is stopped or removed.
+	LastWriters []LastWriter `json:",omitempty"`
 	// Problem explains why the volume is stuck in its current state or in the current phase of its operation.
 	Problem string `json:",omitempty"`
 	// ProblemReason is the reason for Problem, if it has one. SetProblem sets both.
@@ -105,6 +107,13 @@ type Volume struct {
 	TriedTargets []string `json:",omitempty"`
 	// Files is set for the type DataProjectFiles.
 	Files WrittenFiles `json:",omitzero"`
+}
+
+// LastWriter records how a service has written a volume.
+type LastWriter struct {
+	Service string
+	// Alone is set if the service ran one task, and no other writer had the same image and command.
+	Alone bool `json:",omitempty"`
 }
 
 // NewVolume returns the record of a volume that has just been declared, and whose data has yet to be located.
