@@ -88,9 +88,6 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 			if err := updateSpec(ctx, cli, in.Set, &now.Spec); err != nil {
 				return "", err
 			}
-			if err := confirmUpdate(ctx, cli, in, now); err != nil {
-				return "", err
-			}
 		}
 		task := &now.Spec.TaskTemplate
 		if in.Bool("with-registry-auth") {

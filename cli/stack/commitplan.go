@@ -63,7 +63,7 @@ func planCommit(ctx context.Context, cli *command.CLI, job api.GitJob, result *a
 			return c.Preview != nil && slices.ContainsFunc(c.Preview.Questions, func(own api.Question) bool { return own.ID() == q.ID() })
 		}
 		if !slices.ContainsFunc(plan.Changes, asks) { // The other questions are shown with their services.
-			warn(cli, q.Text)
+			warn(cli, "the deployment would be refused: "+q.Text)
 		}
 	}
 	result.Changes = slices.DeleteFunc(plan.Changes, func(c api.PlannedChange) bool { return c.Action == planner.Unchanged })

@@ -149,7 +149,7 @@ func changesPage(p *deploy.Plan, deployCommand string) *format.Page {
 		out.Line("%s", capitalized(note))
 	}
 	for _, q := range p.Questions {
-		out.Line("warning: %s", q.Text)
+		out.Line("needs confirmation: %s", q.Text)
 	}
 	out.Line("Create %d, change in place %d, replace %d, remove %d; %d unchanged.",
 		count[planner.Create], count[planner.InPlace], count[planner.Replace], count[planner.Remove], count[planner.Unchanged])

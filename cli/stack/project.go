@@ -157,7 +157,8 @@ func (c projectClaim) checkRecorded(cli *command.CLI, recorded api.Origin) error
 	otherCheckout := !sameHost || recorded.Dir != c.origin.Dir
 	switch {
 	case c.confirm != nil && !c.named && deploy.MayHaveMoved(recorded, c.origin):
-		text := fmt.Sprintf("stack %s %s; this folder replaces it. If this is a different project, choose another name with %s", c.stack, from, c.flag)
+		text := fmt.Sprintf(`stack %s %s; this folder would replace it. If this is the same project, add "%s %[1]s". `+
+			"If not, choose another name with %[3]s", c.stack, from, c.flag)
 		return c.confirm(api.Question{Kind: api.QuestionOtherFolder, Subject: c.stack, Text: text})
 	case !deploy.SameProject(recorded, c.origin), otherCheckout && c.deletesData:
 		return c.refuseUnlessNamed(cli, from)

@@ -282,6 +282,12 @@ var KnownSettings = []Setting{
 		Part:    PartTasks,
 	},
 	{
+		Label: DroppedMountsLabel, Value: "former mounts as SOURCE:TARGET, such as data:/var/lib/db,./cache:/cache",
+		Meaning: "the service may start without the data of these mounts; the data is kept",
+		read:    readDroppedMounts,
+		Log:     LogValue,
+	},
+	{
 		Label: RuntimeLabel, Value: "a container runtime of the Docker engine, such as runsc",
 		Meaning: "containers use this container runtime, and run only on nodes whose Docker engine has it",
 		read:    func(v string, s *Settings) (err error) { s.Runtime, err = readRuntime(v); return err },

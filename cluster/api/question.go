@@ -71,7 +71,6 @@ const (
 	QuestionUntriedCanary QuestionKind = "untried-canary" // A service would get a version that no task of its canary runs.
 	QuestionOverridePort  QuestionKind = "override-port"  // An override file that the user has not named would publish a port.
 	QuestionOtherAuthor   QuestionKind = "other-author"   // A deployment would use an input from a user with fewer privileges.
-	QuestionLocalNetwork  QuestionKind = "local-network"  // An unused bridge network of one node would become a network of the cluster.
 	QuestionUndoWrites    QuestionKind = "undo-writes"    // A rollback would return the stack's data to an earlier moment.
 	QuestionLostName      QuestionKind = "lost-name"      // A renamed service would lose a hostname that other services mention.
 )

@@ -56,6 +56,8 @@ type draft struct {
 	unmasked map[string]string
 	// confirmed holds the IDs of the plan's questions that the user has confirmed.
 	confirmed []string
+	// inputQuestions are those about the values that load has got from the cluster.
+	inputQuestions []api.Question
 	// masked holds the values of the stack's variables, which the page does not show.
 	masked redact.Redactor
 }
@@ -312,9 +314,7 @@ func (d *draft) load(ctx context.Context, cluster *client.Client, name string, w
 	if err != nil {
 		return nil, d.masked.Error(err)
 	}
-	for _, q := range project.Questions() {
-		warn(q.Text)
-	}
+	d.inputQuestions = project.Questions()
 	for _, note := range stack.Notes {
 		warn(note)
 	}
@@ -352,6 +352,7 @@ func (d *draft) plan(v *visit) {
 		d.Problems = d.locate(append(compose.ProblemsIn(warnings...), compose.Problems(err)...))
 		return
 	}
+	plan.Questions = slices.Concat(d.inputQuestions, plan.Questions)
 	plan.Redact(&d.masked)
 	d.Plan = plan
 	d.Planned = d.hash()

@@ -45,6 +45,9 @@ func (s *console) submit(d *draft, request *http.Request, index uint64) error {
 	defer cancel()
 	deployer := deploy.Deployer{Cluster: v.cluster, Ask: d.ask}
 	stack, err := d.load(ctx, v.cluster, d.Stack, func(string) {}) // The plan has shown the warnings.
+	if err == nil {
+		err = deployer.Confirm(ctx, d.inputQuestions...)
+	}
 	if err != nil {
 		if !compose.ValidName(d.Stack) {
 			return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
@@ -86,8 +87,8 @@ func runJob(ctx context.Context, o *operation) error {
 // promoteCanary updates a service to the version that its canary runs. It always waits for the update to
 // finish, because the canary must keep running until the service has converged.
 func promoteCanary(ctx context.Context, o *operation) error {
-	for _, q := range o.PromotionQuestions(ctx, o.service()) {
-		o.OnWarning(q.Text)
+	if err := api.RefuseUnanswered(o.PromotionQuestions(ctx, o.service())...); err != nil {
+		return err
 	}
 	return o.report(o.PromoteCanary(ctx, o.service(), func(made manage.Change, name string) error {
 		return o.Wait(ctx, made.Service, name, health.WatchRollout(name, made.Rollout), manage.WaitOptions{})

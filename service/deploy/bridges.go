@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
 // Instructions for Docker Compose say "docker network create proxy" before several projects name that network as external.
@@ -60,16 +61,17 @@ func (d *deployment) checkBridge(ctx context.Context, local network.Summary) err
 	return nil
 }
 
-// addBridges adds the replacement of bridges to a plan, with a question for each.
+// addBridges adds the replacement of bridges to a plan. No container uses them, and services cannot, so it asks nothing.
 func (p *Plan) addBridges(bridges []network.Summary) {
 	p.bridges = bridges
 	for _, bridge := range bridges {
-		p.addQuestions(api.Question{
-			Kind: api.QuestionLocalNetwork, Subject: bridge.Name,
-			Text: fmt.Sprintf("the external network %s is an unused bridge on one node, so it is replaced by an attachable overlay network "+
-				"with the same name and another subnet", bridge.Name),
-		})
+		p.Notes = append(p.Notes, bridgeNote(bridge))
 	}
+}
+
+func bridgeNote(bridge network.Summary) string {
+	return fmt.Sprintf("The external network %s is an unused bridge on one node, so it is replaced by an attachable overlay network "+
+		"with the same name and another subnet", bridge.Name)
 }
 
 // overlayFlags returns the flags of "network create" that keep what services rely on in a bridge.
@@ -146,6 +148,7 @@ func (d *deployment) planWithNetworks(ctx context.Context) (*Plan, error) {
 		if _, err := d.docker.NetworkCreate(ctx, bridge.Name, overlayFor(bridge)); err != nil {
 			return nil, fmt.Errorf("create the overlay network %s in place of the removed bridge: %w", bridge.Name, err)
 		}
+		d.emit(events.Notice(bridgeNote(bridge)))
 	}
 	return d.plan(ctx, d.stack)
 }

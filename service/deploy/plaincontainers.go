@@ -162,9 +162,9 @@ func (d *deployment) askAboutAnonymousVolumes(ctx context.Context, plan *Plan) {
 			if _, err := d.cluster.Volume(ctx, next, endpoint.VolumeParams{}); err == nil {
 				continue // The service has run before, and returns to its own data.
 			}
-			text := fmt.Sprintf(`service %s starts with a new volume at %s, and not with the anonymous volume of Docker Compose's `+
+			text := fmt.Sprintf(`service %s would start with a new volume at %s, and not with the anonymous volume of Docker Compose's `+
 				`container %s: to keep that data, run "docker stop %[3]s", declare a volume with "{external: true, name: %s}", and mount it at %[2]s, `+
-				`in a file that only this stack uses`,
+				`in a file that only this stack uses. To start without that data, run "docker rm --force %[3]s", which keeps the volume`,
 				spec.Name, m.Destination, containerName(c), m.Name)
 			plan.addQuestions(api.Question{Kind: api.QuestionReplaceData, Subject: m.Name, Text: text})
 		}

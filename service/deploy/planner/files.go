@@ -125,7 +125,8 @@ func (p *planner) askAboutEmptiedFiles() {
 			continue
 		}
 		path := op.Secret.Labels[api.ProjectPathLabel]
-		text := path + " is empty here, but was deployed with files: containers keep only the files that they have written there"
+		text := path + " is empty here, but was deployed with files: containers would keep only the files that they have written there. " +
+			"Deploy from a checkout that has the files. To remove them, put an empty file such as .keep into the directory"
 		p.result.addQuestions(api.Question{Kind: api.QuestionReplaceData, Subject: path, Text: text})
 	}
 }

@@ -42,7 +42,7 @@ func lostNameQuestions(old swarm.ServiceSpec, replacement string, staying []swar
 			}
 		}
 		if len(clients) > 0 {
-			text := fmt.Sprintf("the hostname %s stops working when %s replaces %s, but the environment or command of %s still has it: "+
+			text := fmt.Sprintf("the hostname %s would stop working when %s replaces %s, but the environment or command of %s still has it: "+
 				"deploy its clients with the new hostname, or give %[2]s the network alias %[1]s",
 				name, replacement, old.Name, strings.Join(clients, ", "))
 			questions = append(questions, api.Question{Kind: api.QuestionLostName, Subject: name, Text: text})

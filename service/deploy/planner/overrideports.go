@@ -31,15 +31,16 @@ func (p *planner) askAboutOverridePorts() {
 		if len(ports) == 0 {
 			continue
 		}
-		text := fmt.Sprintf("%s opens port %s of service %s to other machines, and was read only because of its name: "+
-			"to deploy without it, name the other file with --file", file, strings.Join(ports, ", "), s.Spec.Name)
+		text := fmt.Sprintf("%s would open port %s of service %s to other machines, and was read only because of its name: "+
+			"to deploy without that file, name the other file with --file. To open the port, move it to the other file, "+
+			"or name both files with --file", file, strings.Join(ports, ", "), s.Spec.Name)
 		p.result.addQuestions(api.Question{Kind: api.QuestionOverridePort, Subject: s.Spec.Name, Text: text})
 	}
 }
 
-// isOpen reports whether a service already publishes a port on the same IP addresses.
+// isOpen reports whether a service already publishes a port on the same IP addresses, or has done so before "down".
 func (p *planner) isOpen(spec swarm.ServiceSpec, port swarm.PortConfig) bool {
-	had := p.had[spec.Name].Spec
+	had := p.result.lastSpec(spec.Name, p.had[spec.Name])
 	addresses := func(s swarm.ServiceSpec) []netip.Addr {
 		return api.HostIPsOf(s.Labels).Of(string(cmp.Or(port.Protocol, swarm.PortConfigProtocolTCP)), uint16(port.PublishedPort))
 	}

@@ -46,7 +46,7 @@ func (c Client) PromotionQuestions(ctx context.Context, ref string) []api.Questi
 		return nil
 	}
 	text := fmt.Sprintf("no task of canary %s is running its present version, so service %s may get "+
-		"a version that does not start. To see why, run: shoal explain %[1]s", canary.Spec.Name, stable.Spec.Name)
+		"a version that does not start. Wait until the canary runs. To see why it does not, run: shoal explain %[1]s", canary.Spec.Name, stable.Spec.Name)
 	return []api.Question{{Kind: api.QuestionUntriedCanary, Subject: canary.Spec.Name, Text: text}}
 }
 

@@ -65,6 +65,8 @@ type change struct {
 	volumes []api.VolumeSpec
 
 	answers externalChecks
+	// isDataChecked is set by checkData.
+	isDataChecked bool
 }
 
 func newService(spec swarm.ServiceSpec, auth string) *change {
@@ -108,6 +110,12 @@ func changeService(ctx context.Context, c *control.Control, ch *change) error {
 			runExternalChecks(ctx, c, ch, made)
 			continue
 		}
+		if errors.Is(err, errDataUnchecked) {
+			if err := ch.checkData(ctx, c, made); err != nil {
+				return err
+			}
+			continue
+		}
 		if id := made.rollout(); err == nil && id != "" {
 			control.ReportRollout(ctx, id)
 		}
@@ -126,6 +134,12 @@ func commit(ctx context.Context, c *control.Control, ch *change) (made outcome, 
 		var err error
 		if made, err = apply(c, tx, ch); err == nil && made.open {
 			return errChecksPending
+		}
+		if err == nil && ch.needsDataCheck(ctx, made) {
+			if err := c.Permit(tx); err != nil {
+				return err // A caller who may not make the change must not learn what the nodes have.
+			}
+			return errDataUnchecked
 		}
 		return err
 	})

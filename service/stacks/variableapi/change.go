@@ -132,7 +132,7 @@ func changed(variables []api.Variable, change api.VariableChange, author api.Aut
 		case exists && (!isSet || value == had.Value):
 			had.FromGitFlag = false
 			had.Generated = had.Generated || !isSet
-			if isSet && author.Covers(had.Author) { // Typing a value again confirms it.
+			if isSet && (author.Covers(had.Author) || !had.Author.Covers(author)) { // Typing a value again confirms it.
 				had.Author = author
 			}
 			variables = with(variables, had)

@@ -77,7 +77,7 @@ func Use(ctx context.Context, c *control.Control, stack string, request api.Inpu
 		if err := mayUse(c, stack, sources, variable, caller); err != nil {
 			return api.InputValues{}, err
 		}
-		values.Questions = append(values.Questions, questionAbout("variable "+name, variable.Author, caller)...)
+		values.Questions = append(values.Questions, questionAboutVariable(stack, variable, caller)...)
 		values.Variables = append(values.Variables, api.Variable{Name: name, Value: variable.Value, FromGitFlag: variable.FromGitFlag})
 	}
 	for _, path := range request.EnvFiles {
@@ -85,7 +85,7 @@ func Use(ctx context.Context, c *control.Control, stack string, request api.Inpu
 		if i < 0 {
 			return api.InputValues{}, errChanged("env file "+path, stack)
 		}
-		values.Questions = append(values.Questions, questionAbout("the last release's "+path, sources.EnvFiles[i].Author, caller)...)
+		values.Questions = append(values.Questions, questionAboutFile(path, sources.EnvFiles[i].Author, caller)...)
 		values.EnvFiles = append(values.EnvFiles, api.EnvFile{Path: path, Text: sources.EnvFiles[i].Text})
 	}
 	values.Earlier = valuesInSpecs(sources, sources.Variables, api.ChangedVariables(sources.Variables, v.VariablesOf(stack)))
@@ -109,12 +109,22 @@ func mayUse(c *control.Control, stack string, sources *api.ComposeSources, v api
 
 // questionAbout returns a question if the deployment would use an input with privileges that its author does not have. A
 // value can choose an image, a path to mount, or a file to read on the deploying machine.
-func questionAbout(input string, author, caller api.Author) []api.Question {
+func questionAbout(input, fix string, author, caller api.Author) []api.Question {
 	if author.Covers(caller) {
 		return nil
 	}
-	text := fmt.Sprintf("%s comes from %s, who has fewer privileges than this deployment: it may select images, files and mounts", input, author.Name)
+	text := fmt.Sprintf("%s comes from %s, who has fewer privileges than this deployment: it may select images, files and mounts. %s",
+		input, author.Name, fix)
 	return []api.Question{{Kind: api.QuestionOtherAuthor, Subject: input, Text: text}}
+}
+
+func questionAboutVariable(stack string, v api.Variable, caller api.Author) []api.Question {
+	fix := fmt.Sprintf(`Check the value, and set it again with "shoal env set --stack %s --no-deploy %s"`, stack, v.Name)
+	return questionAbout("variable "+v.Name, fix, v.Author, caller)
+}
+
+func questionAboutFile(path string, author, caller api.Author) []api.Question {
+	return questionAbout("the last release's "+path, "Deploy the project once from a folder that has your own copy of this file", author, caller)
 }
 
 // valuesInSpecs returns the values of the named variables that the sources write into specs.

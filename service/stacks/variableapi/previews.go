@@ -111,7 +111,7 @@ func (in previewInputs) values(caller api.Author) endpoint.PreviewValues {
 	out := endpoint.PreviewValues{Questions: map[string][]api.Question{}}
 	provide := func(v api.Variable) {
 		out.Variables = with(out.Variables, api.Variable{Name: v.Name, Value: v.Value})
-		out.Questions[v.Name] = questionAbout("variable "+v.Name, v.Author, caller)
+		out.Questions[v.Name] = questionAbout("variable "+v.Name, "Check the value, and set it again", v.Author, caller)
 	}
 	for _, v := range in.shared {
 		provide(v)

@@ -158,16 +158,16 @@ func render(ctx context.Context, c *control.Control, job api.RenderJob) (*compos
 func questionsAboutAuthors(stack *compose.Stack, sources *api.ComposeSources, next []api.Variable, caller api.Author) (all []api.Question) {
 	isPrivileged := func(s compose.Service) bool { return len(api.PrivilegesOf(&s.Spec)) > 0 }
 	if slices.ContainsFunc(stack.Services, isPrivileged) {
-		all = questionAbout("the last release's Compose file", sources.Author, caller)
+		all = questionAboutFile("Compose file", sources.Author, caller)
 	}
 	// The deployment confirms each input that it uses, so the caller must see these questions in any case.
 	for _, v := range next {
 		if sources.Needs(v.Name) && !slices.Contains(sources.SecretOnly, v.Name) {
-			all = append(all, questionAbout("variable "+v.Name, v.Author, caller)...)
+			all = append(all, questionAboutVariable(stack.Name, v, caller)...)
 		}
 	}
 	for _, f := range sources.EnvFiles {
-		all = append(all, questionAbout("the last release's "+f.Path, f.Author, caller)...)
+		all = append(all, questionAboutFile(f.Path, f.Author, caller)...)
 	}
 	return all
 }

@@ -30,7 +30,7 @@ func ReplacedData(ctx context.Context, c *control.Control, before *store.View, c
 	}
 	var names []string
 	for i, change := range changes {
-		found[i] = dataRisks(visible, change, allAdded)
+		found[i] = dataRisks(visible, change, changes, allAdded)
 		for _, r := range found[i] {
 			names = append(names, r.inspectNames()...)
 		}
@@ -54,7 +54,13 @@ func ReplacedData(ctx context.Context, c *control.Control, before *store.View, c
 	return questions
 }
 
-func dataRisks(v *store.View, change orchestrator.PlannedChange, allAdded []storage) (risks []dataRisk) {
+// MayReplaceData reports whether the update of a service can cause a question of ReplacedData, other than by removing a
+// mount. A user who only removes a mount has named the effect.
+func MayReplaceData(change orchestrator.PlannedChange) bool {
+	return len(addedStorage(change)) > 0 || change.Old.Spec.Labels[api.NoHomeLabel] != change.Next.Spec.Labels[api.NoHomeLabel]
+}
+
+func dataRisks(v *store.View, change orchestrator.PlannedChange, all []orchestrator.PlannedChange, allAdded []storage) (risks []dataRisk) {
 	if change.Next == nil {
 		return nil
 	}
@@ -65,16 +71,13 @@ func dataRisks(v *store.View, change orchestrator.PlannedChange, allAdded []stor
 		}
 	}
 	for _, r := range findMissingData(v, change, allAdded) {
-		risks = append(risks, r)
+		if !r.isDropped(change, all) {
+			risks = append(risks, r)
+		}
 	}
 	for _, old := range had {
-		was, is := api.HasNoHome(change.Old.Spec.Labels, old.target), api.HasNoHome(change.Next.Spec.Labels, old.target)
-		isReplaced := slices.ContainsFunc(mounts, func(next storage) bool { return next.target == old.target && !next.isSame(old) })
-		switch {
-		case was == is || isReplaced || api.Global(change.Old.Spec.Mode):
-		case is && old.keepsData:
-			risks = append(risks, leavesHome{old})
-		case was && slices.ContainsFunc(mounts, func(next storage) bool { return next.isSame(old) && next.keepsData }):
+		getsHome := func(next storage) bool { return next.isSameMount(old) && next.keepsData }
+		if api.HasNoHome(change.Old.Spec.Labels, old.target) && !api.Global(change.Old.Spec.Mode) && slices.ContainsFunc(mounts, getsHome) {
 			risks = append(risks, returnsHome{old})
 		}
 	}
@@ -89,22 +92,10 @@ func (s newExternal) question(v *store.View, answers api.VolumeAnswers) (api.Que
 	for _, facts := range answers.Of(s.name) {
 		exists = exists || facts.Exists
 	}
-	text := fmt.Sprintf(`the external volume %s was not found on any node, so it starts empty: `+
-		`if it should have data, compare its name with "docker volume ls" on the node that has the data`, s.name)
+	text := fmt.Sprintf(`the external volume %s was not found on any node, so it would start empty: if it should have data, `+
+		`compare its name with "docker volume ls" on the node that has the data. Otherwise remove "external: true", `+
+		`or run "docker volume create %[1]s" on a node`, s.name)
 	return api.Question{Kind: api.QuestionReplaceData, Subject: s.name, Text: text}, !exists && len(answers) > 0
-}
-
-// leavesHome is a mount that api.NoHomeLabel begins to list.
-type leavesHome struct{ storage }
-
-func (s leavesHome) question(v *store.View, answers api.VolumeAnswers) (api.Question, bool) {
-	home := s.home(v)
-	if home == "" || !s.mayHaveData(v, answers) {
-		return api.Question{}, false
-	}
-	text := fmt.Sprintf("with the label %s, new tasks of service %s may start without the data at %s, which stays in %s on node %s: "+
-		"if the service needs that data, remove %[3]s from the label", api.NoHomeLabel, s.service, s.target, s.text, control.NodeName(v, home))
-	return api.Question{Kind: api.QuestionReplaceData, Subject: s.service + ":" + s.target, Text: text}, true
 }
 
 // returnsHome is a mount that api.NoHomeLabel no longer lists.
@@ -116,7 +107,7 @@ func (s returnsHome) question(v *store.View, answers api.VolumeAnswers) (api.Que
 	if home == "" || i < 0 {
 		return api.Question{}, false
 	}
-	text := fmt.Sprintf(`without the label %s for %s, service %s uses %s on node %s, and not what it has written on node %s: `+
+	text := fmt.Sprintf(`without the label %s for %s, service %s would use %s on node %s, and not what it has written on node %s: `+
 		`to use that data instead, run "shoal volume update --home %[6]s %s"`,
 		api.NoHomeLabel, s.target, s.service, s.text, control.NodeName(v, home), control.NodeName(v, nodes[i]), s.name)
 	return api.Question{Kind: api.QuestionReplaceData, Subject: s.service + ":" + s.target, Text: text}, true

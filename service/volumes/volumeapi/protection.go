@@ -43,6 +43,11 @@ func LostProtectionBesides(asked []api.Question, serviceID string, old, next *sw
 			out = append(out, "volume "+was.Source+" "+loss)
 		}
 	}
+	for _, m := range api.DataMounts(&api.Service{Meta: api.Meta{ID: serviceID}, Spec: *old}, old, 1) {
+		if !m.ReadOnly && !api.Global(old.Mode) && api.HasNoHome(next.Labels, m.Target) && !api.HasNoHome(old.Labels, m.Target) {
+			out = append(out, fmt.Sprintf("with the label %s, new tasks may start on another node, without the data at %s", api.NoHomeLabel, m.Target))
+		}
+	}
 	isReported := losesHA && !api.HasExclusiveLabel(old)
 	if hasData && !isReported && api.NeedsLease(old) && !api.NeedsLease(next) {
 		out = append(out, fmt.Sprintf("the service loses the label %s: a node that is cut off no longer stops its task before a failover",

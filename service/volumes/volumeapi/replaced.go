@@ -18,6 +18,8 @@ type missingData struct {
 	next storage
 	// isFormer is true if old belongs to another service, which may have been renamed.
 	isFormer bool
+	// entry is old as an entry of api.DroppedMountsLabel.
+	entry string
 }
 
 // findMissingData returns the storage that a service loses with a change. allAdded has the mounts that the whole
@@ -36,18 +38,27 @@ func findMissingData(v *store.View, change orchestrator.PlannedChange, allAdded 
 			continue
 		}
 		isFormer := change.Old == nil && old.service != spec.Name
-		replacements := old.replacements(added)
+		replacements, entry := old.replacements(added), old.entry(spec.Labels[api.StackLabel])
 		if isFormer && (len(replacements) == 0 || isTakenOver(v, old, allAdded)) {
 			continue
 		}
 		for _, next := range replacements {
-			found = append(found, missingData{old: old, next: next, isFormer: isFormer})
+			found = append(found, missingData{old: old, next: next, isFormer: isFormer, entry: entry})
 		}
 		if len(replacements) == 0 && !old.awaitsImage && !api.HasNoHome(spec.Labels, old.target) {
-			found = append(found, missingData{old: old})
+			found = append(found, missingData{old: old, entry: entry})
 		}
 	}
 	return found
+}
+
+// isDropped reports whether a label says that the data is no longer needed. The label may be on any service if the data
+// belongs to a former service, because it is not known which service has taken that one's place.
+func (m missingData) isDropped(own orchestrator.PlannedChange, all []orchestrator.PlannedChange) bool {
+	drops := func(c orchestrator.PlannedChange) bool {
+		return c.Next != nil && api.DropsMount(c.Next.Spec.Labels, m.entry)
+	}
+	return drops(own) || m.isFormer && slices.ContainsFunc(all, drops)
 }
 
 // addedStorage returns the mounts that a change adds to a service.
@@ -136,6 +147,7 @@ func (m missingData) question(v *store.View, answers api.VolumeAnswers) (api.Que
 		return api.Question{}, false
 	}
 	q := api.Question{Kind: api.QuestionReplaceData, Subject: m.old.service + ":" + m.old.target + ":" + m.old.inspectName(), Text: m.text()}
+	q.Text += fmt.Sprintf(`. If this change is intended, give the service the label "%s=%s"`, api.DroppedMountsLabel, m.entry)
 	if m.isFormer {
 		q.FormerService = m.old.service
 	}
@@ -144,7 +156,7 @@ func (m missingData) question(v *store.View, answers api.VolumeAnswers) (api.Que
 
 func (m missingData) text() string {
 	old, next := m.old, m.next
-	loss := fmt.Sprintf("service %s starts without its data at %s", old.service, old.target)
+	loss := fmt.Sprintf("service %s would start without its data at %s", old.service, old.target)
 	advice := "to use it, mount it at " + old.target
 	if old.hostPath == "" && !old.isFiles {
 		advice += fmt.Sprintf(` (in a Compose file, as a volume with "name: %s")`, old.name)
@@ -153,7 +165,7 @@ func (m missingData) text() string {
 	case m.isFormer:
 		// Any new service with a mount at this path may be the renamed one, so the text names none of them.
 		return fmt.Sprintf("no service takes over %s, which the former service %s had at %s. If you have renamed that service, "+
-			"it starts without its data. The data is kept: %s", old.text, old.service, old.target, advice)
+			"it would start without its data. The data is kept: %s", old.text, old.service, old.target, advice)
 	case next.target == "":
 		return fmt.Sprintf("%s: it no longer mounts %s. The data is kept: %s", loss, old.text, advice)
 	case next.isSame(old):

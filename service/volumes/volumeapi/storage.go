@@ -16,6 +16,8 @@ import (
 type storage struct {
 	service, target string
 	text            string // text names the storage for the user.
+	// projectPath is the relative path in a Compose project, if there is one.
+	projectPath string
 	// name is the name of the storage's api.Volume, which need not exist. It is empty if there can be none.
 	name, subpath string
 	hostPath      string
@@ -45,6 +47,15 @@ func (s storage) continues(other storage) bool {
 	return s.target == other.target && s.inspectName() == other.inspectName()
 }
 
+// entry returns the storage as an entry of api.DroppedMountsLabel. It has no stack name, so a file can serve several stacks.
+func (s storage) entry(stack string) string {
+	source := cmp.Or(s.hostPath, s.projectPath, strings.TrimPrefix(s.name, stack+"_"))
+	if s.subpath != "" {
+		source += "/" + s.subpath
+	}
+	return source + ":" + s.target
+}
+
 // inspectName returns the name by which nodes are asked about the storage, or "" if they cannot be asked.
 func (s storage) inspectName() string { return cmp.Or(s.hostPath, s.name) }
 
@@ -72,6 +83,7 @@ func storageOf(s *api.Service) (all []storage) {
 			one.keepsData = one.keepsData && api.MayHoldData(one.hostPath)
 		case one.name != "" && !volume.Local:
 			one.text = volumeText(one.name, volume.Labels)
+			one.projectPath = volume.Labels[api.ProjectPathLabel]
 			one.isAnonymous = api.IsAnonymousVolume(volume.Labels)
 			isDefined := len(volume.Labels) > 0 || volume.Driver
 			one.isExternal = s.Spec.Labels[api.StackLabel] != "" && m.VolumeOptions != nil && !isDefined && !strings.Contains(one.name, "{{")
@@ -88,6 +100,7 @@ func storageOf(s *api.Service) (all []storage) {
 	for _, m := range api.ProjectMounts(s.Spec.Labels) {
 		one := at(m.Target, m.ReadOnly)
 		one.text = filesText(m.Source)
+		one.projectPath = m.Source
 		one.isFiles = true
 		one.isUnwritten = m.Unwritten
 		all = append(all, one)
@@ -98,6 +111,7 @@ func storageOf(s *api.Service) (all []storage) {
 // recordedStorage returns the storage that a volume was for a service, which may have been removed since.
 func recordedStorage(vol *api.Volume, m api.LastMount) storage {
 	one := storage{service: m.Service, target: m.Target, name: vol.Name, text: volumeText(vol.Name, vol.Labels), keepsData: !api.IsScratchPath(m.Target)}
+	one.projectPath = m.Path
 	one.awaitsImage = vol.Labels[api.ImageVolumeLabel] != ""
 	one.isAnonymous = api.IsAnonymousVolume(vol.Labels)
 	switch vol.Type {
