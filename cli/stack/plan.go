@@ -168,6 +168,9 @@ func writePreview(p *format.Page, v api.Preview) {
 	for _, volume := range v.Volumes {
 		p.Line("    %s", volume)
 	}
+	for _, note := range api.NotesWith(v.CodedWarnings, api.ReasonBeforeCommand) {
+		p.Line("    %s", note.Text)
+	}
 	if v.Starts != "" {
 		p.Line("    starts %s", v.Starts)
 	}

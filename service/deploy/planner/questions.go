@@ -30,12 +30,13 @@ func AddQuestions(list []api.Question, questions ...api.Question) []api.Question
 }
 
 // WarningsOf returns the warnings in the cluster's dry run of a change, which may be nil. A dry run and a deployment both
-// print this list.
+// print this list. That a change runs its pre-update command is a step of the change, and no warning.
 func WarningsOf(preview *api.Preview) []string {
 	if preview == nil {
 		return nil
 	}
-	warnings := slices.Clone(preview.Warnings)
+	steps := api.NoteTexts(api.NotesWith(preview.CodedWarnings, api.ReasonBeforeCommand))
+	warnings := slices.DeleteFunc(slices.Clone(preview.Warnings), func(text string) bool { return slices.Contains(steps, text) })
 	if why := preview.StopsFirst; why != "" {
 		warnings = append(warnings, "the update order is start-first, but there is no room for additional tasks, so one task at a time "+
 			"is stopped before its replacement starts: "+why)
