@@ -29,7 +29,7 @@ func gitFlags() flags.Set {
 		flags.Text("git-status-url", "", "Base URL of the git server's API for commit statuses (default: derived from --git)"),
 		flags.Text("git-host-key", "", "Fingerprint of the git server's SSH host key (default: trust the first key that the server presents)"),
 		flags.Text("age-secret", "", "Name of the secret with the age keys that decrypt files in the --git repository"),
-		flags.List("wait-for-check", "", "Deploy a commit of the --git repository only after this check or commit status has succeeded"),
+		flags.List("wait-for-check", "", "Deploy a commit of the --git repository only after this check or commit status has succeeded, or none (default: the current checks)"),
 		flags.List("preview-branches", "", "Keep a preview environment for each branch of the --git repository that matches this pattern"),
 		flags.List("preview-allow", "", "Allow the previews of branches \"ports\", or a privilege such as secret:NAME or network:NAME"),
 	}
@@ -74,7 +74,7 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 		Files: in.List("compose-file"), Env: in.List("env"), EnvFiles: in.List("env-file"), Profiles: in.List("profile"),
 		Prune: in.Bool("prune"), Build: in.Bool("build"), ResolveImage: in.Text("resolve-image"), Timeout: flags.Get[time.Duration](in.Set, "timeout"),
 		Compose: in.Bool("compose"), StatusURL: in.Text("git-status-url"),
-		WaitForChecks: in.List("wait-for-check"), PreviewBranches: in.List("preview-branches"), PreviewAllow: in.List("preview-allow"),
+		PreviewBranches: in.List("preview-branches"), PreviewAllow: in.List("preview-allow"),
 		PreviewTTL: flags.Get[time.Duration](in.Set, "ttl"),
 	}
 	for _, setting := range in.List("set") {
@@ -87,7 +87,11 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 	if err := requireManager(ctx, cli); err != nil {
 		return err
 	}
-	warnOfDroppedChecks(ctx, cli, &spec)
+	checks, err := requiredChecks(ctx, cli, in, spec.Stack)
+	if err != nil {
+		return reportEarlyFailure(ctx, cli, spec.Stack, err)
+	}
+	spec.WaitForChecks = checks
 	// The leader sends the credentials during the request, even if the request then fails.
 	warn(cli, git.PlainHTTPWarning(&spec))
 	g, err := cli.Cluster().SetGitStack(ctx, spec)

@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -46,12 +49,27 @@ func (w *checkWaiter) observe(g *api.GitStack) error {
 	return nil
 }
 
-// warnOfDroppedChecks names the checks that new settings no longer require, because a forgotten flag deploys untested commits.
-func warnOfDroppedChecks(ctx context.Context, cli *command.CLI, next *api.GitSpec) {
-	current, _ := cli.Cluster().GitStack(ctx, next.Stack) // The stack may be new, and the next request reports any other error.
-	for _, name := range current.WaitForChecks {
-		if !slices.Contains(next.WaitForChecks, name) {
-			cli.Warnf("stack %s no longer waits for the check %q, because this command has no --wait-for-check for it", next.Stack, name)
+// requiredChecks returns the checks that the commits of a stack must pass. Without --wait-for-check, the stack keeps its
+// checks, because a forgotten flag would deploy untested commits.
+func requiredChecks(ctx context.Context, cli *command.CLI, in command.Input, stack string) ([]string, error) {
+	if in.Changed("wait-for-check") {
+		names := in.List("wait-for-check")
+		if slices.Equal(names, []string{noChecks}) {
+			return nil, nil
 		}
+		return names, nil
 	}
+	current, err := cli.Cluster().GitStack(ctx, stack)
+	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
+		return nil, fmt.Errorf("read the checks of stack %s: %w", stack, err)
+	}
+	if len(current.WaitForChecks) > 0 && !in.Bool("quiet") {
+		fmt.Fprintf(cli.Out, "Stack %s still waits for these checks: %s. To remove them, add --wait-for-check %s\n",
+			stack, strings.Join(current.WaitForChecks, ", "), noChecks)
+	}
+	return current.WaitForChecks, nil
 }
+
+// noChecks is the value of --wait-for-check that removes all checks. It is not the empty string, which a script passes
+// by mistake if a variable is not set.
+const noChecks = "none"
