@@ -35,9 +35,66 @@ func beforeDrain(ctx context.Context, cli *command.CLI, m manage.Client, in comm
 	if err != nil {
 		return nil, false, err
 	}
-	offerMove := in.Bool("wait") && !in.Changed("move-volumes")
-	movesData, err = volume.BeforeDrain(ctx, cli, node.ID, node.Description.Hostname, in.Bool("move-volumes"), offerMove)
-	return health.RunningReplicas(tasks), movesData, err
+	displaced = health.RunningReplicas(tasks)
+	name := node.Description.Hostname
+	volumes, _ := m.VolumesOn(ctx, node.ID) // The caller may drain nodes without the permission to list volumes.
+	pinned := manage.PinnedServices(name, volumes)
+	movesData = in.Bool("move-volumes")
+	if pinned != "" && !in.Changed("move-volumes") && causesAvoidableOutage(ctx, cli, node, volumes, displaced) {
+		if err := confirmMove(ctx, cli, pinned); err != nil {
+			return nil, false, err
+		}
+		movesData = true
+	}
+	if !movesData {
+		if pinned != "" {
+			command.PrintWarning(cli.Err, pinned+manage.PinnedServicesWait)
+		}
+		return displaced, false, nil
+	}
+	volumes, err = volume.Evacuation{NodeID: node.ID, Node: name}.Run(ctx, cli)
+	if pinned := manage.PinnedServices(name, volumes); err == nil && pinned != "" {
+		command.PrintWarning(cli.Err, pinned+" shoal does not move host paths, so the tasks wait until the node is active again.")
+	}
+	return displaced, true, err
+}
+
+// causesAvoidableOutage reports whether a drain would stop a running service that needs the node's volumes, although the
+// cluster has another node. running has the IDs of the services with a running task on the node.
+func causesAvoidableOutage(ctx context.Context, cli *command.CLI, node swarm.Node, volumes []api.VolumeStatus, running []string) bool {
+	if !isInService(node) {
+		return false
+	}
+	// If a list fails, the drain counts as an outage, because the flag decides in both directions.
+	nodes, err := cli.Client.NodeList(ctx, swarm.NodeListOptions{})
+	isOther := func(n swarm.Node) bool { return n.ID != node.ID && isInService(n) }
+	if err == nil && !slices.ContainsFunc(nodes, isOther) {
+		return false
+	}
+	services, err := cli.Client.ServiceList(ctx, swarm.ServiceListOptions{})
+	return err != nil || slices.ContainsFunc(services, func(s swarm.Service) bool {
+		pins := func(v api.VolumeStatus) bool {
+			return manage.PinsServices(v) && slices.Contains(v.Services, s.Spec.Name)
+		}
+		return slices.Contains(running, s.ID) && slices.ContainsFunc(volumes, pins)
+	})
+}
+
+// isInService reports whether a node is up and not drained.
+func isInService(n swarm.Node) bool {
+	return n.Status.State == swarm.NodeStateReady && n.Spec.Availability != swarm.NodeAvailabilityDrain
+}
+
+// confirmMove returns an error unless a user at a terminal agrees to move the volumes. pinned names them and their services.
+func confirmMove(ctx context.Context, cli *command.CLI, pinned string) error {
+	if cli.AtTerminal() {
+		yes, err := command.Interruptible(ctx, func() (bool, error) { return cli.Confirm(pinned + " Move the node's volumes first?") })
+		if yes || err != nil {
+			return err
+		}
+	}
+	return errors.New(pinned + " The node was not drained: add --move-volumes to move the volumes first, " +
+		"or --move-volumes=false to stop the services until the node is active again")
 }
 
 // awaitDrain shows the progress of draining until no task runs on the node and the displaced services run elsewhere,

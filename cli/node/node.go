@@ -28,7 +28,7 @@ func Commands() []command.Spec {
 		flags.Text("availability", "", `Availability of the node ("active", "pause", "drain")`),
 		flags.Many("label-add", "", "list", `Add or update a node label ("key=value")`, spec.ParseLabel),
 		flags.List("label-rm", "", "Remove a node label if exists"),
-		flags.Bool("move-volumes", "", "With --availability drain, first move the node's volumes to other nodes"),
+		flags.Bool("move-volumes", "", "With --availability drain, first move the node's volumes to other nodes; with =false, their services stop"),
 		flags.Text("role", "", `Role of the node ("worker", "manager")`),
 		flags.Bool("wait", "", "With --availability drain, wait until the node is empty and its services run on other nodes"),
 	}
@@ -246,15 +246,14 @@ func runRemove(ctx context.Context, cli *command.CLI, api command.API, in comman
 		if in.Bool("drain") {
 			return retire(ctx, cli, name, in.Bool("force"))
 		}
-		var warning string
-		if !in.Bool("force") {
-			warning = volume.RemovalWarning(ctx, cli, name)
+		warnings := volume.RemovalWarnings(ctx, cli, name)
+		if err := api.NodeRemove(ctx, name, swarm.NodeRemoveOptions{Force: in.Bool("force")}); err != nil {
+			return err
 		}
-		err := api.NodeRemove(ctx, name, swarm.NodeRemoveOptions{Force: in.Bool("force")})
-		if err == nil && warning != "" {
+		for _, warning := range warnings {
 			cli.Warnf("%s", warning)
 		}
-		return err
+		return nil
 	})
 }
 

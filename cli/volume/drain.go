@@ -12,43 +12,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
-	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
-
-// BeforeDrain handles the volumes whose home node is about to be drained. The services that mount these
-// volumes would stop and wait for the node. If move is true, the volumes are moved to other nodes. If offer
-// is true, a user at a terminal is asked whether to move them. Otherwise, BeforeDrain prints a warning.
-// It reports whether the user has chosen to move the volumes.
-func BeforeDrain(ctx context.Context, cli *command.CLI, nodeID, node string, move, offer bool) (moved bool, _ error) {
-	m, err := cli.Manage()
-	if err != nil {
-		return false, err
-	}
-	left, err := m.VolumesOn(ctx, nodeID)
-	if err != nil && !move {
-		return false, nil // the caller may drain nodes but not list services
-	}
-	if err != nil {
-		return false, err
-	}
-	if what := manage.PinnedServices(node, left); !move && what != "" {
-		if !offer || !cli.AtTerminal() {
-			command.PrintWarning(cli.Err, what+manage.PinnedServicesWait)
-			return false, nil
-		}
-		if move, err = cli.Confirm(what + " Move the node's volumes first?"); err != nil {
-			return false, err
-		}
-	}
-	if !move {
-		return false, nil
-	}
-	left, err = Evacuation{NodeID: nodeID, Node: node}.Run(ctx, cli)
-	if what := manage.PinnedServices(node, left); err == nil && what != "" {
-		command.PrintWarning(cli.Err, what+" shoal does not move host paths, so the tasks wait until the node is active again.")
-	}
-	return true, err
-}
 
 // Evacuation moves the volumes of a node that is about to be drained.
 type Evacuation struct {

@@ -40,7 +40,7 @@ func TestStopOrder(t *testing.T) {
 		clearRows = "shoal exec jobs_web rm -f /data/rows"
 		// $0 is the binary. The signal would not reach it through the shell function "shoal".
 		interrupted = `"$0" down & while shoal service inspect jobs_worker >/dev/null 2>&1; do sleep 0.1; done; kill $!; wait; `
-		drain       = `node=$(shoal node inspect -f '{{.ID}}' self) && shoal node update --availability drain $node &&
+		drain       = `node=$(shoal node inspect -f '{{.ID}}' self) && shoal node update --availability drain --move-volumes=false $node &&
 			while shoal node ps self | grep -q ' Running '; do sleep 0.1; done && shoal node update --availability active $node`
 	)
 	for _, stop := range []string{

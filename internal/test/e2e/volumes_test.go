@@ -68,7 +68,8 @@ func TestVolumes(t *testing.T) {
 	}
 
 	// Draining a volume's home node prevents the service from running, unless the volumes are moved first.
-	contains(t, m.Shoal("node", "update", "--availability", "drain", "h3").Stderr, "service shop_db cannot run elsewhere")
+	refused(t, m.Shoal("node", "update", "--availability", "drain", "h3"), "service shop_db cannot run elsewhere", "was not drained")
+	testbed.Must(t, m.Shoal("node", "update", "--availability", "drain", "--move-volumes=false", "h3"))
 	says(t, m, "shop_db", "Pending", "no suitable node (volume shop_data is on node h3: drained)")
 	testbed.Must(t, m.Shoal("node", "update", "--availability", "pause", "h1"))
 	contains(t, testbed.Must(t, m.Shoal("node", "update", "--availability", "drain", "--wait", "--move-volumes", "h3")), "moved from h3 to h2", "no task is left")

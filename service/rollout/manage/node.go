@@ -90,12 +90,17 @@ func (c Client) VolumesOn(ctx context.Context, nodeID string) ([]api.VolumeStatu
 	return slices.DeleteFunc(all, func(s api.VolumeStatus) bool { return s.NodeID != nodeID || s.State == string(api.VolumeRemoving) }), err
 }
 
+// PinsServices reports whether a volume keeps services on its home node during a drain.
+func PinsServices(s api.VolumeStatus) bool {
+	return len(s.Services) > 0 && !s.Unwritten && !s.Logs && !s.MovesOnDrain
+}
+
 // PinnedServices returns a sentence about the services that cannot leave a node because they use its volumes; "" if there
 // are none.
 func PinnedServices(node string, volumes []api.VolumeStatus) string {
 	var names, services []string
 	for _, s := range volumes {
-		if len(s.Services) > 0 && !s.Unwritten && !s.Logs && !s.MovesOnDrain {
+		if PinsServices(s) {
 			names = append(names, s.Name)
 			services = append(services, s.Services...)
 		}

@@ -99,7 +99,8 @@ func drain(r *play.Run, h *world.Host, flag string) (end func()) {
 	if flag == "move-volumes" {
 		end = r.Facts.Begin(play.Fact{Kind: play.StopAsked, Host: h.Name})
 	}
-	run(r, "node", "update", "--availability", "drain", "--"+flag, h.NodeID())
+	// A later --move-volumes overrides the first.
+	run(r, "node", "update", "--availability", "drain", "--move-volumes=false", "--"+flag, h.NodeID())
 	return end
 }
 

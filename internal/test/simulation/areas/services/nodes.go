@@ -44,7 +44,7 @@ func (a *area) drain(r *play.Run, step story.Args) {
 		return
 	}
 	if step.Bool("detach") {
-		shoal(r, "node", "update", "--availability", "drain", h.Name)
+		shoal(r, "node", "update", "--availability", "drain", "--move-volumes=false", h.Name)
 	} else {
 		a.drainAndWait(r, h)
 	}

@@ -105,7 +105,7 @@ func (a *area) isUnsteady(r *play.Run, name string) bool {
 // that ran there must run somewhere else.
 func (a *area) drainAndWait(r *play.Run, h *world.Host) {
 	before := slices.DeleteFunc(r.Running(""), func(c play.Container) bool { return c.Host != h || !c.Serving })
-	outcome := shoal(r, "node", "update", "--availability", "drain", "--wait", h.Name)
+	outcome := shoal(r, "node", "update", "--availability", "drain", "--wait", "--move-volumes=false", h.Name)
 	after := r.Running("")
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -104,7 +104,7 @@ func drainHome(r *play.Run, args story.Args) {
 	}
 	id := h.Node().ID
 	end := r.Facts.Begin(play.Fact{Kind: play.StopAsked, Host: h.Name})
-	run(r, append([]string{"node", "update", "--availability", "drain", id}, flags(args, "move-volumes")...)...)
+	run(r, append([]string{"node", "update", "--availability", "drain", "--move-volumes=false", id}, flags(args, "move-volumes")...)...)
 	time.Sleep(args.Duration("for"))
 	activated := world.Until(2*time.Minute, func() bool {
 		_, exists := r.State().Nodes.Get(id)
