@@ -60,10 +60,14 @@ func (d disk) plainVariables(path string, data []byte) (content []byte, wasEncry
 func (c converter) plainObject(where, path string, data []byte) ([]byte, error) {
 	kind, text := encryption(path, data)
 	advice := "add " + c.disk.keysFlag + " to decrypt the file, unless the tasks decrypt it"
+	key, isSecret := strings.CutPrefix(where, "secrets.")
+	if isSecret && kind != encrypted.Plain {
+		c.disk.noteEncryptedSecret(key, path)
+	}
 	switch {
 	case kind == encrypted.Plain:
 		return data, nil
-	case strings.HasPrefix(where, "configs."):
+	case !isSecret:
 		advice = "only secrets are decrypted, because the content of a config can be read back from the cluster"
 	case c.disk.keys != nil:
 		plain, err := c.disk.decrypt(path, text)

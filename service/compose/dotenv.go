@@ -44,7 +44,6 @@ func (d disk) readInterpretedEnvFile(path string, lookup lookupFunc) (map[string
 func parseEnvText(name string, text []byte, wasEncrypted bool, keys *encrypted.Keys) (values map[string]string, warnings []string, err error) {
 	d := Input{Keys: keys}.disk()
 	d.warn = func(text string) { warnings = append(warnings, text) }
-	d.staysEncrypted(name, text, "add --decrypt to decrypt the values")
 	values, err = d.interpretEnvFile(name, text, wasEncrypted, firstOf())
 	return values, warnings, err
 }

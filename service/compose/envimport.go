@@ -17,6 +17,9 @@ func ImportEnvFile(name string, content []byte, keys *encrypted.Keys) (values ma
 	if err != nil {
 		return nil, nil, err
 	}
+	if kind, _ := encryption(name, text); kind != encrypted.Plain {
+		return nil, nil, fmt.Errorf(`nothing was imported, because %s is encrypted with %s: run "shoal env import" with --decrypt`, name, kind)
+	}
 	if values, warnings, err = parseEnvText(name, text, wasEncrypted, keys); err != nil {
 		return nil, nil, err
 	}

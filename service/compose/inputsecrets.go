@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
@@ -34,9 +35,10 @@ func (c converter) secretData(key string, o types.FileObjectConfig) ([]byte, err
 	if source != "" {
 		s.dataFrom[key] = source
 	}
-	if !isMissing || s.cluster.DataFrom[key] != source {
+	if !isMissing || strings.TrimSuffix(s.cluster.DataFrom[key], decryptedSuffix) != source {
 		return c.data("secrets."+key, o)
 	}
+	s.dataFrom[key] = s.cluster.DataFrom[key]
 	if note := fmt.Sprintf("secret %s keeps its content, because %s is missing here", key, source); !slices.Contains(s.notes, note) {
 		s.notes = append(s.notes, note)
 	}

@@ -47,6 +47,7 @@ func (p *Project) describeInputs(out *Stack) {
 		}
 	}
 	sources.EnvFiles = s.envFiles()
+	p.disk.askAboutEncryptedEnvFiles()
 	p.addComposeFiles(sources)
 	out.Sources = p.withinLimit(sources)
 	out.Notes = s.describe(sources)
