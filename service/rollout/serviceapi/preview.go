@@ -60,6 +60,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		warnings := append(notes[i], api.NewNotes(api.ReasonBeforeCommand, beforeWarnings(made.old, made.next)...)...)
 		if made.next != nil {
 			questions := volumeapi.NewSecondWriters(r.before, r.after, made.next)
+			questions = append(questions, volumeapi.NewIgnoredLabels(r.before, made.next)...)
 			out[i].Questions = append(out[i].Questions, questions...)
 			warnings = withoutQuestions(warnings, questions)
 			out[i].UnwrittenFiles = orchestrator.UnwrittenFiles(r.before, &made.next.Spec)

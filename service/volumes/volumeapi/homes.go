@@ -68,7 +68,7 @@ func needsRecord(v *store.View, s *api.Service, m api.VolumeMount, hasHomeByDefa
 
 // checkLabels returns an error if the labels of a service's volumes are rejected. before has the mounts of the service's old
 // spec. A stored service may have invalid labels, so only labels that change can cause an error. For the same reason, an
-// unknown or invalid label on a volume without a home node only causes a warning; see Warnings.
+// unknown or invalid label on a volume without a home node is left to NewIgnoredLabels and Warnings.
 func checkLabels(v *store.View, s *api.Service, before []api.VolumeMount) error {
 	for _, m := range namedMounts(s) {
 		if why := whyNotFenced(s.Spec.Labels); why != "" && api.IsHA(m.Labels) && !m.ReadOnly {
@@ -187,9 +187,7 @@ func mayGetHome(v *store.View, name string, s *api.Service) error {
 // surprise the user.
 func Warnings(v *store.View, s *api.Service) (out []string) {
 	for _, m := range namedMounts(s) {
-		for _, problem := range api.VolumeLabelProblems(m.Labels) {
-			out = append(out, fmt.Sprintf("volume %s has a label that shoal ignores: %v", m.Source, problem))
-		}
+		out = append(out, ignoredLabels(m)...)
 		vol, stored := v.Volumes.One(store.ByName, m.Name)
 		if !m.RunsOnHomeNode() || m.PerSlot || !stored || vol.State == api.VolumeShared {
 			continue

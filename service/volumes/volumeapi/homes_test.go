@@ -31,6 +31,31 @@ func TestIgnoredVolumeLabelsAreWarnings(t *testing.T) {
 	}
 }
 
+func TestOnlyANewIgnoredLabelIsAQuestion(t *testing.T) {
+	w := newWorld(t)
+	questions := func(id string, spec swarm.ServiceSpec) []api.Question {
+		previews, err := serviceapi.Preview(t.Context(), w.Control, []api.PreviewRequest{{ID: id, Spec: spec}})
+		if err != nil || previews[0].Refused != "" {
+			t.Fatal(err, previews)
+		}
+		return previews[0].Questions
+	}
+	typo := controltest.Spec("db", mounts("data", "shoal.copys=2"))
+	if got := questions("", typo); len(got) != 1 || !strings.Contains(got[0].Text, "shoal.copys=2") {
+		t.Errorf("a typo has the questions %v", got)
+	}
+	if got := questions("", controltest.Spec("db", mounts("data", "shoal.copies=2"))); len(got) > 0 {
+		t.Errorf("a valid label has the questions %v", got)
+	}
+	if got := questions(w.Create(typo).ID, typo); len(got) > 0 {
+		t.Errorf("an unchanged service has the questions %v", got)
+	}
+	perNode := controltest.Spec("cache", mounts("cache", "shoal.team=x"), replicas(3))
+	if got := questions(w.Create(perNode).ID, perNode); len(got) > 0 {
+		t.Errorf("an unchanged service without a home node has the questions %v", got)
+	}
+}
+
 // homes returns the sources of a service's mounts that have a home node, or are about to get one.
 func (w *world) homes(s *api.Service) (sources []string) {
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
