@@ -3,6 +3,7 @@ package simulation
 import (
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -24,7 +25,7 @@ var regressionCells = []string{
 	"preview-with-data/bound-volume",
 }
 
-// TestMatrix plays a sample of the matrix. RAPID_SEED chooses the sample, which is random otherwise.
+// TestMatrix plays a sample of the matrix, and all questions. RAPID_SEED chooses the sample, which is random otherwise.
 func TestMatrix(t *testing.T) {
 	player := runner.ForTest(t)
 	failures, err := known.Load()
@@ -32,7 +33,7 @@ func TestMatrix(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := matrix.Cells(failures)
-	cells, err := matrix.Select(all, append(matrix.Sample(all, sampleSeed(t)), regressionCells...))
+	cells, err := matrix.Select(all, slices.Concat(matrix.Sample(all, sampleSeed(t)), regressionCells, []string{"refuse-*"}))
 	if err != nil {
 		t.Fatal(err)
 	}

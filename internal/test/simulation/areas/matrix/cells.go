@@ -53,6 +53,11 @@ func Cells(failures known.List) []Cell {
 			cells = append(cells, newCell(o, c.name, slices.DeleteFunc(slices.Clone(compatible), isLeftOut)))
 		}
 	}
+	for _, o := range questionOperations() {
+		for _, name := range questionSettings {
+			cells = append(cells, newCell(o, name, []string{name}))
+		}
+	}
 	return cells
 }
 
@@ -104,9 +109,11 @@ func axes(cells []Cell) (operationNames, settingNames []string) {
 	return operationNames, settingNames
 }
 
-// Sample returns the names of a few random cells, among which each operation and each setting occurs.
+// Sample returns the names of a few random cells, among which each operation and each setting occurs. It leaves out the
+// questions, which have only a few settings.
 func Sample(cells []Cell, seed uint64) []string {
 	operationNames, settingNames := axes(cells)
+	operationNames = slices.DeleteFunc(operationNames, func(name string) bool { return strings.HasPrefix(name, questionPrefix) })
 	random := rand.New(rand.NewPCG(seed, 0))
 	rows := random.Perm(len(operationNames))
 	columns := random.Perm(len(settingNames))

@@ -1,6 +1,6 @@
 // Package matrix is the area of the simulation that plays every operation on an app with every setting of that app. The
-// tables are in operations.go, settings.go and refusals.go. The checker "matrix" asks what the app's owner would ask:
-// did the command end, was its exit code true, and does one release of the app serve all of its data?
+// tables are in operations.go, settings.go, refusals.go and questions.go. The checker "matrix" asks what the app's owner
+// would ask: did the command end, was its exit code true, and does one release of the app serve all of its data?
 package matrix
 
 import (
@@ -41,13 +41,17 @@ func IsCell(s story.Story) bool {
 }
 
 func playCell(r *play.Run, l *ledger, args story.Args) error {
-	i := slices.IndexFunc(operations, func(o operation) bool { return o.name == args.Get("operation") })
+	all := slices.Concat(operations, questionOperations())
+	i := slices.IndexFunc(all, func(o operation) bool { return o.name == args.Get("operation") })
 	if i < 0 {
 		return fmt.Errorf("there is no operation %q", args.Get("operation"))
 	}
-	p, err := newProject(append(strings.Split(args.Get("settings"), ","), operations[i].needs...))
+	p, err := newProject(append(strings.Split(args.Get("settings"), ","), all[i].needs...))
 	if err != nil {
 		return err
+	}
+	if all[i].prepare != nil {
+		all[i].prepare(p)
 	}
 	t := &trial{Run: r, project: p, ledger: l, passwords: map[string]string{}}
 	t.setUp()
@@ -56,7 +60,7 @@ func playCell(r *play.Run, l *ledger, args story.Args) error {
 	}
 
 	r.Tracef("--- the operation begins")
-	operations[i].do(t)
+	all[i].do(t)
 	if expected, ok := findRefusal(args.Get("operation"), args.Get("settings")); ok {
 		t.acceptRefusal(expected)
 	}

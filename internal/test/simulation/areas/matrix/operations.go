@@ -9,6 +9,8 @@ type operation struct {
 	needsThreeManagers bool
 	// needs names the settings that all cells of the operation have.
 	needs []string
+	// prepare, if set, changes the project after its settings.
+	prepare func(*project)
 }
 
 var operations = []operation{

@@ -52,6 +52,8 @@ type project struct {
 
 	method    method
 	usesToken bool
+	// findsFiles leaves it to "shoal up" to find the Compose files in the folder.
+	findsFiles bool
 	// privileges are what a token needs to deploy the project.
 	privileges []string
 	// hostDirs must exist on each host, and setupCommands must run, before the first deployment.

@@ -203,6 +203,9 @@ func (t *trial) publish(version release, branch string) []string {
 	case fromStackFile:
 		return []string{"stack", "deploy", production.name, "--compose-file", t.composePath()}
 	}
+	if t.project.findsFiles {
+		return []string{"up", "--project-directory", t.Dir(production.name)}
+	}
 	return []string{"up", "--file", t.composePath()}
 }
 

@@ -99,7 +99,8 @@ func (a *area) edit(r *play.Run, args story.Args, change func(*project, story.Ar
 }
 
 func (a *area) deploy(r *play.Run, args story.Args) bool {
-	command := []string{"up", "--project-name", stack, "--file", a.project.write(r), "--timeout", "70s"}
+	// The operator has read the questions in the dry run.
+	command := []string{"up", "--yes", "--project-name", stack, "--file", a.project.write(r), "--timeout", "70s"}
 	if args.Bool("remove-orphans") {
 		command = append(command, "--remove-orphans")
 	}
