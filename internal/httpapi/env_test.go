@@ -320,14 +320,16 @@ func TestUpNamesPortsOfOverrideFile(t *testing.T) {
 		"shop/compose.yaml":          "services: {db: {image: db, " + idle + ", ports: ['80:80']}}",
 		"shop/compose.override.yaml": "services: {db: {ports: ['9229:9229']}}",
 	})
-	const warning = "compose.override.yaml opens port 9229 of service shop_db"
-	u.run("shop", "up --pull never --dry-run", 0, warning)
-	u.run("shop", "up --pull never --dry-run -f compose.yaml -f compose.override.yaml", 0, "!opens port")
-	u.run("shop", "up --pull never", 0, "Warning: "+warning)
-	u.run("shop", "up --pull never", 0, "!opens port")
+	const question = "compose.override.yaml would open port 9229 of service shop_db"
+	u.run("shop", "up --pull never --dry-run", 0, "needs confirmation: "+question)
+	u.run("shop", "up --pull never --dry-run -f compose.yaml -f compose.override.yaml", 0, "!open port")
+	u.run("shop", "up --pull never", 1, question, "repeat the command with --yes")
+	u.run("shop", "service ls", 0, "!shop_db")
+	u.run("shop", "up --pull never --yes", 0, "Warning: "+question)
+	u.run("shop", "up --pull never", 0, "!open port")
 	u.run("shop", "down", 0)
 	u.write("shop/compose.override.yaml", "services: {db: {ports: ['127.0.0.1:9229:9229']}}")
-	u.run("shop", "up --pull never", 0, "!opens port")
+	u.run("shop", "up --pull never", 0, "!open port")
 }
 
 func TestUpNamesManualChanges(t *testing.T) {

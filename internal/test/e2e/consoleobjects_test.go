@@ -110,7 +110,7 @@ func questionsInBrowser(t *testing.T, v *viewer, h *testbed.Host) {
 	hasOneWriterOf("mail_old")
 
 	plan("new")
-	v.sees("Confirm: service mail_db starts without its data")
+	v.sees("Confirm: service mail_db would start without its data")
 	v.usable("deploy")
 	v.click("button.go")
 	v.sees("was not confirmed")
