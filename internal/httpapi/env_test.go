@@ -292,7 +292,11 @@ func TestEnvRights(t *testing.T) {
 	u.hasEnv("shop--pr-1_web", "MODE=slow", "URL=db://first-host/shop")
 
 	u.run("shop", ci+"env set MODE=from-ci", 0, "!comes from")
-	u.run("shop", "up --pull never", 0, "Warning: variable MODE comes from token ci")
+	u.run("shop", "up --pull never", 1, "variable MODE comes from token ci", `"shoal env set --stack shop --no-deploy MODE"`)
+	u.run("shop", "env set --stack shop --no-deploy MODE=from-ci", 0, "!comes from")
+	u.run("shop", "up --pull never", 0, "!comes from")
+	u.run("shop", ci+"env set MODE=again-from-ci", 0, "!comes from")
+	u.run("shop", "up --pull never --yes", 0, "Warning: variable MODE comes from token ci")
 	u.run("shop", "up --pull never", 0, "!comes from")
 
 	u.write("shop/compose.override.yaml", "services: {web: {environment: [PASSWORD]}}")

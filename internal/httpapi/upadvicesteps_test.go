@@ -32,8 +32,8 @@ func (u projectUser) put(object api.Object) {
 
 // adviceSteps has the suggestions that need more than one deployment to appear, or to show their effect.
 var adviceSteps = map[string]func(u projectUser){
-	"takeover":      func(u projectUser) { u.followRename("init: true", "has taken over") },
-	"second writer": func(u projectUser) { u.followRename("labels: [shoal.no-home=/srv]", "keeps running beside") },
+	"takeover":      func(u projectUser) { u.followRename("init: true", "has taken over", 0) },
+	"second writer": func(u projectUser) { u.followRename("labels: [shoal.no-home=/srv]", "keeps running beside", 1) },
 	"fixed address": projectUser.followFixedAddress,
 	"memory limit":  projectUser.followMemoryLimit,
 	"earlier anonymous volume": func(u projectUser) {
@@ -107,11 +107,12 @@ func TestAdviceInStepsCanBePasted(t *testing.T) {
 	}
 }
 
-func (u projectUser) followRename(fields, problem string) {
+func (u projectUser) followRename(fields, problem string, code int) {
 	definition := ": {image: 'db:1', volumes: ['data:/srv'], " + fields + ", " + quickly + "}}\nvolumes: {data: {}}"
 	u.stage("services: {old"+definition, 0)
-	out := u.stage("services: {new"+definition, 0)
+	out := u.stage("services: {new"+definition, code)
 	u.pasteCommands(u.findAdvice(out, problem+".*")[0][0], "service rm")
+	u.stage("services: {new"+definition, 0)
 	u.run("shop", "service ls", 0, "staging_new", "!staging_old")
 }
 

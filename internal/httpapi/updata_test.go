@@ -63,15 +63,16 @@ func TestUpInAFolderWithData(t *testing.T) {
 }
 
 func TestDeploymentPrintsTheWarningsOfItsDryRun(t *testing.T) {
-	u := newProjectUser(t, map[string]string{"shop/compose.yaml": mountingProject("named:/srv"), "shop/.gitignore": "x", "shop/x/a": ""})
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": mountingProject("named:/srv")})
 	const up = "up --pull never --wait-timeout 60"
 	u.run("shop", up, 0)
 	u.putVolume(&api.Volume{Name: "shop_named", Home: "unreachable", Created: true})
 	u.write("shop/compose.yaml", mountingProject("./x:/srv"))
-	const unmounted, replaced, local = "volume shop_named is no longer mounted", "service shop_web starts without", "./x has local content"
-	u.run("shop", up+" --dry-run", 0, "!"+unmounted, "warning: "+replaced, "warning: "+local)
-	u.run("shop", up, 0, "!"+unmounted, "Warning: "+replaced, "Warning: "+local)
-	u.run("shop", up+" --yes", 0, "!Warning: service")
+	const unmounted, replaced = "volume shop_named is no longer mounted", "service shop_web would start without"
+	u.run("shop", up+" --dry-run", 0, "!"+unmounted, "needs confirmation: "+replaced)
+	u.run("shop", up, 1, replaced, "shoal.dropped-mounts=named:/srv")
+	u.run("shop", up+" --yes", 0, "!"+unmounted, "Warning: "+replaced)
+	u.run("shop", up, 0, "!Warning: service")
 
 	// A volume without data causes no question, so the warning is not a repetition.
 	u.write("shop/compose.yaml", webWith("volumes: ['empty:/srv']")+"volumes: {empty: {labels: [shoal.home=false]}}")

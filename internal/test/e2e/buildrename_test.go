@@ -29,14 +29,15 @@ volumes:
 	m := swarmOf(t, 1, 0).Host(0)
 	project := testbed.NewProject(t, m, "shop")
 	project.Write("db/Dockerfile", "FROM "+testbed.WebV1+"\nENV ROLE=database\n")
-	up := func(name, hostname string) testbed.Result {
+	up := func(name, hostname string, flags ...string) testbed.Result {
 		project.Write("compose.yaml", fmt.Sprintf(file, name, hostname, testbed.WebV1))
-		return project.Shoal("up", "--pull", "never", "--remove-orphans")
+		return project.Shoal(append([]string{"up", "--pull", "never", "--remove-orphans"}, flags...)...)
 	}
 	testbed.Must(t, up("db", "db"))
 	image := service(t, m, "shop_db").Spec.TaskTemplate.ContainerSpec.Image
 
-	contains(t, up("sql", "db").Stderr, "shop_migrate still has it", "stack shop was rolled back to release 1")
+	refused(t, up("sql", "db"), "shop_migrate still has it", "Nothing was changed")
+	contains(t, up("sql", "db", "--yes").Stderr, "shop_migrate still has it", "stack shop was rolled back to release 1")
 	contains(t, testbed.Must(t, m.Shoal("exec", "shop_db", "cat", "/data/rows")), "db\nsql\ndb")
 
 	for range 2 {

@@ -100,7 +100,7 @@ func startPatroniCluster(t testing.TB) *patroniCluster {
 	t.Log(c.sh(fmt.Sprintf(`cp -r '%s/examples/postgres-ha' /root/db; cd /root/db
 		echo %s >db_password.txt
 		echo 'services: {primary: {ports: ["0.0.0.0:5432:5432"]}}' >compose.override.yaml
-		shoal up --timeout 5m 2>&1`, source, patroniPassword)))
+		shoal up -f compose.yaml -f compose.override.yaml --timeout 5m 2>&1`, source, patroniPassword)))
 	c.awaitMembers()
 	// This command uses the name that applications use.
 	c.sh("shoal exec db_primary.1 -- env PGPASSWORD=" + patroniPassword + " psql -h primary -c 'CREATE TABLE written (id int PRIMARY KEY)'")
