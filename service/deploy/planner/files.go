@@ -126,7 +126,7 @@ func (p *planner) askAboutEmptiedFiles() {
 		}
 		path := op.Secret.Labels[api.ProjectPathLabel]
 		text := path + " is empty here, but was deployed with files: containers would keep only the files that they have written there. " +
-			"Deploy from a checkout that has the files. To remove them, put an empty file such as .keep into the directory"
+			`Deploy from a checkout that has the files. To remove them, add "x-shoal-paths: {` + path + `: files}"`
 		p.result.addQuestions(api.Question{Kind: api.QuestionReplaceData, Subject: path, Text: text})
 	}
 }

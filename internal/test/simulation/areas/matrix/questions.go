@@ -111,11 +111,12 @@ var questions = []question{
 			p.mount("./site", "/site")
 		},
 		cause: func(t *trial) {
+			t.project.files["site/.gitkeep"] = ""
 			delete(t.project.files, "site/index.html")
 			world.Must(os.Remove(filepath.Join(t.Dir(production.name), "site/index.html")))
 		},
-		messages: []string{"./site is empty here", ".keep"},
-		fix:      func(t *trial) { t.project.files["site/.keep"] = "" },
+		messages: []string{"./site is empty here", `"x-shoal-paths: {./site: files}"`},
+		fix:      func(t *trial) { t.project.compose.at("x-shoal-paths")["./site"] = "files" },
 	},
 }
 
