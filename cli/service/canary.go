@@ -15,6 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/registry"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
@@ -71,7 +72,11 @@ func runCanary(ctx context.Context, cli *command.CLI, in command.Input) error {
 		}
 	}
 	if in.Changed("image") && !in.Bool("no-resolve-image") {
-		cli.Warn(repinImage(ctx, cli, &next.TaskTemplate, current, auth))
+		warnings, err := deploy.RepinImage(ctx, cli.Client, cli.Cluster(), &next.TaskTemplate, current, auth)
+		if err != nil {
+			return err
+		}
+		cli.Warn(warnings)
 	}
 	m, err := cli.Manage()
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/registry"
 	"github.com/shoal-cluster/shoal/cli/spec"
+	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
@@ -103,9 +104,9 @@ func runUpdate(ctx context.Context, cli *command.CLI, in command.Input) error {
 		case in.Bool("no-resolve-image"):
 			PinRebuilt(ctx, cli, task.ContainerSpec)
 		default:
-			unpinned = repinImage(ctx, cli, task, current, options.EncodedRegistryAuth)
+			unpinned, err = deploy.RepinImage(ctx, cli.Client, cli.Cluster(), task, current, options.EncodedRegistryAuth)
 		}
-		return "", nil
+		return "", err
 	})
 	cli.Warn(unpinned)
 	if err != nil {

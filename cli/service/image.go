@@ -31,11 +31,6 @@ func PinImage(ctx context.Context, cli *command.CLI, task *swarm.TaskSpec, auth 
 	return deploy.PinImage(ctx, cli.Client, cli.Cluster(), task, auth)
 }
 
-// repinImage is like PinImage for a service that has the image current, which it keeps while the registry does not respond.
-func repinImage(ctx context.Context, cli *command.CLI, task *swarm.TaskSpec, current, auth string) (warnings []string) {
-	return deploy.RepinImage(ctx, cli.Client, cli.Cluster(), task, current, auth)
-}
-
 // PinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name, without querying
 // a registry. If the request fails, the image reference is left unchanged.
 func PinRebuilt(ctx context.Context, cli *command.CLI, c *swarm.ContainerSpec) {

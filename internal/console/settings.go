@@ -99,7 +99,11 @@ func (edit specEdit) apply(ctx context.Context, c manage.Client, form url.Values
 		return spec, flags, nil
 	}
 	if !api.IsBuilt(wanted) {
-		for _, warning := range deploy.RepinImage(ctx, c.Docker, c.Cluster, &spec.TaskTemplate, had, "") {
+		warnings, err := deploy.RepinImage(ctx, c.Docker, c.Cluster, &spec.TaskTemplate, had, "")
+		if err != nil {
+			return spec, nil, err
+		}
+		for _, warning := range warnings {
 			c.OnWarning(warning)
 		}
 	}

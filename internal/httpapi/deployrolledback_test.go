@@ -24,6 +24,8 @@ type movingTag struct {
 	*harness
 	test   *testing.T
 	pushed atomic.Int32
+	// failures is the number of further lookups that fail.
+	failures atomic.Int32
 }
 
 // expiredLogin is a value of movingTag.pushed with which the registry refuses requests.
@@ -47,7 +49,7 @@ func newMovingTag(t *testing.T) *movingTag {
 		case m.pushed.Load() == expiredLogin:
 			w.WriteHeader(http.StatusForbidden)
 			fmt.Fprint(w, `{"message":"denied: Your authorization token has expired. Reauthenticate and try again."}`)
-		case m.pushed.Load() == registryDown:
+		case m.pushed.Load() == registryDown || m.failures.Add(-1) >= 0:
 			w.WriteHeader(http.StatusInternalServerError)
 			fmt.Fprint(w, `{"message":"received unexpected HTTP status: 503 Service Unavailable"}`)
 		default:
@@ -180,11 +182,25 @@ func TestDeploymentWarnsOfAnExpiredLogin(t *testing.T) {
 	m.checkRuns(1)
 }
 
+func TestRegistryOutageIsRetried(t *testing.T) {
+	m := newMovingTag(t)
+	m.pushed.Store(2)
+	m.failures.Store(1)
+	if _, err := m.deploy("image: app", deploy.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	m.checkRuns(2)
+}
+
 func TestRegistryOutageKeepsTheImage(t *testing.T) {
 	m := newMovingTag(t)
 	m.pushed.Store(registryDown)
-	if warnings, err := m.deploy("image: app, environment: [A=1]", deploy.Options{}); err != nil || !strings.Contains(warnings, "503") {
-		t.Errorf("warnings %q, error %v", warnings, err)
+	const changed = "image: app, environment: [A=1]"
+	if _, err := m.deploy(changed, deploy.Options{}); err == nil || !strings.Contains(err.Error(), "--resolve-image changed") {
+		t.Errorf("for the newest image: %v", err)
+	}
+	if _, err := m.deploy(changed, deploy.Options{ResolveImage: planner.ResolveChanged}); err != nil {
+		t.Errorf("for the current image: %v", err)
 	}
 	m.checkRuns(1)
 	for _, fields := range []string{"image: app", "image: 'app:2'"} {

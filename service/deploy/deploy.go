@@ -55,8 +55,8 @@ type Options struct {
 	ResolveImage planner.ResolveMode
 	// KeepImagesAfterDown chooses the images of the services that "down" has removed as if these services still existed.
 	KeepImagesAfterDown bool
-	// RequireRegistry refuses the deployment if a registry that is asked does not answer. By default, that is a warning,
-	// and a service keeps its digest.
+	// RequireRegistry refuses the deployment if a registry that is asked does not answer. By default, only a tag
+	// that the service has resolved before must be resolved again.
 	RequireRegistry bool
 	// RetryImages deploys images that services were rolled back from even if the deployment is unattended, and asks
 	// the registry about them even with ResolveChanged.

@@ -139,7 +139,7 @@ func (d *deployment) askLeader(ctx context.Context, stack *compose.Stack, input 
 			if _, isAnswered := input.Lookups[image]; isAnswered {
 				return made, fmt.Errorf("the leader asks about image %s again", image)
 			}
-			input.Lookups[image] = resolveImage(ctx, d.docker, d.cluster, image, request.RegistryAuth[image].Reveal())
+			input.Lookups[image] = d.lookUp(ctx, image, request.RegistryAuth[image].Reveal())
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/registryauth"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
@@ -26,26 +27,64 @@ const resolveTimeout = 10 * time.Second
 func PinImage(
 	ctx context.Context, docker *dockerclient.Client, cluster *client.Client, task *swarm.TaskSpec, auth string,
 ) (warnings []string) {
-	return RepinImage(ctx, docker, cluster, task, "", auth)
+	found := resolveImage(ctx, docker, cluster, task.ContainerSpec.Image, auth)
+	found.Pin(task)
+	return found.Warnings
 }
 
-// RepinImage is like PinImage for the update of a service that has the image current. If the registry does not answer,
-// and the task names the same tag, the task keeps the current digest. A node may have an older image under that tag.
+// RepinImage is like PinImage for the update of a service that has the image current. It fails if the registry does not
+// resolve the service's current tag again, because the service would keep an image that may not be the newest.
 func RepinImage(
 	ctx context.Context, docker *dockerclient.Client, cluster *client.Client, task *swarm.TaskSpec, current, auth string,
-) (warnings []string) {
+) (warnings []string, err error) {
 	image := task.ContainerSpec.Image
 	found := resolveImage(ctx, docker, cluster, image, auth)
+	if found.Failure != "" && hasResolved(current, image) {
+		if found = resolveAgain(ctx, docker, cluster, found, auth); found.Failure != "" {
+			return nil, fmt.Errorf("cannot look up image %s in its registry: %s; the service was not changed, so try again", image, found.Failure)
+		}
+	}
 	if found.Failure != "" && planner.HasDigest(current) && !planner.HasDigest(image) && planner.NamesImage(image, current) {
-		task.ContainerSpec.Image = current
-		return []string{fmt.Sprintf("the service keeps its current image: cannot look up image %s in its registry: %s", image, found.Failure)}
+		task.ContainerSpec.Image = current // The image was rebuilt on the nodes, some of which may have an older one under its tag.
+		return []string{fmt.Sprintf("the service keeps its current image: cannot look up image %s in its registry: %s", image, found.Failure)}, nil
 	}
 	if found.Image != current && !planner.HasDigest(image) && IsSameImage(ctx, cluster, current, found.Image, auth) {
 		task.ContainerSpec.Image = current
-		return nil
+		return nil, nil
 	}
 	found.Pin(task)
-	return found.Warnings
+	return found.Warnings, nil
+}
+
+// hasResolved reports whether the image of a service has the digest that a registry has given a tag.
+func hasResolved(current, tag string) bool {
+	return planner.IsFromRegistry(current) && !planner.HasDigest(tag) && planner.NamesImage(tag, current)
+}
+
+// resolveAgain repeats a lookup that has failed, until it succeeds or has failed three more times.
+func resolveAgain(ctx context.Context, docker *dockerclient.Client, cluster *client.Client, found planner.Lookup, auth string) planner.Lookup {
+	for _, delay := range []time.Duration{time.Second / 2, 2 * time.Second, 4 * time.Second} {
+		if found.Failure == "" || found.IsLoginExpired || !notify.Sleep(ctx, delay) {
+			break
+		}
+		found = resolveImage(ctx, docker, cluster, found.Image, auth)
+	}
+	return found
+}
+
+// lookUp asks the registry about an image of the stack. It retries for a tag that a service has resolved before.
+func (d *deployment) lookUp(ctx context.Context, image, auth string) planner.Lookup {
+	found := resolveImage(ctx, d.docker, d.cluster, image, auth)
+	if found.Failure == "" {
+		return found
+	}
+	services, _ := d.servicesWithImages(ctx) // Without the services, the first failure counts.
+	for _, s := range services {
+		if container := s.Spec.TaskTemplate.ContainerSpec; container != nil && hasResolved(container.Image, image) {
+			return resolveAgain(ctx, d.docker, d.cluster, found, auth)
+		}
+	}
+	return found
 }
 
 // IsSameImage reports whether all nodes run the same image for two digests of a tag. The result is false if the cluster or

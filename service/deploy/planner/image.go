@@ -10,6 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/imagerefs"
 	"github.com/shoal-cluster/shoal/service/compose"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // ResolveMode says when a deployment asks the registry for the digest and the platforms of an image.
@@ -29,8 +30,7 @@ func (m ResolveMode) Valid() bool {
 }
 
 // image pins the image of an existing service to a digest. If the service has the stack file's image and
-// the registry does not respond, the service keeps its current digest: an unreachable registry must never
-// cause tasks to be replaced.
+// the registry does not respond, no task is replaced. The deployment is then refused if a registry has resolved the tag before.
 func (p *planner) image(service *compose.Service, had swarm.ServiceSpec, auth string) (warnings []string) {
 	spec, mode := &service.Spec, p.resolveMode(*service)
 	// An image that shoal built is in no registry, and its tag always refers to the same image.
@@ -79,8 +79,12 @@ func (p *planner) image(service *compose.Service, had swarm.ServiceSpec, auth st
 			return found.Warnings
 		}
 		// An image without a digest may be in no registry at all. But an expired login hides every new image until it is renewed.
-		differsFromFile := !NamesImage(spec.Labels[compose.LabelImage], current)
-		if HasDigest(current) || differsFromFile || found.IsLoginExpired {
+		switch {
+		case p.RequireRegistry: // lookUp has refused the deployment if it needs the registry.
+		case IsFromRegistry(current) && !HasDigest(ImageOf(spec)):
+			p.refuseService(spec.Name, "cannot look up image %s in its registry: %s; try again, or keep the current image with %s",
+				found.Image, found.Failure, p.howToKeepImage(*service))
+		case HasDigest(current) || !NamesImage(spec.Labels[compose.LabelImage], current) || found.IsLoginExpired:
 			p.result.Warnings = append(p.result.Warnings, fmt.Sprintf("service %s keeps its current image: cannot look up image %s in its registry: %s",
 				spec.Name, found.Image, found.Failure))
 		}
@@ -94,6 +98,17 @@ func (p *planner) image(service *compose.Service, had swarm.ServiceSpec, auth st
 		}
 	}
 	return nil
+}
+
+// howToKeepImage returns the setting with which a deployment does not ask for the newest image of a service.
+func (p *planner) howToKeepImage(s compose.Service) string {
+	switch {
+	case s.Pull == compose.PullAlways:
+		return `"pull_policy: missing"`
+	case p.ResolveImage == ResolveAlways:
+		return "--resolve-image changed"
+	}
+	return "a deployment without --retry-images"
 }
 
 // pinRebuilt pins the digest of an image that was rebuilt on the nodes under the same name. It asks
@@ -160,6 +175,12 @@ func (p *planner) migratesForFollower(job, had swarm.ServiceSpec) bool {
 
 // HasDigest reports whether an image is pinned to a digest.
 func HasDigest(image string) bool { return strings.Contains(image, "@") }
+
+// IsFromRegistry reports whether an image is pinned to a digest that a registry has given it.
+func IsFromRegistry(image string) bool {
+	_, isFromNodes := specs.CutRebuilt(image)
+	return HasDigest(image) && !isFromNodes
+}
 
 // ImageOf returns the image of a service.
 func ImageOf(spec *swarm.ServiceSpec) string { return spec.TaskTemplate.ContainerSpec.Image }
