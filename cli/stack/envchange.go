@@ -52,7 +52,7 @@ func runEnvSet(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return changeVariables(ctx, cli, in, stack, change)
 }
 
-// readValue reads the value of a variable from standard input, without the last line break. A terminal does not show it.
+// readValue reads the value of a variable from standard input, without the line breaks at its end. A terminal does not show it.
 func readValue(cli *command.CLI, name string) (secret.Value, error) {
 	var value []byte
 	var err error
@@ -64,7 +64,7 @@ func readValue(cli *command.CLI, name string) (secret.Value, error) {
 	if err != nil {
 		return secret.Value{}, err
 	}
-	text := strings.TrimSuffix(strings.TrimSuffix(string(value), "\n"), "\r")
+	text := strings.TrimRight(string(value), "\r\n")
 	if text == "" {
 		return secret.Value{}, fmt.Errorf("no value was given for %s: to set an empty value, write %[1]s=", name)
 	}

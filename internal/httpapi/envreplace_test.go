@@ -7,26 +7,50 @@ import (
 // These tests check that no deployment replaces a value silently.
 
 func TestForgottenEnvFile(t *testing.T) {
-	const prod = "URL=prod-url\nMODE=same\nPASSWORD=prod-password\n"
 	u := newProjectUser(t, map[string]string{
-		"shop/compose.yaml": envProject, "shop/prod.env": prod, "shop/.env": "URL=dev-url\nMODE=same\nPASSWORD=dev-password\n",
+		"shop/compose.yaml": envProject,
+		"shop/prod.env":     "URL=prod-url\nPASSWORD=prod-password\n",
+		"shop/.env":         "URL=dev-url\nMODE=debug\nPASSWORD=dev-password\n",
 	})
-	const up, warning = "up --pull never", "Warning: the last deployment took variables from prod.env"
-	u.run("shop", up+" --env-file prod.env", 0, "!took variables")
-	u.run("shop", up+" --dry-run", 0, warning, "add --env-file prod.env")
-	u.run("shop", up+" --dry-run --env-file .env", 0, "!took variables")
-	u.remove("shop/prod.env")
-	u.run("shop", up+" --env-file prod.env", 0, "!took variables")
-	u.run("shop", up, 0, warning, "replaces PASSWORD, URL:", "!prod-url")
-	u.run("shop", up, 0, "!took variables")
-
-	u.write("shop/prod.env", "PASSWORD=prod-password\n")
+	const up, newSecret = "up --pull never", "changes secret"
 	u.run("shop", up+" --env-file prod.env", 0)
+	u.run("shop", up, 0, "Using --env-file prod.env, as the last release did", "!"+newSecret)
+	u.hasEnv("shop_web", "URL=prod-url", "MODE=slow")
 	u.remove("shop/prod.env")
-	u.run("shop", "env set TAG=2", 0)
-	u.run("shop", up+" --dry-run", 0, warning, "replaces PASSWORD:")
-	u.write("shop/prod.env", "")
-	u.run("shop", up+" --dry-run", 0, "!took variables")
+	for range 2 {
+		u.run("shop", up, 0, "values of prod.env from the last release", "!"+newSecret, "!prod-url")
+		u.hasEnv("shop_web", "URL=prod-url", "MODE=slow")
+	}
+
+	u.write("shop/.env", "COMPOSE_PROFILES=debug\nURL=dev-url\nPASSWORD=dev-password\n")
+	u.run("shop", up, 1, "had --env-file prod.env, and COMPOSE_PROFILES has another value")
+	u.run("shop", up+" --env-file .env", 0, newSecret)
+	u.run("shop", up, 0, "!prod.env")
+	u.hasEnv("shop_web", "URL=dev-url")
+}
+
+func TestLostValueIsRefused(t *testing.T) {
+	u := newEnvUser(t)
+	const up, rest = "up --pull never", "URL=url\nPASSWORD=first-password\n"
+	u.write("shop/.env", rest+"MODE=fast\n")
+	u.run("shop", up+" --env TAG=2", 0)
+	u.run("shop", up, 1, "variable TAG is not set, but the last deployment had a value from its environment")
+	u.run("shop", up+" --env TAG=", 1, "variable TAG is empty")
+	u.write("shop/.env", rest+"MODE=fast\nTAG=3\n")
+	u.run("shop", up, 1, "variable TAG gets another value from .env")
+	u.write("shop/.env", rest+"TAG=2\n")
+	u.run("shop", up, 1, "variable MODE is not set, but the last deployment had a value from .env", "!variable TAG")
+	u.hasEnv("shop_web", "MODE=fast")
+	u.write("shop/.env", rest+"TAG=2\nMODE=\n")
+	u.run("shop", up, 0)
+	u.hasEnv("shop_web", "MODE=slow")
+
+	u.run("shop", up+" --env MODE=slow", 0)
+	u.write("shop/.env", rest+"TAG=2\n")
+	u.run("shop", up, 0) // The default is the deployed value.
+	u.run("shop", "env set MODE=fast", 0)
+	u.run("shop", "env rm MODE", 0)
+	u.hasEnv("shop_web", "MODE=slow")
 }
 
 func TestEnvWaitsForDeployment(t *testing.T) {
@@ -67,7 +91,8 @@ func TestOverriddenLineIsNotKept(t *testing.T) {
 				inner.run("shop", "up --pull never", 0)
 			})
 			u.remove("shop/.env")
-			u.run("shop", "up --pull never", 0, "variable DB_PASSWORD", "had it in its environment", "!DB_USER is not set")
+			u.run("shop", "up --pull never", 1, "variable DB_PASSWORD", "from its environment", "!variable DB_USER")
+			u.run("shop", "up --pull never --yes", 0)
 			if envFile == "" {
 				u.hasEnv("shop_web", "A=", "B=shop")
 			}

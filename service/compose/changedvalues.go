@@ -1,14 +1,27 @@
 package compose
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
-// assignment says how a deployment has set a variable. path is empty unless an env file has set it.
-type assignment struct{ value, path string }
+// QuestionLostValue means that a deployment would replace the value of a variable, although its user has not given a new one.
+const QuestionLostValue api.QuestionKind = "lost-value"
+
+// assignment says how a deployment has set a variable.
+type assignment struct {
+	value string
+	// path is the env file that has set the variable, if any.
+	path     string
+	isStored bool
+}
+
+// isFromCommand reports whether the environment or the flags of the command have set the variable.
+func (a assignment) isFromCommand() bool { return a.path == "" && !a.isStored }
 
 // EnvFileChange names the variables to which an env file gives other values than the last deployment did.
 type EnvFileChange struct {
@@ -53,6 +66,37 @@ func ChangedByEnvFiles(was, is *api.ComposeSources) map[string][]string {
 	return changed
 }
 
+// LostValues returns a question for each variable that the Compose files still use, and that has lost the value of the last
+// deployment. "shoal env rm" and a line NAME= in an env file ask for that, and cause no question.
+func LostValues(was, is *api.ComposeSources) (questions []api.Question) {
+	if len(is.Files)+len(is.EnvFiles)+len(is.Env) == 0 {
+		return nil // The values were too large for the record.
+	}
+	before, after := interpolated(was), interpolated(is)
+	for _, name := range is.Uses {
+		then := before[name]
+		now, isSet := after[name]
+		if then.value == "" || then.isStored || !slices.Contains(was.Uses, name) || name == "PWD" {
+			continue
+		}
+		var problem string
+		switch {
+		case !isSet:
+			problem = "is not set"
+		case now.isFromCommand() && now.value == "": // CI systems pass an empty value for a secret that they do not have.
+			problem = "is empty"
+		case then.isFromCommand() && now.path != "" && now.value != "" && LocalValues(is)[name] != then.value:
+			problem = "gets another value from " + now.path
+		default:
+			continue
+		}
+		text := fmt.Sprintf(`variable %s %s, but the last deployment had a value from %s: give that value again, or store it with `+
+			`"shoal env set %[1]s"; to deploy without a value, write "%[1]s=" in an env file`, name, problem, cmp.Or(then.path, "its environment"))
+		questions = append(questions, api.Question{Kind: QuestionLostValue, Subject: name, Text: text})
+	}
+	return questions
+}
+
 // interpolated returns the variables with which a deployment has filled in its Compose files.
 func interpolated(sources *api.ComposeSources) map[string]assignment {
 	all := assignmentsIn(sources, func(f api.EnvFile) bool { return f.Interpolates })
@@ -89,7 +133,7 @@ func assignmentsIn(sources *api.ComposeSources, isWanted func(api.EnvFile) bool)
 func addStored(all map[string]assignment, sources *api.ComposeSources) {
 	for _, v := range sources.Variables {
 		if !slices.Contains(sources.SecretOnly, v.Name) {
-			all[v.Name] = assignment{value: v.Value.Reveal()}
+			all[v.Name] = assignment{value: v.Value.Reveal(), isStored: true}
 		}
 	}
 }

@@ -42,7 +42,7 @@ type inputs struct {
 	includedEnvFiles []string
 	// earlyWarnings are about the variables that env files refer to, before the stack's variables were known.
 	earlyWarnings []string
-	// hasMissingFile is true if an env file that the user has named does not exist.
+	// hasMissingFile is true if an env file for interpolation was not available before the cluster was asked.
 	hasMissingFile bool
 
 	// connect sets the following fields, once the stack's name is known. cluster is empty if there is no cluster.
@@ -58,11 +58,9 @@ type inputs struct {
 	// public holds the texts that are not masked, because a value may also be the name of the stack or of a service.
 	public []string
 
-	// unnamed lists the env files for interpolation that the last deployment has read, and that this command leaves out.
-	// It is empty if the user has named other files.
-	unnamed []string
-	// fileValues holds the variables of each file in variableFiles, if the cluster has a part in them.
-	fileValues map[string]map[string]string
+	// forgotten lists the env files for interpolation that the last deployment was given, and that this command does not
+	// name. It is empty if the user has named other files.
+	forgotten []string
 
 	env       map[string]string // env is the project's variables, which fetch adds to.
 	local     map[string]string // local has the values that the variables would have without the cluster.
@@ -124,21 +122,7 @@ func (s *inputs) connect(in Input) {
 	if len(in.Artifacts) > 0 || in.Alone {
 		return // Such a stack gets only the env files that the user names.
 	}
-	var missing []string
-	for _, f := range s.cluster.EnvFiles {
-		path := absolute(s.dir, filepath.FromSlash(f.Path))
-		if !f.Interpolates || slices.Contains(s.variableFiles, path) {
-			continue
-		}
-		if len(in.Discovery.in.EnvFiles) == 0 {
-			s.unnamed = append(s.unnamed, path)
-		}
-		if !in.Discovery.disk.isFile(path) {
-			missing = append(missing, path)
-		}
-	}
-	s.hasMissingFile = s.hasMissingFile || len(missing) > 0
-	s.variableFiles = append(missing, s.variableFiles...)
+	s.addEarlierFiles(in.Discovery)
 }
 
 // ForgetCluster makes the next Load ask the cluster for its variables and env files again.
@@ -173,7 +157,6 @@ func (s *inputs) setVariables(p *Project) error {
 		return nil
 	}
 	clear(s.env)
-	s.fileValues = map[string]map[string]string{}
 	for _, path := range s.variableFiles {
 		values, err := p.disk.readInterpretedEnvFile(path, func(name string) (string, bool) {
 			if v, ok := s.fetched[name]; ok {
@@ -187,13 +170,13 @@ func (s *inputs) setVariables(p *Project) error {
 		if err != nil {
 			return err
 		}
-		s.fileValues[path] = values
 		maps.Copy(s.env, values)
 	}
 	maps.Copy(s.env, s.shell)
 	for name, v := range s.fetched {
 		s.env[name] = v.Value.Reveal()
 	}
+	s.askAboutOtherSettings()
 	return s.err
 }
 

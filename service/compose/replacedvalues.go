@@ -2,71 +2,75 @@ package compose
 
 import (
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
-// This file finds the values of the last deployment that a command would replace although its user has not asked for that.
+// This file keeps the values of the last deployment that a command would replace although its user has not asked for that.
 
-// questionReplacedValues means that variables would lose the values that an env file of the last deployment gave them.
-const questionReplacedValues api.QuestionKind = "replaced-values"
-
-// askAboutUnnamedFiles adds a question for each --env-file that the user may have forgotten. Leaving out the flag is also
-// the way to return to .env and the defaults, so the command is not refused.
-func (s *inputs) askAboutUnnamedFiles() {
-	for _, path := range s.unnamed {
-		key := s.key(path)
-		text := ""
-		if !slices.Contains(s.variableFiles, path) {
-			// An empty file is the way to drop the values.
-			if info, err := os.Stat(path); err == nil && info.Size() > 0 {
-				text = fmt.Sprintf("the last deployment took variables from %s, which this command does not read: "+
-					"to keep their values, add --env-file %[1]s", key)
-			}
-		} else if names := s.replacedIn(path); len(names) > 0 {
-			text = fmt.Sprintf("the last deployment took variables from %s, and the .env file here replaces %s: "+
-				`to keep the values, deploy without .env, or store them with "shoal env set"`, key, strings.Join(names, ", "))
-		}
-		isAsked := slices.ContainsFunc(s.questions, func(q api.Question) bool { return q.Text == text })
-		if text != "" && !isAsked {
-			s.questions = append(s.questions, api.Question{Kind: questionReplacedValues, Subject: key, Text: text})
-		}
-	}
-}
-
-// replacedIn returns the variables of a kept file to which a file on this machine gives another value.
-func (s *inputs) replacedIn(kept string) (names []string) {
-	for _, name := range slices.Sorted(maps.Keys(s.env)) {
-		path := s.fileOf(name)
-		if path == "" || s.envTexts[path].isKept {
+// addEarlierFiles adds the env files for interpolation of the last deployment that are missing here, or whose --env-file
+// the user has forgotten.
+func (s *inputs) addEarlierFiles(found *Discovery) {
+	var earlier, missing []string
+	for _, f := range s.cluster.EnvFiles {
+		path := absolute(s.dir, filepath.FromSlash(f.Path))
+		info, err := os.Stat(path)
+		isRegular := err == nil && info.Mode().IsRegular()
+		if !f.Interpolates || isRegular && info.Size() == 0 { // An empty file is the way to drop the values.
 			continue
 		}
-		earlier, wasSet := s.fileValues[kept][name]
-		// The content of a secret cannot be compared, so it counts as replaced if its file is new to the stack.
-		filledSecret := s.inSecrets[name] && slices.Contains(slices.Collect(maps.Values(s.cluster.DataFrom)), variableSource+name)
-		if wasSet && s.used[name] && earlier != s.env[name] || !wasSet && filledSecret && !s.wasRead(s.key(path)) {
-			names = append(names, name)
+		isRead := slices.Contains(s.variableFiles, path)
+		isMissing := !isRead && !found.disk.isFile(path)
+		isForgotten := !isRead && len(found.in.EnvFiles) == 0 && !s.isDotEnv(path)
+		if isMissing {
+			missing = append(missing, path)
+		}
+		if isForgotten {
+			s.remember(path, isRegular)
+		}
+		if isRead || isMissing || isForgotten {
+			earlier = append(earlier, path)
 		}
 	}
-	return names
+	s.hasMissingFile = s.hasMissingFile || len(missing)+len(s.forgotten) > 0
+	if len(s.forgotten) > 0 {
+		s.variableFiles = earlier // As with the flag, a .env file that the last deployment has not read does not apply.
+	} else {
+		s.variableFiles = append(missing, s.variableFiles...)
+	}
 }
 
-// fileOf returns the env file that a variable has its value from, or "".
-func (s *inputs) fileOf(name string) string {
-	if _, inShell := s.shell[name]; inShell || slices.Contains(s.cluster.Variables, name) {
-		return ""
+// remember continues with an env file that only the last deployment has named.
+func (s *inputs) remember(path string, isRegular bool) {
+	s.forgotten = append(s.forgotten, path)
+	// The request also brings the question about an author with fewer privileges, who must not choose a file of this machine.
+	kept, err := s.missingEnvText(path, fs.ErrNotExist)
+	switch {
+	case err != nil: // Reading the file reports the error.
+	case isRegular:
+		s.notes = append(s.notes, fmt.Sprintf("using --env-file %s, as the last release did; to change that, name another file", s.key(path)))
+	default:
+		s.envTexts[path] = kept // A path such as /dev/stdin means something else in this command.
 	}
-	for _, path := range slices.Backward(s.variableFiles) {
-		if _, ok := s.fileValues[path][name]; ok {
-			return path
+}
+
+// askAboutOtherSettings adds a question if a forgotten env file would have selected other Compose files or profiles. They
+// were chosen before the cluster was asked.
+func (s *inputs) askAboutOtherSettings() {
+	for _, name := range []string{fileVariable, profilesVariable} {
+		if len(s.forgotten) == 0 || s.local[name] == s.env[name] {
+			continue
 		}
+		text := fmt.Sprintf("the last deployment had --env-file %s, and %s has another value without that flag: "+
+			"add the flag, or name another file with it", s.key(s.forgotten[0]), name)
+		s.questions = append(s.questions, api.Question{Kind: QuestionLostValue, Subject: name, Text: text})
 	}
-	return ""
 }
 
 // wasRead reports whether the record of the last deployment has an env file.

@@ -57,8 +57,6 @@ func (p *Project) describeInputs(out *Stack) {
 			out.SecretVariables[cmp.Or(o.Name, scope(out.Name, key))] = o.Environment
 		}
 	}
-	p.warnOfUnsetVariables()
-	s.askAboutUnnamedFiles()
 }
 
 // hasSecret reports whether the project uses a secret with any profile. The model has only those of the enabled profiles.
@@ -265,24 +263,6 @@ func (s *inputs) localSource(name string) string {
 		}
 	}
 	return "the environment or the flags of this command"
-}
-
-// warnOfUnsetVariables warns about variables that the last deployment had in its environment. They are not kept, because
-// a value such as the tag of an image belongs to one command.
-func (p *Project) warnOfUnsetVariables() {
-	s := p.disk.inputs
-	for _, name := range s.cluster.Env {
-		_, isSet := p.env[name]
-		path := s.fileOf(name)
-		switch {
-		case !s.used[name] || name == "PWD":
-		case !isSet:
-			p.note(fmt.Sprintf(`the variable %s is not set, but the last deployment had it in its environment: store it with "shoal env set"`, name))
-		case path != "" && s.envTexts[path].isKept && s.envTexts[path].isMounted: // An env_file is kept with its overridden lines.
-			p.note(fmt.Sprintf(`the variable %s gets its value from %s, but the last deployment had it in its environment: store it with "shoal env set"`,
-				name, s.key(path)))
-		}
-	}
 }
 
 // CheckEnvironment returns an error if the environment of the command contradicts a variable of the stack that the project

@@ -28,6 +28,13 @@ func (p *planner) warnOfChangedVariables() {
 	}
 }
 
+// askAboutLostValues adds the questions about variables that have lost their values, if the plan changes anything.
+func (p *planner) askAboutLostValues() {
+	if slices.ContainsFunc(p.result.Changes, func(c api.PlannedChange) bool { return c.Action != Unchanged }) {
+		p.result.addQuestions(p.state.LostValues...)
+	}
+}
+
 // warnOfSecretVariables names the local variables that give secrets new content. The sources do not have their values.
 func (p *planner) warnOfSecretVariables() {
 	for _, secret := range p.created.Secrets {

@@ -154,6 +154,7 @@ func (p *planner) planStack(ctx context.Context) error {
 		p.askAboutOverridePorts()
 		p.warnOfRevertedChanges()
 		p.warnOfChangedVariables()
+		p.askAboutLostValues()
 		p.warnOfLostDomains()
 	}
 	if checks, err = p.planTakeovers(p.had, append(checks, changed...)); err != nil {

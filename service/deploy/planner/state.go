@@ -38,6 +38,8 @@ type State struct {
 	// Manual has the fields of each service that were last changed by hand. It and EnvChanges are set only for a dry run.
 	Manual     map[string]map[string]bool
 	EnvChanges []compose.EnvFileChange
+	// LostValues has the questions about the variables that have lost their values.
+	LostValues []api.Question
 }
 
 // Checks answers the questions that no snapshot can, because they are about the specs that the plan chooses. The answers

@@ -49,24 +49,25 @@ func mayGenerate(v *store.View, stack string, names []string) error {
 	return nil
 }
 
-// DryRunSources names the variables to which the env files of a deployment give other values than the last deployment did.
-func DryRunSources(c *control.Control, stack string, next api.ComposeSources) (changes []compose.EnvFileChange, _ error) {
+// DryRunSources names the variables to which the env files of a deployment give other values than the last deployment did,
+// and returns the questions about the variables that have lost their values.
+func DryRunSources(c *control.Control, stack string, next api.ComposeSources) (changes []compose.EnvFileChange, lost []api.Question, _ error) {
 	if err := c.May(access.Update, access.Services, "", stack); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	next.Texts, next.Artifacts, next.Warnings = nil, nil, nil
 	if err := checkSourcesSize(&next); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	v := c.View()
 	last := SourcesOf(v, stack)
 	if last == nil || !HasRemains(v, stack) && !releases.IsDown(v, stack) {
-		return nil, nil
+		return nil, nil, nil
 	}
 	byFile := compose.ChangedByEnvFiles(last, &next)
 	for _, path := range slices.Sorted(maps.Keys(byFile)) {
 		wasRead := slices.ContainsFunc(last.EnvFiles, func(f api.EnvFile) bool { return f.Path == path })
 		changes = append(changes, compose.EnvFileChange{Path: path, Variables: byFile[path], IsNew: !wasRead})
 	}
-	return changes, nil
+	return changes, compose.LostValues(last, &next), nil
 }
