@@ -68,6 +68,7 @@ func (p *project) planSilently(ctx context.Context, in command.Input, services [
 	// The error is ignored, because a restart needs neither deployable files nor the right to deploy.
 	_ = stack.Up(ctx, p.cli, in, stack.UpHooks{NoRelease: true, DeploysNothing: true, Edit: func(d stack.Deployment) (err error) {
 		d.Options.ResolveImage, d.Options.RegistryAuth = planner.ResolveNever, nil
+		d.Options.OneOff = true // The owners of the files in this checkout are not edits.
 		plan, err = d.Deployer.Plan(ctx, d.Stack, d.Options)
 		d.Stack.Services = nil
 		return err

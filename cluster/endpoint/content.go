@@ -53,6 +53,8 @@ type ContentComparison struct {
 	Secrets []string
 	// Packed describes the client's parts of that path, and Unpacked describes the same parts before compression.
 	Packed, Unpacked []api.Blob
+	// Files is a digest of the files without their owners and permissions. If it is set, an equal digest is a match, too.
+	Files string `json:",omitempty"`
 }
 
 // UploadParams are the parameters of UploadContent.

@@ -1,6 +1,9 @@
 package httpapi
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -183,4 +186,20 @@ func TestCommandsSayWhatTheyLeaveUndone(t *testing.T) {
 	u.run("shop", "compose run -v .:/src web", 1, `--volume ".:/src"`, "does not have this folder")
 	u.run("shop", "http maintenance on shop", 0)
 	u.run("shop", "down", 0, "ends their maintenance mode")
+}
+
+func TestAnotherCheckoutIsNotAnEdit(t *testing.T) {
+	u := newProjectUser(t, map[string]string{"shop/conf/a": "one", "shop/compose.yaml": mountingProject("./conf:/conf:ro")})
+	u.run("shop", "up --pull never", 0)
+	file := filepath.Join(u.root, "shop/conf/a")
+	// The same files, as a user with another umask has them.
+	if err := errors.Join(os.Chmod(file, 0o664), os.Mkdir(filepath.Join(u.root, "shop/conf/empty"), 0o775)); err != nil {
+		t.Fatal(err)
+	}
+	u.run("shop", "compose restart", 0)
+	u.run("shop", "up --pull never --dry-run", 0, "content changed")
+	if err := os.Chmod(file, 0o775); err != nil {
+		t.Fatal(err)
+	}
+	u.run("shop", "compose restart", 1, "to deploy ./conf")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/compose/projectdir"
 	"github.com/shoal-cluster/shoal/service/control"
 )
 
@@ -26,10 +27,13 @@ func match(ctx context.Context, c *control.Control, stack string, q endpoint.Con
 	deployed := none
 	for _, name := range q.Secrets {
 		f, ok := c.View().Secrets.One(store.ByName, name)
-		if !ok || f.Content == nil || f.Content.Stack != stack || len(deployed) >= len(q.Unpacked) {
+		if !ok || f.Content == nil || f.Content.Stack != stack || len(deployed) > api.MaxProjectEntries {
 			return none, nil
 		}
 		deployed = append(deployed, f.Content.Blobs...)
+	}
+	if q.Files != "" && hasFiles(ctx, c.Content, stack, deployed, q.Files) {
+		return deployed, nil
 	}
 	if len(deployed) != len(q.Packed) || len(deployed) != len(q.Unpacked) {
 		return none, nil
@@ -45,14 +49,34 @@ func match(ctx context.Context, c *control.Control, stack string, q endpoint.Con
 // unpacksTo reports whether a stored blob has the wanted data after decompression. A blob that cannot be read does not,
 // so that a deployment replaces it.
 func unpacksTo(ctx context.Context, blobs control.ContentStore, stack string, blob, want api.Blob) bool {
+	var data bytes.Buffer
+	err := unpack(ctx, &data, blobs, stack, blob, want.Size+1)
+	return err == nil && api.BlobOf(data.Bytes()) == want
+}
+
+// hasFiles reports whether the stored parts of an archive have a projectdir.FilesDigest.
+func hasFiles(ctx context.Context, blobs control.ContentStore, stack string, parts []api.Blob, want string) bool {
+	digest, err := projectdir.FilesDigest(func(w io.Writer) error {
+		for _, part := range parts {
+			if err := unpack(ctx, w, blobs, stack, part, api.MaxProjectPart); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return err == nil && digest == want
+}
+
+// unpack writes at most limit bytes of a blob's decompressed data.
+func unpack(ctx context.Context, w io.Writer, blobs control.ContentStore, stack string, blob api.Blob, limit int64) error {
 	var packed bytes.Buffer
 	if err := blobs.Copy(ctx, &packed, stack, blob); err != nil {
-		return false
+		return err
 	}
 	unpacker, err := gzip.NewReader(&packed)
 	if err != nil {
-		return false
+		return err
 	}
-	data, err := io.ReadAll(io.LimitReader(unpacker, want.Size+1))
-	return err == nil && api.BlobOf(data) == want
+	_, err = io.Copy(w, io.LimitReader(unpacker, limit))
+	return err
 }
