@@ -58,7 +58,7 @@ func TestUpInAFolderWithData(t *testing.T) {
 	const up, prepare = "up --pull never --wait-timeout 60", " --no-deps --scale db=0 db"
 	u.run("shop", up+prepare+" --dry-run", 0, "./pgdata is project files")
 	u.write("shop/compose.yaml", file+"x-shoal-paths: {./pgdata: volume}")
-	u.run("shop", up+prepare, 0, "shop_pgdata-", "!shop_web", "Warning: ./pgdata has local content")
+	u.run("shop", up+prepare, 0, "shop_pgdata-", "!shop_web", "!has local content")
 	u.run("shop", up+" --scale db=2", 1, "container_name")
 }
 
@@ -87,4 +87,17 @@ func TestMistypedImageHasOneWarning(t *testing.T) {
 	u.run("shop", "up --wait-timeout 60", 0, "VOLUME paths")
 	u.write("shop/compose.yaml", "services: {web: {image: 'web:typo'}}")
 	u.run("shop", "up --wait-timeout 60", 0, "image web:typo", "!VOLUME paths")
+}
+
+func TestLocalContentNeedsALineInTheFile(t *testing.T) {
+	const up, file = "up --pull never --wait-timeout 60", "services: {web: {image: 'app:1', volumes: ['./db:/a', './site:/b:ro'], " + idle + "}}\n"
+	u := newProjectUser(t, map[string]string{
+		"shop/compose.yaml": file, "shop/.gitignore": "db\ndist", "shop/db/rows": "", "shop/site/index": "", "shop/site/dist/app": "",
+	})
+	for _, command := range []string{up, up + " --yes"} {
+		u.run("shop", command, 1, "x-shoal-paths: {./db: copy}", "x-shoal-paths: {./site: files}", "x-shoal-paths: {./site: source}", "!--yes")
+		u.run("shop", "service ls", 0, "!shop_web")
+	}
+	u.write("shop/compose.yaml", file+"x-shoal-paths: {./db: volume, ./site: source}")
+	u.run("shop", up, 0, "left out, ignored by git: dist", "!would")
 }

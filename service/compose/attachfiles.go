@@ -21,6 +21,8 @@ import (
 // Deployed describes what the cluster already has of a stack.
 type Deployed struct {
 	Services []swarm.ServiceSpec
+	// Down has the last specs of the services that "down" has removed.
+	Down []swarm.ServiceSpec
 	// HasVolume reports whether a volume exists. Volumes remain when their stack is removed. It may be nil.
 	HasVolume func(name string) bool
 	// IsEmpty reports whether an existing volume is known to be empty. It may be nil.
@@ -228,12 +230,15 @@ func (a *attacher) describeVolume(p *projectPath) (string, error) {
 }
 
 func (a *attacher) isCopied(p *projectPath) bool {
-	return slices.ContainsFunc(a.out.Copies, func(c LocalCopy) bool { return c.Path == p.name })
+	return slices.ContainsFunc(a.out.Copies, func(c LocalCopy) bool { return c.Path == p.name && c.Layout == nil })
 }
 
 // packOptions selects the project files of a path. without names the paths inside it that are mounted separately.
 func (a *attacher) packOptions(p *projectPath) (options projectdir.PackOptions, without []string) {
-	options.WithIgnored = p.chosen || a.answers[p.name] == api.AnswerFiles || p.content == projectdir.Ignored && !p.written
+	options.WithIgnored = a.answers[p.name] == api.AnswerFiles || p.content == projectdir.Ignored && !p.written
+	if p.chosen {
+		options.WithIgnored = !p.isSource
+	}
 	for _, name := range slices.Sorted(maps.Keys(a.paths)) {
 		other := a.paths[name]
 		if other.kind != asFiles && other.local != "" && projectdir.Contains(p.local, other.local) {

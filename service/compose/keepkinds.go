@@ -27,10 +27,15 @@ func (a *attacher) decideKinds(had map[string]pathKind) (wrong error) {
 			return err
 		}
 	}
-	if len(a.kept) == 0 {
-		return nil
+	if len(a.kept) > 0 {
+		if err := a.convertAgain(a.kept); err != nil {
+			return err
+		}
 	}
-	return a.convertAgain(a.kept)
+	for _, name := range slices.Sorted(maps.Keys(a.users)) {
+		a.planLayout(a.paths[name], had[name])
+	}
+	return nil
 }
 
 // recall returns the kinds that the paths have in the cluster, and reads the user's earlier answers. The services tell
@@ -103,7 +108,8 @@ func (a *attacher) keepKind(p *projectPath, was pathKind) error {
 	default:
 		a.setKind(p, was)
 		// An ignored directory that was sent while it was read-only must not arrive empty when it becomes writable.
-		if was == asFiles && p.content == projectdir.Ignored && !a.wasWritten(p) && a.answers[p.name] == "" {
+		isOpen := a.answers[p.name] == "" || a.answers[p.name] == answerComplete
+		if was == asFiles && p.content == projectdir.Ignored && !a.wasWritten(p) && isOpen {
 			a.answers[p.name] = api.AnswerFiles
 		}
 	}

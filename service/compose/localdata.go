@@ -18,16 +18,23 @@ import (
 type LocalCopy struct {
 	Path    string // Path is the name in the project, such as ./data.
 	Content projectdir.Snapshot
+	// Layout is set instead of Content if the volume gets no files.
+	Layout projectdir.Layout
 }
+
+// answerComplete is stored in place of an answer if nothing about a path had to be asked. Content that appears later is then
+// a new cause for a question. Without any answer, the stack may always have run without that content.
+const answerComplete api.Answer = "complete"
 
 // ask asks about a path, and applies the answer. Without an answer, the path stays as it is.
 func (a *attacher) ask(p *projectPath, text string, choices ...api.Choice) error {
+	a.answers[p.name] = ""
 	if a.deployed.Ask == nil {
 		a.warnAt(p, "%s", text)
 		return nil
 	}
 	answer, err := a.deployed.Ask(api.Question{Kind: api.QuestionLocalContent, Subject: p.name, Text: text, Choices: choices})
-	if err != nil || answer == "" {
+	if err != nil {
 		return err
 	}
 	a.answers[p.name] = answer
@@ -43,45 +50,71 @@ func (a *attacher) ask(p *projectPath, text string, choices ...api.Choice) error
 
 // decideContent asks about a path whose local content would not reach the containers. was is its kind in the cluster.
 func (a *attacher) decideContent(p *projectPath, was pathKind) error {
-	switch {
-	case !p.hasEntries() || len(a.users[p.name]) == 0 || p.kind == asHost:
+	if len(a.users[p.name]) == 0 || p.kind == asHost || p.content == projectdir.File {
 		return nil
-	case p.kind == asVolume && (was == asVolume || a.hasVolume(p)):
+	}
+	isVolume := was == asVolume || a.hasVolume(p)
+	isNew := p.kind == asVolume && !isVolume || p.kind == asFiles && was != asFiles && !a.recallAfterDown(p)
+	if isNew {
+		a.answers[p.name] = answerComplete
+	}
+	switch {
+	case !p.hasEntries():
+		return nil
+	case p.kind == asVolume && isVolume:
 		return a.decideExistingVolume(p)
 	case p.copies:
 		return a.planCopy(p)
+	case p.chosen:
+		return nil
 	case p.kind == asVolume:
 		return a.decideNewVolume(p)
-	case was == asFiles || p.chosen:
-		return nil
+	case a.answers[p.name] == answerComplete:
+		return a.decideFiles(p, was)
 	}
-	return a.decideNewFiles(p)
+	return nil
+}
+
+// recallAfterDown reports whether a service had a path as project files until "down", and restores the answer about it.
+func (a *attacher) recallAfterDown(p *projectPath) bool {
+	for _, spec := range a.deployed.Down {
+		if a.mountedBy(spec)[p.name] == asFiles {
+			a.answers[p.name] = api.PathAnswers(spec.Labels)[p.name]
+			return true
+		}
+	}
+	return false
 }
 
 func (a *attacher) decideNewVolume(p *projectPath) error {
+	if _, hasFiles := a.layoutOf(p); !hasFiles {
+		return nil
+	}
 	skip := api.Choice{Answer: api.AnswerSkip, Text: "Start with an empty volume"}
-	if p.content != projectdir.Unreadable {
-		text := fmt.Sprintf("%s has local content, but its volume %s starts empty: %s", p.name, p.volume, a.remedies(p))
-		return a.ask(p, text, slices.Concat(a.copyChoice(p), a.filesChoice(p), []api.Choice{skip})...)
+	if p.content == projectdir.Unreadable {
+		text := fmt.Sprintf("you may not read %s, so its volume would start without the local content: to copy the content, add %s, "+
+			"and run the command as a user who can read it, for example with sudo; to start empty, add %s", p.name, p.choice(asCopy), p.choice(asVolume))
+		return a.ask(p, text, skip)
 	}
-	text := fmt.Sprintf("you may not read %s, so its volume starts without the local content: to copy the content, add %s, "+
-		"and run the command as a user who can read it, for example with sudo", p.name, p.choice(asCopy))
-	if p.written && !p.chosen && !a.projectDir().Ignores(p.local) && !a.deployed.Interactive {
-		return a.checker.errorAt(p.where, "%s; to start empty, add %s", text, p.choice(asVolume))
-	}
-	return a.ask(p, text, skip)
+	text := fmt.Sprintf("%s has local content, but its volume %s would start empty: %s; to start empty, add %s",
+		p.name, p.volume, a.remedies(p, a.copyChoice(p)), p.choice(asVolume))
+	return a.ask(p, text, slices.Concat(a.copyChoice(p), a.filesChoice(p), []api.Choice{skip})...)
 }
 
 // decideExistingVolume handles local content of a path that is already a volume, which may have newer data.
 func (a *attacher) decideExistingVolume(p *projectPath) error {
-	isAnswered := a.answers[p.name] != ""
+	answer := a.answers[p.name]
+	isOpen := answer == "" || answer == answerComplete
+	if _, hasFiles := a.layoutOf(p); !hasFiles {
+		return nil
+	}
 	keep := api.Choice{Answer: api.AnswerSkip, Text: "Keep the volume as it is"}
 	switch {
-	case p.copies && a.answers[p.name] != api.AnswerCopy:
-		a.warnAt(p, `%s is not copied, because its volume already exists: to replace the volume, run "shoal down -p %s" and `+
+	case p.copies && answer != api.AnswerCopy:
+		text := fmt.Sprintf(`%s cannot be copied, because its volume already exists: to replace the volume, run "shoal down -p %s" and `+
 			`"shoal volume rm %s"; to keep it, write %s`, p.name, a.stack, p.volume, p.choice(asVolume))
-		return nil
-	case p.chosen || p.content == projectdir.Unreadable || isAnswered && p.written:
+		return a.askIfNew(p, text, keep)
+	case p.chosen || p.content == projectdir.Unreadable || !isOpen && p.written:
 		return nil
 	}
 	isEmpty := a.deployed.IsEmpty != nil && a.deployed.IsEmpty(p.volume)
@@ -89,54 +122,65 @@ func (a *attacher) decideExistingVolume(p *projectPath) error {
 	if isEmpty {
 		state = "is empty"
 	}
-	text := fmt.Sprintf("%s has files now, but stays the volume %s, which %s: add %s to send the files instead",
-		p.name, p.volume, state, p.choice(asFiles))
-	becomesReadOnly := !p.written && a.wasWritten(p)
+	text := fmt.Sprintf("%s has files now, but stays the volume %s, which %s: add %s to send the files instead, or %s to keep the volume",
+		p.name, p.volume, state, p.choice(asFiles), p.choice(asVolume))
 	switch {
 	case isEmpty && !p.written && len(a.filesChoice(p)) > 0:
 		a.setKind(p, asFiles) // No container could ever fill the volume.
-	case becomesReadOnly || isEmpty && !isAnswered:
+		a.answers[p.name] = answerComplete
+	case !p.written && a.wasWritten(p):
 		return a.ask(p, text, append(a.filesChoice(p), keep)...)
-	case p.defaultKind() == asFiles && !isAnswered:
-		a.warnAt(p, "%s", text)
+	case isOpen && (isEmpty || p.defaultKind() == asFiles):
+		return a.askIfNew(p, text, append(a.filesChoice(p), keep)...)
 	}
 	return nil
 }
 
-func (a *attacher) decideNewFiles(p *projectPath) error {
+// askIfNew asks about content that an earlier deployment did not have. It only warns if the stack may already run without it.
+func (a *attacher) askIfNew(p *projectPath, text string, choices ...api.Choice) error {
+	if a.answers[p.name] == answerComplete {
+		return a.ask(p, text, choices...)
+	}
+	a.warnAt(p, "%s", text)
+	return nil
+}
+
+// decideFiles asks about project files that git ignores or does not track. was is the path's kind in the cluster.
+func (a *attacher) decideFiles(p *projectPath, was pathKind) error {
+	var copyChoice []api.Choice
+	if was != asFiles { // Otherwise, the copy would replace what containers have written.
+		copyChoice = a.copyChoice(p)
+	}
 	options, _ := a.packOptions(p)
 	listed, err := a.projectDir().List(p.local, options)
 	switch {
-	case errors.Is(err, projectdir.ErrTooLarge) && a.deployed.Interactive && len(a.copyChoice(p)) > 0:
-		return a.ask(p, fmt.Sprintf("%s cannot be sent as project files, because it is %v", p.name, err), a.copyChoice(p)...)
+	case errors.Is(err, projectdir.ErrTooLarge) && a.deployed.Interactive && len(copyChoice) > 0:
+		return a.ask(p, fmt.Sprintf("%s cannot be sent as project files, because it is %v", p.name, err), copyChoice...)
 	case err != nil:
 		return nil // pack reports the error.
-	case len(listed.Ignored) == 0:
-		return a.decideUntracked(p, listed.Untracked)
-	}
-	text := fmt.Sprintf("%s is sent without what git ignores (%s): if containers need that content, %s",
-		p.name, somePaths(listed.Ignored), a.remedies(p))
-	skip := api.Choice{Answer: api.AnswerSkip, Text: "Send project files without what git ignores, as for source code"}
-	return a.ask(p, text, slices.Concat([]api.Choice{skip}, a.filesChoice(p), a.copyChoice(p))...)
-}
-
-// decideUntracked asks about a writable directory whose content only this checkout has. If that is a database, a later
-// deployment with other local files would mix two states of the database.
-func (a *attacher) decideUntracked(p *projectPath, untracked []string) error {
-	if len(untracked) == 0 || len(a.copyChoice(p)) == 0 {
+	case len(listed.Ignored) > 0:
+		text := fmt.Sprintf("%s would be sent without what git ignores (%s): if containers need that content, %s; to leave it out, add %s",
+			p.name, somePaths(listed.Ignored), a.remedies(p, copyChoice), p.choice(asSource))
+		skip := api.Choice{Answer: api.AnswerSkip, Text: "Send project files without what git ignores, as for source code"}
+		return a.ask(p, text, slices.Concat([]api.Choice{skip}, a.filesChoice(p), copyChoice)...)
+	case len(listed.Untracked) == 0 || len(a.copyChoice(p)) == 0:
 		return nil
 	}
-	text := fmt.Sprintf("%s is sent as project files, but has files that are not in git (%s). If they change or are missing locally, "+
-		"the next deployment replaces or removes those that no container has changed, which corrupts a database. If they are data, add %s",
-		p.name, somePaths(untracked), p.choice(asCopy))
+	// If the files are a database, a later deployment with other local files would mix two states of the database.
+	forData := "move them out of " + p.name
+	if len(copyChoice) > 0 {
+		forData = "add " + p.choice(asCopy) + " to copy them into a new volume"
+	}
+	text := fmt.Sprintf("%s has files that are not in git (%s), which each deployment would replace or remove on the nodes: "+
+		"if they are data, %s; to send them as project files, add %s", p.name, somePaths(listed.Untracked), forData, p.choice(asSource))
 	send := api.Choice{Answer: api.AnswerYes, Text: "Send project files, as for source code and configuration"}
-	return a.ask(p, text, append([]api.Choice{send}, a.copyChoice(p)...)...)
+	return a.ask(p, text, append([]api.Choice{send}, copyChoice...)...)
 }
 
 // remedies says how the Compose file can get the whole content of a path to the containers.
-func (a *attacher) remedies(p *projectPath) string {
+func (a *attacher) remedies(p *projectPath, copyChoice []api.Choice) string {
 	files := p.choice(asFiles) + " to send all of it as project files"
-	if len(a.copyChoice(p)) == 0 {
+	if len(copyChoice) == 0 {
 		return "add " + files
 	}
 	return "add " + p.choice(asCopy) + " to copy it into a new volume, or " + files
@@ -144,7 +188,7 @@ func (a *attacher) remedies(p *projectPath) string {
 
 // copyChoice returns the choice to copy a path into its volume, if that is possible.
 func (a *attacher) copyChoice(p *projectPath) []api.Choice {
-	if !p.written && !p.chosen || !a.getsHome(p) {
+	if !p.written || !a.getsHome(p) {
 		return nil
 	}
 	text := "Copy the content into a volume, once: for databases and uploads. Stop the local containers first"
@@ -155,7 +199,7 @@ func (a *attacher) copyChoice(p *projectPath) []api.Choice {
 func (a *attacher) filesChoice(p *projectPath) []api.Choice {
 	options, _ := a.packOptions(p)
 	options.WithIgnored = true
-	if _, err := a.projectDir().List(p.local, options); err != nil || p.chosen {
+	if _, err := a.projectDir().List(p.local, options); err != nil {
 		return nil
 	}
 	return []api.Choice{{Answer: api.AnswerFiles, Text: "Send all of it as project files, with each deployment: for build output"}}

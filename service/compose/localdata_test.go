@@ -48,9 +48,11 @@ func TestLeftOutContentIsAQuestion(t *testing.T) {
 		"partly ignored":     {files{".gitignore": "*.log", "x/a": "", "x/1.log": ""}, file, "skip files copy"},
 		"untracked":          {files{".git/index": indexOf(t, "x/a"), "x/a": "", "x/b": ""}, file, "yes copy"},
 		"worktree":           {files{".git": "gitdir: w\n", "w/index": indexOf(t, "a"), "x/a": ""}, file, "yes copy"},
-		"chosen volume":      {ignored, file + "x-shoal-paths: {./x: volume}", "copy skip"},
+		"chosen volume":      {ignored, file + "x-shoal-paths: {./x: volume}", ""},
 		"global":             {ignored, "services: {a: {image: a, volumes: ['./x:/x'], deploy: {mode: global}}}", "files skip"},
 		"chosen files":       {ignored, file + "x-shoal-paths: {./x: files}", ""},
+		"chosen source":      {files{".gitignore": "*.log", "x/a": "", "x/1.log": ""}, file + "x-shoal-paths: {./x: source}", ""},
+		"only directories":   {files{".gitignore": "x", "x/a/.gitkeep": ""}, file, ""},
 		"chosen copy":        {ignored, file + "x-shoal-paths: {./x: copy}", ""},
 		"read-only":          {ignored, mounting("./x:/x:ro"), ""},
 		"tracked":            {files{".git/index": indexOf(t, "x/a"), "x/a": ""}, file, ""},
@@ -161,6 +163,38 @@ func TestOnlyTheFirstDeploymentHasInitialData(t *testing.T) {
 		next := mustAttach(t, in, file, first.deployed())
 		if (first.mounted[0].InitialData != "") != want || next.mounted[0].InitialData != "" {
 			t.Errorf("%s: the first deployment has %+v, and the next has %+v", file, first.mounted, next.mounted)
+		}
+	}
+}
+
+func TestOnlyNewContentIsAQuestion(t *testing.T) {
+	type files = map[string]string
+	file := mounting("./x:/x")
+	for name, c := range map[string]struct {
+		first, later files
+		choices      string
+	}{
+		"build output": {files{"x/a": ""}, files{".gitignore": "dist", "x/a": "", "x/dist/b": ""}, "skip files"},
+		"untracked":    {files{"x/a": ""}, files{".git/index": indexOf(t, "x/a"), "x/a": "", "x/b": ""}, "yes"},
+		"volume":       {files{}, files{"x/a": ""}, "files skip"},
+		"local data":   {files{}, files{".gitignore": "x", "x/a": ""}, ""},
+	} {
+		later := Input{Dir: folder(t, c.later)}
+		first := mustAttach(t, Input{Dir: folder(t, c.first)}, file, Deployed{}).deployed()
+		user, offered := answering(first, "")
+		if mustAttach(t, later, file, user); offered() != c.choices {
+			t.Errorf("%s: the choices are %q, want %q", name, offered(), c.choices)
+		}
+		delete(first.Services[0].Labels, api.PathAnswersLabel)
+		running := []Deployed{first}
+		if len(c.first) > 0 {
+			running = append(running, Deployed{Down: first.Services})
+		}
+		for _, deployed := range running {
+			user, offered = answering(deployed, "")
+			if mustAttach(t, later, file, user); offered() != "" {
+				t.Errorf("%s: a stack that has run without the content gets the choices %q", name, offered())
+			}
 		}
 	}
 }

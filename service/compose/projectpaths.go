@@ -29,6 +29,7 @@ type pathKind string
 // These are the values of PathsField.
 const (
 	asFiles  pathKind = "files"  // The path's files are sent to the nodes.
+	asSource pathKind = "source" // The path becomes asFiles, without what git ignores.
 	asVolume pathKind = "volume" // The path becomes a named volume.
 	asHost   pathKind = "host"   // The nodes have the path, as docker stack deploy assumes.
 	asCopy   pathKind = "copy"   // The path becomes asVolume, and a new volume gets the local content.
@@ -36,7 +37,7 @@ const (
 
 // PathKinds returns the values of PathsField.
 func PathKinds() []string {
-	return []string{string(asFiles), string(asVolume), string(asCopy), string(asHost)}
+	return []string{string(asFiles), string(asSource), string(asVolume), string(asCopy), string(asHost)}
 }
 
 // projectPath is a relative path that services mount.
@@ -50,6 +51,8 @@ type projectPath struct {
 	kind    pathKind
 	chosen  bool // chosen is true if PathsField sets the kind.
 	copies  bool // copies is true if PathsField says asCopy.
+	// isSource is true if PathsField says asSource.
+	isSource bool
 	// volume and labels describe the volume that replaces the path if its kind is asVolume.
 	volume string
 	labels map[string]string
@@ -116,9 +119,13 @@ func (c converter) projectPaths() (map[string]*projectPath, error) {
 			}
 		}
 		p.kind, p.chosen = cmp.Or(chosen[name], c.keptKinds[name], p.defaultKind()), chosen[name] != ""
-		if p.kind == asCopy {
+		switch p.kind {
+		case asCopy:
 			p.kind = asVolume
 			p.copies = true
+		case asSource:
+			p.kind = asFiles
+			p.isSource = true
 		}
 	}
 	return found, wrong
@@ -161,14 +168,14 @@ func (c converter) chosenKinds(mounted map[string]*projectPath) (chosen map[stri
 	field := c.model.Extensions[PathsField]
 	entries, isMapping := field.(map[string]any)
 	if field != nil && !isMapping {
-		return nil, c.checker.errorAt(PathsField, "must be a mapping from a path to files, volume, copy or host, such as {./data: volume}")
+		return nil, c.checker.errorAt(PathsField, "must be a mapping from a path to files, source, volume, copy or host, such as {./data: volume}")
 	}
 	chosen = map[string]pathKind{}
 	for _, path := range slices.Sorted(maps.Keys(entries)) {
 		name, kind := cleanPathName(path), pathKind(fmt.Sprint(entries[path]))
 		switch {
 		case !slices.Contains(PathKinds(), string(kind)):
-			wrong = errors.Join(wrong, c.checker.errorAt(PathsField, "%s: unknown value %q: must be files, volume, copy or host",
+			wrong = errors.Join(wrong, c.checker.errorAt(PathsField, "%s: unknown value %q: must be files, source, volume, copy or host",
 				path, kind))
 		case mounted[name] == nil:
 			wrong = errors.Join(wrong, c.checker.errorAt(PathsField, "no service mounts the relative path %s", path))

@@ -77,7 +77,7 @@ func TestRelativePathsBecomeFilesOrVolumes(t *testing.T) {
 		{file: mounting("./.env:/x"), kinds: "files ./.env"},
 		{file: mounting("./data:/x"), kinds: "volume ./data", note: "st_data-"},
 		{file: mounting("./kept:/x"), kinds: "volume ./kept"},
-		{file: mounting("./pgdata:/x"), kinds: "volume ./pgdata", note: "not uploaded", warning: "starts empty"},
+		{file: mounting("./pgdata:/x"), kinds: "volume ./pgdata", note: "not uploaded", warning: "would start empty"},
 		{file: mounting("./dist:/x:ro"), kinds: "files ./dist", note: "1 file"},
 		{file: mounting("./nginx.conf:/x"), kinds: "volume ./nginx.conf", warning: "looks like a file"},
 		{file: mounting("./conf.d:/x"), kinds: "volume ./conf.d"},
@@ -91,7 +91,7 @@ func TestRelativePathsBecomeFilesOrVolumes(t *testing.T) {
 		{file: bound("${PWD}/conf"), kinds: "files ./conf"},
 		{file: "include: [sub/base.yml]", kinds: "files ./sub/html"},
 		{file: "services: {web: {extends: {file: sub/base.yml, service: web}}}", kinds: "files ./sub/html"},
-		{file: mounting("./conf:/x") + "x-shoal-paths: {conf: volume}", kinds: "volume ./conf", note: "not uploaded", warning: "starts empty"},
+		{file: mounting("./conf:/x") + "x-shoal-paths: {conf: volume}", kinds: "volume ./conf", note: "not uploaded", warning: "would start empty"},
 		{file: mounting("./pgdata:/x") + "x-shoal-paths: {./pgdata: files}", kinds: "files ./pgdata", note: "1 file"},
 		{file: mounting("./conf:/x") + "x-shoal-paths: {./conf: host}", kinds: "bind", note: dir + "/conf"},
 	} {

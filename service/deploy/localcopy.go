@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -47,7 +48,14 @@ func (d *deployment) copyLocalContent(ctx context.Context, plan *Plan) error {
 		if volume == "" {
 			continue // A preview environment may leave out the services that mount the path.
 		}
-		if err := d.wrote(d.importVolume(ctx, local, volume, options)); err != nil {
+		if local.Layout != nil && d.asPreview != nil && d.asPreview.withData {
+			continue // The volume is a copy of the original stack's volume.
+		}
+		err := d.wrote(d.importVolume(ctx, local, volume, options))
+		// The leader refuses the import if a node has data in the volume, which the services must still get.
+		if local.Layout != nil && errdefs.IsInvalidArgument(err) {
+			d.warn(fmt.Sprintf("volume %s does not get the owner, mode and subdirectories of %s: %s", volume, local.Path, d.explain(err)))
+		} else if err != nil {
 			return fmt.Errorf("failed to copy %s into volume %s, so no service was changed: %w", local.Path, volume, err)
 		}
 	}
@@ -91,7 +99,12 @@ func (d *deployment) importVolume(ctx context.Context, local compose.LocalCopy, 
 	progress := &copyProgress{to: stream, emit: d.emit}
 	progress.state = Copying{Path: local.Path, Volume: volume, Node: target.Node, Total: local.Content.Bytes}
 	out := bufio.NewWriterSize(progress, tunnel.ChunkSize)
-	err = local.Content.Pack(out, func(path string) { d.warn(path + " is not copied: it is a socket, a pipe or a device") })
+	if local.Layout != nil {
+		progress.emit = func(events.Event) {}
+		err = local.Layout.Pack(out)
+	} else {
+		err = local.Content.Pack(out, func(path string) { d.warn(path + " is not copied: it is a socket, a pipe or a device") })
+	}
 	if err == nil {
 		err = out.Flush()
 	}
@@ -105,7 +118,7 @@ func (d *deployment) importVolume(ctx context.Context, local compose.LocalCopy, 
 		return cmp.Or(ctx.Err(), result, err)
 	}
 	progress.state.Done = true
-	d.emit(progress.state)
+	progress.emit(progress.state)
 	return nil
 }
 

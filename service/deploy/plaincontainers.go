@@ -62,7 +62,7 @@ func (d *deployment) checkLocalWriters(ctx context.Context, ask func(api.Questio
 	}
 	stop := fmt.Sprintf(`run "docker stop %s", and deploy again`, strings.Join(writers, " "))
 	for _, local := range d.stack.Copies {
-		if slices.Contains(paths, local.Path) {
+		if local.Layout == nil && slices.Contains(paths, local.Path) {
 			return fmt.Errorf("%s cannot be copied while a running container can write to it: %s", local.Path, stop)
 		}
 	}

@@ -3,7 +3,9 @@ package deploy
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -33,6 +35,13 @@ func (d *deployment) attachFiles(ctx context.Context, deployed compose.Deployed)
 	}
 	for _, s := range services {
 		deployed.Services = append(deployed.Services, s.Spec)
+	}
+	down, err := d.DownServices(ctx, d.stack.Name)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(down)) {
+		deployed.Down = append(deployed.Down, down[name])
 	}
 	if err := d.addVolumes(ctx, &deployed); err != nil {
 		return err
@@ -138,8 +147,18 @@ func (d *deployment) planPreviewFiles(ctx context.Context) error {
 
 // announceFiles attaches the files of a Compose project, and reports what has become of each path.
 func (d *deployment) announceFiles(ctx context.Context) error {
-	ask := func(q api.Question) (api.Answer, error) { return d.askOrWarn(ctx, q) }
-	if err := d.attachFiles(ctx, compose.Deployed{Ask: ask, Interactive: d.Ask != nil}); err != nil {
+	var open []error
+	ask := func(q api.Question) (api.Answer, error) {
+		isYes := func(c api.Choice) bool { return c.Answer == api.AnswerYes }
+		if d.Ask == nil && len(q.Choices) > 0 && !slices.ContainsFunc(q.Choices, isYes) {
+			// Not even --yes may choose between leaving content out and sending it, so only the Compose file can.
+			open = append(open, errdefs.ErrFailedPrecondition.WithMessage(q.Text))
+			return "", nil
+		}
+		return d.askOrWarn(ctx, q)
+	}
+	err := d.attachFiles(ctx, compose.Deployed{Ask: ask, Interactive: d.Ask != nil})
+	if err := errors.Join(append(open, err)...); err != nil {
 		return err
 	}
 	for _, m := range d.mounted {
