@@ -173,11 +173,11 @@ func TestImageStaysRolledBackUntilANewOneIsPushed(t *testing.T) {
 	m.checkRuns(3)
 }
 
-func TestDeploymentWarnsOfAnExpiredLogin(t *testing.T) {
+func TestDeploymentNamesAnExpiredLogin(t *testing.T) {
 	m := newMovingTag(t)
 	m.pushed.Store(expiredLogin)
-	if warnings, err := m.deploy("image: app", deploy.Options{}); err != nil || !strings.Contains(warnings, registryauth.ExpiredLogin) {
-		t.Errorf("warnings %q, error %v", warnings, err)
+	if _, err := m.deploy("image: app", deploy.Options{}); err == nil || !strings.Contains(err.Error(), registryauth.ExpiredLogin) {
+		t.Errorf("got the error %v", err)
 	}
 	m.checkRuns(1)
 }

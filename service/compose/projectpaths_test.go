@@ -91,7 +91,7 @@ func TestRelativePathsBecomeFilesOrVolumes(t *testing.T) {
 		{file: bound("${PWD}/conf"), kinds: "files ./conf"},
 		{file: "include: [sub/base.yml]", kinds: "files ./sub/html"},
 		{file: "services: {web: {extends: {file: sub/base.yml, service: web}}}", kinds: "files ./sub/html"},
-		{file: mounting("./conf:/x") + "x-shoal-paths: {conf: volume}", kinds: "volume ./conf", note: "not uploaded", warning: "would start empty"},
+		{file: mounting("./conf:/x") + "x-shoal-paths: {conf: volume}", kinds: "volume ./conf", note: "not uploaded"},
 		{file: mounting("./pgdata:/x") + "x-shoal-paths: {./pgdata: files}", kinds: "files ./pgdata", note: "1 file"},
 		{file: mounting("./conf:/x") + "x-shoal-paths: {./conf: host}", kinds: "bind", note: dir + "/conf"},
 	} {
@@ -164,13 +164,17 @@ func TestPathsKeepTheirKind(t *testing.T) {
 	full := Input{Dir: folder(t, map[string]string{"x/a": ""})}
 	volume, files := mustAttach(t, empty, file, Deployed{}), mustAttach(t, full, file, Deployed{})
 
-	hasVolume := func(name string) bool {
-		return name == volume.Services[0].Spec.TaskTemplate.ContainerSpec.Mounts[0].Source
+	data := api.VolumeStatus{
+		Type:       api.DataVolume,
+		Name:       volume.Services[0].Spec.TaskTemplate.ContainerSpec.Mounts[0].Source,
+		LastMounts: []api.LastMount{{Answer: answerComplete}},
 	}
-	for name, deployed := range map[string]Deployed{"running": volume.deployed(), "removed": {HasVolume: hasVolume}} {
-		a := mustAttach(t, full, file, deployed)
-		if diffs := Differences(volume.Services[0].Spec, a.Services[0].Spec); len(diffs) > 0 || !strings.Contains(a.warnings, PathsField) {
-			t.Errorf("%s: a new file changes %v, and warns %q", name, diffs, a.warnings)
+	removed := Deployed{HasVolume: func(name string) bool { return name == data.Name }, Data: []api.VolumeStatus{data}}
+	for name, deployed := range map[string]Deployed{"running": volume.deployed(), "removed": removed} {
+		user, offered := answering(deployed, api.AnswerSkip)
+		diffs := Differences(volume.Services[0].Spec, mustAttach(t, full, file, user).Services[0].Spec)
+		if len(diffs) != 1 || diffs[0].Field != "Labels."+api.PathAnswersLabel || offered() != "files skip" {
+			t.Errorf("%s: a new file changes %v, with the choices %q", name, diffs, offered())
 		}
 	}
 	if diffs := Differences(files.Services[0].Spec, mustAttach(t, empty, file, files.deployed()).Services[0].Spec); len(diffs) > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
@@ -25,8 +26,14 @@ func TestUnreadableDataNeedsAChoice(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.Chmod(path, 0o700) })
-	if _, err := attached(t, Input{Dir: dir}, mounting("./pg:/x"), Deployed{}); err == nil || !strings.Contains(err.Error(), "sudo") {
-		t.Errorf("got %v", err)
+	var asked api.Question
+	ask := func(q api.Question) (api.Answer, error) {
+		asked = q
+		return "", nil
+	}
+	mustAttach(t, Input{Dir: dir}, mounting("./pg:/x"), Deployed{Ask: ask})
+	if !strings.Contains(asked.Text, "sudo") || len(asked.Choices) != 1 || asked.Choices[0].Answer != api.AnswerSkip {
+		t.Errorf("got the question %+v", asked)
 	}
 	if a := mustAttach(t, Input{Dir: dir}, mounting("./pg:/x"), Deployed{HasVolume: func(string) bool { return true }}); a.kinds() != "volume ./pg" {
 		t.Errorf("a volume becomes %q", a.kinds())

@@ -80,6 +80,9 @@ func (d *deployment) lookUp(ctx context.Context, image, auth string) planner.Loo
 	}
 	services, _ := d.servicesWithImages(ctx) // Without the services, the first failure counts.
 	for _, s := range services {
+		if s.ID == "" && d.ResolveImage != planner.ResolveAlways {
+			continue // After "down", the lookup only tells whether the tag has moved.
+		}
 		if container := s.Spec.TaskTemplate.ContainerSpec; container != nil && hasResolved(container.Image, image) {
 			return resolveAgain(ctx, d.docker, d.cluster, found, auth)
 		}

@@ -30,7 +30,7 @@ func (d Dir) Layout(path string, users []int, without []string) (layout Layout, 
 			return nil
 		case !e.IsDir() || len(layout) >= api.MaxProjectEntries:
 			return fs.ErrExist
-		case slices.Contains(without, filepath.Join(path, name)):
+		case name != "." && slices.Contains(without, filepath.Join(path, name)):
 			return fs.SkipDir
 		}
 		info, err := e.Info()

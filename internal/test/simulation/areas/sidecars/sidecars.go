@@ -141,8 +141,8 @@ func (a *area) repair(r *play.Run) {
 	tags := map[string]string{logs: "1", app: args.Get("app"), proxy: "1", vpn: args.Get("vpn")}
 	for _, name := range []string{logs, app, proxy, vpn} {
 		command := []string{"service", "update", "--detach"}
-		// If the registry lookup fails, a deployment keeps even a broken image, and warns. The manual prescribes these flags.
-		if strings.Contains(outcome.Stderr, "service "+name+" keeps its current image: cannot look up") {
+		// If the registry lookup fails, a deployment is refused, so even a broken image stays. The manual prescribes these flags.
+		if strings.Contains(outcome.Stderr, "cannot look up image") {
 			command = append(command, "--no-resolve-image", "--image", r.Image("web:"+tags[name]))
 		}
 		r.Shoal(append(command, name)...)
