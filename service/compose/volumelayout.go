@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/service/compose/projectdir"
 )
 
@@ -38,7 +39,7 @@ func (a *attacher) layoutOf(p *projectPath) (_ projectdir.Layout, hasFiles bool)
 // image, which would replace the owner and mode of a volume that is empty. Deployed services keep that setting, so that
 // other checkouts replace no task.
 func (a *attacher) planLayout(p *projectPath, was pathKind) {
-	if p.kind != asVolume || a.isCopied(p) {
+	if p.kind != asVolume || a.answers[p.name] == api.AnswerCopy {
 		return
 	}
 	deployed := volumeMountsOf(p, a.deployed.Services...)
