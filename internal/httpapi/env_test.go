@@ -189,7 +189,8 @@ func TestRollbackKeepsImportedVariables(t *testing.T) {
 	u.run("shop", "stack rollback --to 1 shop", 0)
 	u.run("shop", "env ls --reveal", 0, "first-password", "db://first-host/shop", "!broken")
 	u.write("shop/.env", "URL=of-a-teammate\nPASSWORD=of-a-teammate\n")
-	u.run("shop", "up --pull never", 0)
+	u.run("shop", "up --pull never", 1, "variable MODE is not set")
+	u.run("shop", "up --pull never --yes", 0)
 	u.hasEnv("shop_web", "MODE=slow", "URL=db://first-host/shop")
 	u.hasSecret("shop_db", "first-password")
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"os"
 	"testing"
 )
 
@@ -15,42 +16,50 @@ func TestForgottenEnvFile(t *testing.T) {
 	const up, newSecret = "up --pull never", "changes secret"
 	u.run("shop", up+" --env-file prod.env", 0)
 	u.run("shop", up, 0, "Using --env-file prod.env, as the last release did", "!"+newSecret)
-	u.hasEnv("shop_web", "URL=prod-url", "MODE=slow")
+	u.hasEnv("shop_web", "MODE=slow", "URL=prod-url")
 	u.remove("shop/prod.env")
 	for range 2 {
 		u.run("shop", up, 0, "values of prod.env from the last release", "!"+newSecret, "!prod-url")
-		u.hasEnv("shop_web", "URL=prod-url", "MODE=slow")
+		u.hasEnv("shop_web", "MODE=slow", "URL=prod-url")
 	}
 
 	u.write("shop/.env", "COMPOSE_PROFILES=debug\nURL=dev-url\nPASSWORD=dev-password\n")
 	u.run("shop", up, 1, "had --env-file prod.env, and COMPOSE_PROFILES has another value")
 	u.run("shop", up+" --env-file .env", 0, newSecret)
 	u.run("shop", up, 0, "!prod.env")
-	u.hasEnv("shop_web", "URL=dev-url")
+	u.hasEnv("shop_web", "MODE=slow", "URL=dev-url")
 }
 
 func TestLostValueIsRefused(t *testing.T) {
 	u := newEnvUser(t)
 	const up, rest = "up --pull never", "URL=url\nPASSWORD=first-password\n"
 	u.write("shop/.env", rest+"MODE=fast\n")
-	u.run("shop", up+" --env TAG=2", 0)
+	with := func(name, value string, code int, parts ...string) {
+		t.Helper()
+		t.Setenv(name, value)
+		u.run("shop", up, code, parts...)
+		if err := os.Unsetenv(name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	with("TAG", "2", 0)
 	u.run("shop", up, 1, "variable TAG is not set, but the last deployment had a value from its environment")
-	u.run("shop", up+" --env TAG=", 1, "variable TAG is empty")
+	with("TAG", "", 1, "variable TAG is empty")
 	u.write("shop/.env", rest+"MODE=fast\nTAG=3\n")
 	u.run("shop", up, 1, "variable TAG gets another value from .env")
 	u.write("shop/.env", rest+"TAG=2\n")
 	u.run("shop", up, 1, "variable MODE is not set, but the last deployment had a value from .env", "!variable TAG")
-	u.hasEnv("shop_web", "MODE=fast")
+	u.hasEnv("shop_web", "MODE=fast", "URL=url")
 	u.write("shop/.env", rest+"TAG=2\nMODE=\n")
 	u.run("shop", up, 0)
-	u.hasEnv("shop_web", "MODE=slow")
+	u.hasEnv("shop_web", "MODE=slow", "URL=url")
 
-	u.run("shop", up+" --env MODE=slow", 0)
+	with("MODE", "slow", 0)
 	u.write("shop/.env", rest+"TAG=2\n")
 	u.run("shop", up, 0) // The default is the deployed value.
 	u.run("shop", "env set MODE=fast", 0)
 	u.run("shop", "env rm MODE", 0)
-	u.hasEnv("shop_web", "MODE=slow")
+	u.hasEnv("shop_web", "MODE=slow", "URL=url")
 }
 
 func TestEnvWaitsForDeployment(t *testing.T) {

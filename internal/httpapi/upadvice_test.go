@@ -48,15 +48,17 @@ var adviceCases = map[string]adviceCase{
 		problem: "could not be found", advice: `create it with "([^"]+)"`,
 	},
 	"ignored content": {
-		file: webWith("volumes: ['./ignored:/srv']"), problem: "has local content", advice: `"(x-shoal-paths: [^"]+files})"`,
+		file: webWith("volumes: ['./ignored:/srv']"), code: 1, problem: "has local content", advice: `"(x-shoal-paths: [^"]+files})"`,
 	},
 	"copy into an existing volume": {
-		before: webWith("volumes: ['./ignored:/srv']"), file: webWith("volumes: ['./ignored:/srv']") + "x-shoal-paths: {./ignored: copy}",
-		problem: "is not copied", advice: `write "(x-shoal-paths: [^"]+)"`,
+		before:  webWith("volumes: ['./ignored:/srv']") + "x-shoal-paths: {./ignored: volume}",
+		file:    webWith("volumes: ['./ignored:/srv']") + "x-shoal-paths: {./ignored: copy}",
+		problem: "cannot be copied", code: 1, advice: `write "(x-shoal-paths: [^"]+)"`,
 	},
 	"replacing an existing volume": {
-		before: webWith("volumes: ['./ignored:/srv']"), file: webWith("volumes: ['./ignored:/srv']") + "x-shoal-paths: {./ignored: copy}",
-		problem: "is not copied", advice: `"(shoal (?:down|volume rm)[^"]*)"`,
+		before:  webWith("volumes: ['./ignored:/srv']") + "x-shoal-paths: {./ignored: volume}",
+		file:    webWith("volumes: ['./ignored:/srv']") + "x-shoal-paths: {./ignored: copy}",
+		problem: "cannot be copied", code: 1, advice: `"(shoal (?:down|volume rm)[^"]*)"`,
 	},
 	"orphan": {
 		before: "services: {old: {image: 'app:1', " + quickly + "}}", file: webWith("init: true"),

@@ -67,8 +67,8 @@ func ChangedByEnvFiles(was, is *api.ComposeSources) map[string][]string {
 }
 
 // LostValues returns a question for each variable that the Compose files still use, and that has lost the value of the last
-// deployment. "shoal env rm" and a line NAME= in an env file ask for that, and cause no question.
-func LostValues(was, is *api.ComposeSources) (questions []api.Question) {
+// deployment. "shoal env rm", a line NAME= in an env file, and the emptied files ask for that, and cause no question.
+func LostValues(was, is *api.ComposeSources, emptied []string) (questions []api.Question) {
 	if len(is.Files)+len(is.EnvFiles)+len(is.Env) == 0 {
 		return nil // The values were too large for the record.
 	}
@@ -76,7 +76,8 @@ func LostValues(was, is *api.ComposeSources) (questions []api.Question) {
 	for _, name := range is.Uses {
 		then := before[name]
 		now, isSet := after[name]
-		if then.value == "" || then.isStored || !slices.Contains(was.Uses, name) || name == "PWD" {
+		isDropped := then.isStored || slices.Contains(emptied, then.path)
+		if then.value == "" || isDropped || !slices.Contains(was.Uses, name) || name == "PWD" {
 			continue
 		}
 		var problem string

@@ -61,6 +61,8 @@ type inputs struct {
 	// forgotten lists the env files for interpolation that the last deployment was given, and that this command does not
 	// name. It is empty if the user has named other files.
 	forgotten []string
+	// emptied is Stack.EmptiedEnvFiles.
+	emptied []string
 
 	env       map[string]string // env is the project's variables, which fetch adds to.
 	local     map[string]string // local has the values that the variables would have without the cluster.

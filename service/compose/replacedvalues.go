@@ -22,7 +22,11 @@ func (s *inputs) addEarlierFiles(found *Discovery) {
 		path := absolute(s.dir, filepath.FromSlash(f.Path))
 		info, err := os.Stat(path)
 		isRegular := err == nil && info.Mode().IsRegular()
-		if !f.Interpolates || isRegular && info.Size() == 0 { // An empty file is the way to drop the values.
+		if !f.Interpolates {
+			continue
+		}
+		if isRegular && info.Size() == 0 {
+			s.emptied = append(s.emptied, f.Path)
 			continue
 		}
 		isRead := slices.Contains(s.variableFiles, path)

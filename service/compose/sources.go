@@ -51,6 +51,7 @@ func (p *Project) describeInputs(out *Stack) {
 	p.addComposeFiles(sources)
 	out.Sources = p.withinLimit(sources)
 	out.Notes = s.describe(sources)
+	out.EmptiedEnvFiles = s.emptied
 	out.SecretVariables = map[string]string{}
 	for key, o := range p.model.Secrets {
 		if o.Environment != "" && !slices.Contains(s.cluster.Variables, o.Environment) {

@@ -64,6 +64,8 @@ type Stack struct {
 	Notes []string `json:"-"`
 	// SecretVariables names the variable of this machine from which a secret gets its content, by the secret's name.
 	SecretVariables map[string]string `json:"-"`
+	// EmptiedEnvFiles lists the env files of the last deployment that are empty here, which drops their values.
+	EmptiedEnvFiles []string `json:"-"`
 	// Copies is set by AttachFiles.
 	Copies []LocalCopy `json:"-"`
 	// Uploads is set by AttachFiles.

@@ -106,6 +106,7 @@ func (d *deployment) clientInput(bridges []network.Summary) planner.ClientInput 
 		IsPreview:             d.Preview != nil,
 		OverridePorts:         d.stack.OverridePorts,
 		SecretVariables:       d.stack.SecretVariables,
+		EmptiedEnvFiles:       d.stack.EmptiedEnvFiles,
 		AddressUsers:          d.stack.AddressUsers(),
 		Lookups:               map[string]planner.Lookup{},
 	}

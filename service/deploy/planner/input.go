@@ -37,6 +37,7 @@ type ClientInput struct {
 	// These fields are those of compose.Stack.
 	OverridePorts   []compose.OverridePort `json:",omitempty"`
 	SecretVariables map[string]string      `json:",omitempty"`
+	EmptiedEnvFiles []string               `json:",omitempty"`
 	AddressUsers    map[netip.Addr]string  `json:",omitempty"`
 	// EmptyArchives names the secrets of writable project files whose directories are empty on the client.
 	EmptyArchives []string `json:",omitempty"`

@@ -48,7 +48,7 @@ func snapshot(ctx context.Context, c *control.Control, in planner.Input, purpose
 	if purpose == planner.ForDryRun {
 		state.Manual, _ = releaseapi.ManualChanges(c, in.Stack.Name)
 		if sources := in.Stack.Sources; sources != nil && len(sources.EnvFiles)+len(sources.Uses) > 0 {
-			state.EnvChanges, state.LostValues, _ = variableapi.DryRunSources(c, in.Stack.Name, *sources)
+			state.EnvChanges, state.LostValues, _ = variableapi.DryRunSources(c, in.Stack.Name, *sources, in.Client.EmptiedEnvFiles)
 		}
 	}
 	if in.Stack.Semantics == compose.ComposeSemantics {

@@ -50,8 +50,10 @@ func mayGenerate(v *store.View, stack string, names []string) error {
 }
 
 // DryRunSources names the variables to which the env files of a deployment give other values than the last deployment did,
-// and returns the questions about the variables that have lost their values.
-func DryRunSources(c *control.Control, stack string, next api.ComposeSources) (changes []compose.EnvFileChange, lost []api.Question, _ error) {
+// and returns the questions about the variables that have lost their values. emptied is as in compose.LostValues.
+func DryRunSources(
+	c *control.Control, stack string, next api.ComposeSources, emptied []string,
+) (changes []compose.EnvFileChange, lost []api.Question, _ error) {
 	if err := c.May(access.Update, access.Services, "", stack); err != nil {
 		return nil, nil, err
 	}
@@ -69,5 +71,5 @@ func DryRunSources(c *control.Control, stack string, next api.ComposeSources) (c
 		wasRead := slices.ContainsFunc(last.EnvFiles, func(f api.EnvFile) bool { return f.Path == path })
 		changes = append(changes, compose.EnvFileChange{Path: path, Variables: byFile[path], IsNew: !wasRead})
 	}
-	return changes, compose.LostValues(last, &next), nil
+	return changes, compose.LostValues(last, &next, emptied), nil
 }
