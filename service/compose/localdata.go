@@ -108,7 +108,7 @@ func (a *attacher) decideExistingVolume(p *projectPath) error {
 	if _, hasFiles := a.layoutOf(p); !hasFiles {
 		return nil
 	}
-	keep := api.Choice{Answer: api.AnswerSkip, Text: "Keep the volume as it is"}
+	keep := api.Choice{Answer: api.AnswerYes, Text: "Keep the volume as it is"}
 	switch {
 	case p.copies && answer != api.AnswerCopy:
 		text := fmt.Sprintf(`%s cannot be copied, because its volume already exists: to replace the volume, run "shoal down -p %s" and `+

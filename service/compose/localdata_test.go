@@ -105,7 +105,7 @@ func TestIgnoredDirectoryBecomesReadOnly(t *testing.T) {
 	writable, readOnly := mounting("./x:/x"), mounting("./x:/x:ro")
 	volume := mustAttach(t, in, writable, Deployed{}).deployed()
 	user, offered := answering(volume, "")
-	if a := mustAttach(t, in, readOnly, user); a.kinds() != "volume ./x" || offered() != "files skip" {
+	if a := mustAttach(t, in, readOnly, user); a.kinds() != "volume ./x" || offered() != "files yes" {
 		t.Errorf("a volume with data becomes %q, with the choices %q", a.kinds(), offered())
 	}
 	volume.IsEmpty = func(string) bool { return true }
@@ -176,7 +176,7 @@ func TestOnlyNewContentIsAQuestion(t *testing.T) {
 	}{
 		"build output": {files{"x/a": ""}, files{".gitignore": "dist", "x/a": "", "x/dist/b": ""}, "skip files"},
 		"untracked":    {files{"x/a": ""}, files{".git/index": indexOf(t, "x/a"), "x/a": "", "x/b": ""}, "yes"},
-		"volume":       {files{}, files{"x/a": ""}, "files skip"},
+		"volume":       {files{}, files{"x/a": ""}, "files yes"},
 		"local data":   {files{}, files{".gitignore": "x", "x/a": ""}, ""},
 	} {
 		later := Input{Dir: folder(t, c.later)}

@@ -171,9 +171,9 @@ func TestPathsKeepTheirKind(t *testing.T) {
 	}
 	removed := Deployed{HasVolume: func(name string) bool { return name == data.Name }, Data: []api.VolumeStatus{data}}
 	for name, deployed := range map[string]Deployed{"running": volume.deployed(), "removed": removed} {
-		user, offered := answering(deployed, api.AnswerSkip)
+		user, offered := answering(deployed, api.AnswerYes)
 		diffs := Differences(volume.Services[0].Spec, mustAttach(t, full, file, user).Services[0].Spec)
-		if len(diffs) != 1 || diffs[0].Field != "Labels."+api.PathAnswersLabel || offered() != "files skip" {
+		if len(diffs) != 1 || diffs[0].Field != "Labels."+api.PathAnswersLabel || offered() != "files yes" {
 			t.Errorf("%s: a new file changes %v, with the choices %q", name, diffs, offered())
 		}
 	}

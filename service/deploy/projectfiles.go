@@ -151,7 +151,7 @@ func (d *deployment) announceFiles(ctx context.Context) error {
 	ask := func(q api.Question) (api.Answer, error) {
 		isYes := func(c api.Choice) bool { return c.Answer == api.AnswerYes }
 		if d.Ask == nil && len(q.Choices) > 0 && !slices.ContainsFunc(q.Choices, isYes) {
-			// Not even --yes may choose between leaving content out and sending it, so only the Compose file can.
+			// No answer is safe for every project, so only the Compose file can choose, and --yes cannot.
 			open = append(open, errdefs.ErrFailedPrecondition.WithMessage(q.Text))
 			return "", nil
 		}
