@@ -3,6 +3,7 @@ package task
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -70,10 +71,19 @@ type status struct {
 	Warning string `json:",omitempty"`
 	// Notes has all warnings in the status message, with their codes.
 	Notes []api.Note `json:",omitempty"`
+	// KeptVolumes is api.TaskData.KeptVolumes.
+	KeptVolumes map[string]string `json:",omitempty"`
 }
 
 func statusOf(t *api.Task) status {
-	return status{TaskStatus: t.Status, Reason: t.Reason.WithoutLastLines(), Unhealthy: t.Unhealthy, Exposed: t.Exposed, Listening: t.Listening}
+	return status{
+		TaskStatus:  t.Status,
+		Reason:      t.Reason.WithoutLastLines(),
+		Unhealthy:   t.Unhealthy,
+		Exposed:     t.Exposed,
+		Listening:   t.Listening,
+		KeptVolumes: t.Data().KeptVolumes,
+	}
 }
 
 // situation holds all inputs that determine the next step of a task.
@@ -106,8 +116,9 @@ type situation struct {
 	confirmed      bool      // the managers have sent a desired state
 	stale          bool      // the managers have sent no state since the connection to them was lost
 	policy         *swarm.RestartPolicy
-	attempts       int         // consecutive attempts in the slot, as counted by the managers
-	restarts       []time.Time // times of the slot's restarts within the restart policy's window
+	spec           *swarm.ServiceSpec // the spec of the task's revision; nil if it is unknown
+	attempts       int                // consecutive attempts in the slot, as counted by the managers
+	restarts       []time.Time        // times of the slot's restarts within the restart policy's window
 }
 
 // step is one step in the life of a task: a status change, or an action on its
@@ -203,6 +214,9 @@ func (s situation) observe(now time.Time) step {
 			return s.become(swarm.TaskStateRunning, "started", c.PortError, now)
 		case state == swarm.TaskStateRunning && s.otherProcess():
 			return s.become(state, s.status.Message, s.status.Err, now)
+		case !maps.Equal(s.keptVolumes(), s.status.KeptVolumes):
+			// The message may warn about the loss of a volume that is now kept.
+			return s.become(state, api.WithoutWarnings(s.status.Message), s.status.Err, s.status.Timestamp)
 		case s.hasUnreportedImageVolume():
 			// The stored status does not name the volumes that the image of the running container declares.
 			return s.become(state, s.status.Message, s.status.Err, s.status.Timestamp)
@@ -352,6 +366,7 @@ func (s situation) become(state swarm.TaskState, message, err string, at time.Ti
 		Warning:     s.status.Warning,
 		Notes:       s.warnings(state),
 		Listening:   s.status.Listening,
+		KeptVolumes: s.keptVolumes(),
 	}
 	if c := s.container; c != nil {
 		st.Warning = cmp.Or(api.JoinNotes(c.Warnings), st.Warning)
@@ -372,9 +387,7 @@ func (s situation) become(state swarm.TaskState, message, err string, at time.Ti
 	}
 	// Add the warning about image-declared volumes for exited tasks too, because a job has no running task
 	// between two runs.
-	if c := s.container; c != nil {
-		st.Message = api.WithImageVolumes(st.Message, c.ImageVolumes)
-	}
+	st.Message = api.WithImageVolumes(st.Message, s.lostVolumes())
 	return step{status: &st}
 }
 
@@ -388,16 +401,10 @@ func (s situation) warnings(state swarm.TaskState) (notes []api.Note) {
 			notes = slices.DeleteFunc(slices.Clone(earlier), func(n api.Note) bool { return n.Code == api.ReasonImageVolume })
 		}
 	}
-	for _, v := range c.ImageVolumes {
+	for _, v := range s.lostVolumes() {
 		notes = append(notes, v.Note())
 	}
 	return notes
-}
-
-// hasUnreportedImageVolume reports whether the container has an image volume that the task's status does not warn about.
-func (s situation) hasUnreportedImageVolume() bool {
-	reported := api.ImageVolumesIn(api.TaskWarnings(s.status.TaskStatus, &api.Reason{Notes: s.status.Notes}))
-	return slices.ContainsFunc(s.container.ImageVolumes, func(v api.ImageVolume) bool { return !slices.Contains(reported, v) })
 }
 
 // maxError limits the length of a task's error, in bytes. Engines and container runtimes quote their input in

@@ -163,6 +163,7 @@ func (l *loop) situation(e *entry) situation {
 			s.hold = e.drainDeadline
 		}
 		if r := e.assignment.Revision; r != nil {
+			s.spec = &r.Spec
 			s.policy = r.Spec.TaskTemplate.RestartPolicy
 			s.healthyWithin = healthyWithin(r)
 		}

@@ -89,7 +89,7 @@ func (l *statusStore) takeUnsent() []api.TaskReport {
 		st := l.status[id]
 		rs = append(rs, api.TaskReport{
 			TaskID: id, Status: st.TaskStatus, Reason: st.Reason, Unhealthy: st.Unhealthy, Exposed: st.Exposed, Listening: st.Listening,
-			Warnings: st.Notes,
+			Warnings: st.Notes, KeptVolumes: st.KeptVolumes,
 		})
 	}
 	clear(l.unsent)

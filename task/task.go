@@ -124,6 +124,8 @@ type Container struct {
 	PortError string
 	// ImageVolumes are the volumes declared by the image that lie below the container's mount points.
 	ImageVolumes []api.ImageVolume
+	// Volumes has the names of the container's volumes, by their paths in the container.
+	Volumes map[string]string
 	// NewData lists the volumes and host paths that were empty before an exited container, and have files now.
 	NewData []string
 	// HasWritten is set if a container that IsOverdue has changed its volumes or host paths since it started.

@@ -298,6 +298,10 @@ func removalAdvice(status api.VolumeStatus) string {
 // owns reports whether the project uses a volume. The Compose files do not name the volumes of an image's VOLUME
 // instructions, and have a single template for the volumes of all slots.
 func (v *projectVolumes) owns(status api.VolumeStatus) bool {
+	if status.Labels[api.KeptVolumeLabel] != "" {
+		isDefined := func(m api.LastMount) bool { return slices.Contains(v.defined, m.Service) }
+		return !v.hasFiles || slices.ContainsFunc(status.LastMounts, isDefined)
+	}
 	if compose.IsImageVolume(status.Labels) {
 		return !v.hasFiles || slices.ContainsFunc(v.defined, func(service string) bool {
 			return strings.HasPrefix(status.Name, service+"-") && (len(status.Services) == 0 || slices.Contains(status.Services, service))

@@ -32,5 +32,6 @@ func ImageVolumesIn(notes []Note) (all []ImageVolume) {
 
 // Remedy tells the user how to avoid losing the data in the image volume.
 func (v ImageVolume) Remedy() string {
-	return "copy the data out of the container, and mount a volume at " + v.Path
+	return "copy the data out of the container, and mount a volume at " + v.Path +
+		", or list that path in the service label " + NoHomeLabel + " if its data is disposable"
 }

@@ -104,6 +104,8 @@ type TaskReport struct {
 	Exposed   uint16 `json:",omitempty"` // Exposed is the only TCP port that the task's image exposes; see Task.
 	// Listening is the result of the node's check of whether the task's ports accept connections.
 	Listening *Listening `json:",omitempty"`
+	// KeptVolumes is the field of TaskData with the same name.
+	KeptVolumes map[string]string `json:",omitempty"`
 	// LastLines is the end of the output of a task that has failed.
 	LastLines []LogLine `json:",omitempty"`
 }

@@ -15,6 +15,9 @@ type TaskData struct {
 	// MayConvert is set while a task with a new image has taken over the data of its predecessor, and still has time to
 	// start. If the task has written to that data, its node ignores failed health checks and closed ports meanwhile.
 	MayConvert bool `json:",omitempty"`
+	// KeptVolumes has the names of the container's volumes at the VOLUME paths that the task's revision does not mount
+	// yet, by path. The node reports them; see MountToKeep.
+	KeptVolumes map[string]string `json:",omitempty"`
 }
 
 // TaskHostPath is a host path with a home node that a task mounts.
@@ -42,7 +45,7 @@ func (t *Task) Data() TaskData {
 // SetData replaces the task's TaskData.
 func (t *Task) SetData(data TaskData) {
 	t.Volumes = t.HomeVolumes()
-	if len(data.HostPaths) > 0 || data.Hostname != "" || data.Files != nil || data.MayConvert {
+	if len(data.HostPaths) > 0 || data.Hostname != "" || data.Files != nil || data.MayConvert || len(data.KeptVolumes) > 0 {
 		t.Volumes = append(slices.Clip(t.Volumes), TaskVolume{Other: &data})
 	}
 }

@@ -39,6 +39,12 @@ func Warning(s swarm.TaskStatus) string {
 	return warning
 }
 
+// WithoutWarnings returns a task status message without its warnings.
+func WithoutWarnings(message string) string {
+	message, _, _ = strings.Cut(message, warningMark)
+	return message
+}
+
 // WithWarning appends a warning to a task status message, unless the message already has a warning or the new
 // warning is empty.
 func WithWarning(message, warning string) string {

@@ -39,7 +39,7 @@ func diff(old, next *api.NodeState) []leaderFrame {
 func diffTasks(out []leaderFrame, old, next *api.NodeState) []leaderFrame {
 	had, have := revisions(old), revisions(next)
 	for id, r := range have {
-		if had[id] == nil {
+		if had[id] == nil || had[id].Version != r.Version { // The leader adds the mounts of kept volumes in place.
 			out = append(out, leaderFrame{Revision: r})
 		}
 	}

@@ -101,6 +101,22 @@ func briefWarnings(warnings []api.Note) (brief []api.Note) {
 	return brief
 }
 
+// briefVolumes limits the number and the length of a task's kept volumes. The node reports the others when the leader has
+// adopted these.
+func briefVolumes(volumes map[string]string) (brief map[string]string) {
+	const maxVolumes = 16
+	for _, target := range slices.Sorted(maps.Keys(volumes)) {
+		if len(brief) == maxVolumes || len(target)+len(volumes[target]) > maxStatusText {
+			continue
+		}
+		if brief == nil {
+			brief = map[string]string{}
+		}
+		brief[target] = volumes[target]
+	}
+	return brief
+}
+
 // run writes task status reports until ctx is done. If a write fails, run returns, which closes all sessions.
 // Nothing is lost, because the nodes reconnect and send their reports again.
 func (w *statusWriter) run(ctx context.Context) error {
@@ -154,7 +170,9 @@ func withStatus(tx *store.Tx, r *report) *api.Task {
 	if !ok || t.NodeID != r.nodeID {
 		return nil
 	}
-	same := t.Unhealthy == r.Unhealthy && t.Exposed == r.Exposed && t.Listening.Equal(r.Listening) && sameStatus(t.Status, r.Status)
+	kept := briefVolumes(r.KeptVolumes)
+	same := t.Unhealthy == r.Unhealthy && t.Exposed == r.Exposed && t.Listening.Equal(r.Listening) && sameStatus(t.Status, r.Status) &&
+		maps.Equal(t.Data().KeptVolumes, kept)
 	confirms := awaitsConfirmation(tx, t)
 	if same && !confirms || api.Terminal(t.Status.State) || api.Before(r.Status.State, t.Status.State) {
 		return nil
@@ -168,6 +186,10 @@ func withStatus(tx *store.Tx, r *report) *api.Task {
 	n.SetWarnings(r.Warnings)
 	keepLastLines(&tx.View, n, r.LastLines)
 	n.Unhealthy, n.Exposed, n.Listening = r.Unhealthy, r.Exposed, r.Listening
+	if data := n.Data(); !maps.Equal(data.KeptVolumes, kept) {
+		data.KeptVolumes = kept
+		n.SetData(data)
+	}
 	return n
 }
 

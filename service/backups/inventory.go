@@ -20,6 +20,8 @@ type inventory struct {
 	names []string
 	// unsaved is data that belongs into the backup, but cannot get a snapshot.
 	unsaved []failure
+	// anonymous describes data that belongs into the backup, but is in no volume that the cluster knows.
+	anonymous []string
 	// warnings name data that shoal cannot back up at all.
 	warnings []string
 }
@@ -43,11 +45,12 @@ func takeInventory(survey *volumes.Survey) (found inventory) {
 		found.warnings = append(found.warnings, survey.FileWarnings(survey.Volume(name))...)
 	}
 	for _, data := range volumeapi.Unprotected(survey.View()) {
-		if s, ok := survey.View().Services.One(store.ByName, data.Service); ok && isTemporary(survey.View(), s) {
+		s, ok := survey.View().Services.One(store.ByName, data.Service)
+		if !ok || isTemporary(survey.View(), s) {
 			continue
 		}
 		for _, hidden := range data.ImageVolumes {
-			found.warnings = append(found.warnings, fmt.Sprintf("service %s: %s, so that data is not in the backup", data.Service, hidden))
+			found.addImageVolume(survey, s, hidden)
 		}
 	}
 	for s := range survey.View().Services.All() {
@@ -62,6 +65,20 @@ func takeInventory(survey *volumes.Survey) (found inventory) {
 
 func (found *inventory) warn(what, why string) {
 	found.warnings = append(found.warnings, what+" is not in the backup: "+why)
+}
+
+// addImageVolume adds the anonymous volume at a VOLUME path. It has the settings of the volume above it.
+func (found *inventory) addImageVolume(survey *volumes.Survey, s *api.Service, hidden api.ImageVolume) {
+	above := survey.Volume(hidden.Mount)
+	_, mustKeep := api.MountToKeep(&s.Spec, hidden.Path)
+	switch {
+	case above != nil && above.Settings().NoBackup:
+	case mustKeep || slices.Contains(found.names, hidden.Mount):
+		found.anonymous = append(found.anonymous, fmt.Sprintf("the data of service %s at %s, which is in an anonymous volume of its image: %s",
+			s.Spec.Name, hidden.Path, hidden.Remedy()))
+	default:
+		found.warn(fmt.Sprintf("the data of service %s at %s", s.Spec.Name, hidden.Path), "it is in an anonymous volume of the image")
+	}
 }
 
 // addVolumesWithoutHome adds the volumes of a service that each node has for itself, unless they are declared disposable.

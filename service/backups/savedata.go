@@ -45,6 +45,7 @@ func (s *saver) saveData(ctx context.Context, survey *volumes.Survey, names []st
 // addData adds the snapshot of each volume of an inventory to a backup, or says that it is missing.
 func (s *saver) addData(b *Backup, found inventory, read readings) {
 	s.outcome.Warnings = append(s.outcome.Warnings, found.warnings...)
+	b.Missing = append(b.Missing, found.anonymous...)
 	failed := found.unsaved
 	own := ownedBy(s.history, s.earlier)
 	for _, name := range found.names {

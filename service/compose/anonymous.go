@@ -19,14 +19,14 @@ import (
 const labelImageVolume = api.ImageVolumeLabel
 
 // everySlot gives each replica of a service its own volume.
-const everySlot = "{{.Task.Slot}}"
+const everySlot = api.EverySlot
 
 // maxSharedMounts limits the work for volumes_from, whose chains multiply the mounts of a small file.
 const maxSharedMounts = 100_000
 
 // nameVolume gives the mount of an anonymous volume its name.
 func nameVolume(m *mount.Mount, spec *swarm.ServiceSpec, slot string) {
-	m.Source = anonymousVolumeName(spec.Name, m.Target, slot)
+	m.Source = api.AnonymousVolumeName(spec.Name, m.Target, slot)
 	m.VolumeOptions = cmp.Or(m.VolumeOptions, &mount.VolumeOptions{})
 	m.VolumeOptions.Labels = withStackLabel(spec.Labels[LabelNamespace], m.VolumeOptions.Labels)
 	if slot == everySlot {
@@ -34,17 +34,11 @@ func nameVolume(m *mount.Mount, spec *swarm.ServiceSpec, slot string) {
 	}
 }
 
-func anonymousVolumeName(service, target, slot string) string {
-	target = pathpkg.Clean(target)
-	base := notInName().ReplaceAllString(pathpkg.Base(target), "-")
-	return strings.Join([]string{service, base, shortHash(target), slot}, "-")
-}
-
 // AnonymousVolumes returns the names that the anonymous volumes of a service have in its first slot, by mount target.
 func AnonymousVolumes(spec *swarm.ServiceSpec) map[string]string {
 	names := map[string]string{}
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
-		if name := anonymousVolumeName(spec.Name, m.Target, "1"); strings.Replace(m.Source, everySlot, "1", 1) == name {
+		if name := api.AnonymousVolumeName(spec.Name, m.Target, "1"); strings.Replace(m.Source, everySlot, "1", 1) == name {
 			names[pathpkg.Clean(m.Target)] = name
 		}
 	}
@@ -144,10 +138,7 @@ func (s *Service) KeepImageVolumes(paths []string) {
 			continue
 		}
 		taken[pathpkg.Clean(path)] = true
-		options := &mount.VolumeOptions{Labels: map[string]string{labelImageVolume: "true"}}
-		m := mount.Mount{Type: mount.TypeVolume, Target: pathpkg.Clean(path), VolumeOptions: options}
-		nameVolume(&m, &s.Spec, everySlot)
-		box.Mounts = append(slices.Clip(box.Mounts), m)
+		box.Mounts = append(slices.Clip(box.Mounts), api.ImageVolumeMount(&s.Spec, pathpkg.Clean(path)))
 	}
 	if len(box.Mounts) > had && s.DefaultOrder {
 		update, rollback := *s.Spec.UpdateConfig, *s.Spec.RollbackConfig
@@ -191,4 +182,20 @@ func WithNewAnonymousVolumes(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	}
 	spec.TaskTemplate.ContainerSpec = &container
 	return spec
+}
+
+// WithVolumesForBefore is WithNewAnonymousVolumes for the command of api.BeforeLabel. The user expects the data at a VOLUME
+// path below a named volume to be in that volume, so the command sees the data of the only replica there.
+func WithVolumesForBefore(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	next := WithNewAnonymousVolumes(spec)
+	for i, m := range copied(spec.TaskTemplate.ContainerSpec).Mounts {
+		labels, parent := api.MountLabels(m), api.ParentMount(&spec, m.Target)
+		isImageVolume := IsImageVolume(labels) && labels[api.AnonymousVolumeLabel] != ""
+		isBelowData := parent.Type == mount.TypeVolume && !api.IsAnonymousVolume(api.MountLabels(parent)) && parent.Source != ""
+		if isImageVolume && isBelowData && api.RunsOneReplica(&spec) {
+			m.Source = strings.Replace(m.Source, everySlot, "1", 1)
+			next.TaskTemplate.ContainerSpec.Mounts[i] = m // WithNewAnonymousVolumes has copied the mounts.
+		}
+	}
+	return next
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/docker/docker/api/types/mount"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 )
 
@@ -33,7 +34,7 @@ func NewGeneration(deploymentID string) string { return "r" + shortHash(deployme
 
 // AnonymousVolumeOf splits the source of a mount. ok is false if the mount is not that of an anonymous volume.
 func AnonymousVolumeOf(m mount.Mount) (v AnonymousVolume, ok bool) {
-	marker := anonymousVolumeName("", m.Target, "")
+	marker := api.AnonymousVolumeName("", m.Target, "")
 	i := strings.LastIndex(m.Source, marker)
 	if m.Type != mount.TypeVolume || i < 0 || !pathpkg.IsAbs(m.Target) {
 		return v, false
@@ -49,7 +50,7 @@ func (v AnonymousVolume) Source() string { return v.Prefix + v.Generation + v.sl
 
 // IsOwnedBy reports whether the volume at a mount target is a service's own, and not one that it has by volumes_from.
 func (v AnonymousVolume) IsOwnedBy(service, target string) bool {
-	return v.Prefix == anonymousVolumeName(service, target, "")
+	return v.Prefix == api.AnonymousVolumeName(service, target, "")
 }
 
 // withoutGeneration returns the name that a volume had before it was first renewed.

@@ -15,12 +15,14 @@ import (
 //   - the number of replicas, unless the Compose file sets it
 //   - the counter of forced updates, unless the caller has raised it
 //   - the digests of mounted images and of the images of lifecycle hooks
+//   - the volumes that managers keep for the VOLUME paths of the image
 //   - the labels that managers add to a service that has Traefik labels, or asks for a domain
 //
 // The returned note tells the user if the kept number of replicas differs from the default.
 func Keep(next, had swarm.ServiceSpec) (_ swarm.ServiceSpec, note string) {
 	next.TaskTemplate.ForceUpdate = max(next.TaskTemplate.ForceUpdate, had.TaskTemplate.ForceUpdate)
 	next.TaskTemplate.ContainerSpec = api.KeepMountedImages(next.TaskTemplate.ContainerSpec, had.TaskTemplate.ContainerSpec)
+	next = api.WithKeptVolumes(next, had)
 	next.Labels = api.KeepHookImages(next.Labels, had.Labels)
 	if next.Labels[api.HTTPLabel] == "" && had.Labels[api.HTTPLabel] == api.HTTPTraefik && api.ForTraefik(next.Labels) {
 		next.Labels = maps.Clone(next.Labels)

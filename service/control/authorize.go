@@ -334,6 +334,9 @@ func (c *Control) foreignObjectPrivileges(v *store.View, s *api.Service) (out []
 			// the task, and the task's node would not detect the mismatch. The request itself may have labeled the volume.
 			if vol, stored := c.View().Volumes.One(store.ByName, m.Source); stored {
 				says = says && vol.Labels[api.StackLabel] == stack
+				if says && vol.Labels[api.KeptVolumeLabel] != "" {
+					continue // The leader has chosen this volume for the stack, and its name may be the engine's.
+				}
 			}
 			known := func() map[string]string { return c.knownStacks(v) }
 			if !nameUniqueToStack(m.Source, stack) && !(says && namedAfter(v, m.Source, stack) && stackIn(m.Source, stack, known) == "") {

@@ -267,14 +267,25 @@ func (c *previewConverter) mounts(s *swarm.ServiceSpec) {
 // keepImageVolumes gives each service a volume at the VOLUME paths where the same service of a deployed stack keeps data.
 // Without such a volume, the preview could neither get a copy of that data nor keep the copy.
 func (c *previewConverter) keepImageVolumes(stack string, deployed []swarm.Service) {
-	paths := map[string][]string{}
+	specs := map[string]swarm.ServiceSpec{}
 	for _, s := range deployed {
-		paths[strings.TrimPrefix(s.Spec.Name, stack)] = compose.KeptImageVolumes(s.Spec)
+		specs[strings.TrimPrefix(s.Spec.Name, stack)] = s.Spec
 	}
 	for i := range c.stack.Services {
 		s := &c.stack.Services[i]
+		original := specs[strings.TrimPrefix(s.Spec.Name, c.stack.Name)]
+		paths := compose.KeptImageVolumes(original)
+		for _, m := range api.VolumeMounts("", &original, 1) {
+			switch kept, ok := api.MountToKeep(&s.Spec, m.Target); {
+			case m.Labels[api.KeptVolumeLabel] == "":
+			case ok:
+				s.Spec = api.WithMounts(s.Spec, append(slices.Clip(s.Spec.TaskTemplate.ContainerSpec.Mounts), kept))
+			default:
+				paths = append(paths, m.Target)
+			}
+		}
 		converted := len(s.Spec.TaskTemplate.ContainerSpec.Mounts)
-		s.KeepImageVolumes(paths[strings.TrimPrefix(s.Spec.Name, c.stack.Name)])
+		s.KeepImageVolumes(paths)
 		added := s.Spec.TaskTemplate.ContainerSpec.Mounts[converted:]
 		for j := range added {
 			c.volume(&added[j])

@@ -172,6 +172,9 @@ func (e *Executor) Create(ctx context.Context, s *api.NodeState, a *api.Assignme
 	if err != nil {
 		return "", nil, err
 	}
+	if err := e.keepImageVolumes(ctx, c, s, a, cc); err != nil {
+		return "", nil, err
+	}
 	atCreate := cc.networks
 	if len(atCreate) > 1 && versions.LessThan(c.ClientVersion(), severalNetworks) {
 		atCreate = atCreate[:1]
@@ -336,7 +339,7 @@ func (e *Executor) Remove(ctx context.Context, id string) error {
 		if err := e.preStarts.remove(ctx, c, id); err != nil {
 			return err
 		}
-		if err := c.ContainerRemove(ctx, id, container.RemoveOptions{RemoveVolumes: true, Force: true}); err != nil {
+		if err := c.ContainerRemove(ctx, id, container.RemoveOptions{RemoveVolumes: !hasDataToKeep(&in), Force: true}); err != nil {
 			return err
 		}
 		if in.ContainerJSONBase != nil && in.HostConfig != nil {

@@ -15,6 +15,7 @@ import (
 // observed converts the engine's inspect response to a task.Container.
 func observed(in *container.InspectResponse) *task.Container {
 	c := &task.Container{ID: in.ID, Writes: writtenVolumes(in.Mounts), ImageVolumes: imageVolumes(in)}
+	c.Volumes = volumesByPath(in.Mounts)
 	if in.Config != nil {
 		c.TaskID, c.StopSignal = in.Config.Labels[labelTaskID], in.Config.StopSignal
 		if seconds := in.Config.StopTimeout; seconds != nil {

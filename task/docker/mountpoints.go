@@ -23,6 +23,20 @@ func writtenVolumes(mounts []container.MountPoint) (names []string) {
 	return names
 }
 
+// volumesByPath returns the names of the volumes that a container mounts, by their paths in the container.
+func volumesByPath(mounts []container.MountPoint) (names map[string]string) {
+	for _, m := range mounts {
+		if m.Type != mount.TypeVolume {
+			continue
+		}
+		if names == nil {
+			names = map[string]string{}
+		}
+		names[path.Clean(m.Destination)] = m.Name
+	}
+	return names
+}
+
 // imageVolumes returns the anonymous volumes that the engine created for the image's VOLUME instructions
 // below a writable named volume or bind mount. It skips anonymous volumes that the service spec requests,
 // because these are intentional.

@@ -37,7 +37,7 @@ const (
 	// arrivedFile identifies the directory that became the volume's data directory in the most recent activation.
 	arrivedFile = "shoal-arrived"
 	// recordFile stores the metadata record that describes the volume's data.
-	recordFile = "shoal-data.json"
+	recordFile = task.VolumeRecordFile
 	// unmountedFile identifies a disk that belongs to the volume and has been found missing. Unlike the
 	// volume's record, this file survives a restore.
 	unmountedFile = "shoal-unmounted"

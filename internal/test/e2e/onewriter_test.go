@@ -44,7 +44,7 @@ func TestOneWriter(t *testing.T) {
 		return r
 	}
 
-	contains(t, deploy("db", 1).Stderr, "the image's VOLUME /data/inner is not stored in shop_data")
+	deploy("db", 1)
 	contains(t, deploy("db", 2).Stderr, "uses stop-first instead of start-first")
 	testbed.Must(t, h.Shoal("run", "--like", "shop_db", "--entrypoint", "ls", "/data/log"))
 	rollback := h.Shoal("stack", "rollback", "shop")

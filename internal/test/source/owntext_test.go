@@ -22,6 +22,7 @@ var ownTextReaders = map[string]string{
 	"cluster/api.Warning":            "it returns the part of a task's message with the warnings",
 	"cluster/api.WithImageVolumes":   "it does not append a warning twice",
 	"cluster/api.WithWarning":        "it does not append a warning twice",
+	"cluster/api.WithoutWarnings":    "it returns the part of a task's message before the warnings",
 	"service/compose.positionPrefix": "it separates the position from the text of a problem in a Compose file",
 
 	// These only shorten the output of a deployment. A text that they do not recognize is shown as it is.

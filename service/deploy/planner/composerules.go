@@ -61,8 +61,8 @@ func (p *planner) markForManagers(op Operation) {
 
 // adaptToCluster changes the spec of a service's operation according to what the cluster has, and returns notes for the plan.
 func (p *planner) adaptToCluster(op Operation) (notes []string) {
-	notes = p.keepImageVolumes(op)
-	notes = append(notes, p.chooseAnonymousVolumes(op)...)
+	p.keepImageVolumes(op)
+	notes = p.chooseAnonymousVolumes(op)
 	for _, note := range notes {
 		p.result.Warnings = append(p.result.Warnings, "service "+op.Name+": "+note)
 	}
@@ -84,50 +84,47 @@ func (p *planner) replacesTasks(op Operation, spec swarm.ServiceSpec) bool {
 	return p.usesNewVersion(spec) || slices.ContainsFunc(compose.Differences(op.Had.Spec, spec), compose.Difference.Replaces)
 }
 
-// keepImageVolumes mounts named volumes at the VOLUME paths of a service's image, so that their data survives updates.
-// It looks at the image only if the service gets new tasks anyway: a new mount would otherwise replace the tasks, and
-// discard the data that it is meant to keep. Jobs, canaries and manual previews are temporary, and keep nothing.
-// It returns warnings about data that is not kept.
-func (p *planner) keepImageVolumes(op Operation) (warnings []string) {
+// keepImageVolumes mounts named volumes at the VOLUME paths of a service's image, so that their data survives updates and
+// the first task is placed with its data. It looks at the image only if the service gets new tasks anyway. If it cannot read
+// the image, the nodes add these mounts; see api.MountToKeep. Jobs, canaries and manual previews keep nothing.
+func (p *planner) keepImageVolumes(op Operation) {
 	spec := op.Service.Spec
 	if api.Job(spec.Mode) || spec.Labels[api.CanaryOfLabel] != "" || p.IsPreview && !p.Unattended {
-		return nil
+		return
 	}
 	last := p.result.lastSpec(op.Name, op.Had)
 	kept := compose.KeptImageVolumes(last)
 	unchanged := *op.Service
 	p.mountImageVolumes(&unchanged, kept)
-	image := spec.TaskTemplate.ContainerSpec.Image
-	if strings.HasSuffix(image, PlannedTag) || op.ID != "" && !p.replacesTasks(op, unchanged.Spec) {
+	if strings.HasSuffix(ImageOf(&spec), PlannedTag) || op.ID != "" && !p.replacesTasks(op, unchanged.Spec) {
 		*op.Service = unchanged
-		return nil
+		return
 	}
 	paths, isKnown := p.volumePaths(op)
 	if !isKnown {
 		*op.Service = unchanged
-		if SameImage(spec, last) && (len(kept) > 0 || op.ID == "" && image == ImageOf(&last)) {
-			return nil
-		}
-		// Such an update fails, and has its own warning. A new service starts as soon as someone provides the image.
-		if op.ID != "" && p.Lookups[image].IsMissing {
-			return nil
-		}
-		return []string{"the cluster could not read the VOLUME paths of image " + image + ": data at a path that the Compose file " +
-			"does not list in volumes is lost when a task is replaced"}
+		return
 	}
-	// A scratch path that has a volume keeps it, because the application may rely on that by now.
-	p.mountImageVolumes(op.Service, slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
-		return api.HasNoHome(spec.Labels, path) || api.IsScratchPath(path) && !slices.Contains(kept, path)
+	// An image that drops a VOLUME instruction usually still stores its data there, as those of Redis do. Even an empty
+	// volume stays, because the old task may first write when it stops.
+	paths = slices.Clone(paths)
+	for _, path := range kept {
+		if !p.renews(op.Service) && (op.ID != "" || p.hasVolumeAt(op.Name, path)) {
+			paths = append(paths, path)
+		}
+	}
+	adopted := api.WithKeptVolumes(spec, last)
+	p.mountImageVolumes(op.Service, slices.DeleteFunc(paths, func(path string) bool {
+		// A scratch path that has a volume keeps it, because the application may rely on that by now.
+		isScratch := api.IsScratchPath(path) && !slices.Contains(kept, path)
+		return isScratch || api.HasNoHome(spec.Labels, path) || compose.MountsPath(&adopted, path)
 	}))
-	if op.ID == "" || !SameImage(spec, op.Had.Spec) {
-		return nil
-	}
-	for _, path := range compose.KeptImageVolumes(op.Service.Spec) {
-		if !compose.MountsPath(&op.Had.Spec, path) {
-			warnings = append(warnings, "the VOLUME path "+path+" gets a new volume: data that the current tasks have written there is lost")
-		}
-	}
-	return warnings
+}
+
+// hasVolumeAt reports whether the stack still has a volume that a removed service mounted at a path.
+func (p *planner) hasVolumeAt(service, path string) bool {
+	isAtPath := func(m api.LastMount) bool { return m.Service == service && m.Target == path }
+	return slices.ContainsFunc(p.state.Volumes, func(v api.VolumeStatus) bool { return slices.ContainsFunc(v.LastMounts, isAtPath) })
 }
 
 // volumePaths returns the VOLUME paths of a service's image, and false if neither a node nor the registry tells them.

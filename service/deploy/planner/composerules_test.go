@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -9,30 +10,31 @@ import (
 	"github.com/shoal-cluster/shoal/service/compose"
 )
 
-func TestWarningsAboutImageVolumes(t *testing.T) {
-	known, unknown := withImagePaths("/data"), withImagePaths()
-	withVolume := compose.Service{Spec: specWith("db:1")}
-	withVolume.KeepImageVolumes([]string{"/data"})
+func TestVolumeStaysWhenTheImageDropsItsPath(t *testing.T) {
+	had := compose.Service{Spec: specWith("db:1")}
+	had.KeepImageVolumes([]string{"/data"})
 	for name, tt := range map[string]struct {
 		leader fakeCluster
-		image  string
-		had    *swarm.ServiceSpec
-		warns  bool
+		noHome string
+		renews bool
+		want   []string
 	}{
-		"known":                        {known, "db:2", nil, false},
-		"unknown":                      {unknown, "db:2", nil, true},
-		"not built yet":                {unknown, "db" + PlannedTag, nil, false},
-		"known only at the update":     {known, "db:2", new(specWith("db:1")), true},
-		"known before":                 {known, "db:2", &withVolume.Spec, false},
-		"known before, and not now":    {unknown, "db:2", &withVolume.Spec, false},
-		"unknown, and no task changes": {unknown, "db:1", new(specWith("db:1")), false},
+		"another path":  {leader: withImagePaths("/var/db"), want: []string{"/var/db", "/data"}},
+		"the same path": {leader: withImagePaths("/data"), want: []string{"/data"}},
+		"unknown image": {leader: withImagePaths(), want: []string{"/data"}},
+		"disposable":    {leader: withImagePaths("/var/db"), noHome: "/data", want: []string{"/var/db"}},
+		"renewed":       {leader: withImagePaths("/var/db"), renews: true, want: []string{"/var/db"}},
 	} {
-		op := Operation{Service: &compose.Service{Spec: specWith(tt.image)}}
-		if tt.had != nil {
-			op.ID, op.Had.Spec = "id", *tt.had
+		op := Operation{Service: &compose.Service{Key: "db", Spec: specWith("db:2")}}
+		op.Service.Spec.Labels = map[string]string{api.NoHomeLabel: tt.noHome}
+		op.ID, op.Had.Spec = "id", had.Spec
+		p := tt.leader.planner(t)
+		if tt.renews {
+			p.RenewAnonymousVolumes = []string{"db"}
 		}
-		if warnings := tt.leader.planner(t).keepImageVolumes(op); (len(warnings) > 0) != tt.warns {
-			t.Errorf("%s: the warnings are %q", name, warnings)
+		p.keepImageVolumes(op)
+		if got := compose.KeptImageVolumes(op.Service.Spec); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: the service has volumes at %q, want %q", name, got, tt.want)
 		}
 	}
 }

@@ -59,8 +59,9 @@ func (p *planner) completeSpec(op Operation) (notes []string) {
 	if p.purpose == ForRunning {
 		return nil
 	}
-	keptImage := p.avoidRolledBack(op)
-	return append(keptImage, p.applyComposeRules(op)...)
+	notes = append(p.avoidRolledBack(op), p.applyComposeRules(op)...)
+	op.Service.Spec = api.WithKeptVolumes(op.Service.Spec, p.result.lastSpec(op.Name, op.Had))
+	return notes
 }
 
 // serviceOperations returns the operations for the stack's services in the order of the deployment, because one service

@@ -200,7 +200,7 @@ func startBefore(c *control.Control, tx *store.Tx, s, old *api.Service, r *api.R
 		return control.Invalid("label %s: the command would run at the same time as the task of service %s, which has %s: "+
 			"first remove that label in a separate update", api.BeforeLabel, s.Spec.Name, api.ExclusiveLabel)
 	}
-	spec, command := specs.Copy(compose.WithNewAnonymousVolumes(s.Spec)), api.BeforeOf(s.Spec.Labels)
+	spec, command := specs.Copy(compose.WithVolumesForBefore(s.Spec)), api.BeforeOf(s.Spec.Labels)
 	container := spec.TaskTemplate.ContainerSpec
 	container.Args, _ = api.Words(command.Args) // The command was validated with the spec.
 	if command.Entrypoint != "" {
@@ -236,8 +236,8 @@ func emptyVolumeWarnings(spec *swarm.ServiceSpec) (warnings []string) {
 	if spec.Labels[api.BeforeLabel] == "" || spec.TaskTemplate.ContainerSpec == nil {
 		return nil
 	}
-	for i, m := range compose.WithNewAnonymousVolumes(*spec).TaskTemplate.ContainerSpec.Mounts {
-		if m.Source != spec.TaskTemplate.ContainerSpec.Mounts[i].Source {
+	for i, m := range compose.WithVolumesForBefore(*spec).TaskTemplate.ContainerSpec.Mounts {
+		if m.Source == "" && spec.TaskTemplate.ContainerSpec.Mounts[i].Source != "" {
 			warnings = append(warnings, fmt.Sprintf("%s of service %s gets a new anonymous volume at %s, so it cannot read or change the data there: "+
 				"if the command needs that data, use a named volume", api.BeforeLabel, spec.Name, m.Target))
 		}

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 	"go.uber.org/zap"
 
@@ -256,6 +258,7 @@ func resultingSpec(c *control.Control, v *store.View, old *api.Service, ch *chan
 	}
 	if ch.Rollback {
 		w, err = specForRollback(c, v, old, ch)
+		w.spec = withAdoptedVolumes(w.spec, old)
 	} else {
 		w.spec, err = specFromRequest(c, v, old, ch)
 		w.toAddon = err == nil && old != nil && orchestrator.SentByCronjob(old, &w.spec, ch.Version)
@@ -269,6 +272,19 @@ func resultingSpec(c *control.Control, v *store.View, old *api.Service, ch *chan
 		return w, nil
 	}
 	return w, allowSettings(v, &w.spec, before)
+}
+
+// withAdoptedVolumes gives the spec of a rollback the anonymous volumes that the service has adopted since. The node mounts
+// other kept volumes by their usual names, and only if the earlier image has the VOLUME path, too.
+func withAdoptedVolumes(spec swarm.ServiceSpec, old *api.Service) swarm.ServiceSpec {
+	hasUsualName := func(m mount.Mount) bool {
+		return api.MountLabels(m)[api.KeptVolumeLabel] != "" && !api.IsEngineVolumeName(m.Source)
+	}
+	adopted := slices.DeleteFunc(slices.Clone(specs.MountsOf(&old.Spec)), hasUsualName)
+	if len(adopted) == 0 {
+		return spec
+	}
+	return api.WithKeptVolumes(spec, api.WithMounts(old.Spec, adopted))
 }
 
 // specFromRequest returns the spec that a client sent, with defaults.
@@ -288,6 +304,7 @@ func specFromRequest(c *control.Control, v *store.View, old *api.Service, ch *ch
 		return spec, err
 	}
 	spec = routeapi.Normalize(v, spec, old)
+	spec = volumeapi.WithKeptVolumes(v, spec, old)
 	var before *swarm.ServiceSpec
 	if old != nil {
 		before = &old.Spec
@@ -400,6 +417,11 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 	setCanaryBase(&tx.View, s, old)
 	if err := ch.updateRevision(tx, s); err != nil {
 		return err
+	}
+	if !ch.Rollback && ch.restored == nil && !ch.plansRestore {
+		if err := volumeapi.CheckKeptVolumes(&tx.View, s, old); err != nil {
+			return err
+		}
 	}
 	forgetRecovered(&tx.View, s, old, now)
 	recordTrial(&tx.View, s, old, ch.promotes)

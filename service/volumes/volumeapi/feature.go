@@ -36,7 +36,10 @@ func Feature(controller *volumes.Controller) feature.Feature {
 			feature.AnswerFromNode(CopyPermitCall, answerCopyPermit),
 			feature.AnswerFromNode(ResumeCall, answerResume),
 		},
-		Jobs: []feature.Job{{Name: "volumes", Run: feature.WithoutControl(controller.Run)}},
+		Jobs: []feature.Job{
+			{Name: "volumes", Run: feature.WithoutControl(controller.Run)},
+			{Name: "kept volumes", Run: adoptKeptVolumes},
+		},
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
-// If an image declares a VOLUME below the mount point of a named volume, data written to that path does not
-// end up in the named volume. See api.ImageVolume.
+// The data at an image's VOLUME path stays in an anonymous volume if the service has several replicas, or if the leader
+// cannot adopt that volume. See api.ImageVolume and kept.go.
 
 // imageVolumes returns the image-declared VOLUME paths that nodes have reported for the given tasks. A task
 // that is no longer running counts only if it has the service's current revision, as is the case for a job
@@ -24,7 +24,17 @@ func imageVolumes(tasks []*api.Task, services ...*api.Service) (all []api.ImageV
 		if t.OneOff != nil || !current && !live {
 			continue
 		}
-		for _, found := range api.ImageVolumesIn(t.Warnings()) {
+		reported := api.ImageVolumesIn(t.Warnings())
+		for _, s := range services {
+			if s.ID == t.ServiceID {
+				reported = append(reported, unadopted(t, s)...)
+				reported = slices.DeleteFunc(reported, func(found api.ImageVolume) bool {
+					m, _ := api.MountAt(&s.Spec, found.Path) // An exited task keeps its warning after the adoption.
+					return api.MountLabels(m)[api.KeptVolumeLabel] != "" || api.HasNoHome(s.Spec.Labels, found.Path)
+				})
+			}
+		}
+		for _, found := range reported {
 			if !slices.Contains(all, found) {
 				all = append(all, found)
 			}
@@ -61,7 +71,7 @@ func imageVolumeWarnings(v *store.View, s *api.Service) (out []string) {
 }
 
 func imageVolumesOfService(v *store.View, s *api.Service) []api.ImageVolume {
-	if !api.WritesMounts(&s.Spec) {
+	if !mayHaveImageVolumes(s) {
 		return nil
 	}
 	return imageVolumes(slices.Collect(v.Tasks.By(store.ByService, s.ID)), s)
@@ -71,7 +81,7 @@ func imageVolumesOfService(v *store.View, s *api.Service) []api.ImageVolume {
 // is replaced.
 func Unprotected(v *store.View) (out []api.UnprotectedData) {
 	for s := range v.Services.All() {
-		if !api.WritesMounts(&s.Spec) {
+		if !mayHaveImageVolumes(s) {
 			continue
 		}
 		data := api.UnprotectedData{Service: s.Spec.Name, LeftBehind: leftBehind(v, s), ImageVolumes: imageVolumesOfService(v, s)}
