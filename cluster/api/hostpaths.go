@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -12,8 +13,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 )
 
-// HostPathsLabel marks the services of a Compose project that have mounts; see KeepsHostPaths. Its value is a DataGroup as
-// JSON, with the host paths that the service's group writes.
+// HostPathsLabel marks the services of a Compose project that have mounts; see HasProjectHostPaths. Its value is a
+// DataGroup as JSON, with the host paths that the service's group writes.
 const HostPathsLabel = "com.shoal.data-group"
 
 // HostPathsOf returns the value of HostPathsLabel, or the zero value if the label is missing or invalid.
@@ -41,9 +42,14 @@ type LeftPath struct {
 }
 
 // KeepsHostPaths reports whether a service stays with the host paths that it writes. That holds for the services of
-// Compose projects. A stored spec may have no HostPathsLabel, but the bind mounts of Compose projects create their
-// source, which those of a stack file never do.
+// Compose projects, and for other services with one replica.
 func KeepsHostPaths(spec *swarm.ServiceSpec) bool {
+	return HasProjectHostPaths(spec) || len(mountsOf(spec)) > 0 && RunsOneReplica(spec)
+}
+
+// HasProjectHostPaths reports whether the rules of Compose projects apply to the host paths of a service. A stored spec may
+// have no HostPathsLabel, but the bind mounts of Compose projects create their source, which those of a stack file never do.
+func HasProjectHostPaths(spec *swarm.ServiceSpec) bool {
 	c := spec.TaskTemplate.ContainerSpec
 	if c == nil || len(c.Mounts) == 0 || spec.Labels[StackLabel] == "" || Global(spec.Mode) {
 		return false
@@ -52,7 +58,7 @@ func KeepsHostPaths(spec *swarm.ServiceSpec) bool {
 	return spec.Labels[HostPathsLabel] != "" || slices.ContainsFunc(c.Mounts, createsSource)
 }
 
-// HostPathName returns the name of the Volume for a host path of a stack. The name must never change, because backups
+// HostPathName returns the name of the Volume for a host path of a stack or single service. The name must never change, because backups
 // are stored under it.
 func HostPathName(stack, hostPath string) string {
 	const maxWords = 40
@@ -66,12 +72,17 @@ func PathsOverlap(a, b string) bool { return PathContains(a, b) || PathContains(
 
 // withHostPaths adds a service's bind mounts to its volumes, and marks the volumes that are bound to a host path.
 func withHostPaths(mounts []VolumeMount, s *Service, spec *swarm.ServiceSpec) []VolumeMount {
-	if spec.TaskTemplate.ContainerSpec == nil || !KeepsHostPaths(&s.Spec) && !KeepsHostPaths(spec) {
+	inProject := HasProjectHostPaths(&s.Spec) || HasProjectHostPaths(spec)
+	if spec.TaskTemplate.ContainerSpec == nil || !inProject && !RunsOneReplica(&s.Spec) {
 		return mounts
+	}
+	// A Swarm service that mounts a directory of the host's own programs, such as /var/lib/docker, is a tool for any node.
+	holdsData := func(hostPath string) bool {
+		return isDataPath(hostPath) && (inProject || !IsHostDirectory(path.Clean(hostPath)))
 	}
 	stack := s.Spec.Labels[StackLabel]
 	for i, m := range mounts {
-		if isDataPath(m.HostPath) && !strings.Contains(m.Source, "{{") {
+		if holdsData(m.HostPath) && !strings.Contains(m.Source, "{{") {
 			m.Type = DataHostPath
 			m.HostPath = path.Clean(m.HostPath)
 			m.Homeless = ""
@@ -81,8 +92,9 @@ func withHostPaths(mounts []VolumeMount, s *Service, spec *swarm.ServiceSpec) []
 	}
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
 		source := path.Clean(m.Source)
-		if m.Type == mount.TypeBind && isDataPath(source) && !PathContains("/dev", source) && !isTemporaryBind(s, spec, m) {
-			bind := hostPathMount(stack, GroupData{Name: HostPathName(stack, source), HostPath: source}, m.Target)
+		if m.Type == mount.TypeBind && holdsData(source) && !PathContains("/dev", source) && !isTemporaryBind(s, spec, m) {
+			name := HostPathName(cmp.Or(stack, s.Spec.Name), source)
+			bind := hostPathMount(stack, GroupData{Name: name, HostPath: source}, m.Target)
 			bind.ReadOnly = m.ReadOnly
 			bind.NeedsHome = !m.ReadOnly
 			mounts = append(mounts, bind)
@@ -126,6 +138,10 @@ func withPathsOfGroup(mounts []VolumeMount, stack string, group DataGroup) []Vol
 }
 
 func hostPathMount(stack string, data GroupData, target string) VolumeMount {
+	labels := map[string]string{}
+	if stack != "" {
+		labels[StackLabel] = stack
+	}
 	return VolumeMount{
 		Type:     DataHostPath,
 		Source:   data.Name,
@@ -133,7 +149,7 @@ func hostPathMount(stack string, data GroupData, target string) VolumeMount {
 		Target:   target,
 		HostPath: data.HostPath,
 		Local:    true,
-		Labels:   map[string]string{StackLabel: stack},
+		Labels:   labels,
 	}
 }
 

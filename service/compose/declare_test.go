@@ -28,7 +28,8 @@ volumes:
 	const chain = "one /srv/media node.role==worker"
 	for semantics, want := range map[Semantics]map[string]string{
 		ComposeSemantics: {"a": chain, "b": chain, "link": chain, "bound": "/srv/bound", "reader": "/srv/bound"},
-		SwarmSemantics:   {"a": "one node.role==worker", "link": "one node.role==worker"},
+		// In a stack file, only deploy.labels are labels of the service.
+		SwarmSemantics: {"a": chain, "b": chain, "link": chain, "cache": chain, "bound": "/srv/bound", "reader": "/srv/bound"},
 	} {
 		stack, err := convertAs(t, semantics, file)
 		if err != nil {
@@ -43,8 +44,8 @@ volumes:
 			if got := strings.Join(append(words, group.Constraints...), " "); got != want[s.Key] {
 				t.Errorf("the group of %s is %q, want %q", s.Key, got, want[s.Key])
 			}
-			if got := api.KeepsHostPaths(&s.Spec); got != (semantics == ComposeSemantics) {
-				t.Errorf("with semantics %v, KeepsHostPaths of %s is %t", semantics, s.Key, got)
+			if got := api.HasProjectHostPaths(&s.Spec); got != (semantics == ComposeSemantics) {
+				t.Errorf("with semantics %v, HasProjectHostPaths of %s is %t", semantics, s.Key, got)
 			}
 		}
 	}

@@ -17,7 +17,8 @@ func RequestsHomes(s *api.Service) bool { return api.KeepsHostPaths(&s.Spec) || 
 func RequestsHome(v *store.View, s *api.Service, m api.VolumeMount) bool {
 	switch {
 	case m.Type == api.DataHostPath:
-		return m.NeedsHome && !NeedsSeveralNodes(&s.Spec)
+		isWanted := api.HasProjectHostPaths(&s.Spec) || v.Cluster() != nil && v.Cluster().AssignsVolumeHomes()
+		return isWanted && m.NeedsHome && !NeedsSeveralNodes(&s.Spec)
 	case m.Type == api.DataProjectFiles:
 		return FilesNeedHome(v, m)
 	case !m.PerSlot || !m.RunsOnHomeNode():
@@ -76,7 +77,7 @@ func (p *pin) addHostPath(v *store.View, s *api.Service, m api.VolumeMount, vol 
 // nodeOfReadPath returns the node where another project writes a host path that a service reads, or "". The service only
 // prefers that node. A limited token must not learn from it where the data of other stacks is.
 func nodeOfReadPath(v *store.View, s *api.Service) string {
-	if s == nil || !api.KeepsHostPaths(&s.Spec) || !RunsOneTask(&s.Spec) || s.Scope() != nil {
+	if s == nil || !api.HasProjectHostPaths(&s.Spec) || !RunsOneTask(&s.Spec) || s.Scope() != nil {
 		return ""
 	}
 	for _, m := range api.DataMounts(s, &s.Spec, 1) {

@@ -54,6 +54,9 @@ func writesAlone(s *api.Service, m api.VolumeMount, vol *api.Volume) bool {
 	if m.ReadOnly || m.AllowsOverlap(vol) {
 		return false
 	}
+	if m.Type == api.DataHostPath && !api.HasProjectHostPaths(&s.Spec) {
+		return false // As in Swarm, the service's update order decides. Many such mounts are never written.
+	}
 	return m.PerSlot || RunsOneTask(&s.Spec) && !runsConcurrently(s)
 }
 

@@ -204,10 +204,29 @@ func TestHostPathPinsNothing(t *testing.T) {
 			w.change("db", addLabel(api.NoHomeLabel, shopPath))
 			w.leaves("db", "n2")
 		},
-		"in a stack file": func(w *world) {
+		"in a stack file of an imported cluster": func(w *world) {
+			w.assignHomes(false)
 			w.setPath(shopPath, withFiles, "n2")
-			w.deploy("db", "n2", binds(shopPath), func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts[0].BindOptions = nil })
+			w.deploy("db", "n2", binds(shopPath), beforeHostHomes)
 			w.leaves("db", "n2")
+		},
+		"a stack's service that was scaled up": func(w *world) {
+			w.setPath(shopPath, withFiles, "n2")
+			w.deploy("db", "n2", binds(shopPath), beforeHostHomes)
+			w.change("db", replicas(3))
+			w.runs("db", "n1", "n2", "n3")
+		},
+		"a stack's empty directory on a node that is down": func(w *world) {
+			w.setPath(shopPath, emptyDirectory, "n1", "n2", "n3")
+			w.deploy("db", "n2", binds(shopPath), beforeHostHomes)
+			w.rest()
+			w.lose("n2")
+			time.Sleep(time.Minute)
+			w.reconnect("n2")
+			w.rest()
+			if home := w.volume(shopPathName).Home; home == "n2" {
+				w.t.Error("the service has waited for its node")
+			}
 		},
 		"one replica on each node": func(w *world) {
 			w.create("db", binds(shopPath), replicas(3), func(s *swarm.ServiceSpec) { s.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1} })
@@ -225,6 +244,7 @@ func TestHostPathPinsNothing(t *testing.T) {
 
 func TestHostPathsAfterUpgrade(t *testing.T) {
 	simulate(t, 3, func(w *world) {
+		w.assignHomes(false)
 		w.deploy("app", "n1", binds(shopPath), beforeHostHomes)
 		w.deploy("worker", "n2", binds(shopPath), beforeHostHomes)
 		w.deploy("web", "n3", binds(shopPath+":ro"), beforeHostHomes)
@@ -247,6 +267,25 @@ func TestHostPathsAfterUpgrade(t *testing.T) {
 		w.availability("n2", swarm.NodeAvailabilityDrain)
 		w.waits("worker", "is on node n2")
 	})
+}
+
+func TestSwarmServiceStaysWithItsHostPath(t *testing.T) {
+	for _, stack := range []string{"shop", ""} {
+		simulate(t, 3, func(w *world) {
+			w.assignHomes(false)
+			w.deploy("db", "n2", binds(shopPath), beforeHostHomes, addLabel(api.StackLabel, stack))
+			w.setPath(shopPath, withFiles, "n2")
+			w.stopLeader()
+			w.assignHomes(true)
+			w.lead()
+			w.rest()
+			if n := w.View().Tasks.Len(); n != 1 {
+				w.t.Fatalf("the adoption has replaced the task: there are %d", n)
+			}
+			w.availability("n2", swarm.NodeAvailabilityDrain)
+			w.waits("db", "is on node n2")
+		})
+	}
 }
 
 func TestBoundVolume(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 func TestRenamedServiceKeepsItsOwnHostPath(t *testing.T) {
 	simulate(t, 3, func(w *world) {
+		w.assignHomes(false)
 		w.deploy("app", "n1", binds(shopPath), beforeHostHomes)
 		w.deploy("worker", "n2", binds(shopPath), beforeHostHomes)
 		w.setPath(shopPath, withFiles, "n1", "n2")
@@ -38,7 +39,16 @@ func TestRenamedServiceKeepsItsOwnHostPath(t *testing.T) {
 	})
 }
 
-// beforeHostHomes places a service as release 0.4.0 did, which gave host paths no home node.
+// assignHomes turns the default home nodes on or off. They are off in a cluster that was imported from Swarm.
+func (w *world) assignHomes(on bool) {
+	w.edit(func(tx *store.Tx) error {
+		cluster := api.Clone(tx.Cluster())
+		cluster.VolumeHomes = on
+		return tx.Put(cluster)
+	})
+}
+
+// beforeHostHomes makes the bind mounts those of a stack file, which get no home node while assignHomes is off.
 func beforeHostHomes(s *swarm.ServiceSpec) { *s = withCreatedSources(*s, false) }
 
 // beginHostHomes lets the leader find running tasks whose host paths have no home node yet, as after an upgrade.
@@ -57,10 +67,11 @@ func (w *world) beginHostHomes() {
 		}
 		return err
 	})
+	w.assignHomes(true)
 	w.lead()
 }
 
-// withCreatedSources sets the option by which api.KeepsHostPaths recognizes a Compose project of release 0.4.0.
+// withCreatedSources sets the option by which api.HasProjectHostPaths recognizes a Compose project of release 0.4.0.
 func withCreatedSources(spec swarm.ServiceSpec, creates bool) swarm.ServiceSpec {
 	spec = specs.Copy(spec)
 	mounts := slices.Clone(spec.TaskTemplate.ContainerSpec.Mounts)

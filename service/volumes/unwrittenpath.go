@@ -165,7 +165,9 @@ func (p *planner) mayLeaveHome(g Group) bool {
 		return p.Nodes.Up(home) && !slices.ContainsFunc(g.tasks(), func(t *api.Task) bool { return t.NodeID == home && !ended(t) })
 	}
 	// An empty directory is mounted to be written. Redis, for example, first saves when its host shuts down.
-	if slices.ContainsFunc(g, func(u *Use) bool { return !u.Content.HadFiles }) {
+	// Swarm services wait only for what they have written.
+	inProject := slices.ContainsFunc(g.Users(), func(svc *api.Service) bool { return api.HasProjectHostPaths(&svc.Spec) })
+	if inProject && slices.ContainsFunc(g, func(u *Use) bool { return !u.Content.HadFiles }) {
 		return false
 	}
 	n := p.Nodes.get(home)

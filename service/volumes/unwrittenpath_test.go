@@ -89,6 +89,7 @@ func TestUnwrittenPathLetsItsServiceGo(t *testing.T) {
 		},
 		"after an upgrade": func(w *world) {
 			w.setPath(shopPath, withContent("config"), "n1", "n2", "n3")
+			w.assignHomes(false)
 			w.deploy("app", "n1", binds(shopPath), beforeHostHomes)
 			w.deploy("worker", "n2", binds(shopPath), beforeHostHomes)
 			w.beginHostHomes()

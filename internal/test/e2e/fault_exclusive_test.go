@@ -162,6 +162,7 @@ func newLocker(t *testing.T, bed *testbed.Bed, flags ...string) *locker {
 	l := &locker{t, bed, t.TempDir()}
 	create(t, bed.Host(0), slices.Concat(flags, []string{
 		"--name", "db", "--label", "shoal.exclusive=true", "--mount", "type=bind,source=" + l.dir + ",target=/shared",
+		"--label", "shoal.no-home=/shared",
 		"--env", "TASK={{.Node.Hostname}} {{.Task.ID}}", testbed.WebV1, "webapp", "hold", "/shared",
 	})...)
 	return l

@@ -74,7 +74,8 @@ func (c *haCluster) deploy() {
 	start := func(name, image, target string, flags ...string) {
 		create(c.t, c.bed.Host(0), append(flags, "--name", name, "--env", "NODE={{.Node.Hostname}}",
 			"--mount", fmt.Sprintf("src=%s,dst=%s,volume-label=%s=true", name, target, api.HALabel),
-			"--mount", "type=bind,dst=/shared,src="+c.shared, image, "sh", "/shared/database.sh", "serve", name)...)
+			"--mount", "type=bind,dst=/shared,src="+c.shared, "--label", "shoal.no-home=/shared",
+			image, "sh", "/shared/database.sh", "serve", name)...)
 	}
 	start("postgres", testbed.Postgres, "/var/lib/postgresql/data", "--mount", "src=wal,dst=/wal", "--stop-signal", "SIGINT")
 	start("mariadb", "127.0.0.1:9/mariadb", "/var/lib/mysql")

@@ -255,13 +255,14 @@ func (f fleet) testReboot(t *testing.T) {
 		testbed.Must(t, f.shoal("service update --constraint-rm node.hostname==h2 "+name))
 	}
 	f.nodes[1].sh(t, "echo rows >/var/lib/docker/volumes/data/_data/table") // An empty volume does not tie a task to its node.
+	f.nodes[1].sh(t, "echo rows >/srv/files/table")
 	before := strings.Fields(f.each(t, bootIDs))
 
 	// Clients use the one node that stays up.
 	web := startLoadEvery(t, f.client, url(f.nodes[3].Host, "8080"), 50*time.Millisecond)
 	single := startLoadEvery(t, f.client, url(f.nodes[3].Host, "8081"), 50*time.Millisecond)
 	contains(t, f.must(t, "node reboot --yes --detach --timeout 3m --all --skip h4"),
-		"service db will be interrupted: volume data", "service files will be interrupted", "bind mount /srv/files")
+		"service db will be interrupted: volume data", "service files will be interrupted: volume files_srv-files-")
 	f.awaitEnd(t, "reboot")
 	web.unharmed(t)
 	single.unharmed(t)

@@ -153,22 +153,22 @@ func TestPredict(t *testing.T) {
 		"data without a home node": {
 			3, 3, func(w world) {
 				w.run("shop_db", on(2), func(s *swarm.ServiceSpec) {
-					s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/db", Target: "/data"}}
+					s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/etc/db", Target: "/data"}}
 				})
 			},
-			"warn: if h2 dies, shop_db would be down for about 2 s; bind mount /srv/db would lose all data that is not in a backup",
+			"warn: if h2 dies, shop_db would be down for about 2 s; bind mount /etc/db would lose all data that is not in a backup",
 			"in a named volume",
 		},
 		"data on two nodes": {
 			3, 3, func(w world) {
 				for i, name := range []string{"db", "files"} {
 					w.run("shop_"+name, on(i+1), func(s *swarm.ServiceSpec) {
-						s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/" + name, Target: "/data"}}
+						s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/etc/" + name, Target: "/data"}}
 					})
 				}
 			},
-			"warn: if h1 dies, shop_db would be down for about 2 s; bind mount /srv/db would lose all data that is not in a backup; " +
-				"if h2 dies, shop_files would be down for about 2 s; bind mount /srv/files would lose all data that is not in a backup",
+			"warn: if h1 dies, shop_db would be down for about 2 s; bind mount /etc/db would lose all data that is not in a backup; " +
+				"if h2 dies, shop_files would be down for about 2 s; bind mount /etc/files would lose all data that is not in a backup",
 			"in a named volume",
 		},
 		"no room": {

@@ -182,8 +182,9 @@ func TestRebootWaitsForJobs(t *testing.T) {
 	w.until("run completed")
 }
 
+// withBindMount mounts a directory of the host's own, which gets no home node.
 func withBindMount(s *swarm.ServiceSpec) {
-	s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/files", Target: "/data"}}
+	s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/etc/files", Target: "/data"}}
 }
 
 func TestCanceledDrainReturnsTasksToTheirData(t *testing.T) {
@@ -211,7 +212,7 @@ func TestInterruptedServicesMustRecover(t *testing.T) {
 		s.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==n2"}}
 	})
 	got := w.reboot("n2", "n3").Nodes[0].Interruptions
-	if len(got) != 2 || !strings.Contains(got[0].Reason, "/srv/files") || !strings.Contains(got[1].Reason, "constraint") {
+	if len(got) != 2 || !strings.Contains(got[0].Reason, "/etc/files") || !strings.Contains(got[1].Reason, "constraint") {
 		t.Errorf("the interruptions are %+v", got)
 	}
 	w.until("has not stopped yet")

@@ -91,8 +91,8 @@ func whyNotOwn(s *volumes.Survey, u *volumes.Use, stack string) string {
 	return ""
 }
 
-// hasOtherWriter reports whether a service outside a stack writes to a host path on its home node. Only the host paths
-// of Compose projects have records, so this looks at the tasks.
+// hasOtherWriter reports whether a service outside a stack writes to a host path on its home node. Not all host paths
+// have records, so this looks at the tasks.
 func hasOtherWriter(v *store.View, u *volumes.Use, stack string) bool {
 	overlaps := func(hostPath string) bool {
 		return api.MayHoldData(hostPath) && api.PathsOverlap(path.Clean(hostPath), u.HostPath)

@@ -41,10 +41,15 @@ func hostData(v *store.View, s *api.Service) (out []string) {
 }
 
 // bindMounts names the writable bind mounts of a service that may hold data, and that have no home node.
-func bindMounts(v *store.View, s *api.Service) (out []string) {
+func bindMounts(v *store.View, s *api.Service) []string {
+	return bindMountsWithout(s, func(target string) bool { return isAccountedFor(v, s, target) })
+}
+
+// bindMountsWithout names the writable bind mounts of a service that may hold data, and skips some by their targets.
+func bindMountsWithout(s *api.Service, skip func(target string) bool) (out []string) {
 	for _, source := range api.WrittenBinds(&s.Spec) {
 		isDevice := strings.HasPrefix(source+"/", "/dev/")
-		needsWarning := func(m mount.Mount) bool { return m.Source == source && !isAccountedFor(v, s, m.Target) }
+		needsWarning := func(m mount.Mount) bool { return m.Source == source && !skip(m.Target) }
 		if api.MayHoldData(source) && !isDevice && slices.ContainsFunc(s.Spec.TaskTemplate.ContainerSpec.Mounts, needsWarning) {
 			out = append(out, "bind mount "+source)
 		}

@@ -41,10 +41,12 @@ func startFirstWarnings(v *store.View, s *api.Service) []string {
 	return out
 }
 
-// unguardedData lists the bind mounts and local volumes that a service writes to and that have no home node.
-// Nothing limits the number of tasks that write to such data at the same time.
+// unguardedData lists the bind mounts and local volumes that a service writes to, and for which nothing
+// limits the number of tasks that write to such data at the same time.
 func unguardedData(v *store.View, s *api.Service) []string {
-	out := bindMounts(v, s)
+	out := bindMountsWithout(s, func(target string) bool {
+		return api.HasNoHome(s.Spec.Labels, target) || api.HasProjectHostPaths(&s.Spec) && isAccountedFor(v, s, target)
+	})
 	for _, m := range api.VolumeMounts(s.ID, &s.Spec, 1) {
 		vol, _ := v.Volumes.One(store.ByName, m.Name)
 		settings, _ := api.ReadVolumeSettings(m.Labels)

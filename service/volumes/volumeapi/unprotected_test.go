@@ -173,15 +173,17 @@ func TestDataThatIsLeftBehind(t *testing.T) {
 		spec        []option
 		want, state string
 	}{
-		"bind mount":    {spec: []option{binds("/srv/a")}, want: "/srv/a"},
-		"read-only":     {spec: []option{binds("/srv/a"), lastMountReadOnly}},
+		"bind mount":    {spec: []option{binds("/srv/a"), replicas(2)}, want: "/srv/a"},
+		"one replica":   {spec: []option{binds("/srv/a")}},
+		"of the host":   {spec: []option{binds("/etc/app")}, want: "/etc/app"},
+		"read-only":     {spec: []option{binds("/srv/a"), lastMountReadOnly, replicas(2)}},
 		"socket":        {spec: []option{binds("/var/run/docker.sock")}},
 		"device":        {spec: []option{binds("/dev/dri")}},
 		"global":        {spec: []option{binds("/srv/a"), globalMode}},
-		"pinned":        {spec: []option{binds("/srv/a"), pinned}},
+		"pinned":        {spec: []option{binds("/srv/a"), pinned, replicas(2)}},
 		"with a home":   {spec: []option{mounts("data"), binds("/srv/a")}},
-		"o: bind":       {spec: []option{mounts("data"), directory}, want: "/srv/b", state: "per node"},
-		"block device":  {spec: []option{mounts("data"), driverOptions(map[string]string{"type": "ext4", "device": "/dev/sdb1"})}, want: "/dev/sdb1", state: "per node"},
+		"o: bind":       {spec: []option{mounts("data"), directory, replicas(2)}, want: "/srv/b", state: "per node"},
+		"block device":  {spec: []option{mounts("data"), driverOptions(map[string]string{"type": "ext4", "device": "/dev/sdb1"}), replicas(2)}, want: "/dev/sdb1", state: "per node"},
 		"tmpfs":         {spec: []option{mounts("data"), driverOptions(map[string]string{"type": "tmpfs", "device": "tmpfs"})}, state: "per node"},
 		"network share": {spec: []option{mounts("data"), driverOptions(map[string]string{"type": "nfs", "device": ":/export"})}, state: "shared"},
 		"no home asked": {spec: []option{mounts("data", "shoal.home=false")}, state: "per node"},
@@ -205,7 +207,7 @@ func TestDataThatIsLeftBehind(t *testing.T) {
 // TestExternalVolumeWithBindOption tests an external volume, whose bind options are not part of the service spec.
 func TestExternalVolumeWithBindOption(t *testing.T) {
 	w := newWorld(t)
-	s := w.Create(controltest.Spec("db", mounts("data")))
+	s := w.Create(controltest.Spec("db", mounts("data", "shoal.home=true"), replicas(2)))
 	w.follow()
 	w.editVolume("data", func(v *api.Volume) { v.State, v.Home, v.HostPath = api.VolumeShared, "", "/srv/b" })
 	wantLine(t, "notes", api.NoteTexts(volumeapi.Notes(w.View(), s)), "/srv/b")
@@ -216,13 +218,13 @@ func TestExternalVolumeWithBindOption(t *testing.T) {
 
 func TestMoveNamesBindMounts(t *testing.T) {
 	w := newWorld(t)
-	w.Create(controltest.Spec("db", mounts("data"), binds("/srv/a")))
+	w.Create(controltest.Spec("db", mounts("data"), binds("/etc/app")))
 	w.follow()
 	started, err := volumeapi.Move(t.Context(), w.Control, api.VolumeMove{Names: []string{"data"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantLine(t, "warnings", started.Warnings, "bind mount /srv/a: that data does not move, and stays on node n1")
+	wantLine(t, "warnings", started.Warnings, "bind mount /etc/app: that data does not move, and stays on node n1")
 }
 
 func TestMoveWithTaskThatDoesNotFollow(t *testing.T) {
