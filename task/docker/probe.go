@@ -15,8 +15,8 @@ import (
 )
 
 // A running container may not be ready for traffic yet. A container with a health check is ready when the
-// check passes. Other containers are ready when their ports accept connections (see listening.go). Until
-// then, the task is STARTING, gets no traffic, and delays a rolling update.
+// check passes (see earlycheck.go). Other containers are ready when their ports accept connections (see
+// listening.go). Until then, the task is STARTING, gets no traffic, and delays a rolling update.
 //
 // The readiness conditions are stored in the container's labels, because the daemon may restart at any time.
 // Inspect starts a probe for a container that has a condition, unless a probe is already running. The worker
@@ -65,7 +65,7 @@ func (p *probes) conditionOf(c *client.Client, in *container.InspectResponse) co
 		return nil
 	}
 	if h := in.State.Health; h != nil && h.Status != container.NoHealthcheck && h.Status != "" {
-		if check := startIntervalCheckOf(c, in, started); check != nil {
+		if check := p.earlyCheckOf(c, in, started); check != nil {
 			return check
 		}
 		return nil
@@ -75,59 +75,6 @@ func (p *probes) conditionOf(c *client.Client, in *container.InspectResponse) co
 	}
 	return nil
 }
-
-// startIntervalCheck emulates the health check start interval on engines that do not support it. During the start
-// period, this node runs the health check itself until the check passes once. After that, the engine's own
-// health status is used.
-type startIntervalCheck struct {
-	until  time.Time // The time at which the health check's start period ends.
-	every  time.Duration
-	passes func(ctx context.Context) bool
-}
-
-// startIntervalCheckOf returns the condition that emulates the health check start interval for a container. It
-// returns nil if no emulation is needed and the engine's health status is used as it is.
-func startIntervalCheckOf(c *client.Client, in *container.InspectResponse, started time.Time) *startIntervalCheck {
-	check := in.Config.Healthcheck
-	every, err := time.ParseDuration(in.Config.Labels[labelStartInterval])
-	if err != nil || every <= 0 || check == nil || in.State.Health.Status != container.Starting {
-		return nil
-	}
-	var command []string
-	switch {
-	case len(check.Test) > 1 && check.Test[0] == "CMD":
-		command = check.Test[1:]
-	case len(check.Test) == 2 && check.Test[0] == "CMD-SHELL":
-		command = []string{"/bin/sh", "-c", check.Test[1]}
-	default:
-		return nil // The health check comes from the image, which defines its own interval.
-	}
-	within := check.Timeout
-	if within <= 0 {
-		within = checkWithin
-	}
-	id := in.ID
-	return &startIntervalCheck{
-		until: started.Add(check.StartPeriod), every: every,
-		passes: func(ctx context.Context) bool { return runHealthCheck(ctx, c, id, command, within) },
-	}
-}
-
-// look implements condition.
-func (h *startIntervalCheck) look(ctx context.Context) (f finding, final bool) {
-	ctx, cancel := context.WithDeadline(ctx, h.until)
-	defer cancel()
-	if ctx.Err() == nil && h.passes(ctx) {
-		return finding{health: task.Healthy}, true
-	}
-	return finding{health: task.Starting}, ctx.Err() != nil
-}
-
-// pause implements condition.
-func (h *startIntervalCheck) pause() time.Duration { return min(h.every, time.Until(h.until)) }
-
-// checkWithin is the engine's default timeout of a health check.
-const checkWithin = 30 * time.Second
 
 // addresses returns the addresses at which this node can reach a container.
 func addresses(in *container.InspectResponse) []string {
@@ -143,23 +90,6 @@ func addresses(in *container.InspectResponse) []string {
 		}
 	}
 	return all
-}
-
-// runHealthCheck runs a health check command in a container once, and reports whether it succeeded.
-func runHealthCheck(ctx context.Context, c *client.Client, id string, command []string, within time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	made, err := c.ContainerExecCreate(ctx, id, container.ExecOptions{Cmd: command})
-	if err != nil || c.ContainerExecStart(ctx, made.ID, container.ExecStartOptions{Detach: true}) != nil {
-		return false
-	}
-	for range notify.NowAndEvery(ctx, probeMin) {
-		in, err := c.ContainerExecInspect(ctx, made.ID)
-		if err != nil || !in.Running {
-			return err == nil && in.ExitCode == 0
-		}
-	}
-	return false
 }
 
 // probes tracks the running readiness probes of containers and the results of finished probes.

@@ -3,8 +3,10 @@ package docker
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -17,50 +19,51 @@ import (
 	"github.com/shoal-cluster/shoal/task"
 )
 
-// TestProbes checks that a container counts as starting until its health check passes, and that the worker is
-// notified when probing ends.
-func TestProbes(t *testing.T) {
-	tests := []struct {
-		name   string
-		passes time.Duration // time until the health check passes
-		hinted time.Duration
-		want   task.Health // final result
+// TestEarlyHealthCheck checks when a container whose engine has no result yet becomes healthy or unhealthy.
+func TestEarlyHealthCheck(t *testing.T) {
+	const never, step = time.Hour, 50 * time.Millisecond
+	for name, tt := range map[string]struct {
+		startInterval time.Duration
+		// The container listens from the first time on. Its check passes between the other two.
+		listens, passes, fails time.Duration
+		want                   map[time.Duration]task.Health
 	}{
-		{name: "it is healthy early", passes: 200 * time.Millisecond, hinted: 200 * time.Millisecond, want: task.Healthy},
-		{name: "the engine will tell", passes: time.Hour, hinted: 5 * time.Second, want: task.Starting},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
+		"early failures do not count": {passes: 4 * time.Second, fails: never, want: map[time.Duration]task.Health{
+			3900 * time.Millisecond: task.Starting, 4600 * time.Millisecond: task.Healthy, 5 * time.Minute: task.Healthy,
+		}},
+		"a temporary server without a port": {listens: 8 * time.Second, fails: never, want: map[time.Duration]task.Health{
+			7900 * time.Millisecond: task.Starting, 8500 * time.Millisecond: task.Healthy,
+		}},
+		"the user's start interval": {startInterval: 10 * time.Second, passes: step, fails: never, want: map[time.Duration]task.Health{
+			9 * time.Second: task.Starting, 11 * time.Second: task.Healthy,
+		}},
+		"failures after a success": {fails: time.Second, want: map[time.Duration]task.Health{
+			step: task.Healthy, 89 * time.Second: task.Healthy, 91 * time.Second: task.Unhealthy,
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := newProbes(kernelNetwork{})
 				defer p.close()
+				var hints atomic.Int32
+				p.setNotifier(func(string) { hints.Add(1) })
 				begun := time.Now()
-				hints := make(chan string, 1)
-				p.setNotifier(func(taskID string) { hints <- taskID })
-				check := &startIntervalCheck{
-					until: begun.Add(5 * time.Second), every: 100 * time.Millisecond,
-					passes: func(context.Context) bool { return time.Since(begun) >= tt.passes },
+				check := &earlyCheck{
+					started: begun, startInterval: tt.startInterval, interval: 30 * time.Second, retries: 3,
+					isListening: func() bool { return time.Since(begun) >= tt.listens },
+					passes:      func(context.Context) bool { return time.Since(begun) >= tt.passes && time.Since(begun) < tt.fails },
 				}
-				ask := func() task.Health {
-					c := &task.Container{ID: "c", TaskID: "t", Health: task.Starting} // the health that the engine reports
+				c := &task.Container{ID: "c", TaskID: "t"}
+				p.applyResult(c, check)
+				for _, at := range slices.Sorted(maps.Keys(tt.want)) {
+					before := c.Health
+					time.Sleep(at - time.Since(begun))
 					p.applyResult(c, check)
-					return c.Health
-				}
-				if got := ask(); got != task.Starting {
-					t.Errorf("at first: %q", got)
-				}
-				if id := <-hints; id != "t" {
-					t.Errorf("hint at %q", id)
-				}
-				if after := time.Since(begun); after != tt.hinted {
-					t.Errorf("hinted after %s, want %s", after, tt.hinted)
-				}
-				for range 2 { // asking again returns the same answer
-					if got := ask(); got != tt.want {
-						t.Errorf("in the end: %q, want %q", got, tt.want)
+					if wasHinted := hints.Swap(0) > 0; c.Health != tt.want[at] || wasHinted != (c.Health != before) {
+						t.Errorf("after %s: %q, want %q; the worker was notified: %v", at, c.Health, tt.want[at], wasHinted)
 					}
 				}
-				p.applyResult(&task.Container{ID: "c"}, nil)
+				p.applyResult(c, nil)
 				if len(p.of) != 0 {
 					t.Error("an ended container is remembered")
 				}
@@ -75,9 +78,9 @@ func TestProbeEnds(t *testing.T) {
 		p := newProbes(kernelNetwork{})
 		defer p.close()
 		var looks atomic.Int32
-		p.applyResult(&task.Container{ID: "c"}, &startIntervalCheck{
-			until: time.Now().Add(time.Hour), every: time.Second,
-			passes: func(context.Context) bool { looks.Add(1); return false },
+		p.applyResult(&task.Container{ID: "c"}, &earlyCheck{
+			startInterval: time.Second,
+			passes:        func(context.Context) bool { looks.Add(1); return false },
 		})
 		time.Sleep(2500 * time.Millisecond)
 		p.applyResult(&task.Container{ID: "c"}, nil)
@@ -120,7 +123,7 @@ func TestProbeEndsWithContainer(t *testing.T) {
 			})
 			var probe context.Context
 			begun := make(chan struct{})
-			e.Tasks.probes.applyResult(&task.Container{ID: "c"}, &startIntervalCheck{until: time.Now().Add(time.Hour), passes: func(ctx context.Context) bool {
+			e.Tasks.probes.applyResult(&task.Container{ID: "c"}, &earlyCheck{passes: func(ctx context.Context) bool {
 				probe = ctx
 				close(begun)
 				<-ctx.Done()
@@ -163,7 +166,9 @@ func TestProofOf(t *testing.T) {
 		"it has ended":              {func(c *container.InspectResponse) { c.State.Running = false }, false},
 		"no port":                   {func(c *container.InspectResponse) { c.Config.Labels = nil }, false},
 		"somebody's network":        {func(c *container.InspectResponse) { c.NetworkSettings.Networks = nil }, false},
-		"its health check tells":    {healthy, false},
+		"a health check":            {healthy, true},
+		"the engine has a result":   {func(c *container.InspectResponse) { healthy(c); c.State.Health.Status = container.Healthy }, false},
+		"the engine checks early":   {func(c *container.InspectResponse) { healthy(c); c.Config.Healthcheck.StartInterval = time.Second }, false},
 		"with an emulated interval": {func(c *container.InspectResponse) { healthy(c); c.Config.Labels[labelStartInterval] = "1s" }, true},
 	} {
 		p := newProbes(kernelNetwork{}).conditionOf(nil, in(tt.change))

@@ -192,7 +192,7 @@ func compile(s *api.NodeState, a *api.Assignment, networks map[string]string, dn
 }
 
 // healthFor returns a health check that the engine's API version accepts. If the engine does not support the
-// start interval, that field is cleared and shoal emulates the interval (see startIntervalCheck).
+// start interval, that field is cleared and shoal emulates the interval (see earlyCheck).
 func healthFor(h *container.HealthConfig, version string) *container.HealthConfig {
 	if h == nil || h.StartInterval == 0 || !versions.LessThan(version, startInterval) {
 		return h

@@ -136,6 +136,9 @@ func (e *Engine) execute(ctx context.Context, x *execution, p *process) string {
 	e.mu.Lock()
 	defer e.unlock()
 	c, result := x.container, runCommand(x.options.Cmd)
+	if c.process == p && c.isHealthCheck(x.options.Cmd) {
+		result.code = c.healthResult().ExitCode
+	}
 	if p.cgroup.frozen() {
 		result = commandResult{output: frozenExecError + "\r\n", code: 128}
 	}

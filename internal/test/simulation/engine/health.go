@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -87,6 +88,15 @@ func (e *Engine) checkHealth(c *instance) {
 	if health.Status != before {
 		e.publishContainer(c, events.ActionHealthStatus+events.Action(": "+health.Status), nil)
 	}
+}
+
+// isHealthCheck reports whether a command is that of the container's health check, with or without a shell.
+func (c *instance) isHealthCheck(command []string) bool {
+	if c.health == nil {
+		return false
+	}
+	check := c.config.Healthcheck.Test[1:]
+	return len(command) >= len(check) && slices.Equal(command[len(command)-len(check):], check)
 }
 
 // healthResult runs a health check. It passes if the application is up, unless its command always fails, as "false" does.
