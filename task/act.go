@@ -23,6 +23,7 @@ type result struct {
 	container *Container
 	seen      bool // container was inspected after the action
 	writer    PlainWriter
+	stopTook  time.Duration
 
 	preStop *api.Assignment // the task, if its pre_stop hooks belong to the action
 	hookErr error           // why a post_start or pre_stop hook has failed
@@ -114,7 +115,9 @@ func (w *Worker) act(ctx context.Context, r *result, s *api.NodeState, a *api.As
 	case stop:
 		waitForBacklog(ctx, s, a, r.container)
 		r.hookErr = w.runPreStop(ctx, r.preStop)
+		began := time.Now()
 		r.err = x.Stop(ctx, r.container.ID)
+		r.stopTook = time.Since(began)
 	case remove:
 		r.err = x.Remove(ctx, r.container.ID)
 	}
@@ -148,6 +151,7 @@ func (l *loop) finished(r result) {
 	e.saw(r.container, r.seen && !e.again && l.listed)
 	e.again = false
 	e.hooks.finished(r)
+	e.stopTook = max(e.stopTook, r.stopTook)
 	if r.cut {
 		return
 	}

@@ -21,6 +21,8 @@ type entry struct {
 	// when this daemon process was told to stop the task; zero if the request came before the daemon started,
 	// or never
 	stopAt time.Time
+	// how long the engine has needed to stop the container
+	stopTook time.Duration
 
 	container *Container
 	seen      bool // the container field has been refreshed since the engine was last connected

@@ -105,6 +105,8 @@ type situation struct {
 	// check's own retries decide.
 	healthyWithin  time.Duration
 	mayConvertData bool // see api.TaskData.MayConvert
+	// stopTook is how long the engine has needed to stop the container.
+	stopTook time.Duration
 
 	hooks        hookState
 	postStartDue bool // the post_start hooks have yet to run
@@ -149,7 +151,7 @@ func next(s situation, now time.Time) step {
 		case s.job && s.first && s.status.State == swarm.TaskStateRunning:
 			return s.observe(now) // report the real result, because whether the job task completed decides whether it runs again
 		}
-		return s.become(swarm.TaskStateShutdown, "shutdown", s.hooks.preStopError, now)
+		return s.shutDown(now)
 	}
 	if s.lostOwner {
 		return s.withoutOwner(now)

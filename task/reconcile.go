@@ -154,6 +154,7 @@ func (l *loop) situation(e *entry) situation {
 	s.held, s.resumes, s.confirmed = e.held != "", e.resumes, l.confirmed
 	s.awaitsManagers = l.awaitsManagers(e)
 	s.stale = l.stale
+	s.stopTook = e.stopTook
 	if e.assignment != nil {
 		s.job = e.assignment.Task.RunsOnce()
 		s.mayConvertData = e.assignment.Task.Data().MayConvert

@@ -102,6 +102,7 @@ const (
 	ReasonEarlierData   ReasonCode = "EarlierData"   // The task has started with older data, after a failover or a restore. Fields: Name.
 	ReasonHiddenFiles   ReasonCode = "HiddenFiles"   // Files that a container has changed hide newer files of the project.
 	ReasonFileConflicts ReasonCode = "FileConflicts" // Files that containers wrote conflict with other files, and were set aside.
+	ReasonStopTimeout   ReasonCode = "StopTimeout"   // The task was killed, because it did not exit within its grace period.
 	ReasonImageVolume   ReasonCode = "ImageVolume"   // The data of the image's VOLUME is not stored in the volume or host path above it. Fields: Path, Name.
 )
 

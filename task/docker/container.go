@@ -323,7 +323,7 @@ func (e *Executor) Stop(ctx context.Context, id string) error {
 		if err := e.preStarts.stop(ctx, c, id); err != nil {
 			return err
 		}
-		return c.ContainerStop(ctx, id, container.StopOptions{})
+		return c.ContainerStop(ctx, id, stopOptions(ctx, c, id))
 	})
 }
 

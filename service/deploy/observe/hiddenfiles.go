@@ -12,12 +12,7 @@ import (
 )
 
 // hiddenFileWarnings returns the nodes' warnings that files which containers wrote hide newer files of the project.
-func hiddenFileWarnings(ctx context.Context, cluster Details, s swarm.Service) (warnings []string) {
-	if !slices.ContainsFunc(api.ProjectMounts(s.Spec.Labels), func(m api.ProjectMount) bool { return !m.Unwritten }) {
-		return nil
-	}
-	// An error is ignored, because the service has converged.
-	tasks, _ := cluster.TasksWithReasons(ctx, filters.NewArgs(filters.Arg("service", s.ID)))
+func hiddenFileWarnings(ctx context.Context, cluster Details, s swarm.Service, tasks []api.TaskWithReason) (warnings []string) {
 	for _, t := range tasks {
 		if t.Status.State != swarm.TaskStateRunning {
 			continue

@@ -84,7 +84,9 @@ func Service(ctx context.Context, cluster Services, id string) (health.Observati
 // ports on which no task listens, and data that is not stored in the service's volumes. These are not errors,
 // because some programs never listen on the port or never store data at that path.
 func TaskWarnings(ctx context.Context, cluster Details, s swarm.Service) (warnings []string) {
-	warnings = append(hiddenFileWarnings(ctx, cluster, s), emptyMountWarnings(ctx, cluster, s)...)
+	// An error is ignored, because the service has converged.
+	tasks, _ := cluster.TasksWithReasons(ctx, filters.NewArgs(filters.Arg("service", s.ID)))
+	warnings = slices.Concat(hiddenFileWarnings(ctx, cluster, s, tasks), slowStopWarnings(s, tasks), emptyMountWarnings(ctx, cluster, s))
 	if len(api.ClientPorts(&s.Spec)) == 0 && !api.WritesMounts(&s.Spec) {
 		return warnings
 	}

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package initprocess
+
+const nativeSigwait = -1
+
+func signalNumber(string) int { return 0 }
