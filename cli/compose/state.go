@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/service"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 func stateCommands() []command.Spec {
@@ -89,23 +90,35 @@ func inSeconds(n uint64) time.Duration { return time.Duration(min(n, 1<<31)) * t
 
 // start starts the services that are stopped or have exited, each after its dependencies.
 func (p *project) start(ctx context.Context, services []*deployed) error {
-	for _, stage := range p.startOrder(services) {
+	return p.inStartOrder(ctx, services, func(stage []*deployed, watches *manage.Watches) error {
 		exited := filter(stage, func(s *deployed) bool { return !s.isStopped() && s.hasExited() })
 		stopped := filter(stage, func(s *deployed) bool { return s.isStopped() && !s.isOnlyForRun() })
-		if err := errors.Join(p.change(ctx, "Starting", service.Restart, exited), p.change(ctx, "Starting", service.Start, stopped)); err != nil {
-			return err
-		}
-	}
-	return nil
+		restartErr := p.change(ctx, "Starting", service.Restart, exited, watches)
+		return errors.Join(restartErr, p.change(ctx, "Starting", service.Start, stopped, watches))
+	})
 }
 
-// change starts, stops or restarts services, and waits for the result.
-func (p *project) change(ctx context.Context, verb string, how service.StateChange, services []*deployed) error {
+// inStartOrder changes services as soon as their dependencies are ready, and then waits until all have converged.
+func (p *project) inStartOrder(ctx context.Context, services []*deployed, change func([]*deployed, *manage.Watches) error) error {
+	var watches manage.Watches
+	for _, stage := range p.startOrder(services) {
+		if err := change(stage, &watches); err != nil {
+			return err
+		}
+		if watches.HasFailed() {
+			break
+		}
+	}
+	return command.WaitResult(ctx, watches.Wait(ctx))
+}
+
+// change starts, stops or restarts services, and waits for the result. With watches, it waits only until they are ready.
+func (p *project) change(ctx context.Context, verb string, how service.StateChange, services []*deployed, watches *manage.Watches) error {
 	if len(services) == 0 {
 		return nil
 	}
 	fmt.Fprintln(p.cli.Out, verb, strings.Join(fullNames(services), ", "))
-	return how.Apply(ctx, p.cli, fullNames(services), service.StateOptions{Quiet: true, NoNames: true})
+	return how.Apply(ctx, p.cli, fullNames(services), service.StateOptions{Quiet: true, NoNames: true, Watches: watches})
 }
 
 func runStop(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -121,7 +134,7 @@ func (p *project) stop(ctx context.Context, in command.Input, services []*deploy
 	for _, stage := range slices.Backward(p.startOrder(services)) {
 		stage = filter(stage, func(s *deployed) bool { return s.isActive() || !s.isStopped() && !s.hasCompleted() })
 		done := p.killAfterTimeout(ctx, in, stage)
-		failed = errors.Join(failed, p.change(ctx, "Stopping", service.Stop, stage))
+		failed = errors.Join(failed, p.change(ctx, "Stopping", service.Stop, stage, nil))
 		done()
 	}
 	return failed
@@ -194,12 +207,10 @@ func runRestart(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	defer p.killAfterTimeout(ctx, in, services)()
-	for _, stage := range p.startOrder(services) {
-		if err := p.change(ctx, "Restarting", service.Restart, stage); err != nil {
-			return asComposeError(ctx, err)
-		}
-	}
-	return nil
+	err = p.inStartOrder(ctx, services, func(stage []*deployed, watches *manage.Watches) error {
+		return p.change(ctx, "Restarting", service.Restart, stage, watches)
+	})
+	return asComposeError(ctx, err)
 }
 
 func runKill(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -244,7 +255,7 @@ func (p *project) kill(ctx context.Context, services []*deployed, signal string)
 		}
 	}
 	if signalName(signal) != "KILL" {
-		return errors.Join(failed, p.change(ctx, "Stopping", service.Stop, toStop))
+		return errors.Join(failed, p.change(ctx, "Stopping", service.Stop, toStop, nil))
 	}
 	for _, s := range toStop {
 		if ctx.Err() == nil {

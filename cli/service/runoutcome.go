@@ -35,7 +35,7 @@ func waitForRun(ctx context.Context, cli *command.CLI, made manage.Change, name 
 	if run == 0 {
 		return wait(ctx, cli, made, name, quiet)
 	}
-	if err := waitWith(ctx, cli, made, name, quiet, observeRun(cli, run)); err != nil {
+	if err := waitWith(ctx, cli, made, name, quiet, manage.WaitOptions{Observe: observeRun(cli, run)}); err != nil {
 		return err
 	}
 	for began := time.Now(); ; {

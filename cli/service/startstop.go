@@ -54,6 +54,8 @@ type StateOptions struct {
 	Detach bool
 	// Quiet hides the progress, and NoNames the names of the changed services.
 	Quiet, NoNames bool
+	// Watches makes Apply return as soon as the services are ready. The caller must then call its Wait. It needs Quiet.
+	Watches *manage.Watches
 }
 
 func stateOptions(in command.Input) StateOptions {
@@ -104,7 +106,13 @@ func (c StateChange) Apply(ctx context.Context, cli *command.CLI, names []string
 		return errors.Join(failed...)
 	}
 	for _, w := range waitFor {
-		if err := waitForRun(ctx, cli, w.made, w.name, w.run, options.Quiet); err != nil {
+		var err error
+		if w.run == 0 {
+			err = waitWith(ctx, cli, w.made, w.name, options.Quiet, manage.WaitOptions{Watches: options.Watches})
+		} else {
+			err = waitForRun(ctx, cli, w.made, w.name, w.run, options.Quiet)
+		}
+		if err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", w.name, err))
 		}
 	}

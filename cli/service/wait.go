@@ -14,12 +14,12 @@ import (
 
 // wait shows a service's progress until the service has converged or the user interrupts the command.
 func wait(ctx context.Context, cli *command.CLI, made manage.Change, name string, quiet bool) error {
-	return waitWith(ctx, cli, made, name, quiet, nil)
+	return waitWith(ctx, cli, made, name, quiet, manage.WaitOptions{})
 }
 
-// waitWith shows a service's progress until the service has converged or the user interrupts the command. If
-// observe is not nil, it replaces the default function that fetches the service's current state.
-func waitWith(ctx context.Context, cli *command.CLI, made manage.Change, name string, quiet bool, observe observer) error {
+// waitWith shows a service's progress until the service has converged or the user interrupts the command.
+// It sets the options that print.
+func waitWith(ctx context.Context, cli *command.CLI, made manage.Change, name string, quiet bool, options manage.WaitOptions) error {
 	m, err := cli.Manage()
 	if err != nil {
 		return err
@@ -29,14 +29,12 @@ func waitWith(ctx context.Context, cli *command.CLI, made manage.Change, name st
 		out = io.Discard
 	}
 	watch, display := health.WatchRollout(name, made.Rollout), progress.NewDisplay(out)
-	err = m.Wait(ctx, made.Service, name, watch, manage.WaitOptions{
-		Observe: observe,
-		Show:    func(f health.Frame) error { return display.Show(f) },
-		OnCrashLoop: func(report string) {
-			cli.Warnf("%s", report)
-			display = progress.NewDisplay(out) // Restart the progress display below the warning.
-		},
-	})
+	options.Show = func(f health.Frame) error { return display.Show(f) }
+	options.OnCrashLoop = func(report string) {
+		cli.Warnf("%s", report)
+		display = progress.NewDisplay(out) // Restart the progress display below the warning.
+	}
+	err = m.Wait(ctx, made.Service, name, watch, options)
 	if err != nil && errors.Is(err, ctx.Err()) {
 		return stoppedWaiting(cli, watch, made.Service, quiet)
 	}

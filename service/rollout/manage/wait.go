@@ -40,6 +40,8 @@ type WaitOptions struct {
 	IsAfterRepair bool
 	// EndsWithoutTasks ends the wait with a warning if the service gets no tasks.
 	EndsWithoutTasks bool
+	// Watches makes the wait end as soon as the service is ready, and takes over the rest of its monitor period.
+	Watches *Watches
 }
 
 // UnplaceableError is the error that Wait returns if tasks of a service could not be scheduled on any node
@@ -55,77 +57,20 @@ func (e UnplaceableError) Error() string {
 // service has converged or its update has failed. If ctx is canceled first, Wait returns ctx.Err(), and the
 // cluster continues the update.
 func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, options WaitOptions) error {
-	look := options.Observe
-	if look == nil {
-		look = func(ctx context.Context, id string) (health.Observation, error) {
-			return observe.Service(ctx, c.Cluster, id)
-		}
+	w := &waiter{Client: c, id: id, name: name, watch: watch, options: options, answered: time.Now()}
+	if options.Watches != nil {
+		return options.Watches.awaitReady(ctx, w)
 	}
+	return pollUntil(ctx, w.look)
+}
+
+// pollUntil calls look until it is done or fails.
+func pollUntil(ctx context.Context, look func(context.Context) (isDone bool, err error)) error {
 	poll := time.NewTicker(PollEvery)
 	defer poll.Stop()
-	var (
-		nodes    map[string]bool
-		nodesAt  time.Time
-		answered = time.Now()
-		stuck    time.Time // stuck is the time since which tasks have been unschedulable, or zero.
-		idle     time.Time // idle is the time since which the service has had no task that is meant to run, or zero.
-		earlier  map[string]bool
-	)
 	for {
-		if time.Since(nodesAt) >= nodesEvery {
-			if down, err := c.downNodes(ctx); err == nil {
-				nodes, nodesAt = down, time.Now()
-			}
-		}
-		seen, err := look(ctx, id)
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case dockerclient.IsErrConnectionFailed(err) && time.Since(answered) < UnreachableFor:
-		case err != nil:
+		if isDone, err := look(ctx); isDone || err != nil {
 			return err
-		default:
-			answered = time.Now()
-			seen = watch.Own(seen)
-			seen.Down = nodes
-			frame, done, result := watch.Observe(seen, answered)
-			stuck = health.Since(stuck, !watch.Converged() && health.LacksNode(seen), answered)
-			if !done && !stuck.IsZero() && answered.Sub(stuck) >= health.UnplaceableFor {
-				result = UnplaceableError{Service: name}
-			}
-			if options.IsAfterRepair && earlier == nil {
-				earlier = taskIDs(seen)
-			}
-			if options.EndsWithoutTasks {
-				idle = health.Since(idle, !done && !slices.ContainsFunc(seen.Tasks, isWanted), answered)
-				if !idle.IsZero() && answered.Sub(idle) >= noTasksFor {
-					c.warn(fmt.Sprintf("service %s gets no tasks: see 'shoal service explain %[1]s'", name))
-					return nil
-				}
-			}
-			crashes := !seen.Update().InProgress() && health.InCrashLoop(withoutTasks(seen, earlier))
-			if crashes && result == nil && options.EndsOnCrashLoop {
-				result = errKeepsFailing
-			}
-			crashes = crashes && options.OnCrashLoop != nil
-			if result != nil || crashes {
-				frame = frame.WithoutErrors()
-			}
-			if options.Show != nil {
-				if err := options.Show(frame); err != nil {
-					return fmt.Errorf("show progress: %w", err)
-				}
-			}
-			switch {
-			case result != nil:
-				return c.report(ctx, name, seen, result)
-			case done:
-				c.warn(observe.TaskWarnings(ctx, c.Cluster, seen.Service)...)
-				return nil
-			case crashes:
-				options.OnCrashLoop(c.report(ctx, name, seen, errCrashLoop).Error())
-				options.OnCrashLoop = nil
-			}
 		}
 		select {
 		case <-ctx.Done():
@@ -133,6 +78,91 @@ func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, 
 		case <-poll.C:
 		}
 	}
+}
+
+// waiter is the state of the wait for one service.
+type waiter struct {
+	Client
+	id, name string
+	watch    *health.Watch
+	options  WaitOptions
+
+	nodes    map[string]bool
+	nodesAt  time.Time
+	answered time.Time
+	stuck    time.Time // stuck is the time since which tasks have been unschedulable, or zero.
+	idle     time.Time // idle is the time since which the service has had no task that is meant to run, or zero.
+	earlier  map[string]bool
+}
+
+// look reads the state of the service once.
+func (w *waiter) look(ctx context.Context) (isDone bool, err error) {
+	if time.Since(w.nodesAt) >= nodesEvery {
+		if down, err := w.downNodes(ctx); err == nil {
+			w.nodes, w.nodesAt = down, time.Now()
+		}
+	}
+	seen, err := w.observe(ctx)
+	switch {
+	case ctx.Err() != nil:
+		return false, ctx.Err()
+	case dockerclient.IsErrConnectionFailed(err) && time.Since(w.answered) < UnreachableFor:
+		return false, nil
+	case err != nil:
+		return false, err
+	}
+	w.answered = time.Now()
+	seen = w.watch.Own(seen)
+	seen.Down = w.nodes
+	return w.evaluate(ctx, seen, w.answered)
+}
+
+func (w *waiter) observe(ctx context.Context) (health.Observation, error) {
+	if w.options.Observe != nil {
+		return w.options.Observe(ctx, w.id)
+	}
+	return observe.Service(ctx, w.Cluster, w.id)
+}
+
+func (w *waiter) evaluate(ctx context.Context, seen health.Observation, now time.Time) (isDone bool, err error) {
+	frame, done, result := w.watch.Observe(seen, now)
+	w.stuck = health.Since(w.stuck, !w.watch.Converged() && health.LacksNode(seen), now)
+	if !done && !w.stuck.IsZero() && now.Sub(w.stuck) >= health.UnplaceableFor {
+		result = UnplaceableError{Service: w.name}
+	}
+	if w.options.IsAfterRepair && w.earlier == nil {
+		w.earlier = taskIDs(seen)
+	}
+	if w.options.EndsWithoutTasks {
+		w.idle = health.Since(w.idle, !done && !slices.ContainsFunc(seen.Tasks, isWanted), now)
+		if !w.idle.IsZero() && now.Sub(w.idle) >= noTasksFor {
+			w.warn(fmt.Sprintf("service %s gets no tasks: see 'shoal service explain %[1]s'", w.name))
+			return true, nil
+		}
+	}
+	crashes := !seen.Update().InProgress() && health.InCrashLoop(withoutTasks(seen, w.earlier))
+	if crashes && result == nil && w.options.EndsOnCrashLoop {
+		result = errKeepsFailing
+	}
+	crashes = crashes && w.options.OnCrashLoop != nil
+	if result != nil || crashes {
+		frame = frame.WithoutErrors()
+	}
+	if w.options.Show != nil {
+		if err := w.options.Show(frame); err != nil {
+			return false, fmt.Errorf("show progress: %w", err)
+		}
+	}
+	switch {
+	case result != nil:
+		return true, w.report(ctx, w.name, seen, result)
+	case done:
+		w.warn(observe.TaskWarnings(ctx, w.Cluster, seen.Service)...)
+	case crashes:
+		w.options.OnCrashLoop(w.report(ctx, w.name, seen, errCrashLoop).Error())
+		w.options.OnCrashLoop = nil
+	}
+	return done, nil
 }
 
 func isWanted(t swarm.Task) bool {
