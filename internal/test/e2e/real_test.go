@@ -64,6 +64,7 @@ func TestRealSoftware(t *testing.T) {
 		"Stacks": func(t *testing.T) {
 			t.Run("Web", r.web)
 			t.Run("Cache", r.cache)
+			t.Run("FirstStart", r.firstStart)
 		},
 		"Projects": func(t *testing.T) { runComposeProjects(t, bed, debian) },
 	})
