@@ -82,9 +82,6 @@ func (c converter) shareVolumes(out *Stack) error {
 			}
 		}
 	}
-	if c.semantics == ComposeSemantics {
-		assignHomes(out)
-	}
 	return nil
 }
 

@@ -11,9 +11,12 @@ import (
 	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
-// DeclareVolumes sets Volumes, and under ComposeSemantics the api.HostPathsLabel of the services. It must be called again
-// after mounts were changed.
+// DeclareVolumes sets Volumes. Under ComposeSemantics, it also sets the api.HostPathsLabel of the services and the
+// api.HomeLabel of their mounts. It must be called again after mounts were changed.
 func (s *Stack) DeclareVolumes() error {
+	if s.Semantics == ComposeSemantics {
+		assignHomes(s)
+	}
 	var all []*swarm.ServiceSpec
 	for i := range s.Services {
 		spec := &s.Services[i].Spec

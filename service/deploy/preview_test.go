@@ -239,3 +239,33 @@ func TestMoveRule(t *testing.T) {
 		equal(t, fmt.Sprintf("%q", rule), got, want)
 	}
 }
+
+func TestReplicasOfAPreviewShareTheVolumesThatReplaceSharedStorage(t *testing.T) {
+	const file = `
+services:
+  web: {image: web, volumes: ["nfs:/1", "theirs:/2"], deploy: {replicas: 2}}
+volumes:
+  nfs: {driver_opts: {type: nfs, o: addr=192.0.2.1, device: ":/shop"}}
+  theirs: {external: true}
+`
+	p := &stackPreview{of: "shop", name: "pr-1"}
+	name := api.PreviewStack(p.of, p.name)
+	project, err := compose.Load(t.Context(), compose.Input{
+		Name: name, Files: []string{"-"}, Stdin: strings.NewReader(file), Dir: t.TempDir(), Semantics: compose.ComposeSemantics,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	stack, err := project.Stack(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := p.convert(stack); err != nil {
+		t.Fatal(err)
+	}
+	var homes []string
+	for _, m := range api.VolumeMounts("", &stack.Services[0].Spec, 1) {
+		homes = append(homes, m.Labels[api.HomeLabel])
+	}
+	equal(t, api.HomeLabel, homes, []string{"true", "true"})
+}
