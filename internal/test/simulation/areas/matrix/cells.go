@@ -55,7 +55,9 @@ func Cells(failures known.List) []Cell {
 	}
 	for _, o := range questionOperations() {
 		for _, name := range questionSettings {
-			cells = append(cells, newCell(o, name, []string{name}))
+			if isPlayedWith(o, name) {
+				cells = append(cells, newCell(o, name, []string{name}))
+			}
 		}
 	}
 	return cells

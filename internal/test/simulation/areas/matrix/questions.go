@@ -21,6 +21,8 @@ var questionSettings = []string{"volume", "git"}
 // question is a change that shoal refuses if no user can confirm it.
 type question struct {
 	name string
+	// isLocal is set if the cause is in files that a commit does not have.
+	isLocal bool
 	// prepare, if set, changes the project before its first deployment.
 	prepare func(*project)
 	// cause makes the change. The error of its deployment must have each of the messages.
@@ -118,6 +120,54 @@ var questions = []question{
 		messages: []string{"./site is empty here", `"x-shoal-paths: {./site: files}"`},
 		fix:      func(t *trial) { t.project.compose.at("x-shoal-paths")["./site"] = "files" },
 	},
+	{
+		name: "lost-value",
+		prepare: func(p *project) {
+			p.app().at("environment")["GREETING"] = "${GREETING:-hello}"
+			p.files[".env"] = "GREETING=hi\n"
+		},
+		cause:    func(t *trial) { t.project.files[".env"] = "OTHER=1\n" },
+		messages: []string{"variable GREETING is not set", `"GREETING="`},
+		fix:      func(t *trial) { t.project.files[".env"] = "GREETING=\n" },
+	},
+	{
+		name:     "files-for-a-volume",
+		prepare:  func(p *project) { p.mount("./site", "/site") },
+		cause:    func(t *trial) { t.project.files["site/index.html"] = "Welcome" },
+		messages: []string{"./site has files now", "x-shoal-paths: {./site: volume}"},
+		fix:      func(t *trial) { t.project.compose.at("x-shoal-paths")["./site"] = "volume" },
+	},
+	{
+		name:    "local-data",
+		isLocal: true,
+		cause: func(t *trial) {
+			t.project.files[".gitignore"] = "rows\n"
+			t.project.files["rows/1"] = "1"
+			t.project.app().add("volumes", "./rows:/rows")
+		},
+		messages: []string{"./rows has local content", "x-shoal-paths: {./rows: volume}"},
+		fix:      func(t *trial) { t.project.compose.at("x-shoal-paths")["./rows"] = "volume" },
+	},
+	{
+		name:    "ignored-files",
+		isLocal: true,
+		prepare: func(p *project) {
+			p.files["site/index.html"] = "Welcome"
+			p.app().add("volumes", "./site:/site:ro")
+		},
+		cause: func(t *trial) {
+			t.project.files[".gitignore"] = "dist\n"
+			t.project.files["site/dist/app.js"] = "built"
+		},
+		messages: []string{"without what git ignores (dist)", "x-shoal-paths: {./site: files}"},
+		fix:      func(t *trial) { t.project.compose.at("x-shoal-paths")["./site"] = "files" },
+	},
+}
+
+// isPlayedWith reports whether the operation of a question has a cell for one of the questionSettings.
+func isPlayedWith(o operation, setting string) bool {
+	isLocal := func(q question) bool { return q.isLocal && questionPrefix+q.name == o.name }
+	return setting != "git" || !slices.ContainsFunc(questions, isLocal)
 }
 
 // questionOperations returns an operation for each question.
