@@ -11,9 +11,9 @@ import (
 	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
-// DeclareVolumes sets Volumes. Under ComposeSemantics, it also sets the api.HostPathsLabel of the services and the
-// api.HomeLabel of their mounts. It must be called again after mounts were changed.
-func (s *Stack) DeclareVolumes() error {
+// DeclareVolumes sets Volumes and LabelConflicts. Under ComposeSemantics, it also sets the api.HostPathsLabel of the
+// services and the api.HomeLabel of their mounts. It must be called again after mounts were changed.
+func (s *Stack) DeclareVolumes() {
 	if s.Semantics == ComposeSemantics {
 		assignHomes(s)
 	}
@@ -27,7 +27,10 @@ func (s *Stack) DeclareVolumes() error {
 		all = append(all, spec)
 	}
 	volumes, err := writers.DeclareVolumes("", all...)
-	s.Volumes = writers.Shared(volumes)
+	s.Volumes, s.LabelConflicts = writers.Shared(volumes), nil
+	if err != nil {
+		s.LabelConflicts = writers.Conflicts(all...)
+	}
 	for _, spec := range all {
 		group := writers.GroupOf(&api.Service{Spec: *spec}, s.Volumes)
 		paths := slices.DeleteFunc(slices.Clone(group.Data), func(data api.GroupData) bool { return data.HostPath == "" })
@@ -36,5 +39,4 @@ func (s *Stack) DeclareVolumes() error {
 			spec.Labels[api.HostPathsLabel] = string(label)
 		}
 	}
-	return err
 }

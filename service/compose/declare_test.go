@@ -86,15 +86,18 @@ func TestDeclaredVolumes(t *testing.T) {
 	}
 }
 
-func TestConflictingVolumeLabelsAreRefused(t *testing.T) {
+func TestConflictingVolumeLabelsAreDescribed(t *testing.T) {
 	const file = `
 services: {a: {image: x, volumes: ["one:/data"]}, z: {image: x, volumes: ["two:/data"]}}
 volumes: {one: {name: data, labels: {shoal.trash: 1d}}, two: {name: data, labels: {shoal.trash: 2d}}}
 `
-	_, err := convertAs(t, ComposeSemantics, file)
+	stack, err := convertAs(t, ComposeSemantics, file)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, want := range []string{"shoal.trash=1d in service", "_a, and shoal.trash=2d in service", "_z: "} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("error %v, want %q", err, want)
+		if got := stack.LabelConflicts["data"]; !strings.Contains(got, want) {
+			t.Errorf("the conflict is %q, want %q", got, want)
 		}
 	}
 }

@@ -40,6 +40,8 @@ type Stack struct {
 	Configs  []swarm.ConfigSpec
 	// Volumes declares the data that several services use, whether or not these services are selected.
 	Volumes []api.VolumeSpec `json:",omitempty"`
+	// LabelConflicts describes the conflicting settings of volumes, by the volume's name. Only the leader knows which are new.
+	LabelConflicts map[string]string `json:",omitempty"`
 	// Services are sorted by name.
 	Services []Service
 	// Unselected holds the names of the services that the Compose files define, but that are left as they are in the
@@ -223,9 +225,7 @@ func (p *Project) Stack(name string) (*Stack, error) {
 	if err := cmp.Or(p.disk.inputs.failure(), errors.Join(wrong...)); err != nil {
 		return nil, err
 	}
-	if err := out.DeclareVolumes(); err != nil {
-		return nil, err
-	}
+	out.DeclareVolumes()
 	if c.semantics == ComposeSemantics {
 		c.fillEmptyFiles(out) // This follows the check for errors, because a source that cannot be read has no data either.
 	}

@@ -62,7 +62,8 @@ func (p *stackPreview) convert(stack *compose.Stack) (*previewConverter, error) 
 		c.ports(s)
 		c.routes(s)
 	}
-	return c, errors.Join(append(c.wrong, stack.DeclareVolumes())...)
+	stack.DeclareVolumes()
+	return c, errors.Join(c.wrong...)
 }
 
 func (c *previewConverter) note(format string, args ...any) {

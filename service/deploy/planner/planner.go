@@ -144,6 +144,7 @@ func (p *planner) planStack(ctx context.Context) error {
 	}
 	if p.purpose != ForRunning {
 		p.refuseDatabasePorts()
+		p.refuseLabelConflicts()
 	}
 	if p.purpose == ForPinning {
 		return nil

@@ -86,6 +86,23 @@ func getsHome(users []user) bool {
 	return slices.ContainsFunc(users, writesAlone) && !slices.ContainsFunc(users, needsSeveralNodes)
 }
 
+// Conflicts describes the settings to which the mounts of a project give different values, by the name of the volume.
+func Conflicts(services ...*swarm.ServiceSpec) (conflicts map[string]string) {
+	users := map[string][]user{}
+	for _, spec := range services {
+		for _, m := range DeclaringMounts(&api.Service{Spec: *spec}) {
+			users[m.Name] = append(users[m.Name], user{VolumeMount: m, service: spec.Name})
+		}
+	}
+	conflicts = map[string]string{}
+	for name := range users {
+		if _, err := labelsOf(users[name]); err != nil {
+			conflicts[name] = err.Error()
+		}
+	}
+	return conflicts
+}
+
 // labelsOf merges the labels that mounts give a volume. Of different values, the result has the one that sorts last.
 func labelsOf(users []user) (labels map[string]string, err error) {
 	labels = map[string]string{}
