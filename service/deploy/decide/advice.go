@@ -40,6 +40,8 @@ type Aftermath struct {
 	// MayHaveChangedData is set if the old version no longer starts, or if the new version was stopped while it worked on its data.
 	MayHaveChangedData bool
 	HasRestorePoint    bool
+	// Hints name likely causes with their fixes, and come before the next step.
+	Hints []string
 	// paused is an unchanged service whose earlier update is paused. Deploying the same files again does not resume it.
 	paused string
 	// startOver has a step for each service whose first task has left new data half-initialized.
@@ -75,6 +77,10 @@ func (p *Progress) Aftermath(stack string, hasWorked bool) Aftermath {
 
 // NextStep returns the one thing to do about a failed deployment.
 func (a Aftermath) NextStep(result api.ReleaseResult, failed []FailedService) string {
+	return strings.Join(append(slices.Clone(a.Hints), a.step(result, failed)), "\n")
+}
+
+func (a Aftermath) step(result api.ReleaseResult, failed []FailedService) string {
 	for _, s := range failed {
 		if step := MemoryStep(s.Name, s.Task, !a.FromFolder); step != "" {
 			steps := append([]string{step}, a.startOver...)

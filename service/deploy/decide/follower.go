@@ -37,6 +37,8 @@ type Follower struct {
 	nextStep     string
 	hasReadyTask bool
 	early        earlyFailure
+	// hasWaitedUnready is set once a task's program has run without being ready.
+	hasWaitedUnready bool
 	// changesData is set while a task migrates or converts data, and hasWorkedOnData once a conversion was seen.
 	changesData, hasWorkedOnData bool
 	// isRestored is set by FollowRestore. firstFailed is when such a service would otherwise have failed.
@@ -64,6 +66,7 @@ func (f *Follower) Observe(o health.Observation, now time.Time) {
 	o = f.Own(o)
 	f.spec = o.Service.Spec
 	f.hasReadyTask = slices.ContainsFunc(o.Tasks, func(t swarm.Task) bool { return o.Task(t).Serves() })
+	f.hasWaitedUnready = f.hasWaitedUnready || slices.ContainsFunc(o.Tasks, runsUnready)
 	f.Rollout.Observe(f.withoutUnplaced(o), now)
 	f.excuseRestored(o, now)
 	f.acceptBackgroundJob(o, now)

@@ -19,6 +19,7 @@ import (
 func (w *waiter) report(ctx context.Context, timedOut bool) error {
 	report := &events.RolloutError{Skipped: w.Waiting()}
 	var results []api.ReleaseResult
+	var hints []string
 	for _, f := range w.Followers {
 		if f.Result == health.Succeeded {
 			continue
@@ -30,6 +31,9 @@ func (w *waiter) report(ctx context.Context, timedOut bool) error {
 		}
 		if f.FailedUpdate != nil {
 			failure.Details = append(w.describeFailedUpdate(ctx, f), failure.Details...)
+		}
+		if hint := f.PeerNamesHint(failure.Details); hint != "" {
+			hints = append(hints, hint)
 		}
 		report.Services = append(report.Services, failure)
 		results = append(results, failure.Result)
@@ -44,7 +48,7 @@ func (w *waiter) report(ctx context.Context, timedOut bool) error {
 	for _, result := range []api.ReleaseResult{api.ReleaseFailed, api.ReleaseRolledBack, api.ReleaseUnplaceable, api.ReleaseTimedOut} {
 		if slices.Contains(results, result) {
 			report.Result = result
-			w.advise(ctx, report)
+			w.advise(ctx, report, hints)
 			return report
 		}
 	}
@@ -79,11 +83,12 @@ func (w *waiter) culprit(ctx context.Context, f *decide.Follower) *swarm.Task {
 	return f.Failure
 }
 
-// advise adds the user's next step to a report, and whether the deployment should be reverted.
-func (w *waiter) advise(ctx context.Context, report *events.RolloutError) {
+// advise adds the user's next step to a report, and whether the deployment should be reverted. hints name likely causes.
+func (w *waiter) advise(ctx context.Context, report *events.RolloutError, hints []string) {
 	releases, _ := w.cluster.Releases(ctx, w.stack.Name) // Without the history, no rollback is recommended.
 	after := w.Aftermath(w.stack.Name, slices.ContainsFunc(releases, func(r api.Release) bool { return r.Worked() }))
 	after.HasRestorePoint = after.MayHaveChangedData && w.hasRestorePoint(ctx)
+	after.Hints = hints
 	after.FromGit = w.Unattended
 	after.IsRollback = w.release != 0
 	after.FromFolder = slices.ContainsFunc(w.Followers, func(f *decide.Follower) bool { return f.Service.Spec.Labels[decide.FolderLabel] != "" })
