@@ -114,6 +114,8 @@ type LastWriter struct {
 	Service string
 	// Alone is set if the service ran one task, and no other writer had the same image and command.
 	Alone bool `json:",omitempty"`
+	// HadTwin is set if there has ever been such a writer. Two such services stop and start one after the other.
+	HadTwin bool `json:",omitempty"`
 }
 
 // NewVolume returns the record of a volume that has just been declared, and whose data has yet to be located.

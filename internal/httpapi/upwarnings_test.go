@@ -51,7 +51,8 @@ func TestSharingIsReportedWhenItBegins(t *testing.T) {
 	}
 	u.run("shop", upOffline+" --dry-run", 0, replicas, services)
 	u.run("shop", upOffline+" --scale web=1", 0, "!shop_uploads")
-	u.run("shop", upOffline, 0, replicas, "!"+services)
+	u.run("shop", upOffline, 1, replicas, "shoal.overlap=true", "Nothing was changed")
+	u.run("shop", upOffline+" --yes", 0, replicas, "!"+services)
 	u.run("shop", upOffline+" --dry-run", 0, replicas, services)
 }
 

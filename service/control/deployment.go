@@ -17,6 +17,8 @@ type Deployment struct {
 	Number uint64
 	// Volumes are those that the deployment's stack declares.
 	Volumes []api.VolumeSpec
+	// IsPlanned is set if the leader runs the deployment. It has checked the plan as a whole before the first step.
+	IsPlanned bool
 }
 
 type deploymentKey struct{}

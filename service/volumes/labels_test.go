@@ -58,7 +58,7 @@ func TestChangedSettingReplacesNoTask(t *testing.T) {
 func (w *world) deployment(project ...*swarm.ServiceSpec) func(swarm.ServiceSpec) {
 	declared, err := writers.DeclareVolumes("", project...)
 	w.must(err)
-	ctx, err := w.WithDeployment(w.ctx, control.Deployment{Stack: "shop", Volumes: writers.Shared(declared)})
+	ctx, err := w.WithDeployment(w.ctx, control.Deployment{Stack: "shop", Volumes: writers.Shared(declared), IsPlanned: true})
 	w.must(err)
 	return func(spec swarm.ServiceSpec) {
 		_, err := serviceapi.Create(ctx, w.Control, spec, "")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/service/rules/writers"
 )
 
 // recordMounts stores where services write the volume. After the stack was removed, that tells which new volume would
@@ -21,6 +22,14 @@ func (u *Use) recordMounts() {
 	}
 	if len(mounts) > 0 && !slices.Equal(mounts, u.LastMounts) {
 		u.Edit().LastMounts = mounts
+	}
+}
+
+// recordWriters stores which services write the volume alone. After they were stopped or removed, that tells a second
+// writer from replicas that only start again.
+func (u *Use) recordWriters(v *store.View) {
+	if last := writers.LastWriters(u.Name, u.LastWriters, u.Writers, v.MainOf); !slices.Equal(last, u.LastWriters) {
+		u.Edit().LastWriters = last
 	}
 }
 

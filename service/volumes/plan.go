@@ -86,6 +86,7 @@ func planSurvey(s *Survey, results map[string]result, now, leading time.Time, ne
 	for _, u := range p.Volumes {
 		u.Follow()
 		u.forgetDroppedMounts(v)
+		u.recordWriters(v)
 		u.recordHostnames(v)
 		if op := u.Operation; op != nil && op.Kind != api.OperationBackup {
 			if _, known := operations[op.ID]; !known {

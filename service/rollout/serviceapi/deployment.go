@@ -18,7 +18,7 @@ func (ch *change) joinDeployment(ctx context.Context, v *store.View) {
 	if !ok {
 		return
 	}
-	ch.inDeployment = true
+	ch.inDeployment, ch.isPlanned = true, d.IsPlanned
 	if open := releases.Open(v, d.Stack); open != nil {
 		ch.release = open.Release.ID
 	}

@@ -61,6 +61,10 @@ type change struct {
 	plansRestore bool
 	// inDeployment is set if the change is part of a stack deployment.
 	inDeployment bool
+	// isPlanned is set if the leader has accepted the plan of that deployment.
+	isPlanned bool
+	// answered has the questions that the user has answered for this change.
+	answered api.Answered
 	// release is the ID of the release that the deployment makes, if the deployment has reported it.
 	release string
 	// volumes are those that the deployment declares.
@@ -106,6 +110,7 @@ var errChecksPending = errors.New("checks outside the cluster state must run fir
 // image scanners, and then retries the transaction.
 func changeService(ctx context.Context, c *control.Control, ch *change) error {
 	ch.joinDeployment(ctx, c.View())
+	ch.answered, _ = control.AnsweredOf(ctx)
 	for {
 		made, err := commit(ctx, c, ch)
 		if errors.Is(err, errChecksPending) {
@@ -213,6 +218,9 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 		return outcome{}, err
 	}
 	if err := c.CheckSidecarAuthors(v, old, s); err != nil {
+		return outcome{}, err
+	}
+	if err := ch.refuseSecondWriters(tx, s); err != nil {
 		return outcome{}, err
 	}
 	return made, nil

@@ -5,6 +5,7 @@ package writers
 import (
 	"cmp"
 	"fmt"
+	"math"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -27,6 +28,15 @@ func MostReplicas(spec *swarm.ServiceSpec) int {
 	return most
 }
 
+// mostTasks returns how many tasks of a replicated service or job can run at the same time.
+func mostTasks(spec *swarm.ServiceSpec) int {
+	if spec.Mode.ReplicatedJob != nil {
+		total, concurrent := api.JobSize(spec.Mode)
+		return int(min(total, concurrent, math.MaxInt32))
+	}
+	return MostReplicas(spec)
+}
+
 // Describe names the data of a mount as the user has written it.
 func Describe(m api.VolumeMount) string {
 	return cmp.Or(m.Labels[api.ProjectPathLabel], m.HostPath, "the volume "+m.Name)
@@ -40,7 +50,7 @@ func HowToAllow(m api.VolumeMount) string {
 	if isDeclared && m.Labels[api.ProjectPathLabel] == "" {
 		return "give the volume the label " + api.VolumeOverlapLabel + "=true"
 	}
-	return fmt.Sprintf(`run "shoal volume update --label-add %s=true %s" after the deployment`, api.VolumeOverlapLabel, m.Name)
+	return fmt.Sprintf(`run "shoal volume update --label-add %s=true %s"`, api.VolumeOverlapLabel, m.Name)
 }
 
 // Refusal returns the reason why a service cannot have a number of replicas, or "". Docker Compose refuses to scale any
@@ -58,9 +68,10 @@ func Refusal(spec *swarm.ServiceSpec, replicas int) string {
 	return ""
 }
 
-// Warning returns the warning for a mount whose data several replicas write, or "". The stored volume may be nil.
-func Warning(spec *swarm.ServiceSpec, m api.VolumeMount, stored *api.Volume) string {
-	replicas := MostReplicas(spec)
+// Warning returns the warning for a mount whose data several replicas write, or "". runsAs is the spec of a sidecar's
+// owner, or the spec itself. The stored volume may be nil.
+func Warning(spec, runsAs *swarm.ServiceSpec, m api.VolumeMount, stored *api.Volume) string {
+	replicas := mostTasks(runsAs)
 	if replicas < 2 || m.ReadOnly || m.PerSlot || m.HoldsLogs(stored) || m.AllowsOverlap(stored) || api.HasNoHome(spec.Labels, m.Target) {
 		return ""
 	}

@@ -139,8 +139,8 @@ func (e *execution) run(ctx context.Context) (outcome executor.Outcome, err erro
 	var stack struct{ Volumes []api.VolumeSpec }
 	_ = json.Unmarshal(request.Stack, &stack) // A rollback has no stack, and the executor reports an invalid one.
 	cluster := &executor.Cluster{
-		Leader: e.c, Caller: caller, Deployment: control.Deployment{Stack: job.Stack, Number: d.Number, Volumes: stack.Volumes},
-		Host: e.parts.Host, Feed: feed, BeforeStep: e.parts.BeforeStep,
+		Deployment: control.Deployment{Stack: job.Stack, Number: d.Number, Volumes: stack.Volumes, IsPlanned: true},
+		Leader:     e.c, Caller: caller, Host: e.parts.Host, Feed: feed, BeforeStep: e.parts.BeforeStep,
 	}
 	return executor.Run(control.WithAnswered(ctx, request.Answered), cluster, job)
 }

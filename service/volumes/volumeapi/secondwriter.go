@@ -42,91 +42,165 @@ func checkReplaced(v *store.View, s, old *api.Service) error {
 	return nil
 }
 
-// NewSecondWriters returns a question for each second writer that a change of a service adds. The views are the states
-// before and after the change.
-func NewSecondWriters(before, after *store.View, s *api.Service) []api.Question {
-	questions := secondWriters(after, s)
-	if old, ok := before.Services.Get(s.ID); ok && len(questions) > 0 {
-		for _, known := range secondWriters(before, old) {
-			questions = slices.DeleteFunc(questions, func(q api.Question) bool { return q.ID() == known.ID() })
+// NewSecondWriters returns a question for each piece of data that one task has written alone, and on which a change of a
+// service starts a second writer. The views are the states before and after the change.
+func NewSecondWriters(before, after *store.View, s *api.Service) (questions []api.Question) {
+	var asked []string
+	for _, w := range secondWriters(after, s) {
+		if !slices.Contains(asked, w.data) && w.isNew(before) {
+			questions = append(questions, w.question)
+			asked = append(asked, w.data)
 		}
 	}
 	return questions
 }
 
 func secondWriterWarnings(v *store.View, s *api.Service) (warnings []string) {
-	for _, q := range secondWriters(v, s) {
-		warnings = append(warnings, q.Text)
+	for _, w := range secondWriters(v, s) {
+		if !w.differInVariables() {
+			warnings = append(warnings, w.question.Text)
+		}
 	}
 	return warnings
 }
 
+// secondWriter is data that one program writes in several tasks.
+type secondWriter struct {
+	data    string
+	service *api.Service
+	// twin is another service with the same image and command. It is nil if the tasks are replicas of the service.
+	twin     *api.Service
+	question api.Question
+}
+
+// isNew reports whether one task has been the program's only writer of the data up to a state.
+func (w secondWriter) isNew(before *store.View) bool {
+	last := lastWriters(before, w.data)
+	isOwn := func(l api.LastWriter) bool {
+		return l.Service == w.service.Spec.Name || w.twin != nil && l.Service == w.twin.Spec.Name
+	}
+	// Replicas that begin to mount the data have no history, so that of the other services decides.
+	if w.twin != nil || slices.ContainsFunc(last, isOwn) {
+		last = slices.DeleteFunc(last, func(l api.LastWriter) bool { return !isOwn(l) })
+	}
+	wasShared := slices.ContainsFunc(last, func(l api.LastWriter) bool { return !l.Alone })
+	wereTwins := w.twin != nil && len(last) == 2 && last[0].HadTwin && last[1].HadTwin
+	return len(last) > 0 && !wasShared && !wereTwins && !w.bothWrite(before)
+}
+
+// bothWrite reports whether twins write the same data in a state. Docker's client updates one after the other, so their
+// commands may differ for a moment.
+func (w secondWriter) bothWrite(v *store.View) bool {
+	if w.twin == nil {
+		return false
+	}
+	one, hasOne := v.Services.One(store.ByName, w.service.Spec.Name)
+	other, hasOther := v.Services.One(store.ByName, w.twin.Spec.Name)
+	if !hasOne || !hasOther || !writers.IsActive(&one.Spec) || !writers.IsActive(&other.Spec) {
+		return false
+	}
+	return len(writers.SharedData(&one.Spec, &other.Spec)) == len(writers.SharedData(&w.service.Spec, &w.twin.Spec))
+}
+
+// differInVariables reports whether twins of one stack have other variables, which often select the role of a program.
+func (w secondWriter) differInVariables() bool {
+	if w.twin == nil || w.service.Spec.Labels[api.StackLabel] != w.twin.Spec.Labels[api.StackLabel] {
+		return false
+	}
+	return !slices.Equal(w.service.Spec.TaskTemplate.ContainerSpec.Env, w.twin.Spec.TaskTemplate.ContainerSpec.Env)
+}
+
+// lastWriters returns how services have written data. The result is empty if no task has had the data yet. The volume's
+// record may lag behind the services, and a network share has no record.
+func lastWriters(v *store.View, data string) []api.LastWriter {
+	services := slices.Collect(v.Services.By(store.ByVolume, data))
+	vol, isStored := v.Volumes.One(store.ByName, data)
+	if !isStored {
+		vol = &api.Volume{}
+	}
+	if !vol.Created && !slices.ContainsFunc(services, func(s *api.Service) bool { return hasStartedTask(v, s) }) {
+		return nil
+	}
+	return writers.LastWriters(data, vol.LastWriters, services, v.MainOf)
+}
+
+func hasStartedTask(v *store.View, s *api.Service) bool {
+	for t := range v.Tasks.By(store.ByService, s.ID) {
+		if t.Status.State == swarm.TaskStateStarting || t.Status.State == swarm.TaskStateRunning {
+			return true
+		}
+	}
+	return false
+}
+
 // secondWriters finds the data of a service that one program writes in several tasks: in replicas, or in two services.
-func secondWriters(v *store.View, s *api.Service) (questions []api.Question) {
+func secondWriters(v *store.View, s *api.Service) (found []secondWriter) {
 	if !writers.IsActive(&s.Spec) {
 		return nil
 	}
-	questions = writingReplicas(v, s)
+	found = writingReplicas(v, s)
 	for _, sidecar := range v.AllSidecarsOf(s) { // Sidecars are scaled with their owner.
-		questions = append(questions, writingReplicas(v, sidecar)...)
+		found = append(found, writingReplicas(v, sidecar)...)
 	}
-	return append(questions, writingTwins(v, s)...)
+	for _, twin := range twinsOf(v, s) {
+		found = append(found, writingTwins(v, s, twin)...)
+	}
+	return found
 }
 
-func writingReplicas(v *store.View, s *api.Service) (questions []api.Question) {
+func writingReplicas(v *store.View, s *api.Service) (found []secondWriter) {
 	for _, m := range api.DataMounts(s, &s.Spec, 1) {
 		vol, _ := v.Volumes.One(store.ByName, m.Name)
 		// The replicas of a local volume without a home node usually rely on each node having its own volume.
 		isShared := m.Driver && !m.Local || orchestrator.HasHome(v, s, m, vol)
+		isShared = isShared || vol != nil && vol.State == api.VolumeShared && vol.HostPath == "" // An external volume is on a share.
 		// Docker Compose has one node, so its replicas always share an external volume.
 		isShared = isShared || m.Type == api.DataVolume && len(m.Labels) == 0 && api.HasComposeRules(s.Spec.Labels)
-		if text := writers.Warning(&s.Spec, m, vol); text != "" && isShared {
+		if text := writers.Warning(&s.Spec, &v.MainOf(s).Spec, m, vol); text != "" && isShared {
 			text = "service " + s.Spec.Name + ": " + text
 			q := api.Question{Kind: api.QuestionSecondWriter, Subject: s.Spec.Name + " " + m.Name, Text: text}
-			questions = append(questions, q)
+			found = append(found, secondWriter{data: m.Name, service: s, question: q})
 		}
 	}
-	return questions
+	return found
 }
 
-// writingTwins finds other services that run the same program on a service's data, as after a project was renamed.
-func writingTwins(v *store.View, s *api.Service) (questions []api.Question) {
-	mounts := orchestrator.OneWriterMounts(v, s)
-	if len(mounts) == 0 || api.Job(s.Spec.Mode) {
+// twinsOf returns the other active servers that run the same program as a server, and may mount its data.
+func twinsOf(v *store.View, s *api.Service) (twins []*api.Service) {
+	if api.Job(s.Spec.Mode) {
 		return nil
 	}
-	seen := map[string]bool{s.ID: true}
-	for _, m := range mounts {
+	for _, m := range api.DataMounts(s, &s.Spec, 1) {
 		key := m.Name
 		if m.Type == api.DataHostPath {
 			key = store.AnyVolume // Each stack has its own name for a host path.
 		}
 		for other := range v.Services.By(store.ByVolume, key) {
-			if seen[other.ID] || !isTwin(&s.Spec, &other.Spec) {
-				continue
+			isTwin := other.ID != s.ID && writers.SameProgram(&s.Spec, &other.Spec) && !api.Job(other.Spec.Mode)
+			if isTwin && !slices.Contains(twins, other) && writers.IsActive(&other.Spec) {
+				twins = append(twins, other)
 			}
-			data := writers.Describe(m)
-			if !slices.Contains(writers.SharedData(&s.Spec, &other.Spec), data) {
-				continue
-			}
-			seen[other.ID] = true
-			names := []string{"service " + s.Spec.Name, serviceName(other, s)}
-			slices.Sort(names) // Both services get the same question, so a deployment asks once.
-			both := strings.Join(names, " and ")
-			text := fmt.Sprintf("%s run the same program and both write to %s, which corrupts the files of a database: "+
-				"stop one of them, or %s if several writers are safe", both, data, writers.HowToAllow(m))
-			questions = append(questions, api.Question{Kind: api.QuestionSecondWriter, Subject: both + " " + m.Name, Text: text})
 		}
 	}
-	return questions
+	return twins
 }
 
-// isTwin reports whether another service is an active copy of a server. Within a stack, variables often select the role of
-// a program, so they must be equal, too.
-func isTwin(spec, other *swarm.ServiceSpec) bool {
-	if !writers.SameProgram(spec, other) || api.Job(other.Mode) || !writers.IsActive(other) {
-		return false
+// writingTwins finds the data that twins both write, although one of them must be its only writer, as after a project
+// was renamed.
+func writingTwins(v *store.View, s, twin *api.Service) (found []secondWriter) {
+	names := []string{"service " + s.Spec.Name, serviceName(twin, s)}
+	slices.Sort(names) // Both services get the same question, so a deployment asks once.
+	both := strings.Join(names, " and ")
+	shared := append(writers.SharedData(&s.Spec, &twin.Spec), writers.SharedData(&twin.Spec, &s.Spec)...)
+	for _, m := range append(orchestrator.OneWriterMounts(v, s), orchestrator.OneWriterMounts(v, twin)...) {
+		data := writers.Describe(m)
+		if !slices.Contains(shared, data) || slices.ContainsFunc(found, func(w secondWriter) bool { return w.data == m.Name }) {
+			continue
+		}
+		text := fmt.Sprintf("%s run the same program and both write to %s, which corrupts the files of a database: "+
+			"stop one of them, or %s if several writers are safe", both, data, writers.HowToAllow(m))
+		q := api.Question{Kind: api.QuestionSecondWriter, Subject: both + " " + m.Name, Text: text}
+		found = append(found, secondWriter{data: m.Name, service: s, twin: twin, question: q})
 	}
-	return spec.Labels[api.StackLabel] != other.Labels[api.StackLabel] ||
-		slices.Equal(spec.TaskTemplate.ContainerSpec.Env, other.TaskTemplate.ContainerSpec.Env)
+	return found
 }

@@ -19,6 +19,7 @@ var operations = []operation{
 	{name: "cancel", do: cancelDeployment},
 	{name: "rollback", do: rollBack},
 	{name: "rollback-with-data", do: rollBackWithData},
+	{name: "second-writer", do: addSecondWriter, needs: []string{"volume"}},
 	{name: "run", do: runLike},
 	{name: "compose-run", do: composeRun},
 	{name: "down-up", do: downAndUp},

@@ -83,10 +83,7 @@ func newProject(names []string) (*project, error) {
 		p.mountVolume()
 	}
 	p.labels()["shoal.http"] = "shop.test"
-	p.app().at("deploy")["replicas"] = p.replicas
-	if p.sleeps {
-		p.labels()["shoal.autoscale"] = fmt.Sprint("0-", p.replicas)
-	}
+	p.scale(p.replicas)
 	return p, nil
 }
 

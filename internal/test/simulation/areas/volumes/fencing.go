@@ -94,8 +94,12 @@ func share(r *play.Run, args story.Args) {
 	}
 	name := owner + "-" + writer
 	mount := "src=" + args.Get("volume") + ",dst=/data,volume-label=" + api.HALabel + "=true"
+	if writer == "replicas" {
+		mount += ",volume-label=" + api.VolumeOverlapLabel + "=true"
+	}
 	create := []string{"service", "create", "--detach", "--name", name, "--mount", mount}
-	run(r, slices.Concat(create, options[writer], []string{r.Image("db:1")})...)
+	// With the database's own command, the service would be refused as a second writer.
+	run(r, slices.Concat(create, options[writer], []string{r.Image("db:1"), writer})...)
 	time.Sleep(args.Duration("for"))
 	r.Facts.Begin(play.Fact{Kind: play.StopAsked, Service: name})
 	// The cluster cannot converge with an endless job or hook, so the removal must outlast a fault.
