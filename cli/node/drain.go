@@ -40,7 +40,13 @@ func beforeDrain(ctx context.Context, cli *command.CLI, m manage.Client, in comm
 	volumes, _ := m.VolumesOn(ctx, node.ID) // The caller may drain nodes without the permission to list volumes.
 	pinned := manage.PinnedServices(name, volumes)
 	movesData = in.Bool("move-volumes")
-	if pinned != "" && !in.Changed("move-volumes") && causesAvoidableOutage(ctx, cli, node, volumes, displaced) {
+	stopsServices := in.Changed("move-volumes") && !movesData
+	paths := slices.DeleteFunc(slices.Clone(volumes), func(v api.VolumeStatus) bool { return v.Type != api.DataHostPath })
+	if !stopsServices && causesAvoidableOutage(ctx, cli, node, paths, displaced) {
+		return nil, false, errors.New(manage.PinnedServices(name, paths) + " The node was not drained, because shoal does not move host paths: " +
+			`stop the services first with "shoal service stop", or add --move-volumes=false to stop them until the node is active again`)
+	}
+	if !in.Changed("move-volumes") && causesAvoidableOutage(ctx, cli, node, volumes, displaced) {
 		if err := confirmMove(ctx, cli, pinned); err != nil {
 			return nil, false, err
 		}
@@ -62,7 +68,7 @@ func beforeDrain(ctx context.Context, cli *command.CLI, m manage.Client, in comm
 // causesAvoidableOutage reports whether a drain would stop a running service that needs the node's volumes, although the
 // cluster has another node. running has the IDs of the services with a running task on the node.
 func causesAvoidableOutage(ctx context.Context, cli *command.CLI, node swarm.Node, volumes []api.VolumeStatus, running []string) bool {
-	if !isInService(node) {
+	if !isInService(node) || !slices.ContainsFunc(volumes, manage.PinsServices) {
 		return false
 	}
 	// If a list fails, the drain counts as an outage, because the flag decides in both directions.

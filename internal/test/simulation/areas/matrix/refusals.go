@@ -20,7 +20,7 @@ var refusals = []refusal{
 	{"preview", []string{"host-path"}, "would write to the same host path", "the preview would change the files of production"},
 	{"preview-with-data", []string{"host-path"}, "would write to the same host path", "the preview would change the files of production"},
 	{"preview-with-data", []string{"token"}, "needs that right", "the role deploy may not read the data of production"},
-	{"drain", hostPaths, "has no running task: no suitable node", "a host path belongs to its host, so only the user moves it"},
+	{"drain", hostPaths, "does not move host paths", "a host path belongs to its host, so only the user moves it"},
 	{"failover", hostPaths, "does not move or replicate", "a volume replica would overwrite a directory of another host"},
 	{"shutdown", hostPaths, "does not move or replicate", "a volume replica would overwrite a directory of another host"},
 	{"stop-engine", hostPaths, "does not move or replicate", "a volume replica would overwrite a directory of another host"},
