@@ -60,16 +60,19 @@ func (t *trial) awaitCommit(branch string) stack {
 
 func waitForCheck(t *trial) {
 	next := t.newRelease()
-	command := append(t.publish(next, "main"), "--wait-for-check", "test")
+	follow := t.publish(next, "main")
+	command := append(slices.Clone(follow), "--wait-for-check", "test")
 	report := func(state string) {
 		t.git.AddStatus(repository, outside.CommitStatus{Commit: t.git.Head(repository, "main"), Context: "test", State: state})
 	}
 	report("failure")
 	t.expectExit("the deployment of a commit with a failed check", t.Shoal(t.asDeveloper(command...)...), 1)
+	t.expectExit("the same deployment without the flag", t.Shoal(t.asDeveloper(follow...)...), 1)
 	t.expectServing(production, t.deployed)
 	report("success")
 	t.expectServing(t.awaitCommit("main"), next)
 	t.deployed = next
+	t.develop(append(follow, "--wait-for-check", "none")...) // No test reports on the later commits of the cell.
 }
 
 // promote builds a release in a stack that has only the app's code, and deploys that image to production.
