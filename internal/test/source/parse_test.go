@@ -20,7 +20,7 @@ var machineInput = map[string]string{
 	"service/compose/encrypted/sops.go":     "sops writes the values",
 	"task/builder/buildkit/grpc.go":         "BuildKit's client writes the header",
 	"task/docker/listening.go":              "shoal writes the container's labels",
-	"task/docker/probe.go":                  "shoal writes the container's labels",
+	"task/docker/earlycheck.go":             "shoal writes the container's labels",
 }
 
 // TestUserInputHasOneParser keeps durations, sizes and booleans from having a different syntax in each place.
