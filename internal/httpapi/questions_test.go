@@ -70,3 +70,19 @@ func TestLeaderRefusesAnOpenQuestionOfItsOwnPlan(t *testing.T) {
 		})
 	}
 }
+
+func TestServiceOfOtherFilesIsNoFormerService(t *testing.T) {
+	project := func(name string) string {
+		return "services: {" + name + ": {image: " + name + ", volumes: ['" + name + ":/data'], " + idle + "}}\nvolumes: {" + name + ": {}}"
+	}
+	u := newProjectUser(t, map[string]string{"shop/compose.yaml": project("db")})
+	u.run("shop", "up --pull never", 0)
+	u.putVolume(&api.Volume{
+		Name: "shop_db", Home: "unreachable", Created: true, Labels: map[string]string{api.StackLabel: "shop"},
+		LastMounts: []api.LastMount{{Service: "shop_db", Target: "/data"}},
+	})
+	u.write("shop/compose.yaml", project("cache"))
+	u.run("shop", "up --pull never", 1, "no service takes over the volume shop_db", "shoal.dropped-mounts=db:/data")
+	t.Setenv("COMPOSE_IGNORE_ORPHANS", "true")
+	u.run("shop", "up --pull never", 0, "!no service takes over")
+}

@@ -9,7 +9,9 @@ import (
 // takeQuestions adds the questions of the leader's dry run to the plan, and drops those that do not apply.
 func (p *planner) takeQuestions(preview *api.Preview) {
 	preview.Questions = slices.DeleteFunc(preview.Questions, func(q api.Question) bool {
-		return q.FormerService != "" && p.stack.Defines(q.FormerService)
+		_, exists := p.had[q.FormerService]
+		isInOtherFiles := exists && p.IgnoreOrphans
+		return q.FormerService != "" && (p.stack.Defines(q.FormerService) || isInOtherFiles)
 	})
 	p.result.addQuestions(preview.Questions...)
 }
