@@ -85,7 +85,8 @@ func TestEveryLabel(t *testing.T) {
 		api.HostNamespacesLabel: "pid", api.NetworkModeLabel: "none", api.ProjectFilesLabel: `[{"Source":"./conf","Target":"/conf"}]`,
 		api.SidecarOfLabel: "vpn", api.SidecarSharesLabel: "pid", api.SidecarAfterLabel: "vpn:healthy", api.SidecarsLabel: "proxy",
 		api.IPCLabel: "shareable", api.NoHomeLabel: "/cache", api.OutboundLabel: "false", api.RestorePointsLabel: "always",
-		api.SwapLabel: "512M", api.SwappinessLabel: "7", api.ReadyLabel: "start", api.HostIPLabel: "127.0.0.1", api.ProxyProtocolLabel: "v2",
+		api.DroppedMountsLabel: "data:/data",
+		api.SwapLabel:          "512M", api.SwappinessLabel: "7", api.ReadyLabel: "start", api.HostIPLabel: "127.0.0.1", api.ProxyProtocolLabel: "v2",
 		"shoal.exclusive": "true", "shoal.exclusive.lease": "30s", api.FollowLabel: "digest", api.FollowEveryLabel: "1h",
 		api.ScheduleLabel: "@daily", "shoal.schedule.timezone": "Europe/Berlin", "shoal.schedule.overlap": "allow", "shoal.schedule.deadline": "2h",
 	}
