@@ -437,6 +437,11 @@ func allowSettings(v *store.View, spec, old *swarm.ServiceSpec) error {
 	if _, err := api.ReadSettings(spec.Labels); err != nil {
 		return control.Invalid("%v", err)
 	}
+	if spec.Labels[api.DroppedMountsLabel] != "" && (old == nil || old.Labels[api.DroppedMountsLabel] == "") {
+		if err := v.RequireVersion(api.Version07, "the label "+api.DroppedMountsLabel); err != nil {
+			return err
+		}
+	}
 	// The host IPs are validated again here, because the spec that a rollback restores skips the validation
 	// of client requests.
 	if err := validateHostIPs(spec); err != nil {
