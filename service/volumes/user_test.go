@@ -78,25 +78,7 @@ func restarted(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }
 
 func (w *world) create(name string, options ...option) {
 	w.t.Helper()
-	var id string
-	w.must(confirming(w.ctx, func(ctx context.Context) (err error) {
-		id, err = serviceapi.Create(ctx, w.Control, controltest.Spec(name, options...), "")
-		return err
-	}))
-	w.record.note("create %s as %.4s", name, id)
-}
-
-// confirming makes a request as a user who answers every question with yes. All services here run the same program.
-func confirming(ctx context.Context, request func(context.Context) error) error {
-	var answered api.Answered
-	for {
-		err := request(control.WithAnswered(ctx, answered))
-		reason := api.ReasonOf(err)
-		if reason.Code != api.ReasonUnanswered || slices.Contains(answered, reason.Name) {
-			return err
-		}
-		answered = append(answered, reason.Name)
-	}
+	w.record.note("create %s as %.4s", name, w.Create(controltest.Spec(name, options...)).ID)
 }
 
 // deploy creates a service whose volumes get the given node as their first home node, and waits until the
@@ -125,7 +107,7 @@ func (w *world) change(name string, options ...option) {
 		for _, change := range options {
 			change(&next)
 		}
-		err := confirming(w.ctx, func(ctx context.Context) error {
+		err := controltest.Confirming(w.ctx, func(ctx context.Context) error {
 			return serviceapi.Update(ctx, w.Control, s.ID, serviceapi.UpdateRequest{Version: s.Version, Spec: next})
 		})
 		if !errors.Is(err, control.ErrOutOfSequence) && controltest.ErrorText(err) != control.ErrOutOfSequence.Error() {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -208,7 +209,10 @@ func (w *World) Change(id string, change func(*swarm.ServiceSpec)) *api.Service 
 	s := w.Service(id)
 	next := specs.Copy(s.Spec)
 	change(&next)
-	if err := serviceapi.Update(w.T.Context(), w.Control, id, serviceapi.UpdateRequest{Version: s.Version, Spec: next}); err != nil {
+	err := Confirming(w.T.Context(), func(ctx context.Context) error {
+		return serviceapi.Update(ctx, w.Control, id, serviceapi.UpdateRequest{Version: s.Version, Spec: next})
+	})
+	if err != nil {
 		w.T.Fatal(err)
 	}
 	return w.Service(id)
@@ -341,11 +345,29 @@ func (w *World) LimitedTo(stack string, allow ...string) *control.Control {
 // MustCreate creates a service with a caller's permissions, and returns its ID.
 func MustCreate(t testing.TB, c *control.Control, s swarm.ServiceSpec) string {
 	t.Helper()
-	id, err := serviceapi.Create(t.Context(), c, s, "")
+	var id string
+	err := Confirming(t.Context(), func(ctx context.Context) (err error) {
+		id, err = serviceapi.Create(ctx, c, s, "")
+		return err
+	})
 	if err != nil {
 		t.Fatalf("create service %s: %v", s.Name, err)
 	}
 	return id
+}
+
+// Confirming makes a request as a user who answers every question with yes. The services of tests run the same program,
+// so each one that shares a volume is a second writer.
+func Confirming(ctx context.Context, request func(context.Context) error) error {
+	var answered api.Answered
+	for {
+		err := request(control.WithAnswered(ctx, answered))
+		reason := api.ReasonOf(err)
+		if reason.Code != api.ReasonUnanswered || slices.Contains(answered, reason.Name) {
+			return err
+		}
+		answered = append(answered, reason.Name)
+	}
 }
 
 // ChangeAs is like Change, but uses the permissions of the given caller and returns the error.

@@ -122,7 +122,8 @@ func TestStopFirstIsAnnounced(t *testing.T) {
 		if err != nil || previews[0].Refused != "" {
 			t.Fatal(name, err, previews)
 		}
-		wantLine(t, name, previews[0].Warnings, c.want)
+		isAboutReplicas := func(text string) bool { return strings.Contains(text, "2 replicas write to the volume data") }
+		wantLine(t, name, slices.DeleteFunc(previews[0].Warnings, isAboutReplicas), c.want)
 	}
 }
 
