@@ -56,9 +56,11 @@ func NewSecondWriters(before, after *store.View, s *api.Service) (questions []ap
 }
 
 func secondWriterWarnings(v *store.View, s *api.Service) (warnings []string) {
+	var named []string
 	for _, w := range secondWriters(v, s) {
-		if !w.differInVariables() {
+		if !slices.Contains(named, w.data) && !w.differInVariables() {
 			warnings = append(warnings, w.question.Text)
+			named = append(named, w.data)
 		}
 	}
 	return warnings
