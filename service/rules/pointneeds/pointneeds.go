@@ -17,7 +17,7 @@ type Data struct {
 	Need api.PointNeed
 	// HostPath is set for a bind mount, and for a volume that is bound to a host path.
 	HostPath string
-	// IsHomeless is true if the data cannot get a home node, so that the cluster has no record of it.
+	// IsHomeless is true if the data may never get a home node, so that it can have been written without having a record.
 	IsHomeless bool
 	// IsPerSlot is true for the volume of one replica, which exists only once that replica has had a task.
 	IsPerSlot bool
@@ -98,7 +98,7 @@ func needOf(spec *swarm.ServiceSpec, m api.VolumeMount) api.PointNeed {
 
 func isHomeless(spec *swarm.ServiceSpec, m api.VolumeMount) bool {
 	if m.HostPath != "" {
-		return !api.KeepsHostPaths(spec) || strings.Contains(m.HostPath, "{{")
+		return !api.HasProjectHostPaths(spec) || strings.Contains(m.HostPath, "{{")
 	}
 	return !m.RunsOnHomeNode()
 }

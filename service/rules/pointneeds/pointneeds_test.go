@@ -70,3 +70,15 @@ func TestHighestNeedApplies(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+// TestHostPathOfStackMayHaveNoRecord covers the host's own directories and imported clusters, where even a service with one
+// replica writes a host path without a home node.
+func TestHostPathOfStackMayHaveNoRecord(t *testing.T) {
+	spec := specWith(bind("/etc/gitlab", "/etc/gitlab"))
+	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
+	data := Stack{}
+	data.Add("", spec)
+	if got := data[api.HostPathName("shop", "/etc/gitlab")]; !got.IsHomeless {
+		t.Errorf("got %+v", got)
+	}
+}
