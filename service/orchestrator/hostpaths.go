@@ -17,7 +17,9 @@ func RequestsHomes(s *api.Service) bool { return api.KeepsHostPaths(&s.Spec) || 
 func RequestsHome(v *store.View, s *api.Service, m api.VolumeMount) bool {
 	switch {
 	case m.Type == api.DataHostPath:
-		isWanted := api.HasProjectHostPaths(&s.Spec) || v.Cluster() != nil && v.Cluster().AssignsVolumeHomes()
+		// A canary and a sidecar may have one replica, although the service that they belong to has or scales to several.
+		runsAlone := s.Spec.Labels[api.CanaryOfLabel] == "" && api.RunsOneReplica(&v.MainOf(s).Spec)
+		isWanted := api.HasProjectHostPaths(&s.Spec) || runsAlone && v.Cluster() != nil && v.Cluster().AssignsVolumeHomes()
 		return isWanted && m.NeedsHome && !NeedsSeveralNodes(&s.Spec)
 	case m.Type == api.DataProjectFiles:
 		return FilesNeedHome(v, m)

@@ -103,13 +103,19 @@ func mountsToAdopt(v *store.View, s *api.Service) (added []mount.Mount) {
 		if name := reported[target]; api.IsEngineVolumeName(name) {
 			// No template gives the names of the anonymous volumes of several replicas.
 			m = api.KeptMount(&s.Spec, target, name)
-			ok = ok && api.RunsOneReplica(&s.Spec)
 		}
-		if ok {
+		// A sidecar is scaled with its main service, and only that service has the label for autoscaling.
+		if ok && (isPerSlot(s, m) || api.RunsOneReplica(&v.MainOf(s).Spec)) {
 			added = append(added, m)
 		}
 	}
 	return added
+}
+
+// isPerSlot reports whether a mount gives each replica of a service its own volume.
+func isPerSlot(s *api.Service, m mount.Mount) bool {
+	spec := api.WithMounts(s.Spec, []mount.Mount{m})
+	return slices.ContainsFunc(api.VolumeMounts(s.ID, &spec, 1), func(named api.VolumeMount) bool { return named.PerSlot })
 }
 
 // WithKeptVolumes returns the spec that a client has sent, with the volumes that were kept for the service's VOLUME

@@ -1,6 +1,7 @@
 package volumeapi_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
 )
@@ -146,6 +148,27 @@ func TestNewVolumeDoesNotReplaceUnreportedData(t *testing.T) {
 		w.runTask(s, "node2")
 		if err := w.updateError(s, inProject, withVolume); isUpgraded && err != nil || !isUpgraded && !errdefs.IsFailedPrecondition(err) {
 			t.Errorf("if the upgrade of the node is %t: %v", isUpgraded, err)
+		}
+	}
+}
+
+func TestSidecarOfAutoscaledServiceIsNotPinned(t *testing.T) {
+	for limits, isKept := range map[string]bool{"": true, "1-3": false} {
+		w := newWorld(t)
+		owner := api.Clone(w.Create(controltest.Spec("web")))
+		if limits != "" {
+			serviceLabel(api.AutoscaleLabel, limits)(&owner.Spec)
+			w.Put(owner)
+		}
+		s := w.Create(controltest.Spec("agent", mounts("data"), binds("/srv/agent"), serviceLabel(api.SidecarOfLabel, "web")))
+		requestsHome := func(m api.VolumeMount) bool {
+			return m.Type == api.DataHostPath && orchestrator.RequestsHome(w.View(), s, m)
+		}
+		if got := slices.ContainsFunc(api.DataMounts(s, &s.Spec, 1), requestsHome); got != isKept {
+			t.Errorf("with the limits %q, the request for a home node is %t", limits, got)
+		}
+		if got := w.keptSource(w.reportKept(s, engineName).ID); (got != "") != isKept {
+			t.Errorf("with the limits %q, the sidecar mounts %q", limits, got)
 		}
 	}
 }
