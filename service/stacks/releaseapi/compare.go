@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -21,9 +22,10 @@ const (
 	scaled    changeKinds = 1 << iota // the number of replicas changed
 	followed                          // an automatic image update (shoal.follow) changed the image
 	reordered                         // depends_on changed
+	adopted                           // the leader has added the mount of a volume that the tasks already use
 	changed                           // any other change
 
-	anyChange = scaled | followed | changed // depends_on changes only in deployments
+	anyChange = scaled | followed | adopted | changed // depends_on changes only in deployments
 )
 
 // change describes how one service, secret or config differs between two states of a stack.
@@ -101,10 +103,27 @@ func compareService(was, is *releases.Service) (kinds changeKinds, words []strin
 	case x.Image == y.Image && len(was.Images.IDs) > 0 && len(is.Images.IDs) > 0 && !slices.Equal(was.Images.IDs, is.Images.IDs):
 		kinds, words = kinds|changed, append(words, "another build of "+y.Image)
 	}
-	if !specs.Same(a, b) {
+	switch {
+	case specs.Same(a, b):
+	case specs.Same(a, withoutAdopted(b, a)):
+		kinds, words = kinds|adopted, append(words, "a volume for the image's VOLUME")
+	default:
 		kinds, words = kinds|changed, append(words, specChanges(&a, &b)...)
 	}
 	return kinds, words
+}
+
+// withoutAdopted returns a spec without the mounts for VOLUME paths that an earlier spec does not have.
+func withoutAdopted(spec, earlier swarm.ServiceSpec) swarm.ServiceSpec {
+	var mounts []mount.Mount
+	for _, m := range specs.MountsOf(&spec) {
+		labels := api.MountLabels(m)
+		_, wasMounted := api.MountAt(&earlier, m.Target)
+		if wasMounted || labels[api.KeptVolumeLabel] == "" && labels[api.ImageVolumeLabel] == "" {
+			mounts = append(mounts, m)
+		}
+	}
+	return api.WithMounts(spec, mounts)
 }
 
 // comparableSpec returns a copy of a service spec for comparison. The copy has all defaults filled in, and omits

@@ -95,7 +95,7 @@ func Drift(v *store.View, stack, release string, since time.Time) (names []strin
 	}
 	is := stateOf(v, stack, was)
 	for _, c := range compare(stack, was, is) {
-		if c.service != "" && c.kinds&^followed != 0 {
+		if c.service != "" && c.kinds&^(followed|adopted) != 0 {
 			names = append(names, c.service)
 		}
 	}

@@ -216,7 +216,7 @@ func (h history) sameAs(r api.Release, is *releases.State) uint64 {
 	if r.Result == api.ReleaseRolledBack { // Like a revert, the cluster leaves completed jobs as they are.
 		was, is = withoutJobs(was), withoutJobs(is)
 	}
-	return releases.SameAs(earlier, r, serviceChanges(h.stack, was, is)&^reordered == 0)
+	return releases.SameAs(earlier, r, serviceChanges(h.stack, was, is)&^(reordered|adopted) == 0)
 }
 
 // endUnchanged drops the open release. The result of its deployment then says something about the last release.

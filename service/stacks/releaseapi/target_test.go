@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -23,6 +24,14 @@ func (w *world) failAndRevert(image string, changes func()) {
 	w.end(d, api.ReleaseEnding{Result: failed, RevertTo: target})
 	w.set("web", controltest.Image(image))
 	w.end(d, api.ReleaseEnding{Result: api.ReleaseRolledBack})
+}
+
+func TestAnAdoptedVolumeIsNothingToRollBack(t *testing.T) {
+	w := newWorld(t)
+	w.deployImage(ok, "web:1")
+	w.deployImage(ok, "web:2")
+	w.set("web", func(s *swarm.ServiceSpec) { *s = api.WithMounts(*s, []mount.Mount{api.ImageVolumeMount(s, "/data")}) })
+	w.wantRollback(0, 1)
 }
 
 func TestDefaultTargetWithData(t *testing.T) {
