@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -119,6 +120,23 @@ func (p *planner) keepImageVolumes(op Operation) {
 		isScratch := api.IsScratchPath(path) && !slices.Contains(kept, path)
 		return isScratch || api.HasNoHome(spec.Labels, path) || compose.MountsPath(&adopted, path)
 	}))
+	p.askAboutAnonymousData(op)
+}
+
+// askAboutAnonymousData asks before a service that has run under Swarm's rules gets empty volumes at its VOLUME paths. Under
+// these rules, the nodes report only the anonymous volumes below a mount, so the leader cannot adopt the others.
+func (p *planner) askAboutAnonymousData(op Operation) {
+	if op.ID == "" || api.HasComposeRules(op.Had.Spec.Labels) || api.Replicas(op.Had.Spec.Mode) == 0 {
+		return
+	}
+	for _, path := range compose.KeptImageVolumes(op.Service.Spec) {
+		if compose.MountsPath(&op.Had.Spec, path) {
+			continue
+		}
+		text := fmt.Sprintf("service %s would start without the data that its tasks have written to the image's VOLUME %s: %s.",
+			op.Name, path, api.ImageVolume{Path: path}.Remedy())
+		p.result.addQuestions(api.Question{Kind: api.QuestionReplaceData, Subject: op.Name + ":" + path, Text: text})
+	}
 }
 
 // hasVolumeAt reports whether the stack still has a volume that a removed service mounted at a path.

@@ -10,6 +10,28 @@ import (
 	"github.com/shoal-cluster/shoal/service/compose"
 )
 
+func TestAnonymousDataOfAStackIsNotDroppedUnasked(t *testing.T) {
+	for name, tt := range map[string]struct {
+		had, labels map[string]string
+		questions   int
+	}{
+		"Swarm's rules":   {questions: 1},
+		"Compose's rules": {had: map[string]string{api.ComposeLabel: "true"}},
+		"disposable":      {labels: map[string]string{api.NoHomeLabel: "/data"}},
+	} {
+		op := Operation{Service: &compose.Service{Key: "db", Spec: specWith("db:2")}}
+		op.Service.Spec.Labels = tt.labels
+		op.ID, op.Had.Spec = "id", specWith("db:1")
+		op.Had.Spec.Labels = tt.had
+		op.Had.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
+		p := withImagePaths("/data").planner(t)
+		p.keepImageVolumes(op)
+		if got := p.result.Questions; len(got) != tt.questions {
+			t.Errorf("%s: the questions are %v, want %d", name, got, tt.questions)
+		}
+	}
+}
+
 func TestVolumeStaysWhenTheImageDropsItsPath(t *testing.T) {
 	had := compose.Service{Spec: specWith("db:1")}
 	had.KeepImageVolumes([]string{"/data"})
