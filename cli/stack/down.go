@@ -203,6 +203,8 @@ type projectVolumes struct {
 	services      map[string]bool // the names of the stack's services
 	hasFiles      bool
 	defined       []string // the names of the services that the Compose files define
+	// specs has the services that run, and then those of the Compose files.
+	specs []swarm.ServiceSpec
 	// listErr is the reason why the user may not list volumes. It does not stop the removal of the services.
 	listErr error
 }
@@ -231,6 +233,7 @@ func (v *projectVolumes) addMounts(spec swarm.ServiceSpec) {
 	if spec.TaskTemplate.ContainerSpec == nil {
 		return
 	}
+	v.specs = append(v.specs, spec)
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
 		switch {
 		case m.Type != mount.TypeVolume:
@@ -318,6 +321,22 @@ func (v *projectVolumes) owns(status api.VolumeStatus) bool {
 	return false
 }
 
+// isBelowKeptData reports whether a volume has the data of an image's VOLUME below a mount that "down" never deletes.
+func (v *projectVolumes) isBelowKeptData(status api.VolumeStatus) bool {
+	if status.Labels[api.KeptVolumeLabel] == "" && !compose.IsImageVolume(status.Labels) {
+		return false
+	}
+	for _, last := range status.LastMounts {
+		for _, spec := range v.specs {
+			parent := api.ParentMount(&spec, last.Target)
+			if spec.Name == last.Service && (parent.Type == mount.TypeBind || v.external[parent.Source]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // whyKept returns the reason why a volume is not deleted, or "".
 func (v *projectVolumes) whyKept(status api.VolumeStatus) string {
 	others := slices.DeleteFunc(slices.Clone(status.Services), func(name string) bool { return v.services[name] })
@@ -329,6 +348,8 @@ func (v *projectVolumes) whyKept(status api.VolumeStatus) string {
 		return "it holds what containers have written to " + status.Labels[api.ProjectPathLabel] + advice
 	case v.external[status.Name]:
 		return "it is external"
+	case v.isBelowKeptData(status):
+		return "it holds a part of an external volume or a host path" + advice
 	case len(others) > 0:
 		return "it is in use by " + strings.Join(others, ", ")
 	case !v.owns(status) && v.hasFiles:
