@@ -19,6 +19,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/registry"
+	"github.com/shoal-cluster/shoal/cluster/api"
 	shoalclient "github.com/shoal-cluster/shoal/cluster/client"
 	stackplanner "github.com/shoal-cluster/shoal/service/deploy/planner"
 )
@@ -153,7 +154,12 @@ func (s *importer) createObjects(ctx context.Context, conn *client.Client, j *jo
 		if err != nil {
 			s.Warn([]string{err.Error()}) // A warning is enough, because the image is already on this node.
 		}
-		made, err := conn.ServiceCreate(ctx, spec, swarm.ServiceCreateOptions{EncodedRegistryAuth: auth})
+		var made swarm.ServiceCreateResponse
+		err = confirmWriters(func(answered ...string) (err error) {
+			options := swarm.ServiceCreateOptions{EncodedRegistryAuth: auth}
+			made, _, err = s.Cluster().CreateService(ctx, conn.ClientVersion(), spec, options, answered...)
+			return err
+		})
 		if err != nil {
 			refused = append(refused, fmt.Errorf("create service %s: %w", spec.Name, err))
 			continue
@@ -221,18 +227,39 @@ func (s *importer) advance(ctx context.Context, conn *client.Client, j *journal,
 		}
 	}
 	var waiting []string
-	_, err = changeServices(ctx, conn, func(has swarm.Service) (swarm.ServiceSpec, bool) {
+	change := func(has swarm.Service) (swarm.ServiceSpec, bool) {
 		spec, changes := advance(has.Spec, j.planned(has.Spec.Name), now)
 		if waits(spec) && !slices.Contains(waiting, spec.Name) {
 			waiting = append(waiting, spec.Name)
 		}
 		return spec, changes
+	}
+	_, err = changeServicesWith(ctx, conn, change, func(next swarm.Service, options swarm.ServiceUpdateOptions) error {
+		return confirmWriters(func(answered ...string) error {
+			_, _, err := s.Cluster().UpdateService(ctx, conn.ClientVersion(), next, options, answered...)
+			return err
+		})
 	})
 	if finish && len(waiting) > 0 {
 		s.Warn([]string{fmt.Sprintf("these services are still stopped, because they depend on nodes of the old cluster, which "+
 			"may still run them: %s; to start such a service here, scale it to 0 in the old cluster, then run \"shoal service start\"", strings.Join(waiting, ", "))})
 	}
 	return err
+}
+
+// confirmWriters repeats a request until it has answered all questions about second writers. The services have shared their
+// volumes in the old cluster. The new cluster only sees them start one after the other, and get their replicas node by node.
+func confirmWriters(send func(answered ...string) error) error {
+	var answered []string
+	for {
+		err := send(answered...)
+		reason := api.ReasonOf(err)
+		isWriter := reason.Code == api.ReasonUnanswered && strings.HasPrefix(reason.Name, api.Question{Kind: api.QuestionSecondWriter}.ID())
+		if !isWriter || slices.Contains(answered, reason.Name) {
+			return err
+		}
+		answered = append(answered, reason.Name)
+	}
 }
 
 // awaitManager waits until this node is a ready manager of the new cluster.

@@ -42,6 +42,17 @@ func changeNode(ctx context.Context, conn *client.Client, id string, change func
 // changeServices applies change to all services of a cluster, and returns the names of the services that were
 // updated.
 func changeServices(ctx context.Context, conn *client.Client, change func(swarm.Service) (swarm.ServiceSpec, bool)) (names []string, err error) {
+	return changeServicesWith(ctx, conn, change, func(next swarm.Service, options swarm.ServiceUpdateOptions) error {
+		_, err := conn.ServiceUpdate(ctx, next.ID, next.Version, next.Spec, options)
+		return err
+	})
+}
+
+// changeServicesWith is like changeServices, but sends each change with update.
+func changeServicesWith(
+	ctx context.Context, conn *client.Client,
+	change func(swarm.Service) (swarm.ServiceSpec, bool), update func(swarm.Service, swarm.ServiceUpdateOptions) error,
+) (names []string, err error) {
 	all, err := conn.ServiceList(ctx, swarm.ServiceListOptions{})
 	if err != nil {
 		return nil, err
@@ -59,8 +70,8 @@ func changeServices(ctx context.Context, conn *client.Client, change func(swarm.
 			if !changes {
 				return nil
 			}
-			_, err = conn.ServiceUpdate(ctx, now.ID, now.Version, spec, swarm.ServiceUpdateOptions{RegistryAuthFrom: swarm.RegistryAuthFromSpec})
-			return err
+			now.Spec = spec
+			return update(now, swarm.ServiceUpdateOptions{RegistryAuthFrom: swarm.RegistryAuthFromSpec})
 		})
 		if err != nil {
 			return names, fmt.Errorf("update service %s: %w", s.Spec.Name, err)

@@ -21,10 +21,11 @@ import (
 
 // CreateService is like ServiceCreate of Docker's client, which drops the ID of the rollout. It ignores
 // options.QueryRegistry. apiVersion is the version of the Docker Engine API for which the caller has written the spec.
+// answered is as in UpdateService.
 func (c *Client) CreateService(
-	ctx context.Context, apiVersion string, spec swarm.ServiceSpec, options swarm.ServiceCreateOptions,
+	ctx context.Context, apiVersion string, spec swarm.ServiceSpec, options swarm.ServiceCreateOptions, answered ...string,
 ) (response swarm.ServiceCreateResponse, rollout string, err error) {
-	return sendSpec[swarm.ServiceCreateResponse](ctx, c, "/v"+apiVersion+"/services/create", spec, options.EncodedRegistryAuth)
+	return sendSpec[swarm.ServiceCreateResponse](ctx, c, "/v"+apiVersion+"/services/create", spec, options.EncodedRegistryAuth, answered...)
 }
 
 // UpdateService is like ServiceUpdate of Docker's client, which drops the ID of the rollout. It ignores
