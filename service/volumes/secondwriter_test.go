@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -98,6 +99,22 @@ func TestReplicasThatShareAVolumeAreNotRefusedAgain(t *testing.T) {
 		web, err := control.FindService(w.View(), "web")
 		w.must(err)
 		w.must(w.RollBackTo(web.ID, ""))
+	})
+}
+
+func TestReplicasOnANetworkShareStartAgain(t *testing.T) {
+	onShare := func(s *swarm.ServiceSpec) {
+		options := map[string]string{"type": "nfs", "o": "addr=192.0.2.1", "device": ":/uploads"}
+		s.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions.DriverConfig = &mount.Driver{Options: options}
+	}
+	simulate(t, 1, func(w *world) {
+		w.must(w.tryCreate("worker", mounts("uploads"), onShare, runsCommand("work"), replicas(2)))
+		w.must(w.tryCreate("web", mounts("uploads"), onShare))
+		w.runs("web", "n1")
+		w.wantSecondWriter("replicas of the running service", w.tryChange("web", nil, replicas(2)))
+		w.must(w.tryChange("worker", nil, replicas(0)))
+		w.rest()
+		w.must(w.tryChange("worker", nil, replicas(2)))
 	})
 }
 

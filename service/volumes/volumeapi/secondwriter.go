@@ -81,6 +81,9 @@ func (w secondWriter) isNew(before *store.View) bool {
 	isOwn := func(l api.LastWriter) bool {
 		return l.Service == w.service.Spec.Name || w.twin != nil && l.Service == w.twin.Spec.Name
 	}
+	if !slices.ContainsFunc(last, func(l api.LastWriter) bool { return l.Service == w.service.Spec.Name }) && w.startsAgain(before) {
+		return false
+	}
 	// Replicas that begin to mount the data have no history, so that of the other services decides.
 	if w.twin != nil || slices.ContainsFunc(last, isOwn) {
 		last = slices.DeleteFunc(last, func(l api.LastWriter) bool { return !isOwn(l) })
@@ -88,6 +91,18 @@ func (w secondWriter) isNew(before *store.View) bool {
 	wasShared := slices.ContainsFunc(last, func(l api.LastWriter) bool { return !l.Alone })
 	wereTwins := w.twin != nil && len(last) == 2 && last[0].HadTwin && last[1].HadTwin
 	return len(last) > 0 && !wasShared && !wereTwins && !w.bothWrite(before)
+}
+
+// startsAgain reports whether a service without a recorded history may have shared the data before it was stopped. A network
+// share has no record, and neither has a service that was stopped before the upgrade.
+func (w secondWriter) startsAgain(before *store.View) bool {
+	old, exists := before.Services.One(store.ByName, w.service.Spec.Name)
+	writes := func(m api.VolumeMount) bool { return m.Name == w.data && !m.ReadOnly }
+	if !exists || writers.IsActive(&old.Spec) || !slices.ContainsFunc(api.DataMounts(old, &old.Spec, 1), writes) {
+		return false
+	}
+	_, isStored := before.Volumes.One(store.ByName, w.data)
+	return !isStored || w.twin == nil && writers.MostReplicas(&old.Spec) > 1
 }
 
 // bothWrite reports whether twins write the same data in a state. Docker's client updates one after the other, so their
