@@ -15,6 +15,8 @@ type composeProject struct {
 	edits []projectEdit
 	// before and after are the texts that read must print before and after the edits.
 	before, after []string
+	// question is a text of the refusal that the first deployment gets without --yes, if there is one.
+	question string
 }
 
 // projectEdit replaces a text in a file of a project.
@@ -109,5 +111,7 @@ var composeProjects = []composeProject{
 		edits:  []projectEdit{{"site/index.html", "v1", "v2"}, {".env", "staging", "production"}},
 		before: []string{"Wiki v1", "X-Environment: staging", "kept", "PONG"},
 		after:  []string{"Wiki v2", "X-Environment: production", "kept", "PONG"},
+
+		question: "compose.override.yaml would open port 8010",
 	},
 }

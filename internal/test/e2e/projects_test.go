@@ -68,13 +68,18 @@ func (r projectRun) test(t *testing.T) {
 	if err := os.CopyFS(folder.Path("."), os.DirFS(filepath.Join("testdata", "projects", r.name))); err != nil {
 		t.Fatal(err)
 	}
-	up := func() {
+	up := func(flags ...string) {
 		t.Helper()
-		result := folder.Shoal("up")
+		result := folder.Shoal(append([]string{"up"}, flags...)...)
 		testbed.Must(t, result)
 		t.Log(result.Stdout, result.Stderr)
 	}
-	up()
+	if r.question != "" {
+		refused(t, folder.Shoal("up"), r.question)
+		up("--yes")
+	} else {
+		up()
+	}
 	r.await(t, r.write, nil)
 	r.await(t, r.read, r.before)
 
