@@ -23,6 +23,8 @@ type actionAPI struct {
 	writes []string
 	body   string
 	refuse bool
+	// isCanaryDown leaves the canary without a task.
+	isCanaryDown bool
 }
 
 func (a *actionAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -46,7 +48,10 @@ func (a *actionAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			"Spec": {"Name": "web", "UpdateConfig": {"Monitor": 1}, "TaskTemplate": {"ContainerSpec": {}},
 			"Mode": {"Replicated": {"Replicas": 0}}}}`
 	case path == "/services/web-canary":
-		answer = `{"ID": "s2", "Spec": {"Name": "web-canary", "Labels": {"` + api.CanaryOfLabel + `": "web"}}}`
+		answer = `{"ID": "s2", "Spec": {"Name": "web-canary", "Labels": {"` + api.CanaryOfLabel + `": "web"},
+			"TaskTemplate": {"ContainerSpec": {}}}}`
+	case path == "/tasks" && !a.isCanaryDown && strings.Contains(r.URL.RawQuery, "s2"):
+		answer = `[{"ServiceID": "s2", "Spec": {"ContainerSpec": {}}, "Status": {"State": "running"}}]`
 	case path == "/nodes/n1":
 		answer = `{"ID": "n1", "Spec": {"Role": "worker"}, "Description": {"Hostname": "h1"}}`
 	case path == "/shoal/volumes":
@@ -119,6 +124,14 @@ func TestActions(t *testing.T) {
 		if done := press(t, &actionAPI{refuse: true}, name, form); done.OK || !strings.Contains(done.Text, "not allowed") {
 			t.Errorf("%s without the right: %+v", name, done)
 		}
+	}
+}
+
+func TestACanaryThatDoesNotRunIsNotPromoted(t *testing.T) {
+	cluster := actionAPI{isCanaryDown: true}
+	done := press(t, &cluster, "promote", url.Values{"service": {"web"}, confirmedField: {"true"}})
+	if done.OK || !strings.Contains(done.Text, "no task of canary web-canary is running") || len(cluster.writes) > 0 {
+		t.Errorf("got %+v after the requests %v", done, cluster.writes)
 	}
 }
 

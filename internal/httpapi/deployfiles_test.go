@@ -89,6 +89,12 @@ func TestProjectFilesAreVersioned(t *testing.T) {
 
 	p.write("conf/a", "one")
 	p.write("data/appeared", "")
+	if err := p.deployer.Deploy(ctx, p.load("site"), p.options); api.ReasonOf(err).Code != api.ReasonUnanswered {
+		t.Errorf("a deployment that leaves out new local data: %v", err)
+	}
+	p.deployer.Yes = true
+	p.must(p.deployer.Deploy(ctx, p.load("site"), p.options))
+	p.deployer.Yes = false
 	if plan := p.plan(); !plan.Empty() {
 		t.Errorf("the plan for the same files is %+v", plan.Changes)
 	}
@@ -118,6 +124,7 @@ func TestPreviewHasItsOwnProjectFiles(t *testing.T) {
 			t.Errorf("the preview has the files %s and the volume %s of its stack", own, ownVolume)
 		}
 		p.write("data/appeared", "")
+		p.deployer.Yes = true // The preview keeps its volume.
 	}
 }
 

@@ -84,7 +84,7 @@ func TestDeploymentPrintsTheWarningsOfItsDryRun(t *testing.T) {
 
 func TestMistypedImageHasOneWarning(t *testing.T) {
 	u := new(usedEngine).newUser(t, "services: {web: {image: 'web:1'}}")
-	u.run("shop", "up --wait-timeout 60", 0, "VOLUME paths")
+	u.run("shop", "up --wait-timeout 60", 0, "image web:1", "!VOLUME paths")
 	u.write("shop/compose.yaml", "services: {web: {image: 'web:typo'}}")
 	u.run("shop", "up --wait-timeout 60", 0, "image web:typo", "!VOLUME paths")
 }

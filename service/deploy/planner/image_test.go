@@ -6,18 +6,23 @@ import (
 	"github.com/shoal-cluster/shoal/service/compose"
 )
 
-func TestFailedLookupWarnsAboutTheImageThatItKeeps(t *testing.T) {
+func TestFailedLookupKeepsTheImage(t *testing.T) {
 	const written = "web:1"
-	for running, warnings := range map[string]int{written: 0, "web:1@sha256:a": 1, "hotfix:1": 1} {
+	for running, want := range map[string]struct{ warnings, refusals int }{
+		written:          {},
+		"web:1@sha256:a": {refusals: 1},
+		"hotfix:1":       {warnings: 1},
+	} {
 		service, had := &compose.Service{Spec: specWith(written)}, specWith(running)
 		service.Spec.Labels = map[string]string{compose.LabelImage: written}
 		had.Labels = service.Spec.Labels
-		p := &planner{stack: &compose.Stack{}, result: &Plan{}}
+		p := fakeCluster{}.planner(t)
 		p.ResolveImage = ResolveAlways
 		p.Lookups = map[string]Lookup{written: {Image: written, Failure: "connection refused"}}
 		p.image(service, had, "")
-		if got := service.Spec.TaskTemplate.ContainerSpec.Image; got != running || len(p.result.Warnings) != warnings {
-			t.Errorf("running %s: got image %s and warnings %q", running, got, p.result.Warnings)
+		got := service.Spec.TaskTemplate.ContainerSpec.Image
+		if got != running || len(p.result.Warnings) != want.warnings || len(p.result.Refusals) != want.refusals {
+			t.Errorf("running %s: got image %s, warnings %q and refusals %v", running, got, p.result.Warnings, p.result.Refusals)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func isUnder(label string, names ...string) bool {
 // staysWithService reports whether a label says how a service is operated.
 func staysWithService(label string) bool {
 	return isUnder(label, "stopped", "start-timeout", "follow", "autoscale", "idle", "wake", "canary", "allow-from", "prefer",
-		"sidecars", "stay", "schedule", "restore-points", "apart", "near")
+		"sidecars", "stay", "schedule", "restore-points", "apart", "near", "dropped-mounts")
 }
 
 // staysAtPromotion reports whether a promotion leaves a label of the service as it is.
