@@ -179,11 +179,11 @@ func (a *attacher) decideFiles(p *projectPath, was pathKind) error {
 
 // remedies says how the Compose file can get the whole content of a path to the containers.
 func (a *attacher) remedies(p *projectPath, copyChoice []api.Choice) string {
-	files := p.choice(asFiles) + " to send all of it as project files"
+	files := p.choice(asFiles) + " to send all of it with each deployment, as for build output"
 	if len(copyChoice) == 0 {
 		return "add " + files
 	}
-	return "add " + p.choice(asCopy) + " to copy it into a new volume, or " + files
+	return "add " + p.choice(asCopy) + " if it is data, to copy it once into a new volume, or " + files
 }
 
 // copyChoice returns the choice to copy a path into its volume, if that is possible.

@@ -75,7 +75,7 @@ func (p *planner) chooseAnonymousVolumes(op Operation) (warnings []string) {
 		p.generations[v.Prefix] = last.Generation
 		if name != "" && isOwn {
 			warnings = append(warnings, fmt.Sprintf("%s has the files of the earlier volume %s, and not those of the image: "+
-				`to give the service new anonymous volumes, add "--renew-anon-volumes %s" to your up command`, m.Target, name, op.Service.Key))
+				`if they are disposable, give the service new anonymous volumes: add "--renew-anon-volumes %s" to your up command`, m.Target, name, op.Service.Key))
 		}
 	}
 	op.Service.Spec = p.withGenerations(op.Service.Spec)

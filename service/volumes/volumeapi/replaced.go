@@ -18,6 +18,8 @@ type missingData struct {
 	next storage
 	// isFormer is true if old belongs to another service, which may have been renamed.
 	isFormer bool
+	// isMoved is true if the service had next at another path, so that next's data is not meant to replace that of old.
+	isMoved bool
 	// entry is old as an entry of api.DroppedMountsLabel.
 	entry string
 }
@@ -43,7 +45,11 @@ func findMissingData(v *store.View, change orchestrator.PlannedChange, allAdded 
 			continue
 		}
 		for _, next := range replacements {
-			found = append(found, missingData{old: old, next: next, isFormer: isFormer, entry: entry})
+			if old.isRenewedBy(next) && !isFormer {
+				continue
+			}
+			isMoved := change.Old != nil && slices.ContainsFunc(earlier, next.isSame)
+			found = append(found, missingData{old: old, next: next, isFormer: isFormer, isMoved: isMoved, entry: entry})
 		}
 		if len(replacements) == 0 && !old.awaitsImage && !api.HasNoHome(spec.Labels, old.target) {
 			found = append(found, missingData{old: old, entry: entry})
@@ -78,6 +84,13 @@ func (s storage) isFoundIn(mounts []storage) bool {
 	below := strings.TrimPrefix(s.target, innermost.target)
 	isInsideHostPath := innermost.hostPath != "" && path.Join(innermost.hostPath, innermost.subpath, below) == path.Join(s.hostPath, s.subpath)
 	return s.isSameMount(innermost) || isInsideHostPath
+}
+
+// isRenewedBy reports whether next is another generation of the same anonymous volume. Only a command that asks for new
+// anonymous volumes, or a rollback of it, makes that change.
+func (s storage) isRenewedBy(next storage) bool {
+	prefix := api.AnonymousVolumeName(s.service, s.target, "")
+	return s.isAnonymous && next.isAnonymous && s.target == next.target && strings.HasPrefix(s.name, prefix) && strings.HasPrefix(next.name, prefix)
 }
 
 // replacements returns the added mounts that explain why the storage is no longer at its path.
@@ -139,7 +152,7 @@ func (m missingData) inspectNames() []string {
 
 func (m missingData) question(v *store.View, answers api.VolumeAnswers) (api.Question, bool) {
 	// Nodes report only on whole volumes, which says nothing about another subpath of the same volume.
-	isFilled := m.next.inspectName() != m.old.inspectName() && m.next.hasData(v, answers)
+	isFilled := !m.isMoved && m.next.inspectName() != m.old.inspectName() && m.next.hasData(v, answers)
 	// A user who names storage with data has chosen that data. Data in an anonymous volume comes from an earlier
 	// deployment, and may be outdated. A rollback from one anonymous volume to another is meant to get that data.
 	isLeftOver := m.next.isAnonymous && !m.old.isAnonymous
@@ -147,7 +160,7 @@ func (m missingData) question(v *store.View, answers api.VolumeAnswers) (api.Que
 		return api.Question{}, false
 	}
 	q := api.Question{Kind: api.QuestionReplaceData, Subject: m.old.service + ":" + m.old.target + ":" + m.old.inspectName(), Text: m.text()}
-	q.Text += fmt.Sprintf(`. If this change is intended, give the service the label "%s=%s"`, api.DroppedMountsLabel, m.entry)
+	q.Text += fmt.Sprintf(`. If this change is intended, give the service the label "%s=%s" (in a file, under deploy.labels)`, api.DroppedMountsLabel, m.entry)
 	if m.isFormer {
 		q.FormerService = m.old.service
 	}

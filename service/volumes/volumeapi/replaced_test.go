@@ -89,6 +89,38 @@ func TestReplacedDataIsAQuestion(t *testing.T) {
 	}
 }
 
+func TestRenewingAnAnonymousVolumeIsNoQuestion(t *testing.T) {
+	generation := func(suffix string) option {
+		return func(s *swarm.ServiceSpec) {
+			shopMount(mount.TypeVolume, api.AnonymousVolumeName("shop_db", "/data", suffix), "/data")(s)
+			s.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions.Labels[api.AnonymousVolumeLabel] = "true"
+		}
+	}
+	w := newWorld(t)
+	s := w.Create(controltest.Spec("shop_db", generation("1")))
+	w.follow()
+	if got := w.questions(t, s.ID, generation("abcdef-1")); len(got) > 0 {
+		t.Errorf("questions: %q", got)
+	}
+	wantLine(t, "another volume", w.questions(t, s.ID, shopMount(mount.TypeVolume, "b", "/data")), "instead of the volume shop_db-data")
+}
+
+func TestAVolumeThatMovesOverAnotherDoesNotHideItsData(t *testing.T) {
+	nested := func(s *swarm.ServiceSpec) {
+		shopMount(mount.TypeVolume, "inner", "/pg/data")(s)
+		inner := s.TaskTemplate.ContainerSpec.Mounts
+		shopMount(mount.TypeVolume, "outer", "/pg")(s)
+		s.TaskTemplate.ContainerSpec.Mounts = append(s.TaskTemplate.ContainerSpec.Mounts, inner...)
+	}
+	w := newWorld(t)
+	s := w.Create(controltest.Spec("shop_db", nested))
+	w.follow()
+	got := w.questions(t, s.ID, shopMount(mount.TypeVolume, "outer", "/pg/data"))
+	if !strings.Contains(strings.Join(got, "\n"), "it mounts the volume outer instead of the volume inner") {
+		t.Errorf("questions: %q", got)
+	}
+}
+
 func TestDeletedMountIsAQuestion(t *testing.T) {
 	w, data := newWorld(t), shopMount(mount.TypeVolume, "a", "/data")
 	s := w.Create(controltest.Spec("shop_db", data))
