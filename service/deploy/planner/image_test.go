@@ -16,8 +16,7 @@ func TestFailedLookupKeepsTheImage(t *testing.T) {
 		service, had := &compose.Service{Spec: specWith(written)}, specWith(running)
 		service.Spec.Labels = map[string]string{compose.LabelImage: written}
 		had.Labels = service.Spec.Labels
-		p := fakeCluster{}.planner(t)
-		p.ResolveImage = ResolveAlways
+		p := fakeCluster{}.plannerOf(t, &compose.Stack{Name: "shop"})
 		p.Lookups = map[string]Lookup{written: {Image: written, Failure: "connection refused"}}
 		p.image(service, had, "")
 		got := service.Spec.TaskTemplate.ContainerSpec.Image

@@ -157,7 +157,7 @@ func TestSidecarOfAutoscaledServiceIsNotPinned(t *testing.T) {
 		w := newWorld(t)
 		owner := api.Clone(w.Create(controltest.Spec("web")))
 		if limits != "" {
-			serviceLabel(api.AutoscaleLabel, limits)(&owner.Spec)
+			owner.Spec.Labels = map[string]string{api.AutoscaleLabel: limits}
 			w.Put(owner)
 		}
 		s := w.Create(controltest.Spec("agent", mounts("data"), binds("/srv/agent"), serviceLabel(api.SidecarOfLabel, "web")))
