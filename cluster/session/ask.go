@@ -46,7 +46,7 @@ func (s *Server) ask(ctx context.Context, method string, args any, only ...strin
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", method, err)
 	}
-	if own := s.localNode(); own != nil {
+	if own := s.withoutQuorum(); own != nil {
 		return own.ask(ctx, method, raw, only), nil
 	}
 	id, q := api.NewID(), &question{answers: map[string]Answer{}, waiting: map[string]*conn{}, done: make(chan struct{})}

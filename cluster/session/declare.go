@@ -94,11 +94,20 @@ func (o Output[In]) Handle(run func(ctx context.Context, in In, w io.Writer) err
 }
 
 // Duplex declares a call to one node with both input and output of any length and format, such as a terminal.
-type Duplex[In any] struct{ Name string }
+type Duplex[In any] struct {
+	Name string
+	// IsDirect makes the leader run the call in its own process if it goes to the leader's node, which saves the TLS
+	// connection to itself. Neither direction has a buffer then, so both ends must read while they write.
+	IsDirect bool
+}
 
 // Open runs the call on a node. Reads return its output, and writes are its input, until Close.
 func (d Duplex[In]) Open(ctx context.Context, s *Server, nodeID string, in In) (io.ReadWriteCloser, error) {
-	return s.callWithInput(ctx, nodeID, d.Name, in)
+	own := s.withoutQuorum()
+	if own == nil && d.IsDirect {
+		own = s.ownNode(nodeID)
+	}
+	return s.callWithInput(ctx, own, nodeID, d.Name, in)
 }
 
 // Handle returns a handler that serves this remote call on a node by calling the given function, which reads

@@ -18,12 +18,23 @@ type Local struct {
 	StreamMethods map[string]StreamMethod
 }
 
-// localNode returns this manager's own node while the manager has no quorum, and nil otherwise.
-func (s *Server) localNode() *Local {
-	if s.cfg.WithoutQuorum == nil {
+// withoutQuorum returns this manager's own node while the manager has no quorum, and nil otherwise.
+func (s *Server) withoutQuorum() *Local {
+	if s.cfg.Own == nil || !s.cfg.HasLostQuorum() {
 		return nil
 	}
-	return s.cfg.WithoutQuorum()
+	return s.cfg.Own()
+}
+
+// ownNode returns this manager's own node if it has the given ID, and nil otherwise.
+func (s *Server) ownNode(nodeID string) *Local {
+	if s.cfg.Own == nil {
+		return nil
+	}
+	if own := s.cfg.Own(); own.NodeID == nodeID {
+		return own
+	}
+	return nil
 }
 
 func (l *Local) run(ctx context.Context, nodeID, method string, args json.RawMessage, input io.ReadCloser, w io.Writer) error {

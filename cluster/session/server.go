@@ -35,8 +35,10 @@ const defaultHeartbeat = 5 * time.Second
 
 // ServerConfig configures a Server.
 type ServerConfig struct {
-	// WithoutQuorum, if set, returns this manager's own node while the manager has no quorum, and nil otherwise.
-	WithoutQuorum func() *Local
+	// Own returns this manager's own node, and HasLostQuorum reports whether it is the only node that can be called.
+	// Either both are set, or neither.
+	Own           func() *Local
+	HasLostQuorum func() bool
 
 	Store *store.Store
 	// Identify returns the ID of the node that sent a request, based on the node's certificate.
@@ -429,14 +431,14 @@ func (s *Server) close(c *conn) {
 // callForOutput runs a method on a node and returns its output, which the caller must close.
 // It fails at once if the node has no session, or when the node returns an error.
 func (s *Server) callForOutput(ctx context.Context, nodeID, method string, args any) (io.ReadCloser, error) {
-	return s.call(ctx, nodeID, method, args, nil)
+	return s.call(ctx, s.withoutQuorum(), nodeID, method, args, nil)
 }
 
 // callWithInput runs a method that takes input. Reads return its output, and writes are its
-// input, until Close. A write may block until the method reads it.
-func (s *Server) callWithInput(ctx context.Context, nodeID, method string, args any) (io.ReadWriteCloser, error) {
+// input, until Close. A write may block until the method reads it. If own is not nil, it runs the method.
+func (s *Server) callWithInput(ctx context.Context, own *Local, nodeID, method string, args any) (io.ReadWriteCloser, error) {
 	input, w := io.Pipe()
-	out, err := s.call(ctx, nodeID, method, args, input)
+	out, err := s.call(ctx, own, nodeID, method, args, input)
 	if err != nil {
 		return nil, err
 	}
@@ -454,12 +456,12 @@ func (c *streamCall) Close() error {
 	return errors.Join(c.input.Close(), c.ReadCloser.Close())
 }
 
-func (s *Server) call(ctx context.Context, nodeID, method string, args any, input *io.PipeReader) (io.ReadCloser, error) {
+func (s *Server) call(ctx context.Context, own *Local, nodeID, method string, args any, input *io.PipeReader) (io.ReadCloser, error) {
 	raw, err := json.Marshal(args)
 	if err != nil {
 		return nil, fmt.Errorf("call %s: %w", method, err)
 	}
-	if own := s.localNode(); own != nil {
+	if own != nil {
 		return own.call(ctx, nodeID, method, raw, input)
 	}
 	s.mu.Lock()

@@ -847,7 +847,7 @@ func TestDialogue(t *testing.T) {
 	background(t, r.client.Run)
 	r.state(t, "first state", func(*api.NodeState) bool { return true })
 
-	c, err := r.server.callWithInput(t.Context(), "n1", "upper", "ann")
+	c, err := r.server.callWithInput(t.Context(), nil, "n1", "upper", "ann")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -870,12 +870,12 @@ func TestDialogue(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := r.server.callWithInput(t.Context(), "n1", "refuse", nil); !errdefs.IsNotFound(err) {
+	if _, err := r.server.callWithInput(t.Context(), nil, "n1", "refuse", nil); !errdefs.IsNotFound(err) {
 		t.Fatalf("got %v, want not found", err)
 	}
 
 	// The method that runs on the node is canceled when the caller closes the stream.
-	if c, err = r.server.callWithInput(t.Context(), "n1", "upper", nil); err != nil {
+	if c, err = r.server.callWithInput(t.Context(), nil, "n1", "upper", nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Close(); err != nil {

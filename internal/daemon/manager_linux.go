@@ -58,7 +58,7 @@ type manager struct {
 	registrar nodenet.Registrar
 	events    *events.Hub
 
-	ownNode *remote.Node // runs the calls to this node while there is no quorum
+	ownNode *remote.Node // runs the calls to this node that need no session
 	// controlOf returns the cluster API operations on a copy of the state.
 	controlOf func(*store.Store) *control.Control
 }
@@ -89,7 +89,8 @@ func newManager(
 		Machine:  platform.Machine(),
 		Log:      log,
 
-		WithoutQuorum: m.ownNodeWithoutQuorum,
+		Own:           m.local,
+		HasLostQuorum: m.hasLostQuorum,
 	})
 	m.service = orchestrator.New(orchestrator.Config{
 		Store:      p.store,

@@ -17,10 +17,7 @@ func (m *manager) replica() *control.Control {
 
 func (m *manager) hasLostQuorum() bool { return m.raft.Quorum() == cluster.QuorumLost }
 
-// ownNodeWithoutQuorum implements session.ServerConfig.WithoutQuorum.
-func (m *manager) ownNodeWithoutQuorum() *session.Local {
-	if !m.hasLostQuorum() {
-		return nil
-	}
+// local implements session.ServerConfig.Own.
+func (m *manager) local() *session.Local {
 	return &session.Local{NodeID: m.Self, Methods: m.ownNode.Methods(), StreamMethods: m.ownNode.StreamMethods()}
 }

@@ -31,7 +31,7 @@ var (
 	logsCall  = session.Output[logsArgs]{Name: "logs"}
 	portsCall = session.Question[[]api.Port, []api.PortOwner]{Name: "ports"}
 	imageCall = session.Question[imageArgs, api.NodeImage]{Name: "image"}
-	execCall  = session.Duplex[execArgs]{Name: "exec"}
+	execCall  = session.Duplex[execArgs]{Name: "exec", IsDirect: true}
 	usageCall = session.Question[session.None, api.NodeUsage]{Name: "usage"}
 	// followUsageCall tells a node to send regular resource usage reports for the tasks of the given services.
 	followUsageCall = session.Output[[]string]{Name: "follow-usage"}

@@ -19,7 +19,7 @@ import (
 	"github.com/shoal-cluster/shoal/task/docker"
 )
 
-var toolCall = session.Duplex[api.ToolRequest]{Name: "tool"}
+var toolCall = session.Duplex[api.ToolRequest]{Name: "tool", IsDirect: true}
 
 // OpenTool starts a port forward, a copy or a debug container on a task's node.
 func OpenTool(ctx context.Context, s *session.Server, nodeID string, r api.ToolRequest) (io.ReadWriteCloser, error) {
