@@ -138,6 +138,15 @@ var questions = []question{
 		fix:      func(t *trial) { t.project.compose.at("x-shoal-paths")["./site"] = "volume" },
 	},
 	{
+		name: "mistyped-label",
+		cause: func(t *trial) {
+			t.project.compose.at("volumes", "uploads", "labels")["shoal.copys"] = "2"
+			t.project.app().add("volumes", "uploads:/uploads")
+		},
+		messages: []string{"shoal.copys", "correct or remove the label"},
+		fix:      func(t *trial) { delete(t.project.compose.at("volumes", "uploads"), "labels") },
+	},
+	{
 		name:    "local-data",
 		isLocal: true,
 		cause: func(t *trial) {
