@@ -71,7 +71,11 @@ func newLedger(t *testing.T, bed *testbed.Bed, labels map[string]string) *ledger
 		"services": map[string]any{"db": map[string]any{
 			"image": testbed.WebV1, "command": []string{"sh", "/shared/ledger.sh"}, "environment": []string{"NODE={{.Node.Hostname}}"},
 			"volumes": []string{"data:/data", "wal:/wal", l.dir + ":/shared"}, "network_mode": "none",
-			"deploy": map[string]any{"update_config": map[string]string{"monitor": "300ms"}},
+			"deploy": map[string]any{
+				"update_config": map[string]string{"monitor": "300ms"},
+				// All hosts have this directory, but cannot tell that from its file system.
+				"labels": map[string]string{"shoal.no-home": "/shared"},
+			},
 		}},
 		"volumes": map[string]any{"data": map[string]any{"labels": labels}, "wal": nil},
 	})
