@@ -68,7 +68,7 @@ func (u advisedUser) followNoPoint() {
 
 // followRefusedCommand repeats a migration that gets no restore point. The first try must leave nothing that lets it run.
 func (u advisedUser) followRefusedCommand() {
-	const mounts = "volumes: ['data:/data', '/mnt:/host']"
+	const mounts = "volumes: ['data:/data', '/media:/host']" // Another stack with this image writes /mnt.
 	const run = "shoal compose run %s --entrypoint sh migrate -c 'echo migrated >> /data/rows'"
 	u.startWithOrder(mounts)
 	u.define(testbed.WebV1, mounts+"\n  migrate: {image: '"+testbed.WebV2+"', volumes: ['data:/data']}")
