@@ -30,7 +30,7 @@ func (s *server) searchLogs(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	q := logRequest{opts: api.LogOptions{Stdout: true, Stderr: true, Follow: params.Follow}}
+	q := logRequest{opts: api.LogOptions{Stdout: true, Stderr: true, Follow: params.Follow}, perTask: params.PerTask}
 	if err := cmp.Or(logRange(r, &q.opts), logGrep(r, &q.opts), checkMergedTail(params.Tail)); err != nil {
 		return invalid("%v", err)
 	}
