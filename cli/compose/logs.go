@@ -72,7 +72,7 @@ func runLogs(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	params := endpoint.LogsParams{Names: names, Since: in.Text("since"), Until: in.Text("until"), Tail: in.Text("tail")}
 	if params.Tail != "" {
-		err = printTails(ctx, cli, params, printer)
+		err = printTails(ctx, cli, params, tailNames(services, names, index), printer)
 	}
 	if err == nil && (params.Tail == "" || in.Bool("follow")) {
 		// With --tail, the stream starts with the last lines again, which covers the time between the requests.
@@ -85,37 +85,34 @@ func runLogs(ctx context.Context, cli *command.CLI, in command.Input) error {
 	return err
 }
 
-// printTails prints the last lines of each replica.
-func printTails(ctx context.Context, cli *command.CLI, params endpoint.LogsParams, printer *logPrinter) error {
-	params.PerTask = true
-	var lines []api.LogLine
-	readErr := readLogs(ctx, cli, params, func(line api.LogLine) error {
-		lines = append(lines, line)
-		return nil
-	})
-	tail, _ := strconv.Atoi(params.Tail) // parseTail has checked the number.
-	printLine := printer.request()
-	for _, line := range lastOfEachReplica(lines, tail) {
-		if err := printLine(line); err != nil {
+// tailNames returns the sources whose last lines are shown. The cluster applies a tail to the merged log of each.
+func tailNames(services []*deployed, names []string, index uint64) (sources []string) {
+	if index > 0 {
+		return names
+	}
+	for _, s := range services {
+		if len(s.containers) < 2 {
+			sources = append(sources, s.Spec.Name)
+			continue
+		}
+		for _, c := range s.containers {
+			sources = append(sources, c.logName())
+		}
+	}
+	return sources
+}
+
+// maxNamesInURL keeps a request within the limit for the headers that managers forward.
+const maxNamesInURL = 200
+
+func printTails(ctx context.Context, cli *command.CLI, params endpoint.LogsParams, sources []string, printer *logPrinter) error {
+	params.Separate = true
+	for params.Names = range slices.Chunk(sources, maxNamesInURL) {
+		if err := readLogs(ctx, cli, params, printer.request()); err != nil {
 			return err
 		}
 	}
-	return readErr
-}
-
-// lastOfEachReplica returns the last n lines of each replica, which may be from several tasks, and all marks of gaps.
-func lastOfEachReplica(lines []api.LogLine, n int) (last []api.LogLine) {
-	counts := map[string]int{}
-	for _, line := range slices.Backward(lines) {
-		if line.Stream != api.LogGap {
-			counts[line.Task]++
-		}
-		if line.Stream == api.LogGap || counts[line.Task] <= n {
-			last = append(last, line)
-		}
-	}
-	slices.Reverse(last)
-	return last
+	return nil
 }
 
 // readLogs calls each for the lines of one request.

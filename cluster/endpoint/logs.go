@@ -40,8 +40,8 @@ type LogsParams struct {
 	Grep string `query:"grep"`
 	// Tail is the number of matching lines to return from the end of the merged log, or "all".
 	Tail string `query:"tail"`
-	// PerTask applies Tail to the log of each task instead.
-	PerTask bool `query:"perTask"`
+	// Separate returns the log of one name after another, each with its own Tail. It cannot be combined with Follow.
+	Separate bool `query:"separate"`
 	// Since is a timestamp, or a duration before now.
 	Since string `query:"since"`
 	// Until is a timestamp, or a duration before now.

@@ -23,6 +23,8 @@ type logRequest struct {
 	serviceapi.LogSelection
 	opts    api.LogOptions
 	sources sourceList // the selected tasks that are in the cluster state
+	// check repeats the access check while a search streams its response.
+	check control.AccessCheck
 	// nodes are the nodes whose stores are read, in addition to the nodes of the sources.
 	nodes []serviceapi.LogSource
 	// isDocker is true for Docker's endpoints, where every message must belong to a task.

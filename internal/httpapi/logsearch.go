@@ -30,7 +30,7 @@ func (s *server) searchLogs(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	q := logRequest{opts: api.LogOptions{Stdout: true, Stderr: true, Follow: params.Follow}, perTask: params.PerTask}
+	q := logRequest{opts: api.LogOptions{Stdout: true, Stderr: true, Follow: params.Follow}}
 	if err := cmp.Or(logRange(r, &q.opts), logGrep(r, &q.opts), checkMergedTail(params.Tail)); err != nil {
 		return invalid("%v", err)
 	}
@@ -44,24 +44,56 @@ func (s *server) searchLogs(w http.ResponseWriter, r *request) error {
 	if q.nodes, err = selectNodes(r.control.View(), params.Nodes); err != nil {
 		return err
 	}
-	for i, name := range params.Names {
-		if _, isStack := r.control.Visible().Services.One(store.ByStack, name); isStack {
-			continue
-		}
-		if params.Names[i], err = serviceapi.ResolveContainerName(r.control.Visible(), name); err != nil {
+	groups := [][]string{params.Names}
+	if params.Separate && params.Follow {
+		return invalid("follow cannot be combined with separate")
+	} else if params.Separate && len(params.Names) > 0 {
+		groups = slices.Collect(slices.Chunk(params.Names, 1))
+	}
+	requests := make([]logRequest, len(groups))
+	for i, names := range groups {
+		if requests[i], err = s.withLogNames(r, q, names, len(params.Nodes) > 0); err != nil {
 			return err
 		}
 	}
-	if q.LogSelection, err = s.selectLogs(r, params.Names, q.nodes); err != nil {
+	w, err = r.stream(w, func(now *control.Control) (err error) {
+		for _, q := range requests {
+			err = cmp.Or(err, q.check(now))
+		}
+		return err
+	})
+	if err != nil {
 		return err
 	}
-	if w, err = r.stream(w, q.Check(r.control)); err != nil {
-		return err
+	w.Header().Set("Content-Type", endpoint.Logs.ResponseMedia)
+	w.WriteHeader(http.StatusOK)
+	for _, q := range requests {
+		s.writeJSONLines(w, r, q)
+		if r.lost() != nil || r.Context().Err() != nil {
+			break
+		}
 	}
+	return nil
+}
+
+// withLogNames completes a request with the sources that some names select. onlyItsNodes leaves out the tasks of other nodes.
+func (s *server) withLogNames(r *request, q logRequest, names []string, onlyItsNodes bool) (_ logRequest, err error) {
+	for i, name := range names {
+		if _, isStack := r.control.Visible().Services.One(store.ByStack, name); isStack {
+			continue
+		}
+		if names[i], err = serviceapi.ResolveContainerName(r.control.Visible(), name); err != nil {
+			return q, err
+		}
+	}
+	if q.LogSelection, err = s.selectLogs(r, names, q.nodes); err != nil {
+		return q, err
+	}
+	q.check = q.Check(r.control)
 	checked := maps.Clone(q.Names)
 	q.sources = func() ([]serviceapi.LogSource, bool) {
 		c := r.control.Refreshed()
-		now, _ := serviceapi.SelectLogs(c, params.Names, api.LogIndex{}) // A name may no longer exist.
+		now, _ := serviceapi.SelectLogs(c, names, api.LogIndex{}) // A name may no longer exist.
 		for id, name := range now.Names {
 			if checked[id] == "" && r.checks != nil {
 				checked[id] = name
@@ -70,11 +102,13 @@ func (s *server) searchLogs(w http.ResponseWriter, r *request) error {
 		}
 		sources, more := now.Sources(c)
 		return slices.DeleteFunc(sources, func(src serviceapi.LogSource) bool {
-			return len(params.Nodes) > 0 && !slices.ContainsFunc(q.nodes, func(n serviceapi.LogSource) bool { return n.NodeID == src.NodeID })
+			return onlyItsNodes && !slices.ContainsFunc(q.nodes, func(n serviceapi.LogSource) bool { return n.NodeID == src.NodeID })
 		}), more
 	}
-	w.Header().Set("Content-Type", endpoint.Logs.ResponseMedia)
-	w.WriteHeader(http.StatusOK)
+	return q, nil
+}
+
+func (s *server) writeJSONLines(w http.ResponseWriter, r *request, q logRequest) {
 	out := newLogWriter(w, q.opts, false)
 	lines := &jsonLines{out: json.NewEncoder(out.buf), parts: map[taskStream]message{}}
 	out.encode = lines.write
@@ -83,7 +117,6 @@ func (s *server) searchLogs(w http.ResponseWriter, r *request) error {
 		_ = lines.writeLine(m)
 	}
 	_ = out.flush() // fails if the client has disconnected
-	return nil
 }
 
 func checkMergedTail(tail string) error {

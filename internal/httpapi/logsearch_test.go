@@ -69,6 +69,8 @@ func TestStoredLogsAndRoles(t *testing.T) {
 	w.expectLog("", "tail=1", "stored blog.7")
 	w.expectLog("", "name=shop", "stored shop.7", "stored removed.1")
 	w.expectLog("", "name=oldblog&name=shop.7", "stored shop.7", "stored blog.7")
+	w.expectLog("", "name=blog.7&name=shop.7&tail=1&separate=1", "stored blog.7", "stored shop.7")
+	w.expectLog("", "name=shop&follow=1&separate=1", "follow cannot be combined with separate")
 	w.expectLog("", "name=blgo", `no such stack, service or task: "blgo"; did you mean blog?`)
 	w.expectLog("", "follow=1&until=1m", "--follow cannot be combined with --until")
 
@@ -77,6 +79,7 @@ func TestStoredLogsAndRoles(t *testing.T) {
 	w.expectLog(token, "name=shop", "stored shop.7")
 	for _, name := range []string{"blog", "blgo", "blog.7", "oldblogtask", "removed", "oldgonetask", w.taskOf("blog").ID} {
 		w.expectLog(token, "name="+name, `no such stack, service or task: "`+name+`"`)
+		w.expectLog(token, "separate=1&name=shop&name="+name, `no such stack, service or task: "`+name+`"`)
 	}
 
 	// Docker's client inspects the task of each line.
