@@ -90,6 +90,9 @@ func (l *Local) call(ctx context.Context, nodeID, method string, args json.RawMe
 	}
 	if err != nil {
 		_ = c.Close()
+		if input != nil {
+			_ = input.Close() // The caller has no stream to close, and the method may be reading.
+		}
 		return nil, err
 	}
 	return c, nil
