@@ -328,13 +328,23 @@ func (v *projectVolumes) isBelowKeptData(status api.VolumeStatus) bool {
 	}
 	for _, last := range status.LastMounts {
 		for _, spec := range v.specs {
-			parent := api.ParentMount(&spec, last.Target)
-			if spec.Name == last.Service && (parent.Type == mount.TypeBind || v.external[parent.Source]) {
+			if spec.Name == last.Service && v.keepsMount(&spec, api.ParentMount(&spec, last.Target)) {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// keepsMount reports whether a service's mount is an external volume, a host path or a directory of the project.
+func (v *projectVolumes) keepsMount(spec *swarm.ServiceSpec, m mount.Mount) bool {
+	if m.Source == "" {
+		return false
+	}
+	isBound := slices.ContainsFunc(api.VolumeMounts("", spec, 1), func(named api.VolumeMount) bool {
+		return named.Source == m.Source && named.HostPath != ""
+	})
+	return m.Type == mount.TypeBind || isBound || v.external[m.Source] || api.MountLabels(m)[api.ProjectPathLabel] != ""
 }
 
 // whyKept returns the reason why a volume is not deleted, or "".
@@ -349,7 +359,7 @@ func (v *projectVolumes) whyKept(status api.VolumeStatus) string {
 	case v.external[status.Name]:
 		return "it is external"
 	case v.isBelowKeptData(status):
-		return "it holds a part of an external volume or a host path" + advice
+		return "it holds a part of an external volume or a mounted directory" + advice
 	case len(others) > 0:
 		return "it is in use by " + strings.Join(others, ", ")
 	case !v.owns(status) && v.hasFiles:
