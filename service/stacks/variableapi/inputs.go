@@ -119,7 +119,7 @@ func questionAbout(input, fix string, author, caller api.Author) []api.Question 
 }
 
 func questionAboutVariable(stack string, v api.Variable, caller api.Author) []api.Question {
-	fix := fmt.Sprintf(`Check the value, and set it again with "shoal env set --stack %s --no-deploy %s"`, stack, v.Name)
+	fix := fmt.Sprintf(`Check the value, and set the same value again with "shoal env set --stack %s --no-deploy %s"`, stack, v.Name)
 	return questionAbout("variable "+v.Name, fix, v.Author, caller)
 }
 

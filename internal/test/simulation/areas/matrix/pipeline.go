@@ -94,6 +94,10 @@ func promote(t *trial) {
 	if t.project.usesToken {
 		t.expectExit("a promotion without rights to staging", t.Shoal(t.asDeveloper(command...)...), 1)
 	}
+	if t.project.usesToken && t.project.app().at("environment")["PASSWORD"] != nil {
+		t.expectExit("an administrator's deployment with a variable of the token", t.Shoal(command...), 1)
+		command = append(command, "--yes")
+	}
 	t.administer(command...)
 	if got := t.imageIDs(production); len(got) == 0 || !slices.Equal(got, tested) {
 		t.failf("production has the images %v, but staging has %v", got, tested)
