@@ -16,6 +16,7 @@ type difference struct {
 // differences has the rows of the table in docs/reference/up.md, in the same order.
 var differences = []difference{
 	{"Failed deployments", keepsPreviousRelease},
+	{riskyChanges, func(comparison, mismatch) bool { return false }},
 	{"Edited files", deploysEditedFiles},
 	{"Builds", buildsChangedFiles},
 	{"Unchanged containers", keepsUnchangedContainers},
@@ -26,6 +27,16 @@ var differences = []difference{
 	{"Replicas with --no-recreate", keepsReplicasWithoutRecreating},
 	{"One-off commands", runsOneOffWithoutHostname},
 	{"Container names", resolvesReplicaNames},
+}
+
+// riskyChanges explains no mismatch. A command that shoal refuses as risky is repeated with --yes, and must then agree.
+const riskyChanges = "Risky changes"
+
+// confirmed returns a step that repeats the command with --yes.
+func (s step) confirmed() step {
+	s.Files, s.Push, s.Pull = nil, nil, ""
+	s.Args = slices.Insert(slices.Clone(s.Args), slices.Index(s.Args, s.verb)+1, "--yes")
+	return s
 }
 
 // keepsPreviousRelease accepts that a broken release fails the command, and that the project is as it was before.

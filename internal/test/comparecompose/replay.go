@@ -89,7 +89,12 @@ func (e *environment) compare(ctx context.Context, s sequence, expected recordin
 // compareStep runs a step, and observes the project until only intended differences are left. It stores the
 // observation in the comparison.
 func (e *environment) compareStep(ctx context.Context, s sequence, c comparison) (testbed.Result, []string, error) {
+	var confirmed []string
 	result, ofCommand, err := e.perform(ctx, s, c.step())
+	if err == nil && result.Code == 1 && strings.Contains(result.Stderr, "repeat the command with --yes") {
+		confirmed = []string{riskyChanges}
+		result, ofCommand, err = e.perform(ctx, s, c.step().confirmed())
+	}
 	if err != nil {
 		return result, nil, err
 	}
@@ -102,7 +107,7 @@ func (e *environment) compareStep(ctx context.Context, s sequence, c comparison)
 			c.shoal[c.index] = observed
 			intended, unexplained := c.evaluate()
 			if len(unexplained) == 0 {
-				return result, intended, e.finishStep(s, c.index, now)
+				return result, append(intended, confirmed...), e.finishStep(s, c.index, now)
 			}
 			err = errors.New(strings.Join(unexplained, "\n"))
 		}
