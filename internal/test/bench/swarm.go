@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
@@ -18,6 +19,8 @@ const (
 	firstTasks = pairManagers + 1
 	// pairWriters is the number of clients that create services at the same time.
 	pairWriters = 16
+	// slowestChange leaves time for an update that waits for the first health check of each task.
+	slowestChange = 5 * time.Minute
 )
 
 // againstSwarm compares shoal with Docker Swarm. Both have their default settings, and get the same requests.
@@ -39,6 +42,8 @@ func clusterTrials() []trial {
 		{run: (*many).timeCreate, metrics: inSeconds(fmt.Sprintf("create a service with %d tasks", firstTasks))},
 		{run: (*many).timeUpdate, metrics: inSeconds(fmt.Sprintf("rolling update of %d tasks", firstTasks))},
 		{run: (*many).timeScale, metrics: inSeconds(fmt.Sprintf("scale from %d to %d tasks", firstTasks, spreadTasks))},
+		{run: timeUpdateWith(withDefaultCheck), metrics: inSeconds("rolling update, with a health check every 30 s")},
+		{run: timeUpdateWith(withoutSignalHandler), metrics: inSeconds("rolling update, if process 1 ignores SIGTERM")},
 		{run: (*many).idleManagers, passive: true, metrics: []*metric{
 			{name: "idle manager with its engine: CPU time", unit: "ms/s", noise: 0.2},
 			{name: "idle manager with its engine: memory", unit: "MB"},
@@ -96,10 +101,10 @@ func (m *many) timeChange(ctx context.Context, replicas uint64) ([]float64, erro
 
 // timeUntilRunning returns the seconds from begin until the API lists all replicas as running with the spec's image.
 func (m *many) timeUntilRunning(ctx context.Context, spec swarm.ServiceSpec, begin time.Time) ([]float64, error) {
-	ctx, cancel := context.WithTimeout(ctx, convergence)
+	ctx, cancel := context.WithTimeout(ctx, slowestChange)
 	defer cancel()
 	for range notify.NowAndEvery(ctx, listEvery) {
-		tasks, err := m.apis[m.hosts[0]].TaskList(ctx, swarm.TaskListOptions{})
+		tasks, err := m.apis[m.hosts[0]].TaskList(ctx, swarm.TaskListOptions{Filters: filters.NewArgs(filters.Arg("service", spec.Name))})
 		if err != nil {
 			return nil, err
 		}
