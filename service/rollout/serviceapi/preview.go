@@ -59,8 +59,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		out[i].Volumes = volumeapi.Describe(homed, cmp.Or(made.next, made.old), made.next == nil)
 		warnings := append(notes[i], api.NewNotes(api.ReasonBeforeCommand, beforeWarnings(made.old, made.next)...)...)
 		if made.next != nil {
-			questions := changes[i].secondWriters(r.before, r.after, made.next)
-			questions = append(questions, volumeapi.NewIgnoredLabels(r.before, made.next)...)
+			questions := changes[i].volumeQuestions(r.before, r.after, made.next)
 			out[i].Questions = append(out[i].Questions, questions...)
 			warnings = withoutQuestions(warnings, questions)
 			out[i].UnwrittenFiles = orchestrator.UnwrittenFiles(r.before, &made.next.Spec)

@@ -31,6 +31,14 @@ func TestIgnoredVolumeLabelsAreWarnings(t *testing.T) {
 	}
 }
 
+func TestAServiceWithAMistypedVolumeLabelIsRefused(t *testing.T) {
+	w := newWorld(t)
+	_, err := serviceapi.Create(t.Context(), w.Control, controltest.Spec("db", mounts("data", "shoal.copys=2")), "")
+	if api.ReasonOf(err).Code != api.ReasonUnanswered || !strings.Contains(err.Error(), "shoal.copys") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestOnlyANewIgnoredLabelIsAQuestion(t *testing.T) {
 	w := newWorld(t)
 	questions := func(id string, spec swarm.ServiceSpec) []api.Question {
