@@ -59,6 +59,21 @@ func checkGitFlags(in command.Input) error {
 	return nil
 }
 
+// questionPlainHTTP means that a git server would get a secret unencrypted.
+const questionPlainHTTP api.QuestionKind = "plain-http"
+
+// confirmPlainHTTP asks before the leader first sends a secret unencrypted. It does that during the request for the new
+// settings, even if the request then fails.
+func confirmPlainHTTP(ctx context.Context, cli *command.CLI, in command.Input, next, current *api.GitSpec) error {
+	sent := git.PlainHTTPWarning(next)
+	if sent == "" || sent == git.PlainHTTPWarning(current) {
+		warn(cli, sent)
+		return nil
+	}
+	text := "with these settings, " + sent + ": use an https:// or SSH URL"
+	return cli.AskOrWarn(ctx, in, []api.Question{{Kind: questionPlainHTTP, Subject: next.Stack, Text: text}})
+}
+
 // deployFromGit tells the managers to deploy a stack from a git repository, and shows the progress of
 // deploying the current commit.
 func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -87,13 +102,14 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 	if err := requireManager(ctx, cli); err != nil {
 		return err
 	}
-	checks, err := requiredChecks(ctx, cli, in, spec.Stack)
-	if err != nil {
+	current, err := cli.Cluster().GitStack(ctx, spec.Stack)
+	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
+		return reportEarlyFailure(ctx, cli, spec.Stack, fmt.Errorf("read the git settings of stack %s: %w", spec.Stack, err))
+	}
+	spec.WaitForChecks = requiredChecks(cli, in, &current.GitSpec)
+	if err := confirmPlainHTTP(ctx, cli, in, &spec, &current.GitSpec); err != nil {
 		return reportEarlyFailure(ctx, cli, spec.Stack, err)
 	}
-	spec.WaitForChecks = checks
-	// The leader sends the credentials during the request, even if the request then fails.
-	warn(cli, git.PlainHTTPWarning(&spec))
 	g, err := cli.Cluster().SetGitStack(ctx, spec)
 	if err != nil {
 		return reportEarlyFailure(ctx, cli, spec.Stack, err)

@@ -1,13 +1,10 @@
 package stack
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/containerd/errdefs"
 
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -51,23 +48,19 @@ func (w *checkWaiter) observe(g *api.GitStack) error {
 
 // requiredChecks returns the checks that the commits of a stack must pass. Without --wait-for-check, the stack keeps its
 // checks, because a forgotten flag would deploy untested commits.
-func requiredChecks(ctx context.Context, cli *command.CLI, in command.Input, stack string) ([]string, error) {
+func requiredChecks(cli *command.CLI, in command.Input, current *api.GitSpec) []string {
 	if in.Changed("wait-for-check") {
 		names := in.List("wait-for-check")
 		if slices.Equal(names, []string{noChecks}) {
-			return nil, nil
+			return nil
 		}
-		return names, nil
-	}
-	current, err := cli.Cluster().GitStack(ctx, stack)
-	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
-		return nil, fmt.Errorf("read the checks of stack %s: %w", stack, err)
+		return names
 	}
 	if len(current.WaitForChecks) > 0 && !in.Bool("quiet") {
 		fmt.Fprintf(cli.Out, "Stack %s still waits for these checks: %s. To remove them, add --wait-for-check %s\n",
-			stack, strings.Join(current.WaitForChecks, ", "), noChecks)
+			current.Stack, strings.Join(current.WaitForChecks, ", "), noChecks)
 	}
-	return current.WaitForChecks, nil
+	return current.WaitForChecks
 }
 
 // noChecks is the value of --wait-for-check that removes all checks. It is not the empty string, which a script passes

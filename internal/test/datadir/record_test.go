@@ -154,7 +154,7 @@ func (r *recorder) addGitStack() {
 	url := "http://127.0.0.1:8000" + repo.ServeHTTP(listener)
 	repo.Commit("Open the blog", "compose.yml", blogStack)
 	r.pipe(gitserver.Token, "secret", "create", "git", "-")
-	r.shoal("stack", "deploy", "--git", url, "--git-secret", "git", "--resolve-image", "never", "blog")
+	r.shoal("stack", "deploy", "--git", url, "--git-secret", "git", "--yes", "--resolve-image", "never", "blog")
 	r.shoal("swarm", "update", "--ui", "ops.test")
 	r.shoal("hook", "create", "--stack", "blog")
 	r.shoal("stack", "deploy", "--preview", "draft", "--resolve-image", "never", "-c", r.file("blog.yml", blogStack), "blog")

@@ -75,7 +75,7 @@ func sharedBuilds(t *testing.T, bed *testbed.Bed) {
 	repo.Commit("Change the base", "base/version", "two\n")
 	pipe(t, m, gitserver.Token, "secret", "create", "forge", "-")
 	token := strings.TrimSpace(testbed.Must(t, m.Shoal("token", "create", "--role", "deploy", "--stack", "wiki", "--allow", "secret:forge", "wiki-ci")))
-	fromGit := []string{"stack", "deploy", "--build", "--git", "http://" + address, "--git-secret", "forge", "--env", "LOGIN=", "--env", "PULL=", "wiki"}
+	fromGit := []string{"stack", "deploy", "--build", "--git", "http://" + address, "--git-secret", "forge", "--yes", "--env", "LOGIN=", "--env", "PULL=", "wiki"}
 	testbed.Must(t, m.Shoal(append([]string{"--token", token}, fromGit...)...))
 	runs("two folder git Dockerfile")
 }

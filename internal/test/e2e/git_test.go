@@ -86,7 +86,8 @@ func gitWithToken(t *testing.T, bed *testbed.Bed) {
 
 	deploy := []string{"--token", token, "stack", "deploy", "--git", address, "--path", "deploy/", "--resolve-image", "never", "shop"}
 	refused(t, m.Shoal(deploy...), "the git server asks for credentials")
-	contains(t, testbed.Must(t, m.Shoal(append(deploy, "--git-secret", "forge")...)), "Deploying commit "+first[:7]+": Open the shop", "Creating service shop_web")
+	refused(t, m.Shoal(append(deploy, "--git-secret", "forge")...), "secret forge is sent unencrypted")
+	contains(t, testbed.Must(t, m.Shoal(append(deploy, "--git-secret", "forge", "--yes")...)), "Deploying commit "+first[:7]+": Open the shop", "Creating service shop_web")
 	contains(t, testbed.Must(t, m.Shoal("stack", "ls")), first[:7], "in sync")
 	push := newHook(t, m, outside, worker, "--stack", "shop")
 
@@ -217,7 +218,7 @@ func gitStackFromCI(t *testing.T, bed *testbed.Bed, registry string) {
 		".gitmodules", "[submodule \"theme\"]\npath = theme\nurl = ../theme.git\n")
 	publish(testbed.WebV1, "main")
 	testbed.Must(t, m.RunInput(t.Context(), strings.NewReader(gitserver.Token), m.ShoalBinary(), "secret", "create", "forge", "-"))
-	contains(t, testbed.Must(t, m.Shoal("stack", "deploy", "--git", address, "--git-secret", "forge", "shop")), `submodule "unused" could not be fetched`)
+	contains(t, testbed.Must(t, m.Shoal("stack", "deploy", "--git", address, "--git-secret", "forge", "--yes", "shop")), `submodule "unused" could not be fetched`)
 	contains(t, testbed.Must(t, m.Shoal("config", "inspect", "--pretty", "shop_style", "shop_logo")), "from the submodule", "from Git LFS")
 
 	ci := newHook(t, m, outside, m, "--stack", "shop")

@@ -30,7 +30,7 @@ func BenchmarkGitPush(b *testing.B) {
 		"Dockerfile", "FROM "+testbed.WebV1+"\nCOPY www /www\nSTOPSIGNAL SIGKILL\n"+`CMD ["busybox", "httpd", "-f", "-h", "/www"]`,
 		"compose.yml", `{services: {web: {build: ., ports: ["8080:80"], deploy: {replicas: 3, update_config: {order: start-first, monitor: 1s}}}}}`)
 	testbed.Must(b, m.RunInput(b.Context(), strings.NewReader(gitserver.Token), m.ShoalBinary(), "secret", "create", "git", "-"))
-	testbed.Must(b, m.Shoal("stack", "deploy", "--git", address, "--git-secret", "git", "shop"))
+	testbed.Must(b, m.Shoal("stack", "deploy", "--git", address, "--git-secret", "git", "--yes", "shop"))
 	hook := testbed.Must(b, m.Shoal("hook", "create", "--stack", "shop", "--format", "{{.Address}}?token={{.Secret}}"))
 	call := func(more string) {
 		testbed.Must(b, outside.Run(b.Context(), "curl", "--fail", "--insecure", "-X", "POST", strings.Replace(strings.TrimSpace(hook), "MANAGER", m.IP.String(), 1)+more))

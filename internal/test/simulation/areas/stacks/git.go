@@ -120,7 +120,7 @@ func (a *area) follow(r *play.Run, args story.Args) {
 	command := []string{"stack", "deploy", "--git", a.server().URL(repository), "--ref", branch, "--timeout", convergeTimeout, gitStack}
 	if args.Bool("token") {
 		r.Manager().Run(world.Command{Args: []string{"secret", "create", tokenSecret, "-"}, Stdin: gitToken}) // It may exist already.
-		command = append(command, "--git-secret", tokenSecret, "--git-status-url", "http://"+a.server().Host()+"/api/v1")
+		command = append(command, "--yes", "--git-secret", tokenSecret, "--git-status-url", "http://"+a.server().Host()+"/api/v1")
 	}
 	for _, flag := range []string{"prune", "detach"} {
 		if args.Bool(flag) {
