@@ -67,7 +67,8 @@ func (p *pipeline) follow(heading string) string {
 	if block == nil {
 		p.Fatalf("the guide has no section %q", heading)
 	}
-	return p.must(strings.NewReplacer("https://github.com/acme/shop", p.address, ".example.com", ".test").Replace(string(block[1])))
+	local := p.address + " --yes" // The test's git server has no HTTPS, so its token needs a confirmation.
+	return p.must(strings.NewReplacer("https://github.com/acme/shop", local, ".example.com", ".test").Replace(string(block[1])))
 }
 
 func (p *pipeline) deployStaging() {

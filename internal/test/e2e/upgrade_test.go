@@ -197,20 +197,19 @@ func quietAcrossVersions(t *testing.T, h *testbed.Host, isWorker bool) {
 	quiet(t, h, expected...)
 }
 
-// acceptsLabels checks an upgraded cluster: labels may have days, and labels that meant nothing to release 0.2.0
-// are accepted with a warning.
+// acceptsLabels checks an upgraded cluster: labels may have days. A label without effect is refused on a new volume, and
+// accepted with a warning on a node.
 func acceptsLabels(t *testing.T, m *testbed.Host) {
-	warned := func(warning string, args ...string) {
-		t.Helper()
-		result := m.Shoal(args...)
-		testbed.Must(t, result)
-		contains(t, result.Stderr, warning)
+	createWith := func(mount string) testbed.Result {
+		return m.Shoal("service", "create", "--detach", "--no-resolve-image", "--name", "labeled", "--replicas", "0",
+			"--label", "shoal.start-timeout=1d", "--mount", mount, testbed.WebV1)
 	}
-	warned("label shoal.team=x", "service", "create", "--detach", "--no-resolve-image", "--name", "labeled", "--replicas", "0",
-		"--label", "shoal.start-timeout=1d", "--mount", "src=labeled,dst=/data,volume-label=shoal.team=x,volume-label=shoal.home=off",
-		testbed.WebV1)
+	refused(t, createWith("src=labeled,dst=/data,volume-label=shoal.team=x"), "label shoal.team=x", "correct or remove the label")
+	testbed.Must(t, createWith("src=labeled,dst=/data,volume-label=shoal.home=off"))
 	testbed.Must(t, m.Shoal("service", "rm", "labeled"))
-	warned("label shoal.stay=always", "node", "update", "--label-add", "shoal.stay=always", m.Name)
+	result := m.Shoal("node", "update", "--label-add", "shoal.stay=always", m.Name)
+	testbed.Must(t, result)
+	contains(t, result.Stderr, "label shoal.stay=always")
 }
 
 // olderWorkerJoins joins a worker that runs the last release, using an additional join token with a TTL and a label.

@@ -1,6 +1,7 @@
 package volumeapi_test
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -127,7 +128,11 @@ func TestWhichVolumesGetHomes(t *testing.T) {
 			if c.cluster != nil {
 				c.cluster(w)
 			}
-			id, err := serviceapi.Create(t.Context(), w.Control, controltest.Spec("db", c.spec...), "")
+			var id string
+			err := controltest.Confirming(t.Context(), func(ctx context.Context) (err error) { // Invalid labels are questions.
+				id, err = serviceapi.Create(ctx, w.Control, controltest.Spec("db", c.spec...), "")
+				return err
+			})
 			if got := controltest.ErrorText(err); (got == "") != (c.refusal == "") || !strings.Contains(got, c.refusal) {
 				t.Fatalf("error %q, want %q", got, c.refusal)
 			}
